@@ -1,25 +1,26 @@
-// The lines that have a text, of bytes that come in chunks cut anywhere. The text is no pattern: one that takes minutes
-// would hold up the agent until its lease is over. Letter case does not count.
+// Splits a byte stream into lines, and returns those that contain a search text, ignoring case.
+// Regular expressions are not supported, because a slow one could block the agent until its lease
+// expires.
 
 const LINE_FEED = 10;
-/** What is longer counts as several lines. */
+/** Longer lines are split. */
 const maxLineBytes = 1024 * 1024;
 
 export class LineFinder {
   readonly #text: string;
   #rest: Buffer = Buffer.alloc(0);
 
-  /** Without a text it finds all. */
+  /** An empty text matches every line. */
   constructor(text = "") {
     this.#text = text.toLowerCase();
   }
 
-  /** Of the line that has begun and not ended. */
+  /** Length of the incomplete last line, in bytes. */
   get restBytes(): number {
     return this.#rest.length;
   }
 
-  /** Those that end in this chunk, each with its line feed. */
+  /** Consumes a chunk and returns the matching lines that end in it, each with its line feed. */
   take(chunk: Uint8Array): string[] {
     const bytes = Buffer.concat([this.#rest, chunk]);
     const end = bytes.lastIndexOf(LINE_FEED) + 1;
@@ -28,7 +29,7 @@ export class LineFinder {
     return bytes.length > maxLineBytes ? this.finish() : [];
   }
 
-  /** The last line, when it has no line feed of its own. */
+  /** Returns the incomplete last line if it matches. */
   finish(): string[] {
     const rest = this.#rest.toString();
     this.#rest = Buffer.alloc(0);

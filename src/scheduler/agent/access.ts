@@ -1,5 +1,6 @@
-// As whom an agent comes to the store, and who else is there: so it knows, when it is refused, whether others are as well.
-// Read before, since who is refused can not ask any more.
+// Tracks which store user each agent connects as. When the store rejects this agent, the view shows
+// whether it rejects the other agents too. The records are watched in advance, because a rejected
+// agent can no longer read them.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { LiveView } from "../../client/live-view.ts";
@@ -9,17 +10,23 @@ import { type AccessRecord, accessRecordSchema } from "../model/records.ts";
 import { recordOf } from "../store/record.ts";
 import type { Change, Store } from "../store/store.ts";
 
-/** Written in one transaction with the agent's record. */
+/**
+ * Returns the write of an agent's access record. Commit it in the same transaction as the agent's
+ * record.
+ */
 export function accessChange(agent: string, record: AccessRecord): Change {
   return { put: keys.access(agent), value: JSON.stringify(record) };
 }
 
 export interface AccessOptions {
   readonly agent: string;
-  /** Of the agent's record. */
+  /** Create revision of the agent's record. */
   readonly createRevision: number;
   readonly user: string;
-  /** Of its certificate: who is nobody by name may be somebody by that, once the store has users. */
+  /**
+   * Name in the agent's client certificate. Once authentication is enabled, it can identify an
+   * agent that has no user.
+   */
   readonly certificate?: string | undefined;
   readonly leaseTtlMs: number;
 }
@@ -44,7 +51,10 @@ export class AccessView {
     return this.#user;
   }
 
-  /** Finds out whether the certificate counts. Called again and again, since users may be turned on. Never rejects. */
+  /**
+   * Records the certificate as the agent's user once the store requires authentication. Call it
+   * periodically, because authentication can be enabled at any time. Never rejects.
+   */
   async refresh(): Promise<void> {
     const { agent, createRevision, certificate, leaseTtlMs } = this.#options;
     if (certificate === undefined || this.#user !== "") return;
@@ -58,13 +68,13 @@ export class AccessView {
       );
       if (committed) this.#user = user;
     } catch {
-      // It is refused, or the store is away.
+      // The store rejected the request or is unreachable. The next call retries.
     }
   }
 
-  /** Whether nobody takes this agent's work when the store refuses it: see cut-off.ts. */
+  /** Whether this agent keeps its claims when the store rejects it. See lease-watchdog.ts. */
   get isLeftAlone(): boolean {
-    // The planner sees for itself that nobody is let in.
+    // The planner can detect that the store rejects anonymous clients.
     if (this.#user === "") return true;
     if (this.#view.revision === 0) return false;
     for (const [key, entry] of this.#view.under(prefixes.accesses)) {

@@ -1,12 +1,13 @@
-// An agent's data folder: who it is, which lease it holds, and a folder for each instance.
+// An agent's data directory. It holds the agent's identity, its lease and one directory for each
+// instance.
 //
-//   agent.json       its identity, drawn once
-//   lease.json       the lease under which it is registered: who starts it again within the TTL takes that up
-//   deadline.json    by when its processes must be dead (see deadline.ts)
-//   instances/WORKER/SLOT/   run.json and log of each instance; those of the last hundred that ended are kept, for their logs
-//   tails-lease      the lease of its logs' last lines in the store (see log-tails.ts)
-//   usage/           processor and memory of the last day (see usage-history.ts)
-//   channels/        the unix sockets on which workers talk to it
+//     agent.json               the identity, generated once
+//     lease.json               the registration's lease, which an agent restarted within the TTL resumes
+//     deadline.json            the time by which the processes must be dead (see deadline.ts)
+//     instances/WORKER/SLOT/   run.json and the log of an instance; 100 finished ones are kept for their logs
+//     tails-lease              the lease of the log tails in the store (see log-tails.ts)
+//     usage/                   CPU and memory usage of the last day (see usage-history.ts)
+//     channels/                the Unix sockets on which workers talk to the agent
 
 import { basename, dirname, join } from "node:path";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
@@ -17,29 +18,32 @@ import { RUN_FILE } from "../instance/run-record.ts";
 import { INSTANCES_FOLDER } from "./leftovers.ts";
 
 export interface SavedLease {
-  /** The agent's name under which it was registered. */
+  /** Name under which the agent was registered. */
   readonly agent: string;
   readonly id: bigint;
-  /** The store refused the agent, which came as this user: what it runs may outlive the lease. */
+  /** The user that the store rejected, if any. The agent's workers may then outlive the lease. */
   readonly refusedAs?: string | undefined;
 }
 
-/** What was saved before this start of the machine may be a copy of a folder whose agent lives elsewhere. */
+/**
+ * A lease read from disk. If it was saved before this boot, the directory may be a copy of a live
+ * agent's directory.
+ */
 export interface FoundLease extends SavedLease {
   readonly isOfThisBoot: boolean;
 }
 
 export interface AgentFolderOptions {
   readonly path: string;
-  /** Folders of ended instances that are kept for whoever wants to read their logs. Default 100. */
+  /** Number of directories of finished instances that are kept for their logs. Default 100. */
   readonly endedMax?: number;
-  /** Of this start of the machine. */
+  /** Identifier of the machine's current boot. */
   readonly bootId?: string;
 }
 
 export interface AgentFolderDependencies {
   readonly disk: Disk;
-  /** A word that nobody else draws. */
+  /** Returns a random, globally unique string. */
   readonly drawWord: () => string;
 }
 
@@ -52,16 +56,19 @@ const maxEnded = 100;
 
 export class AgentFolder {
   readonly path: string;
-  /** Public: tells two agents of one name apart. */
+  /** Public identifier that distinguishes two agents with the same name. */
   readonly identity: string;
-  /** Never leaves the machine. */
+  /** Random value from which socket names are derived. It never leaves the machine. */
   readonly secret: string;
   readonly #disk: Disk;
   readonly #maxEnded: number;
   readonly #bootId: string;
-  /** Instances' folders that are not in use, oldest first. */
+  /** Directories of instances that are no longer in use, oldest first. */
   readonly #ended = new Set<string>();
-  /** Nobody gets a folder while it, or the one above, is being removed. */
+  /**
+   * Serializes creation and removal, so that a directory is never handed out while it or its parent
+   * is being removed.
+   */
   readonly #turns = new SerialQueue();
 
   private constructor(options: AgentFolderOptions, disk: Disk, drawn: Drawn) {
@@ -73,7 +80,9 @@ export class AgentFolder {
     this.#bootId = options.bootId ?? "";
   }
 
-  /** Creates what is missing. Who opens it has locked it (src/io/lock/directory-lock.ts). */
+  /**
+   * Opens the directory and creates any missing parts. The caller must hold the directory's lock.
+   */
   static async open(
     options: AgentFolderOptions,
     { disk, drawWord }: AgentFolderDependencies,
@@ -82,7 +91,7 @@ export class AgentFolder {
     const folder = new AgentFolder(options, disk, await draw(options.path, disk, drawWord));
     for (const path of await folder.#instanceFolders()) {
       folder.#ended.add(path);
-      // On a full disk the next start tries again.
+      // If the disk is full, the next start retries.
       await forgetEnvironment(path, disk).catch(() => undefined);
     }
     return folder;
@@ -110,7 +119,7 @@ export class AgentFolder {
     await writeTextFile(this.#disk, file, `${text}\n`);
   }
 
-  /** The instance's own folder, which is there afterwards. */
+  /** Creates the instance's directory if necessary, marks it as in use and returns its path. */
   take(worker: string, slot: string): Promise<string> {
     const folder = this.instanceFolder(worker, slot);
     this.#ended.delete(folder);
@@ -124,7 +133,7 @@ export class AgentFolder {
     return join(this.path, INSTANCES_FOLDER, worker, slot);
   }
 
-  /** It has ended: its folder is kept for a while, and the oldest of those removed. */
+  /** Marks the instance's directory as unused, and prunes the unused directories. */
   retire(worker: string, slot: string): Promise<RemovedSlot[]> {
     const folder = this.instanceFolder(worker, slot);
     this.#ended.delete(folder);
@@ -132,7 +141,7 @@ export class AgentFolder {
     return this.tidy();
   }
 
-  /** Removes what is more than is kept, and says whose it was. */
+  /** Removes the unused directories beyond the limit, and returns their slots. */
   tidy(): Promise<RemovedSlot[]> {
     return this.#turns.run(async () => {
       const removed: RemovedSlot[] = [];
@@ -145,7 +154,10 @@ export class AgentFolder {
     });
   }
 
-  /** First those whose worker has most later ones: a job of every minute is not to push out a stopped service's log. */
+  /**
+   * Orders the unused directories for removal, starting with those whose worker has the most newer
+   * ones. A job that runs every minute therefore does not evict the log of a stopped service.
+   */
   #leastMissed(): string[] {
     const counts = new Map<string, number>();
     const ranked = [...this.#ended].reverse().map((folder) => {
@@ -160,9 +172,9 @@ export class AgentFolder {
   }
 
   async #removeEnded(folder: string): Promise<boolean> {
-    // Somebody may live there whom nobody could kill.
+    // A remaining run.json may name a process that could not be killed.
     if (await this.#disk.exists(join(folder, RUN_FILE))) return false;
-    // Taken again meanwhile.
+    // The directory has come back into use in the meantime.
     if (!this.#ended.delete(folder)) return false;
     await this.#disk.remove(folder);
     const above = dirname(folder);
@@ -187,7 +199,7 @@ interface Drawn {
   readonly secret: string;
 }
 
-/** Once for a folder. */
+/** Reads the directory's identity and secret, and generates them on first use. */
 async function draw(path: string, disk: Disk, drawWord: () => string): Promise<Drawn> {
   const file = join(path, "agent.json");
   const { identity, secret } = parse(await readTextFile(disk, file)) ?? {};

@@ -1,5 +1,9 @@
-// One machine's agent: registers under its name, runs what it is ordered to, and tells how that fares. All its work
-// hangs on one lease. When that is in doubt the work ends; when it is lost, the agent registers again.
+// The Agent of one machine. It registers under its name, runs the instances that it has orders for,
+// and reports their state.
+//
+// All its work depends on one lease. The agent stops its workers when the lease may be about to
+// expire, and registers again when the lease is lost. lease-watchdog.ts explains why an instance
+// therefore never runs twice.
 
 import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import { Backoff } from "../../base/async/backoff.ts";
@@ -36,17 +40,22 @@ import type { OpenChannel } from "./worker-channel.ts";
 
 export interface AgentOptions extends Omit<MachineOptions, "identity"> {
   readonly leaseTtlMs: number;
-  /** What workers get as PORTAL_ENDPOINTS. */
+  /** Passed to workers as PORTAL_ENDPOINTS. */
   readonly endpoints: string;
-  /** Who all workers run as, whatever they ask for: for an agent that runs as root. */
+  /**
+   * OS user that all workers run as, regardless of their specification. The agent must run as root.
+   */
   readonly workersAs?: string | undefined;
-  /** As whom it comes to the store, in a word that is the same for all who come as that user. Default: "", as nobody. */
+  /**
+   * Identifies the store user that the agent connects as. Agents with the same user must pass the
+   * same string. The default, "", means anonymous.
+   */
   readonly user?: string | undefined;
-  /** Whose certificate it shows, which may count as a user. */
+  /** Name in the agent's client certificate, which the store may accept as a user. */
   readonly certificate?: string | undefined;
 }
 
-/** The world. With a fake of each, an agent runs in a simulator. */
+/** Everything outside the agent. The simulator passes a fake for each. */
 export interface AgentDependencies {
   readonly store: Store;
   readonly clock: Clock;
@@ -56,10 +65,10 @@ export interface AgentDependencies {
   readonly guard: Guard;
   readonly createInstance: CreateInstance;
   readonly openChannel: OpenChannel;
-  /** What an earlier agent of this folder has left running. */
+  /** Kills processes that an earlier agent left running in this data directory. */
   readonly leftovers: Pick<Leftovers, "endUnguarded" | "endAllBut">;
   readonly log: Logger;
-  /** Planning for the whole cluster, which every agent stands for unless it is told not to. */
+  /** Campaigns to plan for the whole cluster. Undefined if planning is disabled on this agent. */
   readonly duty?: Pick<PlannerDuty, "start" | "stop"> | undefined;
 }
 
@@ -68,9 +77,12 @@ type Ending = "stop-workers" | "leave-workers";
 const REGISTER_AGAIN = { initialMs: 500, maxMs: 5_000 } as const;
 
 export class Agent {
-  /** Resolves when it was ended; rejects when it can not go on, as when its name belongs to another one now. */
+  /**
+   * Resolves after `end`. Rejects if the agent cannot continue, for example because another agent
+   * has taken its name.
+   */
   readonly ended: Promise<void>;
-  /** Resolves when it has registered for the first time. */
+  /** Resolves after the first successful registration. */
   readonly registered: Promise<void>;
   readonly #options: AgentOptions;
   readonly #dependencies: AgentDependencies;
@@ -88,7 +100,10 @@ export class Agent {
   #cutOff: CutOffWatch | undefined;
   #isRefused = false;
   #isRefusalSaved = false;
-  /** As the store was when this agent was last let in. */
+  /**
+   * Whether the agent keeps its claims while rejected, judged from the access records that it last
+   * saw.
+   */
   #isLeftAlone = false;
   readonly #refusals: Reminder;
   #ending: Ending | undefined;
@@ -126,8 +141,9 @@ export class Agent {
   }
 
   /**
-   * `stop-workers`: asks all to end, and gives the machine's name up when they have. `leave-workers`: they run on until
-   * the lease ends, for an agent that is started again on the same folder.
+   * Shuts the agent down. `stop-workers` stops all workers and then deregisters. `leave-workers`
+   * lets them run until the lease expires, so that an agent restarted on the same directory can
+   * adopt them.
    */
   async end(ending: Ending): Promise<void> {
     this.#ending ??= ending;
@@ -136,7 +152,7 @@ export class Agent {
     await this.ended;
   }
 
-  /** How long the workers may run on without an agent. */
+  /** Time for which the workers may keep running without another lease renewal. */
   get safeForMs(): number {
     const stopAtMs = this.#cutOff?.deadline.stopAtMs ?? 0;
     return Math.max(0, stopAtMs - this.#dependencies.clock.now());
@@ -155,7 +171,8 @@ export class Agent {
         this.#isRefusalSaved = false;
         this.#refusals.forget();
         this.#isDisowned = false;
-        // What ran on while it was refused may be others' by now. Before it counts as safe: it would begin again.
+        // Instances that kept running while the agent was rejected may have been reassigned since.
+        // Suspend them before the new lease counts as safe, or they could restart.
         if (this.#cutOff?.isLeftAlone === false) await this.#holdLostWork();
         await this.#serve(registration);
       }
@@ -174,9 +191,9 @@ export class Agent {
     }
   }
 
-  /** Undefined when the agent is to end. */
+  /** Retries until the agent is registered. Returns undefined if it is shut down first. */
   async #register(): Promise<Registration | undefined> {
-    // Often enough for its workers to run on while it is refused.
+    // Each rejected attempt extends the workers' deadline, so retry well within the TTL.
     const maxMs = Math.min(REGISTER_AGAIN.maxMs, this.#options.leaseTtlMs / 8);
     const pauses = new Backoff({ ...REGISTER_AGAIN, maxMs });
     let told = "";
@@ -194,7 +211,7 @@ export class Agent {
         });
       } catch (error) {
         const isNew = this.#registration === undefined;
-        // At its start trying again would not help: somebody has given it the wrong user.
+        // A rejection at startup means that the credentials are wrong, so retrying would not help.
         if (error instanceof NameTakenError || (isNew && isRefusal(error))) throw error;
         if (isRefusal(error)) {
           this.#tellRefusal(error, "it tries again");
@@ -210,7 +227,10 @@ export class Agent {
     return undefined;
   }
 
-  /** Resolves when the lease is lost and the work that hung on it has ended, or when the agent is to end. */
+  /**
+   * Follows the orders of one registration. Resolves when the lease is lost and the affected
+   * workers have stopped, or when the agent shuts down.
+   */
   async #serve(registration: Registration): Promise<void> {
     const { name } = this.#options;
     const { store, clock, log } = this.#dependencies;
@@ -221,7 +241,7 @@ export class Agent {
       { agent: name, createRevision: registration.createRevision, user, certificate, leaseTtlMs },
       { store, clock, log },
     );
-    // A view that has not read anything knows of no orders: that does not mean that there are none.
+    // A view that has not loaded yet is empty. Reconciling against it would drop every order.
     const cutOff = this.#watchLease(lease, access, () => {
       if (orders.revision > 0) this.#assignments.reconcile(orders.under(prefix));
     });
@@ -231,7 +251,8 @@ export class Agent {
     this.#assignments.release();
     const reporter = new StateReporter({ agent: name, lease: lease.id }, { store, clock, log });
     this.#reporter = reporter;
-    // Those that have run on meanwhile: what was told of them went with the last lease.
+    // Report surviving instances again, because their state keys were deleted with the previous
+    // lease.
     for (const assignment of this.#assignments.all) reporter.note(assignment);
     const onChange = (changes: readonly KeyChange[]) => this.#assignments.apply(changes);
     const orders = new LiveView({ prefixes: [prefix], onChange }, { store, clock, log });
@@ -242,7 +263,7 @@ export class Agent {
     log.info(isResumed ? `registered again as ${name}` : `registered as ${name}`);
     this.#settleRegistered();
     this.#dependencies.duty?.start();
-    // It is said to be ready also when it was closed before.
+    // `ready` also resolves if the view is closed before it has loaded.
     void orders.ready.then(async () => {
       if (orders.revision > 0) await this.#settle(orders.under(prefix));
     });
@@ -259,7 +280,10 @@ export class Agent {
     await Promise.all([orders.close(), requests.close(), access.close()]);
   }
 
-  /** All orders are known: what runs without one is ended, and old folders are removed. */
+  /**
+   * Runs once all orders are loaded. Kills processes that have no order, and prunes old
+   * directories.
+   */
   async #settle(orders: ReadonlyMap<string, Entry>): Promise<void> {
     const { leftovers, folder, log } = this.#dependencies;
     if (this.#ending !== undefined) return;
@@ -301,9 +325,9 @@ export class Agent {
     });
   }
 
-  /** See CutOffDependencies. */
+  /** Attempts a renewal. Returns true if the store rejects it and the agent keeps its claims. */
   async #askWhetherLeftAlone(lease: StoreLease, access: AccessView): Promise<boolean> {
-    if (lease.lost.aborted) return false; // Whoever registers it again finds out.
+    if (lease.lost.aborted) return false; // The registration loop detects a rejection in this case.
     this.#isRefused = false;
     try {
       await lease.renew();
@@ -328,7 +352,7 @@ export class Agent {
     );
   }
 
-  /** For the next agent of this folder. */
+  /** Saves the lease and the rejected user for the next agent that uses this directory. */
   async #saveLease({ id }: StoreLease, refusedAs: string | undefined): Promise<void> {
     const { folder, log } = this.#dependencies;
     this.#isRefusalSaved = refusedAs !== undefined;
@@ -367,7 +391,7 @@ export class Agent {
   }
 
   async #giveUp(lease: StoreLease): Promise<void> {
-    // Whoever plans next finds this agent's work free: it is not for one that ends to give it away.
+    // Stop planning before deregistering, so that the next leader reassigns this agent's work.
     await Promise.all([this.#stopAll(), this.#dependencies.duty?.stop()]);
     const { store, folder, guard, log } = this.#dependencies;
     try {
@@ -380,7 +404,9 @@ export class Agent {
     await guard.release();
   }
 
-  /** Without a lease to give up it may still have workers. */
+  /**
+   * Shuts down while unregistered. There is no lease to revoke, but workers may still be running.
+   */
   async #endUnregistered(): Promise<void> {
     if (this.#ending === "stop-workers") await this.#stopAll();
     for (const assignment of this.#assignments.all) assignment.leave();
@@ -393,15 +419,20 @@ export class Agent {
     for (const assignment of this.#assignments.all) assignment.leave();
   }
 
-  /** Others may have the work from now on. */
+  /**
+   * Kills the workers that depend on the lease, because other agents may now be given their slots.
+   */
   async #endLostWork(lease: StoreLease): Promise<void> {
     this.#log.warn("the lease is lost: what hung on it ends, then this agent registers again");
     await this.#holdLostWork();
-    // After somebody has deleted the agent's record the lease may still live.
+    // If the agent's record was deleted by hand, the lease may still be alive. Stop renewing it.
     lease.release();
   }
 
-  /** Resolves when nothing of it runs. It begins again when it is registered and an order for it still stands. */
+  /**
+   * Kills the workers that depend on the lease, and waits until they are dead. Each restarts after
+   * the next registration if its order still exists.
+   */
   async #holdLostWork(): Promise<void> {
     const mustEnd = (assignment: Assignment) => assignment.endsWhenCutOff;
     this.#assignments.hold(this.#dependencies.clock.now(), mustEnd);

@@ -1,4 +1,5 @@
-// What an agent can be asked: an instance's log, the lines of it that have a text, and what was used over time.
+// Handles the requests that an agent receives through the store: reading a log, searching a log and
+// reading usage history.
 
 import type { Disk } from "../../io/disk/disk.ts";
 import { errorFolderOf } from "../instance/log-files.ts";
@@ -73,14 +74,17 @@ async function* answerLog(
   if (!follow) yield* piecesOf(finder.finish().slice(skip).join(""));
 }
 
-/** Where to read again for the last `wanted` lines that have the text, and how many come before them from there. */
+/**
+ * Locates the last `wanted` lines that contain `text`. Returns the position to read from, and the
+ * number of matches to skip from there.
+ */
 async function findLast(
   reader: LogReader,
   text: string,
   wanted: number,
 ): Promise<{ from: number; skip: number }> {
   const finder = new LineFinder(text);
-  /** The chunks that have some, as far as they are needed. */
+  /** The most recent chunks with matches. Only enough of them to cover `wanted` lines are kept. */
   const chunks: { readonly from: number; readonly count: number }[] = [];
   let [from, total] = [OLDEST, 0];
   const note = ({ length: count }: readonly string[]) => {

@@ -1,5 +1,6 @@
-// One order that this agent has, from its arrival until nothing is left of it. What is wanted of it may change at any
-// time; one loop (`#step`) brings about what is wanted now, and never begins a process before the last one has ended.
+// Executes one order on this agent, from its arrival until its processes and keys are gone. The
+// desired state can change at any time. A single loop (`#step`) converges on it, and never starts a
+// process before the previous one has exited.
 
 import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import { errorText } from "../../base/error-text.ts";
@@ -26,12 +27,12 @@ import type { OpenChannel, WorkerChannel } from "./worker-channel.ts";
 
 export interface AssignmentOptions {
   readonly agent: string;
-  /** For the programs' own clients. */
+  /** Store endpoints for the worker's own client. */
   readonly endpoints: string;
   readonly order: OrderRecord;
-  /** Of the order, and of the claim that was written with it: the fencing token. */
+  /** Create revision of the order and its claim. It serves as the fencing token. */
   readonly createRevision: number;
-  /** Settled when nothing is left of whoever had this slot here before. */
+  /** Resolves when the previous assignment of this slot on this agent has finished. */
   readonly after: Promise<void> | undefined;
 }
 
@@ -44,25 +45,33 @@ export interface AssignmentDependencies {
   readonly tails: LogTails;
   readonly keyWatches: KeyWatches;
   readonly log: Logger;
-  /** Whether the agent is sure to hold its lease for a while. */
+  /** Whether the lease is guaranteed to last long enough to start a process. */
   readonly isSafe: () => boolean;
-  /** `state` is another one now. */
+  /** Called after the assignment's `state` has changed. */
   readonly onChange: (assignment: Assignment, before: InstanceFacts | undefined) => void;
 }
 
 /**
- * `hold`: the agent may not be heard any more, or ends: no process, but the order stands. `stop`: the planner wants it
- * to end. `gone`: the order is not there any more, so that the slot may be somebody else's already.
+ * The desired state of an assignment.
+ *
+ * - `run`: the instance should be running.
+ * - `hold`: the order remains, but no process may run, because the agent has lost contact or is
+ *   shutting down.
+ * - `stop`: the planner has asked the instance to stop.
+ * - `gone`: the order was deleted, so another agent may already own the slot.
  */
 type Wanted = "run" | "hold" | "stop" | "gone";
 
-/** A key that is missing may be written, a full disk emptied. */
+/**
+ * Delay before a failed step is retried. A missing key may be written, or a full disk cleared, in
+ * the meantime.
+ */
 const tryAgainMs = 2_000;
 
 export class Assignment {
   readonly id: string;
   readonly createRevision: number;
-  /** Resolves when its processes have ended for good and the store knows, or need not. */
+  /** Resolves when the assignment has finished, or when the agent has detached from it. */
   readonly over: Promise<void>;
   readonly #options: AssignmentOptions;
   readonly #dependencies: AssignmentDependencies;
@@ -73,19 +82,19 @@ export class Assignment {
   #generation = 0;
   #facts: InstanceFacts | undefined;
   #outcome: InstanceOutcome | undefined;
-  /** False once it is sure that no process of the slot lives here. */
+  /** False once it is certain that no process of this slot is alive on this machine. */
   #mayLive = true;
   #isEnding = false;
-  /** What is held has to be dead by then. */
+  /** Deadline by which the processes of a held assignment must be dead. */
   #killAtMs = Number.POSITIVE_INFINITY;
   #channel: WorkerChannel | undefined;
   #isChannelForOthers = false;
   #unwatch: (() => void) | undefined;
-  /** Why there is no instance. */
+  /** Explains why the instance has not been started. */
   #message = "";
   readonly #left = new AbortController();
   #isFinished = false;
-  /** It was taken up, and nobody has been told yet. */
+  /** True if the instance was adopted and that has not been logged yet. */
   #isFound = false;
 
   constructor(options: AssignmentOptions, dependencies: AssignmentDependencies) {
@@ -103,17 +112,20 @@ export class Assignment {
     return this.#order;
   }
 
-  /** The order is carried out to its end, and nobody has seen its deletion yet: whoever still sees it has old news. */
+  /**
+   * Whether this agent has deleted the order but has not yet seen the deletion. Any copy of the
+   * order is then stale.
+   */
   get isFinished(): boolean {
     return this.#isFinished && this.#wanted !== "gone";
   }
 
-  /** No process of it lives here. */
+  /** Whether no process of this assignment is alive. */
   get isQuiet(): boolean {
     return !this.#mayLive || this.#outcome !== undefined;
   }
 
-  /** Whether it must end before others may take it over. */
+  /** Whether the instance must be dead before another agent can take over its slot. */
   get endsWhenCutOff(): boolean {
     return this.#order.spec.whenCutOff === "stop";
   }
@@ -129,11 +141,12 @@ export class Assignment {
       memoryBytes: 0,
     };
     if (this.#instance === undefined) return { worker, slot, generation, ...none };
-    // What ends for a new generation tells of its own: its restarts are no failure of its successor.
+    // An instance that is being replaced reports its own generation, so that its restarts do not
+    // count against its successor.
     return { worker, slot, generation: this.#generation, ...this.#instance.facts };
   }
 
-  /** The order has changed, or still stands after a hold. */
+  /** Applies a new version of the order, or resumes the order after a hold. */
   follow(order: OrderRecord): void {
     const { restarts } = this.#order;
     this.#order = order;
@@ -144,22 +157,25 @@ export class Assignment {
     this.#wakeup.set();
   }
 
-  /** No process until `follow` is called: what runs is asked to end, and dead by `killAtMs`. */
+  /**
+   * Stops the instance, killing it at `killAtMs` if necessary. It stays down until `follow` is
+   * called.
+   */
   hold(killAtMs: number): void {
     if (this.#wanted === "run") this.#wanted = "hold";
     this.#killAtMs = killAtMs;
-    // One that is stopping already has to hurry.
+    // Shorten the grace period of a stop that is already in progress.
     if (this.#isEnding) void this.#instance?.stop(this.#graceMs());
     this.#wakeup.set();
   }
 
-  /** Its order is not there any more. */
+  /** Kills the instance immediately, because its order was deleted. */
   drop(): void {
     this.#wanted = "gone";
     this.hold(this.#dependencies.clock.now());
   }
 
-  /** Lets the processes run on without this agent. */
+  /** Detaches from the processes and leaves them running. */
   leave(): void {
     this.#left.abort();
   }
@@ -183,7 +199,8 @@ export class Assignment {
       }
     }
     this.#unwatch?.();
-    // The next one in this slot waits for this to be over: a socket that can not be removed is no reason to wait for ever.
+    // The slot's next assignment waits for this one, so a socket that cannot be removed must not
+    // block it.
     await this.#channel?.close().catch(() => undefined);
     const { worker, slot } = this.#order;
     if (this.#isLeft) return;
@@ -191,10 +208,10 @@ export class Assignment {
     for (const removed of await folder.retire(worker, slot).catch(() => [])) tails.forget(removed);
   }
 
-  /** One step towards what is wanted; true when there is nothing left to do. */
+  /** Takes one step towards the desired state. Returns true when the assignment has finished. */
   async #step(): Promise<boolean> {
     const isDone = this.#outcome !== undefined && this.#order.spec.kind === "job";
-    // What came of an earlier generation says nothing of the one that is wanted by now.
+    // The outcome of an earlier generation does not count for the current one.
     const isCurrent = this.#generation === this.#order.generation;
     if (isDone && isCurrent && this.#wanted !== "gone") return this.#finish();
     if (this.#wanted === "run") {
@@ -212,7 +229,7 @@ export class Assignment {
     return this.#wanted === "gone";
   }
 
-  /** Takes up what an earlier agent has left running, or starts. */
+  /** Adopts the process that an earlier agent left running, or starts a new one. */
   async #begin(): Promise<void> {
     const order = this.#order;
     let environment: Record<string, string>;
@@ -228,7 +245,7 @@ export class Assignment {
     this.#mayLive = true;
     const isAdopted = await instance.adopt();
     if (!isAdopted && (await this.#hasExitedBefore(order))) {
-      // The order is given back. The planner's record of the exit keeps the slot empty.
+      // Release the order. The planner's record of the exit keeps the slot empty.
       return this.follow({ ...this.#order, stop: true });
     }
     if (this.#isLeft) return;
@@ -246,7 +263,7 @@ export class Assignment {
       if (this.#instance !== instance) return;
       this.#outcome = outcome;
       const { succeeded, message } = outcome;
-      // A failure is a phase as well, and told as such.
+      // A failure is logged separately, as a change of phase.
       if (succeeded) this.#dependencies.log.info(`${this.id} is done`, { message });
       this.#wakeup.set();
     });
@@ -274,7 +291,10 @@ export class Assignment {
     );
   }
 
-  /** Anew when a new generation runs as somebody who could not open it. */
+  /**
+   * Opens the instance's socket. Reopens it if a new generation runs as another user and needs
+   * other permissions.
+   */
   async #openChannel(isForOthers: boolean): Promise<WorkerChannel> {
     if (this.#channel !== undefined && this.#isChannelForOthers !== isForOthers) {
       await this.#channel.close();
@@ -316,7 +336,7 @@ export class Assignment {
     const { configuration } = order.spec;
     const names = Object.keys(configuration);
     if (names.length === 0) return;
-    // One that was taken up may still have earlier ones.
+    // An adopted process may have been started with older values.
     const current = Object.fromEntries(names.map((name) => [name, values[name] ?? ""]));
     this.#channel?.configure(current);
     this.#unwatch = this.#dependencies.keyWatches.follow(configuration, values, (changed) => {
@@ -331,16 +351,16 @@ export class Assignment {
       this.#instance?.restart(restartsAsked);
       return;
     }
-    // It had ended for good: another one, whose attempts count anew.
+    // The instance had stopped permanently. Create a new one, with a fresh restart budget.
     this.#outcome = undefined;
     this.#instance = undefined;
   }
 
-  /** Resolves when no process of this slot is left here. */
+  /** Stops the instance, and resolves when no process of this slot is left on this machine. */
   async #end(): Promise<void> {
     let instance = this.#instance;
     if (instance === undefined) {
-      // An earlier agent may have left one that nobody has taken up yet.
+      // An earlier agent may have left a process that has not been adopted yet.
       instance = await this.#create(this.#order, {});
       this.#generation = this.#order.generation;
       if (await instance.adopt()) this.#instance = instance;
@@ -373,7 +393,8 @@ export class Assignment {
   async #finish(): Promise<true> {
     const { store, clock, log, tails } = this.#dependencies;
     const { createRevision } = this;
-    // Before any waiting: an order that changes meanwhile is not the one that has this outcome.
+    // Capture the order before awaiting anything, because a later version of it does not belong to
+    // this outcome.
     const finished = {
       agent: this.#options.agent,
       order: this.#order,
@@ -386,7 +407,7 @@ export class Assignment {
         this.#instance,
         finished.outcome?.succeeded ? "well" : "unwell",
       );
-    // Once the claim is gone, nothing else tells where the log of a service is.
+    // Once the claim is deleted, only the tail record shows which agent has a service's log.
     await tails.flush();
     await finishOrder(finished, {
       store,
@@ -402,7 +423,7 @@ export class Assignment {
     const facts = this.#instance?.facts;
     if (this.#isFound && facts?.pid !== undefined) {
       this.#isFound = false;
-      // Not told as something that has begun.
+      // Prevents the adopted process from being reported as newly started.
       this.#facts = facts;
       this.#dependencies.log.info(`found ${this.id} running (pid ${facts.pid})`);
     }

@@ -1,4 +1,4 @@
-// All orders of this agent, each as an Assignment: kept in step with what the store says.
+// Keeps one Assignment for each of this agent's orders, in sync with the store.
 
 import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import type { Logger } from "../../base/log/logger.ts";
@@ -9,23 +9,23 @@ import type { Entry, KeyChange } from "../store/store.ts";
 import { Assignment, type AssignmentDependencies, type AssignmentOptions } from "./assignment.ts";
 
 export interface AssignmentsOptions extends Pick<AssignmentOptions, "agent" | "endpoints"> {
-  /** Who all workers run as, whatever their specification says. */
+  /** OS user that all workers run as, regardless of their specification. */
   readonly workersAs?: string | undefined;
 }
 
-/** Who waits for workers to end wants to know for whom. */
+/** Interval between warnings that list the instances that have not stopped yet. */
 const tellAfterMs = 30_000;
 
 type Which = (assignment: Assignment) => boolean;
 
-/** Which are held, and by when they are dead. */
+/** Selects the assignments that are held, and the deadline by which they must be dead. */
 interface Hold {
   readonly killAtMs: number;
   readonly which: Which;
 }
 
 export interface AssignmentsDependencies extends AssignmentDependencies {
-  /** Nothing of it is left here, and the store knows. */
+  /** Called when an assignment has finished. */
   readonly onOver: (assignment: Assignment) => void;
 }
 
@@ -34,7 +34,7 @@ export class Assignments {
   readonly #dependencies: AssignmentsDependencies;
   readonly #log: Logger;
   readonly #byKey = new Map<string, Assignment>();
-  /** Create revisions of orders that are finished and whose deletion has not been seen yet, by key. */
+  /** Create revisions of finished orders whose deletion the watch has not delivered yet, by key. */
   readonly #finished = new Map<string, number>();
   readonly #wakeup: AutoResetEvent;
   #hold: Hold | undefined;
@@ -56,7 +56,7 @@ export class Assignments {
     return [...this.#byKey.values()];
   }
 
-  /** Reads what they use; the states of those that have a process. */
+  /** Samples resource usage, and returns the states of the instances that have a process. */
   async sample(): Promise<StateRecord[]> {
     await Promise.all(this.all.map((assignment) => assignment.sample()));
     return this.all.map(({ state }) => state).filter(({ pid }) => pid !== undefined);
@@ -73,25 +73,28 @@ export class Assignments {
     }
   }
 
-  /** What is not among `orders` is dropped; the others go on, or begin. */
+  /** Drops the assignments that are not in `orders`, and starts or resumes the others. */
   reconcile(orders: ReadonlyMap<string, Entry>): void {
     for (const [key, assignment] of this.#byKey) if (!orders.has(key)) assignment.drop();
     for (const key of this.#finished.keys()) if (!orders.has(key)) this.#finished.delete(key);
     for (const entry of orders.values()) this.#put(entry);
   }
 
-  /** No processes of those, nor of orders to come, until `release`: all are dead by `killAtMs`. */
+  /**
+   * Stops the selected assignments by `killAtMs`. Matching orders that arrive later are held too,
+   * until `release` is called.
+   */
   hold(killAtMs: number, which: Which = () => true): void {
     this.#hold = { killAtMs, which };
     for (const assignment of this.all) if (which(assignment)) assignment.hold(killAtMs);
   }
 
-  /** Orders are followed again from now on: those that stood meanwhile when they are reconciled. */
+  /** Ends the hold. New orders run immediately, and held orders resume at the next `reconcile`. */
   release(): void {
     this.#hold = undefined;
   }
 
-  /** Resolves when no process is left of those. */
+  /** Resolves when none of the selected assignments has a live process. */
   async untilQuiet(which: Which = () => true): Promise<void> {
     const { clock } = this.#dependencies;
     let tellAtMs = clock.now() + tellAfterMs;
@@ -108,13 +111,16 @@ export class Assignments {
   }
 
   #put(entry: Entry): void {
-    // What is read again while news are slow may be over already: it would run a second time.
+    // A lagging view can still contain an order that has finished. Following it would run the
+    // instance again.
     if (this.#finished.get(entry.key) === entry.createRevision) return;
     const { agent, endpoints, workersAs } = this.#options;
-    // An agent that is not as new as the planner follows what it knows: the slot would be taken, and nothing run there.
+    // Ignore the unknown fields of a newer planner's order. Rejecting the order would leave the
+    // slot claimed but empty.
     const found = recordOf(orderRecordSchema, entry) ?? parseKnownPart(orderRecordSchema, entry);
     const order = found && workersAs ? runAs(workersAs, found) : found;
-    // Of another slot it would have that one's folder, and end what runs there.
+    // An order that names a different slot than its key would take over that slot's directory and
+    // kill its process.
     if (order === undefined || keys.order(agent, order.worker, order.slot) !== entry.key) {
       this.#log.error(
         `cannot read the order ${entry.key}: is it of a newer version than this agent?`,

@@ -1,59 +1,114 @@
-// Watches how long the agent's lease is sure to last. When renewals stay away, the work has to end before the lease
-// can: others may have it then. First there is time to end in order, then what is left is killed.
+// Stops the agent's workers before its lease can expire. This is the agent's part in ensuring that
+// an instance never runs twice.
 //
-// A store that refuses is not a store that is gone. When users are turned on, or an agent's user is deleted, the lease
-// ends as well, but ending the work would stop services that nobody else can start. So a refusal counts as a renewal,
-// where others leave the work alone: for one TTL more it may go on, also when the lease is over. Two sides keep that
-// promise, each by what it knows:
+// Invariant: for a worker with `whenCutOff: stop`, each slot has at most one live run in the whole
+// cluster at any time.
 //
-// - The planner leaves the claims of an agent that may be refused (see planner/lost-agents.ts). Of those that came as nobody
-//   it can tell: the store lets nobody in, or has not done so for a TTL yet. For others it can not tell a refused agent from
-//   a dead one, and gives the work away as soon as somebody else is there to take it.
-// - So an agent that came as a user looks who else is there (see access.ts). Where all came as the same user, all are
-//   refused, and nobody takes anything. Where one came as somebody else its work ends in time, as if the store were gone.
+// The invariant holds because of this chain:
 //
-// Two of what must be one can run only where an agent that was alone with its user is refused, and another machine is
-// added before it is let in again; the fencing token is for that.
+// 1. An agent starts a process only for an order. The planner creates the order together with the
+//    slot's claim, in a transaction that requires that no claim exists
+//    (planner/pending-placements.ts). A stale plan or a deposed planner therefore cannot assign a
+//    slot twice.
+// 2. A claim is deleted in two ways. Its agent deletes it after all processes have exited
+//    (finish-order.ts). Or the planner deletes it, in a transaction that requires the agent's key
+//    to be missing (`releaseLost` in planner/replica-set.ts).
+// 3. The agent's key is attached to its lease. The store expires a lease no earlier than one TTL
+//    after it received the last renewal. The agent counts the same TTL from when it sent that
+//    renewal (`safeUntilMs`), so its own deadline always comes first. Only durations are compared,
+//    never the times of two machines. An agent stops its workers before it revokes the lease or
+//    replaces its key (agent.ts, registration.ts).
+// 4. The processes are dead by that deadline. This watchdog asks them to stop at `stopAtMs` and
+//    kills them at `killAtMs`. If the agent hangs or was killed, a separate process does so
+//    (guard.ts). Nothing starts before the guard has the first deadline, and
+//    `InstanceHost.mayBegin` checks the deadline again just before a program runs.
+// 5. Every process can be found. A program is held back until run.json names it
+//    (instance/launch.ts), and its descendants are tracked by session, mark and control group
+//    (instance/process-tree.ts). On one machine, a slot's next run waits until all processes of the
+//    previous run have exited (assignment.ts, instance/instance.ts).
+//
+// Authentication needs an exception. When it is enabled, or an agent's user is deleted, the store
+// rejects renewals and the lease expires. Stopping the workers would then take down services that
+// no other agent can start. A rejection therefore extends the deadline by one TTL, but only where
+// the planner keeps the agent's claims:
+//
+// - The planner keeps the claims of an anonymous agent until the store has allowed anonymous access
+//   for a full TTL (planner/lost-agents.ts).
+// - It cannot distinguish a rejected agent with a user from a dead one. Such an agent therefore
+//   keeps its workers only if all agents share its user (access-view.ts). They are then all
+//   rejected, and the first to return reports that in `refusedAs`. In every other case the agent
+//   stops its workers in time.
+//
+// The invariant does not hold in these cases:
+//
+// - An operator deletes the agent's key or claim, revokes its lease, or drains it while it is
+//   rejected.
+// - An agent with another user joins while all existing agents are rejected.
+// - The agent and its guard both stall past the deadline, for example on a suspended machine, or a
+//   process survives SIGKILL or escapes tracking.
+// - The store's clock runs so much faster than the agent's that it uses up the margin after
+//   `killAtMs`.
+//
+// Workers that must be safe even then use the fencing token, which is the claim's create revision.
+//
+// The invariant excludes concurrent runs, not repeated ones: a job whose agent is lost before it
+// stores the result runs again. `whenCutOff: run-on` opts out, and a `start-first` update runs the
+// old and new instance in different slots.
 
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import type { StoreLease } from "../store/store.ts";
 
-/** On the agent's clock. */
+/** When to ask the workers to stop and when to kill them, on the agent's clock. */
 export interface WorkDeadline {
   readonly stopAtMs: number;
   readonly killAtMs: number;
 }
 
-/** Ends the work of this agent when the agent itself can not: see guard-keeper.ts. */
+/** Stops this agent's workers if the agent itself cannot. See guard-supervisor.ts. */
 export interface Guard {
-  /** Resolves when the new deadline holds even if this process is killed. */
+  /** Sets the deadline. Resolves once it will be enforced even if this process is killed. */
   watch(deadline: WorkDeadline): Promise<void>;
-  /** There is nothing to end any more. */
+  /** Clears the deadline, after all workers have stopped. */
   release(): Promise<void>;
 }
 
 export interface CutOffDependencies {
   readonly clock: Clock;
   readonly guard: Guard;
-  /** Nothing was heard for too long: work must be over at `killAtMs`. */
+  /** Called when renewals have failed for too long. The workers must be dead by `killAtMs`. */
   readonly onCutOff: (killAtMs: number) => void;
   readonly onKill: () => void;
-  /** Asked when a renewal is overdue: whether the store refuses it, and others leave the work alone. */
+  /**
+   * Called when a renewal is overdue. Resolves to true if the store rejects the agent but the agent
+   * keeps its claims.
+   */
   readonly isLeftAlone: () => Promise<boolean>;
-  /** The work may go on after all. */
+  /**
+   * Called when the deadline has been extended after `onCutOff` or `onKill`, so that workers may
+   * run again.
+   */
   readonly onBack: () => void;
-  /** Told once until the guard knows again; it is tried again every second. */
+  /**
+   * Called once for each series of failures to update the guard. The update is retried at least
+   * every second.
+   */
   readonly onGuardFailure: (error: unknown) => void;
 }
 
 const guardAgainMs = 1_000;
-/** Renewals are sent when two thirds of the TTL are left. One without an answer is asked after at this part of it. */
+/**
+ * A renewal is overdue when only this fraction of the TTL remains. Renewals are sent when two
+ * thirds remain.
+ */
 const OVERDUE = 0.55;
 
 type State = "heard" | "stopping" | "killed";
 
-/** The end of the work, as seen from the end of the lease. Of 20 s: 6 s to end in order, 1 s for the kill. */
+/**
+ * Derives the workers' deadline from the lease's expiry. A TTL of 20 s leaves 6 s for a graceful
+ * stop and 1 s for the kill.
+ */
 export function workDeadline({
   safeUntilMs,
   ttlMs,
@@ -66,7 +121,7 @@ export class CutOffWatch {
   readonly #lease: StoreLease;
   readonly #dependencies: CutOffDependencies;
   #state: State = "heard";
-  /** As a lease would last that was renewed with the last refusal. */
+  /** When the lease would expire if the last rejected request had renewed it. */
   #leftAloneUntilMs = 0;
   #guardedUntilMs = 0;
   #isGuardFailing = false;
@@ -79,7 +134,10 @@ export class CutOffWatch {
     this.#dependencies = dependencies;
   }
 
-  /** Resolves when the guard knows the first deadline: nothing may be started before. Or when the signal aborts. */
+  /**
+   * Starts the watchdog. Resolves when the guard has the first deadline, or when `signal` aborts.
+   * No worker may start before that.
+   */
   async begin(signal: AbortSignal): Promise<void> {
     while (!(await this.#tellGuard()) && !signal.aborted) {
       await delay(this.#dependencies.clock, guardAgainMs);
@@ -91,15 +149,16 @@ export class CutOffWatch {
     return workDeadline({ safeUntilMs: this.#safeUntilMs, ttlMs: this.#lease.ttlMs });
   }
 
-  /** The work may go on though the lease is over, or will be. */
+  /** Whether a rejection currently allows the workers to outlive the lease. */
   get isLeftAlone(): boolean {
     const isLonger = this.#leftAloneUntilMs > this.#lease.safeUntilMs;
     return isLonger && this.#dependencies.clock.now() < this.deadline.stopAtMs;
   }
 
   /**
-   * The store has refused this agent, and others leave its work alone. `askedAtMs`: when it was asked. What has run out
-   * before is not renewed: others may have it.
+   * Extends the deadline after a rejection that leaves the agent its claims. `askedAtMs` is when
+   * the request was sent. A deadline that has already passed is not extended, because the slots may
+   * have been reassigned.
    */
   noteLeftAlone(askedAtMs: number): void {
     if (this.#dependencies.clock.now() >= this.#safeUntilMs) return;
@@ -129,7 +188,7 @@ export class CutOffWatch {
     }
     if (this.#safeUntilMs !== this.#guardedUntilMs) void this.#tellGuard();
     const next = [stopAtMs, killAtMs].find((atMs) => atMs > now) ?? now + 1_000;
-    // Renewals are not told: they are looked for.
+    // The lease does not announce renewals, so poll for them.
     const delayMs = Math.min(next - now, 1_000, this.#lease.ttlMs / 12);
     this.#timer = clock.setTimer(Math.max(1, delayMs), () => this.#tick());
   }
@@ -146,7 +205,10 @@ export class CutOffWatch {
     return Math.max(this.#lease.safeUntilMs, this.#leftAloneUntilMs);
   }
 
-  /** False when the guard still has the last deadline, by which it would end what is well. */
+  /**
+   * Sends the current deadline to the guard. Returns false on failure. The guard then keeps the old
+   * deadline, at which it would kill healthy workers.
+   */
   async #tellGuard(): Promise<boolean> {
     const { guard, onGuardFailure } = this.#dependencies;
     this.#guardedUntilMs = this.#safeUntilMs;

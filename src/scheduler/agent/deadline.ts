@@ -1,15 +1,18 @@
-// By when the processes of an agent must be dead: what the agent writes into its folder after each renewal of its
-// lease, and the guard reads. On the clock that all processes of a machine share (src/io/time/suspend-aware-clock.ts), so that a
-// restart does not matter.
+// The deadline by which an agent's processes must be dead. The agent writes it to its data
+// directory after each lease renewal, and the guard reads it. Times are on a clock that all
+// processes of the machine share (`machineNow`), so they remain valid when the agent restarts.
 
 export interface Deadline {
-  /** Of this start of the machine: another one means that no process is left. */
+  /** Boot in which the deadline was written. After a reboot, none of the processes is left. */
   readonly bootId: string;
-  /** Milliseconds on the machine's clock. An agent that is gone does not ask them to stop: then the guard does. */
+  /**
+   * When the guard asks the processes to stop if the agent is gone, in milliseconds on the
+   * machine's clock.
+   */
   readonly stopAtMs: number;
-  /** What lives then is killed. */
+  /** When the guard kills all remaining processes. */
   readonly killAtMs: number;
-  /** Who wrote it. */
+  /** The agent process that wrote the deadline. */
   readonly agent: { readonly pid: number; readonly startTime: string };
 }
 

@@ -1,9 +1,10 @@
-// What somebody who watches an agent wants to read when an instance's state has changed: one short line, or nothing.
+// Turns a change in an instance's state into a short line for the agent's log and events, if the
+// change is worth reporting.
 
 import type { InstanceFacts } from "../instance/types.ts";
 
 export interface ChangeText {
-  /** Of the event, and for who reads the log with a program. */
+  /** Kind of the event. It is also a structured field of the log line. */
   readonly kind: "started" | "ready" | "unready" | "restarting" | "stopping" | "failed";
   readonly level: "info" | "warn";
   readonly text: string;
@@ -23,7 +24,8 @@ export function describeChange(
       return { kind: "failed", level: "warn", text: `${id} has failed${why}` };
     }
     if (after.phase === "stopping") {
-      // Without a process it is a job that is done: its result is told.
+      // This phase without a process means that the instance has finished, which is logged
+      // separately.
       const text = `stopping ${id}`;
       return after.pid === undefined ? undefined : { kind: "stopping", level: "info", text };
     }

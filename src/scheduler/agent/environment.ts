@@ -1,5 +1,5 @@
-// What an instance's processes find in their environment: the worker's variables, the values of the keys that it names,
-// and PORTAL_*. Values of secrets go nowhere but there.
+// Builds the environment of an instance from the worker's variables, the values of the keys that it
+// references, and the PORTAL_* variables. The values of secrets are passed nowhere else.
 
 import { isUtf8 } from "node:buffer";
 import type { OrderRecord } from "../model/records.ts";
@@ -9,23 +9,26 @@ export interface EnvironmentOptions {
   readonly order: OrderRecord;
   readonly fencingToken: number;
   readonly agent: string;
-  /** For the programs' own clients. */
+  /** Store endpoints for the worker's own client. */
   readonly endpoints: string;
-  /** Of the unix socket on which the agent listens. */
+  /** Path of the Unix socket on which the agent listens for this instance. */
   readonly channel: string;
 }
 
-/** Linux takes no longer "NAME=value". */
+/** Linux limits one "NAME=value" string to 128 KiB. This leaves room for the name. */
 const maxValueBytes = 131_072 - 256;
 
 const KEYS_PER_READ = 100;
 
-/** A key that the worker needs is not there, or is no text for a variable. The message says what to do. */
+/**
+ * A key that the worker needs is missing, or its value cannot be used in a variable. The message
+ * includes the remedy.
+ */
 export class EnvironmentError extends Error {
   override readonly name = "EnvironmentError";
 }
 
-/** Rejects with an EnvironmentError, or as the store does. */
+/** Returns the instance's variables. Rejects with an EnvironmentError or with the store's error. */
 export async function resolveEnvironment(
   options: EnvironmentOptions,
   store: Pick<Store, "readKeys">,
@@ -43,7 +46,7 @@ export async function resolveEnvironment(
   };
 }
 
-/** Those that the specification names. Rejects likewise. */
+/** Returns only the variables that the specification defines. Rejects like `resolveEnvironment`. */
 export async function resolveVariables(
   spec: OrderRecord["spec"],
   store: Pick<Store, "readKeys">,
@@ -57,7 +60,7 @@ export async function resolveVariables(
   return { ...spec.environment, ...resolved };
 }
 
-/** Why `value` can not be a variable's, or undefined. */
+/** Returns why `value` cannot be used in an environment variable, or undefined if it can. */
 export function refuseValue(value: Uint8Array): string | undefined {
   if (value.length > maxValueBytes) return `has ${value.length} bytes, ${maxValueBytes} fit`;
   if (value.includes(0))

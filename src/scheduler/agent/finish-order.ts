@@ -1,5 +1,5 @@
-// The last step of an order: the agent tells the store that nothing of the slot lives here any more. Until then the
-// claim stands, and nobody else gets the slot.
+// The last step of an order: the agent releases the slot after all its processes have exited. Until
+// then the claim remains, and no other agent can get the slot.
 
 import { Backoff } from "../../base/async/backoff.ts";
 import type { Logger } from "../../base/log/logger.ts";
@@ -13,17 +13,20 @@ import type { Change, Store } from "../store/store.ts";
 export interface FinishedOrder {
   readonly agent: string;
   readonly order: OrderRecord;
-  /** Of the order. Another one with the same key is none of ours. */
+  /**
+   * Create revision of the order. It distinguishes this order from a later one under the same key.
+   */
   readonly createRevision: number;
-  /** Of a job that is done; undefined for what was stopped. */
+  /** Outcome of a finished job. Undefined if the instance was stopped. */
   readonly outcome: InstanceOutcome | undefined;
 }
 
 const RETRY = { initialMs: 250, maxMs: 10_000 } as const;
 
 /**
- * Deletes order, claim and state in one transaction, with the result if there is one. Tries until the store has
- * answered or `isNeeded` says no. When a reply is lost after its commit, the order is missing the next time: done as well.
+ * Deletes the order, claim and state in one transaction, which also stores the result, if any.
+ * Retries until the store responds or `isNeeded` returns false. If a response is lost after the
+ * commit, the retry finds the order missing and changes nothing.
  */
 export async function finishOrder(
   finished: FinishedOrder,

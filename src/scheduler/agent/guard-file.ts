@@ -1,4 +1,5 @@
-// Which process guards a data folder: written by the agent that has started it, read by both.
+// Identifies the guard process of a data directory. The agent writes the file, and both the agent
+// and the guard read it.
 
 import type { ProcessIdentity } from "../../io/process/processes.ts";
 

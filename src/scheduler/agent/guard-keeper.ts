@@ -1,5 +1,5 @@
-// The agent's side of its guard: writes the deadline down where the guard reads it, and sees to it that there is a
-// guard, whoever has ended it.
+// The agent's side of the guard. It writes the deadline to the file that the guard reads, and
+// starts a new guard process whenever none is running.
 
 import { join } from "node:path";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
@@ -23,13 +23,13 @@ export interface GuardKeeperDependencies {
   readonly clock: Clock;
 }
 
-/** It does next to nothing: no room for garbage. */
+/** The guard allocates very little, so its heap is kept small. */
 const NODE_FLAGS = ["--max-old-space-size=32", "--max-semi-space-size=1"];
 
 export class GuardKeeper implements Guard {
   readonly #options: GuardKeeperOptions;
   readonly #dependencies: GuardKeeperDependencies;
-  /** One at a time, in their order: the last deadline is the one that stands. */
+  /** Serializes updates, so that the most recent deadline is written last. */
   readonly #turns = new SerialQueue();
 
   constructor(options: GuardKeeperOptions, dependencies: GuardKeeperDependencies) {
@@ -62,7 +62,8 @@ export class GuardKeeper implements Guard {
     try {
       await writeTextFile(disk, path, text);
     } catch {
-      // A full disk has no room for another file, but for this one: by the old deadline the guard would end what is well.
+      // A full disk has no space for a temporary file, so overwrite in place. With the old
+      // deadline, the guard would kill healthy workers.
       await overwrite(disk, path, text);
     }
   }
@@ -74,7 +75,7 @@ export class GuardKeeper implements Guard {
     if (current && (await processes.startTimeOf(current.pid)) === current.startTime) return;
     const guard = await processes.spawn({
       command: [...installation.commandOf("agent/guard-process", NODE_FLAGS), dataFolder],
-      // Nothing of the agent's: it may hold passwords.
+      // Do not pass on the agent's environment, which may contain passwords.
       environment: { PATH: process.env.PATH ?? "" },
       outputPath: this.#path("guard.log"),
     });
@@ -88,7 +89,10 @@ export class GuardKeeper implements Guard {
   }
 }
 
-/** Who reads it meanwhile may see a piece of both texts, and reads again. */
+/**
+ * Overwrites a file in place. A concurrent reader may see a mix of the old and new text, and must
+ * then retry.
+ */
 async function overwrite(disk: Disk, path: string, text: string): Promise<void> {
   const file = await disk.open(path, "read-write");
   try {

@@ -1,6 +1,6 @@
-// The program that an agent starts as its guard:
+// Entry point of the guard process, which the agent starts.
 //
-//   node guard-process.js DATA-FOLDER
+//     node guard-process.js DATA-DIRECTORY
 
 import { guard } from "./guard.ts";
 

@@ -1,6 +1,7 @@
-// The guard: a small process of its own that ends an agent's workers in time when the agent can not, because it was
-// killed, stands still, or hangs. It believes nothing but the deadline in the data folder, and reads it again before it
-// acts. Ends by itself when the agent is gone and nothing is left to watch, or when another guard has its place.
+// The guard is a small, separate process that stops an agent's workers in time when the agent has
+// been killed, paused or has hung. It relies only on the deadline in the data directory, and reads
+// it again before every action. It exits when the agent is gone and no worker needs guarding, or
+// when another guard has replaced it.
 
 import { join } from "node:path";
 import { systemDisk } from "../../io/disk/disk.ts";
@@ -14,15 +15,15 @@ import { DEADLINE_FILE, type Deadline, parseDeadline } from "./deadline.ts";
 import { GUARD_FILE, parseGuard } from "./guard-file.ts";
 import { killAll, readRuns, treeOf } from "./leftovers.ts";
 
-/** How soon it notices that there is nothing to do any more. */
+/** Poll interval while no deadline is due. It bounds how long an unneeded guard lingers. */
 const lookMs = 2_000;
-/** After the deadline. */
+/** Poll interval once the stop deadline has passed, or after an error. */
 const lookCloselyMs = 250;
 
 const processes = systemProcesses();
 const machine = { disk: systemDisk, processes };
 
-/** Resolves when it is not needed any more. */
+/** Guards the workers of a data directory. Resolves when the guard is no longer needed. */
 export async function guard(dataFolder: string): Promise<void> {
   const trees: Trees = new Map();
   for (;;) {
@@ -30,7 +31,8 @@ export async function guard(dataFolder: string): Promise<void> {
     try {
       waitMs = await look(dataFolder, trees);
     } catch {
-      // No open file is to be had, a disk fails, half is written: whoever it guards may still live.
+      // File descriptors may be exhausted, the disk may fail, or the file may be half written.
+      // Workers may still be alive, so retry.
       waitMs = lookCloselyMs;
     }
     if (waitMs === undefined) return;
@@ -38,10 +40,16 @@ export async function guard(dataFolder: string): Promise<void> {
   }
 }
 
-/** By founder. Kept while they are watched, since they know whom they have asked to end. */
+/**
+ * Process trees by session leader. They are kept between polls, because they remember which
+ * processes were already signalled.
+ */
 type Trees = Map<string, ProcessTree>;
 
-/** Does what is due. Returns when to look again; undefined when there is nothing to guard any more. */
+/**
+ * Enforces the deadline once. Returns the delay until the next poll, or undefined if nothing is
+ * left to guard.
+ */
 async function look(dataFolder: string, trees: Trees): Promise<number | undefined> {
   const deadline = await readDeadline(dataFolder);
   if (deadline === undefined || (await isReplaced(dataFolder))) return undefined;
@@ -57,7 +65,7 @@ async function look(dataFolder: string, trees: Trees): Promise<number | undefine
   const mustEnd = living.filter(({ whenCutOff }) => whenCutOff === "stop").map(({ tree }) => tree);
   if (now >= killAtMs) {
     const isDone = await killAll(mustEnd, systemClock);
-    // Those that may run on need no guard.
+    // Any remaining workers have `whenCutOff: run-on` and need no guard.
     if (isDone && !isAgentAlive) return undefined;
   } else if (now >= stopAtMs) {
     await Promise.all(mustEnd.map((tree) => tree.end(now, killAtMs)));
@@ -81,7 +89,10 @@ async function findLiving(dataFolder: string, trees: Trees) {
   return runs.filter((_, at) => living[at]?.length);
 }
 
-/** Undefined when there is nothing to watch: the agent has ended in order, or the machine was started again. */
+/**
+ * Reads the deadline. Returns undefined if the agent has shut down cleanly or the machine has
+ * rebooted.
+ */
 async function readDeadline(dataFolder: string): Promise<Deadline | undefined> {
   const text = await readTextFile(systemDisk, join(dataFolder, DEADLINE_FILE));
   if (text === undefined) return undefined;

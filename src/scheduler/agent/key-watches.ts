@@ -1,5 +1,5 @@
-// The keys whose values the workers of this agent have as their configuration. Each is watched once, however many
-// instances want it, and only as long as one does.
+// Watches the configuration keys of this agent's workers. Each key has one watch, which is shared
+// by all instances that use the key and closed with the last of them.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { LiveView } from "../../client/live-view.ts";
@@ -14,7 +14,10 @@ interface Watched {
 
 type Values = Readonly<Record<string, string>>;
 
-/** The keys that begin with the name of a watched one are read with it. */
+/**
+ * Size limit of one watch. The watch covers a prefix, so it also loads the keys that start with the
+ * watched key.
+ */
 const maxBytes = 16 * 1024 * 1024;
 
 export class KeyWatches {
@@ -30,8 +33,9 @@ export class KeyWatches {
   }
 
   /**
-   * `variables` says which key is the value of which variable, `current` what they were. Calls `onChange` with all of
-   * them when one has another value; a key that is deleted keeps its last. Returns what ends it.
+   * Watches the keys in `variables`, which maps variable names to keys. `current` holds the initial
+   * values. Calls `onChange` with all values when any of them changes. A deleted key keeps its last
+   * value. Returns a function that unsubscribes.
    */
   follow(
     variables: Readonly<Record<string, string>>,

@@ -1,5 +1,5 @@
-// Process groups that run.json files name: found again by whoever comes later, and ended. What the file says is only
-// believed as far as the machine confirms it: a pid may belong to somebody else by now.
+// Finds and kills the processes that run.json files name, for the guard and for a restarted agent.
+// Each record is verified against the process table, because its pid may have been reused.
 
 import { join } from "node:path";
 import type { Logger } from "../../base/log/logger.ts";
@@ -17,12 +17,12 @@ const lookAgainMs = 20;
 const patienceMs = 10_000;
 const controlGroups = systemControlGroups();
 
-/** What a run.json says, and the instance's folder in which it lies. */
+/** The contents of a run.json, and the instance directory that contains it. */
 export interface FoundRun extends RunRecord {
   readonly folder: string;
 }
 
-/** What the processes that an agent has started say of themselves, dead ones too. */
+/** Reads all run.json files in a data directory, including those of dead processes. */
 export async function readRuns(disk: Disk, dataFolder: string): Promise<FoundRun[]> {
   const runs: FoundRun[] = [];
   const root = join(dataFolder, INSTANCES_FOLDER);
@@ -41,7 +41,7 @@ async function readRun(disk: Disk, folder: string): Promise<RunRecord | undefine
   return text === undefined ? undefined : parseRunRecord(text);
 }
 
-/** False when a later run has the folder, or nobody. */
+/** Whether the directory's run.json still names this run. */
 async function hasFolder({ folder, pid, startTime }: FoundRun, disk: Disk): Promise<boolean> {
   const current = await readRun(disk, folder);
   return current?.pid === pid && current.startTime === startTime;
@@ -56,7 +56,10 @@ export function treeOf(run: FoundRun, { processes }: RunsDependencies): ProcessT
   return new ProcessTree({ record: run, folder: run.folder }, { processes, controlGroups });
 }
 
-/** Resolves when nothing of them lives; false when that takes too long. Each look at the machine serves all. */
+/**
+ * Kills the trees and waits until they are dead. Returns false on timeout. The trees are polled
+ * together, so that they share each read of the process table.
+ */
 export async function killAll(trees: readonly ProcessTree[], clock: Clock): Promise<boolean> {
   const killAtMs = clock.now();
   while (clock.now() < killAtMs + patienceMs) {
@@ -72,7 +75,7 @@ export interface LeftoversDependencies extends RunsDependencies {
   readonly log: Logger;
 }
 
-/** What runs of an earlier agent in a data folder. */
+/** Kills the processes that an earlier agent left running in a data directory. */
 export class Leftovers {
   readonly #dataFolder: string;
   readonly #dependencies: LeftoversDependencies;
@@ -82,12 +85,15 @@ export class Leftovers {
     this.#dependencies = dependencies;
   }
 
-  /** Kills those that must not run without a lease. Rejects when one does not die. */
+  /** Kills the runs that must not outlive the lease. Rejects if one of them does not die. */
   async endUnguarded(): Promise<void> {
     await this.#end((run) => run.whenCutOff === "stop");
   }
 
-  /** Kills those that nobody wants; asks when it has seen what there is. */
+  /**
+   * Kills the runs for which `isWanted` returns false. It is called only after the run records have
+   * been read.
+   */
   async endAllBut(isWanted: (run: RunRecord) => boolean): Promise<void> {
     await this.#end((run) => !isWanted(run));
   }
@@ -108,7 +114,7 @@ export class Leftovers {
     }
     for (const { controlGroup } of trees) await controlGroup?.remove();
     for (const run of runs) {
-      // While others took their time to die, the next run may have begun there.
+      // A new run may have started in this directory while the other processes were dying.
       if (await hasFolder(run, disk)) await disk.remove(join(run.folder, RUN_FILE));
     }
   }

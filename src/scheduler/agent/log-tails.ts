@@ -1,6 +1,8 @@
-// Copies the last lines of each log into the store: so the log of an instance that is gone is found, and something of it can
-// be read when this machine is lost. Every copy stays in the store's history until that is compacted, so they have a budget.
-// Nothing else depends on them: what can not be written is tried again.
+// Copies the last lines of each log into the store. These records locate the log of an instance
+// that is gone, and remain readable if this machine is lost.
+//
+// Every copy stays in the store's history until compaction, so writes are rate-limited. Nothing
+// else depends on them, and failed writes are retried.
 
 import { join } from "node:path";
 import type { Logger } from "../../base/log/logger.ts";
@@ -25,27 +27,27 @@ type Slot = Pick<TailRecord, "worker" | "slot">;
 type Source = Pick<Instance, "readTail">;
 
 const lookMs = 2_000;
-/** Logs that are read at one look; the others have their turn at the next ones. */
+/** Number of logs read in one poll. The logs take turns. */
 const LOGS_PER_LOOK = 10;
 const leaseMs = 7 * 86_400_000;
 const renewMs = 3_600_000;
-/** The end of an instance, or of the agent, waits so long for the store. */
+/** Longest time that stopping an instance or the agent waits for the store. */
 const patienceMs = 2_000;
 const TAILS_PER_COMMIT = 25;
-/** While the store takes none; then further ones are left out. */
+/** Maximum number of tails queued while writes fail. Further tails are dropped. */
 const maxUnwritten = 2_000;
-/** 8.6 MB a day, for instances that run, and as much for those that end. */
+/** Token bucket that allows 8.6 MB a day. Running and finished instances each have their own. */
 const budget = { bytesPerMs: 0.1, bytesMax: 512 * 1024 } as const;
 
 export class LogTails {
   readonly #agent: string;
   readonly #dependencies: LogTailsDependencies;
-  /** By key, in the order of their turns. */
+  /** Logs of running instances by key, in round-robin order. */
   readonly #followed = new Map<
     string,
     { readonly slot: Slot; readonly source: Source; copied?: string }
   >();
-  /** By key; undefined is to be deleted. */
+  /** Pending writes by key. An undefined value is a deletion. */
   readonly #unwritten = new Map<string, string | undefined>();
   readonly #bytesLeft = { running: budget.bytesMax, ended: budget.bytesMax };
   #lease: bigint | undefined;
@@ -65,7 +67,7 @@ export class LogTails {
     this.#followed.set(this.#keyOf(slot), { slot, source });
   }
 
-  /** Nothing more is written to this log. `flush` tells when the store knows. */
+  /** Queues the final tail of a log. Call `flush` to wait for the write. */
   async finish(slot: Slot, source: Source, end: NonNullable<TailRecord["end"]>): Promise<void> {
     this.#followed.delete(this.#keyOf(slot));
     const tail = await source.readTail();
@@ -73,12 +75,12 @@ export class LogTails {
     else this.#put(slot, { lines: [], ...(tail.errorLines && { errorLines: [] }) }, end);
   }
 
-  /** Its files are gone. */
+  /** Deletes the tail record of a log whose files have been removed. */
   forget(slot: Slot): void {
     this.#note(this.#keyOf(slot), undefined);
   }
 
-  /** Never rejects, and does not wait long. */
+  /** Writes the pending tails, waiting at most `flushTimeoutMs`. Never rejects. */
   async flush(): Promise<void> {
     if (this.#isFailing || this.#unwritten.size === 0) return;
     await waitAtMost(this.#dependencies.clock, patienceMs, this.#writeInTurn());
@@ -119,7 +121,7 @@ export class LogTails {
     await this.#writeInTurn();
   }
 
-  /** Returns its bytes. */
+  /** Queues a tail record and returns its size in bytes. */
   #put({ worker, slot }: Slot, tail: LogTail, end?: TailRecord["end"]): number {
     const at = Math.round(this.#dependencies.clock.wallNow());
     const value = JSON.stringify({
@@ -146,7 +148,7 @@ export class LogTails {
         if (!this.#isFailing)
           this.#dependencies.log.debug("cannot copy last lines into the store", { error });
         this.#isFailing = true;
-        this.#renewAtMs = 0; // The lease may be gone.
+        this.#renewAtMs = 0; // The lease may have expired.
       });
     return this.#writing;
   }
@@ -169,7 +171,7 @@ export class LogTails {
     this.#isFailing = false;
   }
 
-  /** Also that of an earlier agent of this folder. */
+  /** Renews the tails' lease, which an earlier agent in this directory may have created. */
   async #renewLease(): Promise<void> {
     const { store, disk, clock } = this.#dependencies;
     const saved = (await readTextFile(disk, this.#leaseFile)) ?? "";

@@ -1,4 +1,5 @@
-// The agent's record in the store: written anew every ten seconds, with how much of the machine is in use.
+// Rewrites the agent's record in the store every ten seconds, with the machine's current resource
+// usage.
 
 import type { Machine } from "../../io/runtime/machine-stats.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
@@ -12,7 +13,7 @@ export interface MachineOptions {
   readonly identity: string;
   readonly version: string;
   readonly labels: Readonly<Record<string, string>>;
-  /** Kept free of workers: not counted as what the machine has. */
+  /** Cores that are withheld from workers. They are subtracted from the reported capacity. */
   readonly reserveCpu: number;
   readonly reserveMemoryBytes: number;
 }
@@ -44,9 +45,11 @@ export interface MachineReportDependencies {
   readonly store: Pick<Store, "commit">;
   readonly clock: Clock;
   readonly record: () => AgentRecord;
-  /** Before each report. */
+  /** Called before each report. */
   readonly onTime: (record: AgentRecord) => void;
-  /** Somebody has deleted or replaced the record: the agent's work is not its own any more. */
+  /**
+   * Called if the agent's record was deleted or replaced. The agent then no longer owns its slots.
+   */
   readonly onDisowned: () => void;
 }
 
@@ -84,7 +87,7 @@ export class MachineReport {
       const { committed } = await store.commit([{ key, createRevision }], [change]);
       if (!committed && !this.#isClosed) onDisowned();
     } catch {
-      // The next one tells as much; how long the agent may go on without is the lease's matter.
+      // The next report supersedes this one. The lease watchdog handles a lasting loss of contact.
     }
   }
 }

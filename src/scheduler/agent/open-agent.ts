@@ -1,4 +1,5 @@
-// An agent on the machine as it is: its data folder locked, its guard, its processes and sockets.
+// Creates an Agent on the real machine, with a locked data directory, a guard, and real processes
+// and sockets.
 
 import { randomBytes } from "node:crypto";
 import { join, resolve } from "node:path";
@@ -20,22 +21,25 @@ import { Leftovers } from "./leftovers.ts";
 import { channelsIn } from "./worker-channel.ts";
 
 export interface OpenAgentOptions extends AgentOptions {
-  /** Created when it is missing. One agent has it at a time. */
+  /** Data directory, created if missing. Only one agent can use it at a time. */
   readonly dataFolder: string;
-  /** What workers inherit, less what is meant for Portal itself. */
+  /** Environment that workers inherit, after Portal's own variables are removed. */
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** Whether it may become the one that plans for the cluster. */
+  /** Whether this agent campaigns to become the cluster's planner. */
   readonly plans: boolean;
 }
 
 export interface OpenAgentDependencies {
   readonly store: Store;
   readonly log: Logger;
-  /** The one by which the store's leases count. */
+  /** Must be the clock that the store's leases use. */
   readonly clock?: Clock;
 }
 
-/** Rejects with FAILED_PRECONDITION when another process has the data folder. It is free when the agent has ended. */
+/**
+ * Starts an agent. Rejects with FAILED_PRECONDITION if another process has locked the data
+ * directory. The lock is released when the agent exits.
+ */
 export async function openAgent(
   options: OpenAgentOptions,
   dependencies: OpenAgentDependencies,
@@ -69,7 +73,8 @@ export async function openAgent(
       guard: new GuardKeeper({ dataFolder }, common),
       leftovers: new Leftovers(dataFolder, { ...common, log }),
       openChannel: async (channel) => {
-        // Workers of other users have to come through to their sockets.
+        // Workers that run as other users must be able to traverse the directories above their
+        // sockets.
         if (channel.isForOthers) await Promise.all([dataFolder, channels].map(allowTraversal));
         const opened = await openChannel(channel);
         if (!channel.isForOthers) await restrictToOwner(opened.path);

@@ -1,5 +1,6 @@
-// How an agent gets its name in the store: by the lease that an earlier process of the same data folder has left, or
-// anew. Anew means that others may have its work already, so what an earlier process has left running ends first.
+// Registers an agent's name in the store. The agent resumes the lease of an earlier process in the
+// same data directory if it can, and otherwise takes a new lease. In the second case its slots may
+// have been reassigned, so it first kills the processes that were left running.
 
 import type { Logger } from "../../base/log/logger.ts";
 import type { Clock } from "../../io/time/clock.ts";
@@ -14,7 +15,7 @@ import type { AgentFolder } from "./agent-folder.ts";
 export interface RegistrationOptions {
   readonly name: string;
   readonly leaseTtlMs: number;
-  /** See AgentOptions. */
+  /** See `AgentOptions.user`. */
   readonly user?: string | undefined;
 }
 
@@ -24,29 +25,39 @@ export interface RegistrationDependencies {
   readonly log: Logger;
   readonly folder: AgentFolder;
   readonly record: () => AgentRecord;
-  /** Kills what must not go on without a lease; resolves when it is dead. */
+  /** Kills the processes that must not outlive the lease, and resolves when they are dead. */
   readonly endLeftovers: () => Promise<void>;
   readonly signal: AbortSignal;
 }
 
 export interface Registration {
   readonly lease: StoreLease;
-  /** Of the agent's record: while it stands, the agent's orders are its own. */
+  /**
+   * Create revision of the agent's record. The agent owns its orders as long as that record exists.
+   */
   readonly createRevision: number;
-  /** The lease was taken up, and nobody else had a right to the agent's work meanwhile. */
+  /**
+   * True if the previous lease was resumed, which means that the agent owned its slots throughout.
+   */
   readonly isResumed: boolean;
 }
 
-/** Another agent, which lives, has the name. */
+/** Another live agent is registered under the same name. */
 export class NameTakenError extends Error {
   override readonly name = "NameTakenError";
 }
 
 const lookAgainMs = 500;
-/** A living agent writes its record more often than this (see machine-report.ts). */
+/**
+ * A record that is unchanged for this long belongs to a dead agent. A live agent rewrites it every
+ * 10 s (see machine-report.ts).
+ */
 const silentMs = 25_000;
 
-/** Rejects with a NameTakenError, or as the store does when it can not be reached: try again then. */
+/**
+ * Registers the agent. Rejects with a NameTakenError, or with the store's error, after which the
+ * caller should retry.
+ */
 export async function register(
   options: RegistrationOptions,
   dependencies: RegistrationDependencies,
@@ -59,7 +70,8 @@ async function resume(
   { store, folder, record, endLeftovers }: RegistrationDependencies,
 ): Promise<Registration | undefined> {
   const saved = await folder.readLease();
-  // No process outlives its machine's end: there is nothing to keep then, and somebody else may hold the lease.
+  // No process survives a reboot, so there is nothing to keep. The directory may also be a copy,
+  // whose lease another agent holds.
   if (saved === undefined || !saved.isOfThisBoot) return undefined;
   const lease = await store.resumeLease(saved.id);
   if (lease === undefined) return undefined;
@@ -78,14 +90,15 @@ async function resume(
         return { lease, createRevision, isResumed: true };
       }
     }
-    // The record is gone, or this is to be another agent. What runs under the lease ends before it: with the lease others
-    // get the work.
+    // The record is gone, or the agent has a new name. Kill the old processes before the lease
+    // ends, because their slots are then reassigned.
     await endLeftovers();
   } catch (error) {
     lease.release();
     throw error;
   }
-  // Under another name this may be a copy of a folder whose agent lives: that one's lease is not ours to end.
+  // If the name differs, this directory may be a copy of a live agent's. That agent's lease must
+  // not be revoked.
   if (saved.agent === name) await lease.revoke();
   else lease.release();
   return undefined;
@@ -97,12 +110,13 @@ async function registerAnew(
 ): Promise<Registration> {
   const { store, folder, record, endLeftovers } = dependencies;
   const refusedAs = await refusedBefore(name, folder);
-  // Whom the planner has left alone still has its claims: once it is registered, its orders say what may live.
+  // A rejected agent may have kept its claims. Its orders decide which processes stay, once it has
+  // registered.
   if (refusedAs === undefined) await endLeftovers();
   await untilFree(name, dependencies);
   const lease = await store.grantLease(leaseTtlMs);
   try {
-    // First, so that whoever comes after a crash finds it.
+    // Save the lease before registering, so that the next agent finds it after a crash.
     await folder.writeLease({ agent: name, id: lease.id, refusedAs });
     const key = keys.agent(name);
     const change = { put: key, value: JSON.stringify(record()), lease: lease.id };
@@ -115,7 +129,7 @@ async function registerAnew(
       return { lease, createRevision: revision, isResumed: false };
     }
   } catch (error) {
-    // It may be registered: the next attempt finds out by the lease that is written down.
+    // The commit may have succeeded. The next attempt finds out through the saved lease.
     lease.release();
     throw error;
   }
@@ -123,15 +137,19 @@ async function registerAnew(
   throw new NameTakenError(takenText(name, await readAgent(name, store)));
 }
 
-/** As whom the last agent of this folder was refused, if what it has left running may live. */
+/**
+ * Returns the user as which this directory's previous agent was rejected, if its processes may
+ * still be alive.
+ */
 async function refusedBefore(name: string, folder: AgentFolder): Promise<string | undefined> {
   const saved = await folder.readLease();
   return saved?.agent === name && saved.isOfThisBoot ? saved.refusedAs : undefined;
 }
 
 /**
- * Waits while the record of an agent is there that does not move: its lease may just not have run out yet. One that was
- * written from this folder since the machine started is removed at once: no other process can hold it.
+ * Waits until no record holds the name. An unchanging record may belong to a dead agent whose lease
+ * has not expired yet. A record written from this directory since boot is deleted immediately,
+ * because no other process can own it.
  */
 async function untilFree(name: string, dependencies: RegistrationDependencies): Promise<void> {
   const { store, clock, log, folder, signal } = dependencies;

@@ -1,5 +1,5 @@
-// Answers questions that come through the store: in chunks on the reader's lease, and never more than four that the reader
-// has not taken. Nothing of an answer stays in memory.
+// Serves requests that arrive through the store. A response is written in chunks on the reader's
+// lease, with at most four unread chunks at a time. Responses are streamed, not buffered.
 
 import { gzipSync } from "node:zlib";
 import type { z } from "zod";
@@ -13,9 +13,12 @@ import { recordOf } from "../store/record.ts";
 import type { Change, Entry, KeyChange, Store } from "../store/store.ts";
 
 export interface Piece {
-  /** From 1 byte to 64 KiB. */
+  /** Between 1 byte and 64 KiB. */
   readonly bytes: Uint8Array;
-  /** Noted in the request, for an agent that is started again. */
+  /**
+   * Log position after this chunk. It is saved in the request, so that a restarted agent can
+   * resume.
+   */
   readonly position?: number | undefined;
 }
 
@@ -24,7 +27,7 @@ type Pieces = AsyncIterable<Piece> | Iterable<Piece>;
 export interface RequestsOptions<Request> {
   readonly prefix: string;
   readonly schema: z.ZodType<Request>;
-  /** `signal`: the reader has left. */
+  /** Produces the response. `signal` aborts when the reader has gone. */
   readonly answer: (request: Request, signal: AbortSignal) => Pieces;
 }
 
@@ -43,7 +46,10 @@ export class Requests<Request extends AgentRequest> {
   readonly #dependencies: RequestsDependencies;
   readonly #view: LiveView;
   readonly #readers = new Map<string, AbortController>();
-  /** Keys of requests that were seen, as long as they are there: what is put to them then is our own note. */
+  /**
+   * Keys of the existing requests that were already seen. Later puts to these keys are this agent's
+   * own position updates.
+   */
   readonly #seen = new Set<string>();
 
   constructor(options: RequestsOptions<Request>, dependencies: RequestsDependencies) {
@@ -81,7 +87,7 @@ export class Requests<Request extends AgentRequest> {
         : this.#options.answer(request, abort.signal);
       await write(entry, request, pieces, abort.signal, this.#dependencies);
     } catch (error) {
-      // Most often the reader has gone, and his lease with him.
+      // Usually the reader has gone, and its lease has ended.
       if (!abort.signal.aborted) this.#dependencies.log.debug("cannot answer a reader", { error });
     } finally {
       if (this.#readers.get(key) === abort) this.#readers.delete(key);
@@ -119,7 +125,7 @@ async function write(
   try {
     await unread.ready;
     for await (const piece of pieces) {
-      // What was written counts as unread, also before the watch has told of it.
+      // Wait until the view contains the new chunk, so that it is counted as unread.
       await unread.reaches(await put(piece));
       while (unread.under(prefix).size >= maxUnread && !signal.aborted) await wakeup.wait();
       if (signal.aborted) return;

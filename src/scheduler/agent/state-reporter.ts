@@ -1,5 +1,6 @@
-// Tells the store how the instances fare: what has changed within a quarter of a second goes into one transaction, on
-// the agent's lease. Each state is bound to its order, so that none is left behind by one that is over.
+// Writes the states of instances to the store, on the agent's lease. Changes within 250 ms are
+// batched into one transaction. Each write is conditional on its order, so a finished order leaves
+// no state behind.
 
 import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import type { Logger } from "../../base/log/logger.ts";
@@ -21,13 +22,16 @@ export interface StateReporterDependencies {
 
 const gatherMs = 250;
 const retryMs = 1_000;
-/** Each takes a condition and a change, of a hundred. */
+/** Each state needs one condition and one change, and a transaction allows 100 in total. */
 const STATES_PER_COMMIT = 50;
 
 export class StateReporter {
   readonly #options: StateReporterOptions;
   readonly #dependencies: StateReporterDependencies;
-  /** By slot, since a transaction takes one state of each. */
+  /**
+   * Assignments with unreported changes, by instance id. A transaction can write each key only
+   * once.
+   */
   readonly #changed = new Map<string, Assignment>();
   readonly #reported = new WeakMap<Assignment, string>();
   readonly #wakeup: AutoResetEvent;
@@ -40,13 +44,13 @@ export class StateReporter {
     void this.#run();
   }
 
-  /** The assignment's state is to be told. */
+  /** Queues the assignment's state to be reported. */
   note(assignment: Assignment): void {
     this.#add(assignment);
     this.#wakeup.set();
   }
 
-  /** It is over: there is nothing to tell any more. */
+  /** Discards any pending report of a finished assignment. */
   forget(assignment: Assignment): void {
     if (this.#changed.get(assignment.id) === assignment) this.#changed.delete(assignment.id);
   }
@@ -62,7 +66,7 @@ export class StateReporter {
     let isFailing = false;
     while (!this.#isClosed) {
       if (this.#changed.size === 0) await this.#wakeup.wait();
-      // The first change goes out at once; those that follow gather meanwhile.
+      // The first change is sent immediately. Later changes accumulate during the pause.
       const batch = [...this.#changed.values()].slice(0, STATES_PER_COMMIT);
       for (const { id } of batch) this.#changed.delete(id);
       try {
@@ -70,7 +74,7 @@ export class StateReporter {
         isFailing = false;
         await pause.wait(gatherMs);
       } catch (error) {
-        // Once: it may go on for as long as the cluster is away.
+        // Log only once, because the failures continue as long as the cluster is unreachable.
         if (!isFailing) log.warn("cannot tell how workers fare, trying again", { error });
         isFailing = true;
         for (const assignment of batch) this.#add(assignment);
@@ -79,7 +83,10 @@ export class StateReporter {
     }
   }
 
-  /** The slot may have been given away and come back while news were on their way: the later order counts. */
+  /**
+   * Queues an assignment. If the slot got a new order while a report was in flight, the newer order
+   * wins.
+   */
   #add(assignment: Assignment): void {
     const { id, createRevision } = assignment;
     const other = this.#changed.get(id);
@@ -105,7 +112,7 @@ export class StateReporter {
     const { committed } = await this.#dependencies.store.commit(conditions, changes);
     if (committed) for (const { assignment, value } of news) this.#reported.set(assignment, value);
     else if (news.length > 1) {
-      // One of the orders is over: the others are told one by one.
+      // One of the orders no longer exists. Report each state in its own transaction.
       for (const { assignment } of news) await this.#report([assignment]);
     }
   }

@@ -1,5 +1,6 @@
-// What this machine, and each worker on it, has used during the last day. Written to the data folder every five minutes
-// and at the end, for the next agent; what can not be written or read there is a gap, and no more.
+// Records the CPU and memory usage of this machine and of each worker on it for the last day. The
+// history is saved to the data directory every five minutes and at shutdown. A failed read or write
+// only causes a gap in the history.
 
 import { join } from "node:path";
 import { z } from "zod";
@@ -13,10 +14,13 @@ const seriesSchema = z.object({ hour: usagePointsSchema, day: usagePointsSchema 
 type Series = z.output<typeof seriesSchema>;
 type Reading = Pick<StateRecord, "cpuUsed" | "memoryBytes">;
 
-/** No worker's name. */
+/** Name of the machine's own series. It is not a valid worker name. */
 const MACHINE = "_machine";
 const SUFFIX = ".json";
-/** Further workers have no history until others have been gone for a day. */
+/**
+ * Maximum number of series. Further workers have no history until an old series expires, after a
+ * day without readings.
+ */
 const maxSeries = 1_000;
 const keptMs = usageSpans.day.stepMs * usageSpans.day.steps;
 
@@ -34,7 +38,7 @@ export class UsageHistory {
     this.#disk = disk;
     this.#clock = clock;
     this.#savedMs = clock.now();
-    // A file that can not be read costs the plots their past, and nothing else.
+    // If a file cannot be read, the history starts empty.
     this.#turn = this.#load().catch(() => undefined);
   }
 
@@ -47,7 +51,7 @@ export class UsageHistory {
     if (this.#clock.now() - this.#savedMs >= usageSpans.day.stepMs) void this.save();
   }
 
-  /** Of all instances at one time. */
+  /** Records one reading for each worker, summed over its instances. */
   noteInstances(states: readonly (Reading & { readonly worker: string })[]): void {
     const sums = new Map<string, Reading>();
     for (const { worker, cpuUsed, memoryBytes } of states) {
@@ -68,10 +72,10 @@ export class UsageHistory {
     return this.#series.get(worker)?.[span] ?? [];
   }
 
-  /** Never rejects. */
+  /** Writes the changed series to disk. Never rejects. */
   save(): Promise<void> {
     this.#savedMs = this.#clock.now();
-    // The figures stay in memory, and the next save writes all of them.
+    // After a failure the readings remain in memory, and a later save writes them.
     this.#turn = this.#turn.then(() => this.#write()).catch(() => undefined);
     return this.#turn;
   }
@@ -89,7 +93,7 @@ export class UsageHistory {
         0,
         0,
       ];
-      // Later ones are of a clock that was set back since.
+      // Drop points that lie in the future, which exist if the clock was set back.
       series[span] = series[span].filter(([begin]) => begin < at).slice(1 - usageSpans[span].steps);
       const cores = Number(((mean * count + cpuUsed) / (count + 1)).toFixed(5));
       series[span].push([at, cores, Math.max(most, memoryBytes), count + 1]);

@@ -1,5 +1,6 @@
-// The unix socket on which an instance's processes talk to the agent: one JSON object a line, both ways. Whoever
-// connects is taken for the instance, so each has a socket of its own, whose name nobody else can know.
+// The Unix socket on which an instance's processes talk to the agent, with one JSON object per line
+// in both directions. Any client of the socket is trusted to be the instance, so each instance has
+// its own socket with an unguessable name.
 
 import { createHash } from "node:crypto";
 import { join } from "node:path";
@@ -9,18 +10,18 @@ import type { Connection, Network, NetworkListener } from "../../io/net/network.
 import type { AgentMessage, WorkerMessage } from "../instance/types.ts";
 
 export interface ChannelOptions {
-  /** The same name gets the same path, also from an agent that was started again. */
+  /** Determines the socket's path, which stays the same when the agent restarts. */
   readonly name: string;
-  /** The processes run as another user than the agent. */
+  /** Whether the processes run as a different user than the agent. */
   readonly isForOthers: boolean;
   readonly onMessage: (message: WorkerMessage) => void;
 }
 
 export interface WorkerChannel {
   readonly path: string;
-  /** To all that are connected. */
+  /** Sends a message to all connected processes. */
   send(message: AgentMessage): void;
-  /** Sends the configuration, now and to all who connect later. */
+  /** Sends the configuration to all current and future connections. */
   configure(values: Readonly<Record<string, string>>): void;
   close(): Promise<void>;
 }
@@ -43,14 +44,14 @@ const messageSchema = z.union([
 
 const maxLineBytes = 64 * 1024;
 const maxConnections = 64;
-/** What a worker has not read yet. */
+/** Maximum amount of output that is queued for a worker that does not read. */
 const maxUnreadBytes = 1024 * 1024;
-/** What the operating system takes as a socket's path, less the byte at its end. */
+/** The operating system's limit for a socket path, excluding the terminating zero byte. */
 const maxPathBytes = process.platform === "linux" ? 107 : 103;
 
 /**
- * Sockets are made in `folder`; `secret` is what makes their names unknown to others. Throws when the folder's path is
- * too long for a socket.
+ * Returns a function that opens sockets in `folder`. `secret` makes their names unguessable. Throws
+ * if the directory's path is too long for a socket.
  */
 export function channelsIn(
   options: { readonly folder: string; readonly secret: string },
@@ -88,7 +89,7 @@ class SocketChannel implements WorkerChannel {
   }
 
   async listen(network: Network): Promise<void> {
-    // An agent that was killed has left it.
+    // Remove any socket that a killed agent left behind.
     await this.#disk.remove(this.path);
     const { path } = this;
     const isOpenToAll = this.#options.isForOthers;
@@ -119,7 +120,10 @@ class SocketChannel implements WorkerChannel {
   }
 }
 
-/** One connection. Whoever sends lines that are too long, or does not read, is cut off and may connect again. */
+/**
+ * One connection to a worker process. It is closed if the worker sends an overlong line or stops
+ * reading. The worker may reconnect.
+ */
 class Speaker {
   readonly #connection: Connection;
   readonly #onMessage: (message: WorkerMessage) => void;
@@ -175,14 +179,14 @@ class Speaker {
       bytes = bytes.subarray(end + 1);
     }
     if (bytes.length > maxLineBytes) return this.close();
-    // A copy: a piece of the chunk would keep all of it.
+    // Copy the remainder, because a slice would keep the whole chunk in memory.
     this.#rest = Buffer.from(bytes);
   }
 }
 
 function parseMessage(line: string): WorkerMessage | undefined {
   try {
-    // The types say the same; zod's optional fields may also be undefined.
+    // The types differ only in that zod's optional fields also allow an explicit undefined.
     return messageSchema.safeParse(JSON.parse(line)).data as WorkerMessage | undefined;
   } catch {
     return undefined;

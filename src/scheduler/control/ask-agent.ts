@@ -1,5 +1,5 @@
-// Asks an agent through the store, on a lease of its own, and takes the answers away as they come, so that never more than
-// some chunks lie there.
+// Sends a request to an agent through the store, on a dedicated lease. Each response chunk is
+// deleted once it is read, so the store holds only a few at a time.
 
 import { randomUUID } from "node:crypto";
 import { gunzipSync } from "node:zlib";
@@ -13,9 +13,9 @@ export interface Question<Request extends AgentRequest> {
   readonly agent: string;
   readonly keyOf: (agent: string, id: string) => string;
   readonly request: Omit<Request, keyof AgentRequest>;
-  /** For messages: "demo/0". */
+  /** Subject of the request for error messages, such as "demo/0". */
   readonly about: string;
-  /** How long the agent may be silent; undefined: for ever. */
+  /** Longest wait for the next chunk. Undefined means no limit. */
   readonly patienceMs: number | undefined;
   readonly signal: AbortSignal;
 }
@@ -23,7 +23,10 @@ export interface Question<Request extends AgentRequest> {
 const leaseMs = 30_000;
 const maxOutputLength = 1024 * 1024;
 
-/** Ends with the answer, or when the signal aborts. Throws a ControlError when the agent does not answer to the end. */
+/**
+ * Yields the response until it is complete or the signal aborts. Throws a ControlError if the agent
+ * stops responding.
+ */
 export async function* askAgent<Request extends AgentRequest>(
   store: Store,
   question: Question<Request>,
@@ -33,8 +36,9 @@ export async function* askAgent<Request extends AgentRequest>(
   const stop = new AbortController();
   const signal = AbortSignal.any([stop.signal, question.signal]);
   const lease = await store.grantLease(leaseMs);
-  // What the agent may still have written goes with it; if not now, in half a minute. Also when nobody asks this generator
-  // for more, or ends it: the lease would be renewed for ever.
+  // Revoking the lease deletes any remaining chunks. If that fails, the lease expires in 30 s. The
+  // revocation is tied to the signal, because the caller may abandon this generator, and the lease
+  // would then be renewed forever.
   signal.addEventListener("abort", () => void lease.revoke().catch(() => undefined), {
     once: true,
   });

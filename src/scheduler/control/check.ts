@@ -1,11 +1,14 @@
-// Checks what people write against a schema, and says in words which field is wrong, and what would be right.
+// Validates user input against a schema, and describes each invalid field and what it expects.
 
 import type { z } from "zod";
 import { ControlError, type WrongField } from "./control-error.ts";
 
 const maxFields = 10;
 
-/** What `input` means by `schema`, with defaults. Throws a ControlError that names every wrong field. */
+/**
+ * Returns the parsed input, with defaults filled in. Throws a ControlError that names the invalid
+ * fields.
+ */
 export function check<Schema extends z.ZodType>(
   schema: Schema,
   input: unknown,
@@ -24,7 +27,10 @@ export function wrongInput(error: z.ZodError, what: string): ControlError {
 
 type Issue = z.core.$ZodIssue;
 
-/** Of a choice between several shapes only what the nearest one lacks is told: that is what was meant. */
+/**
+ * Lists the invalid fields of an issue. For a union, only the closest alternative is reported,
+ * because the user probably meant that one.
+ */
 function wrongFields(issue: Issue, above: readonly PropertyKey[]): WrongField[] {
   const path = [...above, ...issue.path];
   if (issue.code === "invalid_union" && issue.errors.length > 0) {
@@ -42,7 +48,10 @@ function wrongFields(issue: Issue, above: readonly PropertyKey[]): WrongField[] 
   return [{ field: nameOf(path), message: plainMessage(issue) }];
 }
 
-/** Unknown keys weigh most: whoever writes `shell` does not mean `command`. */
+/**
+ * Measures how far the input is from one alternative of a union. Unknown keys weigh most: a user
+ * who writes `shell` does not mean `command`.
+ */
 function misses(issues: readonly Issue[]): number {
   return issues.reduce((sum, issue) => sum + (issue.code === "unrecognized_keys" ? 10 : 1), 0);
 }

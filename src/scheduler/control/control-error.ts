@@ -1,22 +1,23 @@
-// Why something that was asked of the scheduler is not done: told alike by the command line and over HTTP.
+// The error for a failed scheduler request. The command line and the HTTP API report it in the same
+// way.
 
 export type ControlErrorCode =
-  /** What was asked makes no sense; `fields` says where. */
+  /** The request is invalid. `fields` lists the problems. */
   | "invalid"
   | "not-found"
-  /** There is one of that name already. */
+  /** A worker with that name already exists. */
   | "exists"
-  /** Somebody else has changed it meanwhile. */
+  /** The worker was modified concurrently, or its state does not allow the request. */
   | "conflict"
   | "unauthenticated"
   | "forbidden"
-  /** The store does not answer. */
+  /** The store or an agent is not responding. */
   | "unavailable"
   | "too-many"
   | "internal";
 
 export interface WrongField {
-  /** "update.maxParallel"; empty: the whole. */
+  /** Path of the field, such as "update.maxParallel". Empty for the input as a whole. */
   readonly field: string;
   readonly message: string;
 }
@@ -24,7 +25,7 @@ export interface WrongField {
 export class ControlError extends Error {
   override readonly name = "ControlError";
   readonly code: ControlErrorCode;
-  /** What to do about it. */
+  /** Suggested remedy. */
   readonly hint: string | undefined;
   readonly fields: readonly WrongField[];
 

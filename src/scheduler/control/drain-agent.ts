@@ -1,11 +1,14 @@
-// Takes a machine out of service, and back.
+// Drains an agent, or returns it to service.
 
 import { keys } from "../model/keys.ts";
 import type { DrainRecord } from "../model/records.ts";
 import { ControlError } from "./control-error.ts";
 import type { Author } from "./worker-changes.ts";
 
-/** `reason`: undefined lets the agent have work again. An agent need not be there to be let back. */
+/**
+ * Drains the agent, or ends the drain if `reason` is undefined. Ending a drain does not require the
+ * agent to be registered.
+ */
 export async function drainAgent(
   { store, by, now, events }: Author,
   name: string,
@@ -18,7 +21,7 @@ export async function drainAgent(
     await events.write([{ kind: "drain", agent: name, message }]);
     return;
   }
-  // One that is not heard any more may still have work that is to be moved.
+  // An agent that is no longer registered may still hold claims that have to move.
   const { entries } = await store.readKeys([keys.agent(name), keys.access(name)]);
   if (entries.length === 0) throw noSuchAgent(name);
   const isGone = !entries.some((entry) => entry.key === keys.agent(name));

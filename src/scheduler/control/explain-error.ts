@@ -1,10 +1,10 @@
-// What went wrong with the store, in the terms of whoever controls the scheduler.
+// Translates errors from the store into scheduler errors with a remedy.
 
 import { Status } from "../../base/status.ts";
 import { PortalError } from "../../client/index.ts";
 import { ControlError, type ControlErrorCode } from "./control-error.ts";
 
-/** What is no failure of the store comes back as it is. */
+/** Converts a PortalError into a ControlError. Returns any other error unchanged. */
 export function explainStoreError(error: unknown): unknown {
   if (!(error instanceof PortalError)) return error;
   const [code, hint] = meaning(error);

@@ -1,16 +1,17 @@
-// Several logs that are followed as one, to which more may be added. Each is read no faster than the whole.
+// Merges a growing set of followed logs into one stream. Backpressure on the stream applies to each
+// log.
 
 import { anySignal } from "../../base/async/any-signal.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 
-/** An agent answers 64 readers at a time. */
+/** Maximum number of logs that are read at once. It stays below an agent's limit of 64 readers. */
 export const maxLogs = 50;
 
 export class FollowedLogs implements AsyncIterable<Uint8Array> {
   readonly #signal: AbortSignal;
-  /** Oldest first. */
+  /** Readers by log name, oldest first. */
   readonly #readers = new Map<string, AbortController>();
-  /** One of each log at most. */
+  /** Chunks that the consumer has not taken yet, at most one for each log. */
   readonly #waiting: Uint8Array[] = [];
   readonly #changed = new Wakeup();
   #failure: { readonly error: unknown } | undefined;
@@ -20,7 +21,10 @@ export class FollowedLogs implements AsyncIterable<Uint8Array> {
     signal.addEventListener("abort", () => this.#changed.wake(), { once: true });
   }
 
-  /** Nothing happens for a name that is followed already. One too many takes the place of the oldest. */
+  /**
+   * Starts following a log, unless it is already followed. At `maxLogs`, it replaces the oldest
+   * log.
+   */
   add(name: string, open: (signal: AbortSignal) => AsyncIterable<Uint8Array>): void {
     if (this.#readers.has(name) || this.#signal.aborted) return;
     for (const [oldest, reader] of [...this.#readers].slice(0, 1 - maxLogs)) {
@@ -33,7 +37,7 @@ export class FollowedLogs implements AsyncIterable<Uint8Array> {
     void this.#pump(open(signal), signal).then(dispose);
   }
 
-  /** Until the signal aborts, or a log fails. */
+  /** Yields chunks until the signal aborts or reading a log fails. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array, void> {
     while (!this.#signal.aborted) {
       const chunk = this.#waiting.shift();

@@ -1,5 +1,5 @@
-// Where a worker's logs are: with its instances, with the results of its runs, and wherever an agent says that it still has
-// one. And which of them somebody means who does not say.
+// Finds a worker's logs from its instances, the results of its runs and the agents' tail records.
+// Also selects the logs to show when the user names no instance.
 
 import { prefixes } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
@@ -16,11 +16,14 @@ export interface LogSource {
   readonly agent: string;
   readonly worker: string;
   readonly slot: string;
-  /** The instance is not there any more. */
+  /** Whether the instance no longer exists. */
   readonly isGone: boolean;
-  /** Its agent is lost. */
+  /** Whether the agent is lost, so that only the tail in the store can be read. */
   readonly isTailOnly: boolean;
-  /** `listed`: an instance or a result. `trouble`: a service that was unwell or lost there within a day. */
+  /**
+   * `listed` is a current instance or a result. `trouble` is a service instance that failed or was
+   * lost within the last day. `past` is any other log.
+   */
   readonly standing: "listed" | "trouble" | "past";
   readonly isStderrApart: boolean;
   readonly tail: TailRecord | undefined;
@@ -33,7 +36,10 @@ export interface LogChoice {
 
 const troubleMs = 86_400_000;
 
-/** By slot, and of each the earlier ones first. Throws a ControlError when nothing is known of such a worker. */
+/**
+ * Returns all logs of a worker, sorted by slot and then from old to new. Throws a ControlError if
+ * the worker is unknown.
+ */
 export async function readLogSources(store: Store, worker: string): Promise<LogSource[]> {
   const tailPrefix = `${prefixes.tails}${worker}/`;
   const { entries } = await store.read([...picturePrefixes, tailPrefix]);
@@ -77,7 +83,10 @@ export async function readLogSources(store: Store, worker: string): Promise<LogS
   return [...sources.values()].sort(bySlot);
 }
 
-/** The last log of each slot that is listed, or else of each there was, and those of trouble. Throws a ControlError for none. */
+/**
+ * Selects the latest log of each listed slot, or of every slot if none is listed, plus all
+ * `trouble` logs. Throws a ControlError if none can be read.
+ */
 export async function findLogs(
   store: Store,
   worker: string,
@@ -110,7 +119,7 @@ export async function findLogs(
   throw new ControlError("not-found", `${what}${where}, so there is no log`, { hint });
 }
 
-/** As people are told of them. */
+/** Converts log sources to their API representation. */
 export function logSourceList(found: readonly LogSource[]): LogSourceList {
   return {
     sources: found.map(({ slot, agent, isGone, isTailOnly }) => ({

@@ -1,4 +1,4 @@
-// One log: from its agent, or, when that does not answer, the last lines that the store has.
+// Reads one log from its agent. If the agent does not respond, falls back to the tail in the store.
 
 import { LineFinder } from "../line-finder.ts";
 import { keys } from "../model/keys.ts";
@@ -16,13 +16,16 @@ export interface LogOptions
   readonly signal: AbortSignal;
 }
 
-/** As agents take it. */
+/** Largest line count that agents accept. */
 export const maxLines = 100_000;
 const answerMs = 10_000;
-/** It may have gigabytes to go through. */
+/** Timeout for a search, which may have to scan gigabytes. */
 const searchMs = 60_000;
 
-/** Ends with the log, or when the signal aborts. Throws a ControlError when neither agent nor store has it. */
+/**
+ * Yields the log until it ends or the signal aborts. Throws a ControlError if the agent does not
+ * respond and the store has no tail.
+ */
 export async function* readLog(
   store: Store,
   place: LogPlace,
@@ -30,7 +33,7 @@ export async function* readLog(
 ): AsyncGenerator<Uint8Array, void> {
   const { agent, worker, slot, tail } = place;
   const { follow, all, stderr, search, signal } = options;
-  // Agents of an earlier version do not know `all`.
+  // Agents of earlier releases ignore `all`.
   const lines = all ? maxLines : options.lines;
   if (place.isTailOnly && tail) return yield textOfTail(tail, { ...options, lines });
   const chunks = askAgent<LogRequest>(store, {
@@ -39,12 +42,12 @@ export async function* readLog(
     about: instanceId(worker, slot),
     signal,
     request: { worker, slot, lines, follow, all, stderr, search },
-    // An agent that follows a log to which nothing is added has nothing to say.
+    // An idle log that is being followed produces no chunks, so there is no timeout.
     patienceMs: follow ? undefined : search ? searchMs : answerMs,
   });
   let hasAnswered = false;
   try {
-    // Nor do they know `search`.
+    // Agents of earlier releases ignore `search`, so filter the lines here as well.
     for await (const chunk of search ? linesOf(chunks, { search }) : chunks) {
       hasAnswered = true;
       yield chunk;
@@ -55,7 +58,7 @@ export async function* readLog(
   }
 }
 
-/** Whole lines, several at a time, each with `label` in front. */
+/** Regroups chunks into whole lines, filters them by `search`, and prefixes each with `label`. */
 export async function* linesOf(
   chunks: AsyncIterable<Uint8Array>,
   { search, label = "" }: { readonly search?: string; readonly label?: string },

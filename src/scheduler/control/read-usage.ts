@@ -1,4 +1,5 @@
-// What a worker or a machine has used over time: asked of the agents, and put together step by step.
+// Fetches the usage history of a worker or a machine from the agents, and sums it for each time
+// step.
 
 import { keys } from "../model/keys.ts";
 import type { UsageRequest } from "../model/records.ts";
@@ -18,11 +19,13 @@ import { ControlError } from "./control-error.ts";
 import { noSuchAgent } from "./drain-agent.ts";
 import { readLogSources } from "./log-sources.ts";
 
-/** Agents of an earlier version never answer. */
+/** Timeout for an agent's response. Agents of earlier releases never respond. */
 const patienceMs = 5_000;
 const maxAnswerBytes = 256 * 1024;
 
-/** Of all its instances together, on every machine that still has a log of one. */
+/**
+ * Returns the total usage of a worker's instances, from every agent that still has a log of one.
+ */
 export async function readWorkerUsage(
   store: Store,
   worker: string,
@@ -53,7 +56,10 @@ export async function readAgentUsage(
   return usageView(new Map([[agent, points]]), span, now);
 }
 
-/** `answers`: by agent. */
+/**
+ * Sums the agents' points for each time step. `answers` is keyed by agent, and undefined marks an
+ * agent that did not respond.
+ */
 export function usageView(
   answers: ReadonlyMap<string, UsagePoints | undefined>,
   span: UsageSpan,
@@ -66,7 +72,8 @@ export function usageView(
     const sum = sums.get(at) ?? [0, 0];
     sums.set(at, [Number((sum[0] + cores).toFixed(3)), sum[1] + bytes]);
   }
-  // While some have not measured in this step yet, its sum would look like a drop.
+  // Omit the current step until all agents have a reading for it, because a partial sum would look
+  // like a drop.
   if ([...answers.values()].some((points) => points?.at(-1)?.[0] === last - stepMs))
     sums.delete(last);
   const at = Array.from({ length: steps }, (_, step) => last - (steps - 1 - step) * stepMs);

@@ -1,5 +1,5 @@
-// From what people write about a worker to its complete specification: the other names that some fields have, and what
-// a schema alone can not tell.
+// Converts a validated request into a worker specification. Resolves field aliases, and applies the
+// checks that a schema cannot express.
 
 import type { z } from "zod";
 import { errorText } from "../../base/error-text.ts";
@@ -10,7 +10,10 @@ import { ControlError } from "./control-error.ts";
 
 type CheckedRequest = z.output<typeof createRequestSchema>;
 
-/** `name`: that of the worker that is changed. Throws a ControlError that names the field. */
+/**
+ * Returns the specification that a request describes. `name` is the worker being changed, if any.
+ * Throws a ControlError that names the invalid field.
+ */
 export function specOfRequest(request: CheckedRequest, name?: string): RequestedSpec {
   const { taskName, threadCount, ...rest } = request;
   const names = new Set([name, rest.name, taskName].filter((one) => one !== undefined));

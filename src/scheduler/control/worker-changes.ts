@@ -1,6 +1,6 @@
-// The one place that knows how to change what is wanted of a worker: for the command line and for HTTP. Every change
-// is one transaction that holds only if the worker's record is still the one that was read, so any number may try at
-// a time. A change of what runs is a new generation; `count` and `stopped` alone are not.
+// All changes to a worker's desired state, shared by the command line and the HTTP API. Each change
+// is one transaction that is conditional on the revision that was read, so concurrent changes are
+// safe. model/spec-changes.ts defines which changes start a new generation.
 
 import { isDeepStrictEqual } from "node:util";
 import type { z } from "zod";
@@ -23,14 +23,14 @@ import { recordOf } from "../store/record.ts";
 import { type Change, type Entry, maxCommitSteps, type Store } from "../store/store.ts";
 import { ControlError } from "./control-error.ts";
 
-/** Who changes something, and where. */
+/** The user who makes a change, and the store to make it in. */
 export interface Author {
   readonly store: Store;
-  /** For the history: a user, or where the call came from. */
+  /** User name or client address, recorded in the history. */
   readonly by: string;
-  /** Milliseconds since 1970. */
+  /** Returns the time in milliseconds since the Unix epoch. */
   readonly now: () => number;
-  /** Tells others what was done. */
+  /** Publishes an event for each change. */
   readonly events: Pick<EventWriter, "write">;
 }
 
@@ -38,20 +38,22 @@ export interface Changed {
   readonly record: WorkerRecord;
   /** The record that this change replaced, if any. */
   readonly previous?: WorkerRecord;
-  /** Of the worker's record. */
+  /** Mod revision of the worker's record. */
   readonly revision: number;
-  /** False: it was so already, and nothing was written. */
+  /** False if the worker was already in the requested state, so that nothing was written. */
   readonly isNew: boolean;
 }
 
-/** What a change makes of a worker. `reason` is for the history, and only there when a generation begins. */
+/**
+ * The new state of a worker. `reason` is recorded in the history if the change starts a generation.
+ */
 interface Next {
   readonly spec?: WorkerSpec;
   readonly stopped?: boolean;
   readonly reason?: string;
-  /** Begins a generation although the specification is the same. */
+  /** Starts a new generation even if the specification is unchanged. */
   readonly again?: boolean;
-  /** The generation that is run again: what still runs of it stays. */
+  /** The generation that a rollback restores. Its running instances are kept. */
   readonly sameAs?: number;
 }
 
@@ -72,7 +74,10 @@ export function needsGeneration(a: RequestedSpec, b: RequestedSpec): boolean {
   return !isDeepStrictEqual({ ...a, count: 0 }, { ...b, count: 0 });
 }
 
-/** Creating the same again changes nothing; another one of that name is refused with "exists". */
+/**
+ * Creates a worker. Does nothing if an identical one exists, and fails with "exists" if a different
+ * one has the name.
+ */
 export async function createWorker(
   author: Author,
   requested: RequestedSpec,
@@ -129,7 +134,9 @@ export function replaceWorker(
   }));
 }
 
-/** `edit` is asked again when somebody else has changed the worker meanwhile. */
+/**
+ * Applies `edit` to the worker's specification. `edit` is called again after a concurrent change.
+ */
 export function editWorker(
   author: Author,
   name: string,
@@ -147,7 +154,7 @@ export function scaleWorker(
   return change(author, name, expectedRevision, ({ spec }) => ({ spec: { ...spec, count } }));
 }
 
-/** All instances anew, in the way that the worker's `update` says. */
+/** Restarts all instances, following the worker's `update` settings. */
 export function restartWorker(
   author: Author,
   name: string,
@@ -171,8 +178,9 @@ export function stopWorker(
 }
 
 /**
- * Runs what an earlier generation ran, as a new generation; the count stays what it is. Without `generation`: the last
- * one that was seen to work, or else the one before.
+ * Starts a new generation with an earlier generation's specification, keeping the current count.
+ * The default is the last generation that succeeded, or else the last one with a different
+ * specification.
  */
 export async function rollBackWorker(
   author: Author,
@@ -222,7 +230,7 @@ export async function deleteWorker(
   throw busy(name);
 }
 
-/** The record as it is now; undefined when there is no such worker. */
+/** Returns the worker's current record, or undefined if the worker does not exist. */
 export async function findWorker(
   store: Store,
   name: string,
@@ -295,7 +303,7 @@ async function change(
   throw busy(name);
 }
 
-/** "demo was restarted: generation 2, by anna" */
+/** Publishes a change event, such as "demo was restarted: generation 2, by anna". */
 function tell({ by, events }: Author, worker: string, what: string): Promise<void> {
   return events.write([{ kind: "change", worker, message: `${worker} was ${what}, by ${by}` }]);
 }
@@ -316,8 +324,9 @@ function earlier(
 }
 
 /**
- * Instances of a deleted worker of that name may still be ending: the new one counts on from them, so that none of
- * them passes for one of its own.
+ * Returns the generation of a new worker. Instances of a deleted worker with the same name may
+ * still be stopping. The new worker continues their numbering, so that they are not mistaken for
+ * its own.
  */
 async function firstGeneration(store: Store, name: string): Promise<number> {
   const { entries } = await store.read([
@@ -326,7 +335,8 @@ async function firstGeneration(store: Store, name: string): Promise<number> {
     `${prefixes.setbacks}${name}/`,
     `${prefixes.claims}${name}/`,
   ]);
-  // Orders lie by agent: those of all workers are read only when there are some of this one.
+  // Orders are keyed by agent, so finding this worker's means reading all of them. Do that only if
+  // it has claims.
   const isClaimed = entries.some(({ key }) => key.startsWith(prefixes.claims));
   const orders = isClaimed ? (await store.read([prefixes.orders])).entries : [];
   const used = [
@@ -338,7 +348,9 @@ async function firstGeneration(store: Store, name: string): Promise<number> {
   return used.reduce((highest, { generation }) => Math.max(highest, generation), 0) + 1;
 }
 
-/** What is left of a deleted worker; left alone when there is a new one of that name. */
+/**
+ * Deletes the revisions and results of a deleted worker, unless a new worker has taken its name.
+ */
 async function forget(store: Store, name: string): Promise<void> {
   const { entries } = await store.read([
     `${prefixes.revisions}${name}/`,
@@ -367,7 +379,10 @@ function put(key: string, record: unknown): Change {
   return { put: key, value: JSON.stringify(record) };
 }
 
-/** Throws a ControlError when it would take too much of the store. */
+/**
+ * Returns the write of a worker's record. Throws a ControlError if the worker would take too much
+ * space in the store.
+ */
 function putWorker(record: WorkerRecord): Change {
   const { name, count } = record.spec;
   const value = JSON.stringify(record);

@@ -1,5 +1,6 @@
-// The logs of a worker's instances as one text: that of one as it is, those of several with the instance in front of
-// each line; one after the other, or, when they are followed, as they come.
+// Combines the logs of a worker's instances into one stream. With several logs, each line is
+// prefixed with its instance. The logs are output one after another, or interleaved when they are
+// followed.
 
 import { anySignal } from "../../base/async/any-signal.ts";
 import { errorText } from "../../base/error-text.ts";
@@ -15,17 +16,23 @@ import { isChosen, type LogChoice, type LogSource } from "./log-sources.ts";
 import { type LogOptions, linesOf, readLog } from "./read-log.ts";
 
 export interface WorkerLogOptions extends Omit<LogOptions, "stderr">, LogChoice {
-  /** Without it both. */
+  /** The stream to read. The default is both. */
   readonly stream?: "stdout" | "stderr" | undefined;
 }
 
 type Chunks = AsyncGenerator<Uint8Array, void>;
 type Log = LogSource & { readonly name: string; readonly stderr: boolean };
 
-/** Of what an instance has printed before its agent hears that it is followed. */
+/**
+ * Number of existing lines to show from an instance that starts while logs are followed. They cover
+ * its output before the request reaches its agent.
+ */
 const NEWCOMER_LINES = 1_000;
 
-/** Throws a ControlError when one stream is asked for of logs that have both. Who follows gets an empty chunk first. */
+/**
+ * Yields the combined logs. With `follow`, the first chunk is empty. Throws a ControlError if one
+ * stream is requested but the logs mix both.
+ */
 export async function* readWorkerLogs(
   store: Store,
   sources: readonly LogSource[],
@@ -74,7 +81,10 @@ export async function* readWorkerLogs(
   }
 }
 
-/** Tells of each instance of the worker that has a place or gets one: scaled up, moved, the next run of a schedule. */
+/**
+ * Calls `onPlaced` for each current and future placement of the worker, for example after scaling,
+ * a move or a scheduled run.
+ */
 function watchPlaces(
   store: Store,
   like: LogSource,
@@ -119,7 +129,10 @@ function logsOf(sources: readonly LogSource[], stream: WorkerLogOptions["stream"
   );
 }
 
-/** One instance whose agent is silent does not end the others. */
+/**
+ * Labels the lines of one log. An error becomes a line of output, so that one unresponsive agent
+ * does not end the other logs.
+ */
 async function* labelled(chunks: Chunks, label: string): Chunks {
   try {
     yield* linesOf(chunks, { label });

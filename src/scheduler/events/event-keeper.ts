@@ -1,5 +1,5 @@
-// Keeps the scheduler's events to a number: they go by themselves after a day, but a worker that crashes all day long
-// writes more than everybody who lists them wants to read. Whoever plans does this.
+// Limits the number of scheduler events. Events expire after a day, but a worker in a crash loop
+// writes too many to list within that time. The leading planner runs the pruner.
 
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
@@ -7,13 +7,13 @@ import { prefixes } from "../model/keys.ts";
 import { maxCommitSteps, type Store } from "../store/store.ts";
 
 export interface EventKeeperOptions {
-  /** So many of the newest stay. Default 5,000. */
+  /** Number of newest events to keep. Default 5,000. */
   readonly kept?: number;
-  /** Default 30 s. */
+  /** Interval between passes. Default 30 s. */
   readonly everyMs?: number;
 }
 
-/** Works from the first moment until it is closed. */
+/** Deletes the oldest events periodically, from construction until `close`. */
 export class EventKeeper {
   readonly #kept: number;
   readonly #everyMs: number;

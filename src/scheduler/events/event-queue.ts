@@ -1,5 +1,5 @@
-// What this agent's instances went through, as events for people: those of half a second are written together. When the
-// store does not take them they are dropped, and beyond a bound too.
+// Batches the events of an agent's instances, and writes them every 500 ms. Events are dropped if
+// the write fails or the queue is full.
 
 import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import type { Clock } from "../../io/time/clock.ts";
@@ -16,7 +16,7 @@ export class EventQueue {
   #pending: Event[] = [];
   #isClosed = false;
 
-  /** `write` never rejects. */
+  /** `write` must never reject. */
   constructor(write: (events: readonly Event[]) => Promise<void>, clock: Clock) {
     this.#write = write;
     this.#wakeup = new AutoResetEvent(clock);

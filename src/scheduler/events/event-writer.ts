@@ -1,5 +1,5 @@
-// Tells people what the planner has done: events that go by themselves after a day. They are news, not state: when
-// one can not be written nothing else fails.
+// Writes scheduler events, which expire after a day. Events are informational, so a failed write is
+// only logged.
 
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import type { Clock } from "../../io/time/clock.ts";
@@ -8,16 +8,16 @@ import type { EventRecord } from "../model/records.ts";
 import { maxCommitSteps, type Store, type StoreLease } from "../store/store.ts";
 
 const keptMs = 86_400_000;
-/** All events of an hour are on one lease. */
+/** All events within this period share one lease. */
 const sameLeaseMs = 3_600_000;
-/** What happens in one go beyond this is only counted. */
+/** Maximum number of events in one call. The remainder is summarized in one more event. */
 const maxEvents = 100;
 
 export class EventWriter {
   readonly #store: Store;
   readonly #clock: Clock;
   readonly #log: Logger;
-  /** Tells the events of one writer from those of others. */
+  /** Makes this writer's keys distinct from those of other writers. */
   readonly #name: string;
   #lease: { readonly lease: StoreLease; readonly sinceMs: number } | undefined;
   #count = 0;
@@ -61,7 +61,7 @@ export class EventWriter {
     const now = this.#clock.now();
     if (this.#lease === undefined || now - this.#lease.sinceMs > sameLeaseMs) {
       const lease = await this.#store.grantLease(keptMs);
-      lease.release(); // Nobody renews it: it ends when its time has passed.
+      lease.release(); // The lease is never renewed, so the events expire after its TTL.
       this.#lease = { lease, sinceMs: now };
     }
     return this.#lease.lease;

@@ -1,4 +1,4 @@
-// Binds instances to the machine that they run on.
+// Creates instances that use a given machine's clock, disk, network and processes.
 
 import type { Disk } from "../../io/disk/disk.ts";
 import { installation } from "../../io/installation.ts";
@@ -13,9 +13,12 @@ import { RunFiles } from "./run-files.ts";
 import type { CreateInstance } from "./types.ts";
 
 export interface InstancesOptions {
-  /** The agent's own environment: programs get it, without what is meant for Portal itself. */
+  /** The agent's own environment. Workers inherit it, except for Portal's own variables. */
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** Instead of this Node and the package's own runner of threads. */
+  /**
+   * Command that runs a module in threads. The default is run-threads.ts on the current Node
+   * binary.
+   */
   readonly threadRunner?: readonly string[];
 }
 
@@ -25,11 +28,14 @@ export interface InstancesDependencies {
   readonly network: Network;
   readonly processes: Processes;
   readonly controlGroups?: ControlGroups;
-  /** A number in [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly random?: () => number;
 }
 
-/** The agent's own settings, its passwords among them, and what ties a Node process to its parent. */
+/**
+ * Variables that workers must not inherit: the agent's settings, which include passwords, and
+ * Node's link to a parent process.
+ */
 const forPortal = /^(?:PORTAL_|ETCD_|ETCDCTL_|NODE_CHANNEL_|NODE_UNIQUE_ID$)/;
 const forUser = /^(?:HOME|USER|LOGNAME|MAIL|XDG_.*)$/;
 

@@ -1,14 +1,20 @@
-// Takes bytes away from the front of a file to which others append, without losing one: the kernel shifts what follows,
-// between two of their writes. Node has no call for that, but util-linux has a program. On Linux with ext4 or XFS.
+// Removes bytes from the start of a file while other processes append to it. The kernel does this
+// atomically between two writes, so no data is lost. Node has no API for it, so this module runs
+// util-linux's `fallocate`. It requires Linux with ext4 or XFS.
 
 import { join } from "node:path";
 import type { Disk } from "../../io/disk/disk.ts";
 import type { Processes } from "../../io/process/processes.ts";
 
-/** `bytes`: whole blocks, and less than there are. False: it is as it was. */
+/**
+ * Removes the first `bytes` of a file, which must be a multiple of the block size and less than the
+ * file's size. Resolves to false if the file is unchanged.
+ */
 export type CutFront = (path: string, bytes: number) => Promise<boolean>;
 
-/** What ext4 and XFS have unless they were told otherwise: then the trial fails. */
+/**
+ * Default block size of ext4 and XFS. With a larger block size, `canCollapseRange` returns false.
+ */
 export const blockBytes = 4_096;
 
 const timeoutMs = 60_000;
@@ -29,12 +35,15 @@ export function systemCutFront(processes: Pick<Processes, "run">): CutFront {
       const end = await processes.run({ command, environment, timeoutMs });
       return end.exitCode === 0;
     } catch {
-      return false; // There is no such program.
+      return false; // `fallocate` is not installed.
     }
   };
 }
 
-/** Whether it can be done to files in this folder, found out with one that nobody needs. Undefined: no room for that. */
+/**
+ * Tests with a scratch file whether the directory's file system can collapse ranges. Returns
+ * undefined if that file cannot be written.
+ */
 export async function canCutFront(
   folder: string,
   { disk, cutFront }: { readonly disk: Disk; readonly cutFront: CutFront },
@@ -52,7 +61,7 @@ export async function canCutFront(
   } catch {
     return undefined;
   } finally {
-    // The answer holds also when the trial file stays behind.
+    // The result is valid even if the scratch file cannot be removed.
     await disk.remove(path).catch(() => undefined);
   }
 }

@@ -1,8 +1,8 @@
-// What instances say of themselves in words.
+// Formats exit statuses, sizes and durations for the messages of instances.
 
 import type { ExitStatus } from "../../io/process/processes.ts";
 
-/** "ended with exit code 1" */
+/** Describes how a process ended, for example "exited with code 1". */
 export function describeEnd({ exitCode, signal }: ExitStatus): string {
   if (signal !== undefined) return `was ended by ${signal}`;
   if (exitCode !== undefined) return `ended with exit code ${exitCode}`;
@@ -13,7 +13,7 @@ export function describeBytes(bytes: number): string {
   return `${(bytes / 1_048_576).toFixed(bytes < 10_485_760 ? 1 : 0)} MiB`;
 }
 
-/** "300 ms", "1.5 s", "10 min" */
+/** Formats a duration, for example as "300 ms", "1.5 s" or "10 min". */
 export function describeMs(ms: number): string {
   if (ms < 1_000) return `${Math.round(ms)} ms`;
   if (ms < 120_000) return `${Number((ms / 1_000).toFixed(1))} s`;

@@ -1,5 +1,5 @@
-// Whether one run of an instance is well, by the checks of its worker: first whether it has started, then, side by side,
-// whether it can take work and whether it lives. Without checks it is ready after a second.
+// Runs the health checks for one run of an instance. The startup check comes first. The readiness
+// and liveness checks then run concurrently. A run without checks becomes ready after one second.
 
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import type { Check, WorkerSpec } from "../model/worker-spec.ts";
@@ -9,28 +9,28 @@ import { RepeatedCheck } from "./repeated-check.ts";
 
 export interface HealthOptions {
   readonly checks: WorkerSpec["checks"];
-  /** It was ready under an earlier agent, and is until a check says otherwise. */
+  /** True if the run was ready under an earlier agent. It stays ready until a check fails. */
   readonly isReady: boolean;
 }
 
 export interface HealthListener {
-  /** `why` it is not, in words. */
+  /** Reports the run's readiness. `why` explains why it is not ready. */
   onReady(isReady: boolean, why: string): void;
-  /** It has to be restarted. At most once. */
+  /** Reports that the run must be restarted. Called at most once. */
   onUnwell(why: string): void;
 }
 
 export interface HealthDependencies {
   readonly clock: Clock;
   readonly runProbe: RunProbe;
-  /** A number in [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number;
 }
 
 const readyAfterMs = 1_000;
-/** For a worker that sends heartbeats without a check that says how long they may stay away. */
+/** Heartbeat timeout for a worker that sends heartbeats but has no liveness check that sets one. */
 const heartbeatPatienceMs = 30_000;
-/** Workers send one every two seconds. */
+/** Lower bound of the heartbeat timeout. Workers send a heartbeat every two seconds. */
 const heartbeatPatienceMinMs = 5_000;
 const HEARTBEAT_LOOKS = 10;
 
@@ -56,7 +56,7 @@ export class Health {
     else this.#begin(start);
   }
 
-  /** It has said that it is ready. */
+  /** Handles the worker's "ready" message. */
   noteReady(): void {
     this.#hasSaidReady = true;
     const { start, ready } = this.#checks;
@@ -64,7 +64,7 @@ export class Health {
     else if (this.#isStarted && ready !== undefined && isMessage(ready)) this.#setReady(true, "");
   }
 
-  /** From the first one on they have to go on. */
+  /** Handles a heartbeat. After the first one, missing heartbeats count as a failure. */
   noteHeartbeat(): void {
     this.#looksWithoutHeartbeat = 0;
     if (!this.#isOver && !this.#timers.has("heartbeat")) this.#lookForHeartbeat();
@@ -116,7 +116,10 @@ export class Health {
     });
   }
 
-  /** In small steps: when this process has stood still itself, heartbeats that wait to be read come before the last. */
+  /**
+   * Counts the timeout in several short steps. If the agent itself was paused, it therefore reads
+   * the queued heartbeats before the last step expires.
+   */
   #lookForHeartbeat(): void {
     const { live } = this.#checks;
     const givenMs =

@@ -1,10 +1,11 @@
-// What a worker's own programs say of themselves, and what its checks print, is shown to all who may see the worker: as is,
-// but for the values of its secrets, which programs like to name when they do not work.
+// Redacts the values of a worker's secrets from its messages, log lines and probe output. That text
+// is visible to every user who can see the worker, and programs often print credentials that do not
+// work.
 
 import type { InstanceOptions } from "./types.ts";
 
 const HIDDEN = "***";
-/** Shorter lines of a value with several are brackets and the like. */
+/** Shorter lines of a multi-line secret, such as brackets, are not redacted on their own. */
 const minLine = 8;
 
 export function hideSecrets(
@@ -12,11 +13,11 @@ export function hideSecrets(
   { spec, environment }: Pick<InstanceOptions, "spec" | "environment">,
 ): string {
   const values = Object.keys(spec.secrets).map((variable) => (environment[variable] ?? "").trim());
-  // Most texts have one line, of a value that may have more.
+  // A message often contains only one line of a multi-line secret.
   const lines = values
     .flatMap((value) => value.split("\n").map((line) => line.trim()))
     .filter((line) => line.length >= minLine);
-  // As they stand in a line of JSON, and in a URL.
+  // Also redact the JSON-escaped and URL-encoded forms.
   const escaped = values.flatMap((value) => [
     JSON.stringify(value).slice(1, -1),
     encodeURIComponent(value),

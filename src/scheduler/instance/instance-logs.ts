@@ -1,5 +1,6 @@
-// An instance's one log, or two when standard error is apart: kept within their size, and their last lines read for the
-// store. Only lines whose secrets are known leave the machine that way, without them.
+// Manages an instance's log, or its two logs if standard error is separate. It rotates them and
+// reads their last lines for the store. Lines are copied to the store only if the secrets of their
+// run are known, and only after redaction.
 
 import { stripVTControlCharacters } from "node:util";
 import { hideSecrets } from "./hide-secrets.ts";
@@ -16,7 +17,9 @@ interface Amount {
 
 type Positions = readonly number[] | undefined;
 
-/** Enough for an exception with its stack. */
+/**
+ * Amount of output that is kept with a failure. It is enough for an exception with its stack trace.
+ */
 const lastWords: Amount = { lines: 20, characters: 2_000 };
 const tail: Amount = { lines: 100, characters: 4_000 };
 const windowBytes = 32 * 1024;
@@ -28,7 +31,9 @@ export class InstanceLogs {
   readonly #folders: readonly string[];
   readonly #keepers: readonly LogKeeper[];
   readonly #hasSecrets: boolean;
-  /** From where on lines may be handed out: all of them, and those of the last run. */
+  /**
+   * Log positions from which lines may be published, for the whole instance and for its latest run.
+   */
   #instanceBegin: Positions;
   #runBegin: Positions;
 
@@ -51,7 +56,10 @@ export class InstanceLogs {
     for (const keeper of this.#keepers) keeper.start();
   }
 
-  /** `isWritten`: the processes go on, for another agent. */
+  /**
+   * Stops rotating. Rotates one last time, unless `isWritten` says that the processes keep running
+   * for another agent.
+   */
   close(isWritten: boolean): void {
     for (const keeper of this.#keepers) {
       if (isWritten) keeper.stop();
@@ -59,7 +67,7 @@ export class InstanceLogs {
     }
   }
 
-  /** For a run that is about to begin. */
+  /** Prepares the log files for a new run, and returns their paths and current end positions. */
   async prepare() {
     const [, errorFolder] = this.#folders;
     if (errorFolder) await this.#dependencies.disk.makeFolder(errorFolder);
@@ -70,20 +78,26 @@ export class InstanceLogs {
     return { outputPath, errorPath, logPositions };
   }
 
-  /** What an earlier agent has started may have other secrets than the keys have by now. */
+  /**
+   * Records where a run's output begins. An adopted run with secrets is not published, because the
+   * secrets may have changed since it started.
+   */
   noteRun({ logPositions }: RunRecord, isNew: boolean): void {
     const isShown = !this.#options.spec.logs.localOnly && (isNew || !this.#hasSecrets);
     this.#runBegin = isShown ? logPositions : undefined;
     this.#instanceBegin ??= this.#runBegin;
   }
 
-  /** Of the last run, standard error last; undefined when there are none. Never rejects. */
+  /**
+   * Returns the last lines of the latest run, with standard error last, or undefined if there are
+   * none. Never rejects.
+   */
   async readLastWords(): Promise<string[] | undefined> {
     const lines = lastOf((await this.#read(this.#runBegin)).flat().filter(Boolean), lastWords);
     return lines.length > 0 ? lines : undefined;
   }
 
-  /** Never rejects. */
+  /** Returns the last lines of the instance's logs. Never rejects. */
   async readTail(): Promise<LogTail> {
     const [lines = [], errorLines] = (await this.#read(this.#instanceBegin)).map((all) =>
       lastOf(all, tail),
@@ -100,7 +114,8 @@ export class InstanceLogs {
   async #readLines(folder: string, begin: number | undefined): Promise<string[]> {
     if (begin === undefined) return [];
     const end = await this.#reader(folder).findEnd();
-    // Shorter than it was: the program has emptied it, and all that is there is its own.
+    // If the log has shrunk, the program has truncated it, so all of its contents are from this
+    // run.
     const from = Math.max(end < begin && !this.#hasSecrets ? 0 : begin, end - windowBytes);
     if (from >= end) return [];
     const reader = this.#reader(folder, from);
@@ -112,7 +127,7 @@ export class InstanceLogs {
     const lines = hideSecrets(Buffer.concat(chunks).toString(), this.#options)
       .trimEnd()
       .split("\n");
-    // Half a line may begin with half a secret.
+    // Drop a partial first line, because it could begin with part of a secret.
     return lines.slice(from > begin && (this.#hasSecrets || lines.length > 1) ? 1 : 0);
   }
 
@@ -131,7 +146,9 @@ function lastOf(lines: readonly string[], amount: Amount): string[] {
   return last.slice(tooMuch + 1);
 }
 
-/** As a terminal would leave it, and with nothing that another terminal would obey. */
+/**
+ * Returns the line as a terminal would display it, without escape sequences or control characters.
+ */
 function asShown(line: string): string {
   const last = line.trimEnd().split("\r").at(-1) ?? "";
   const text = stripVTControlCharacters(last.slice(0, 4 * maxLine)).replace(/[^\P{Cc}\t]/gu, "");

@@ -1,6 +1,6 @@
-// One supervised instance. A single loop starts its processes, waits for their end and decides what follows; all else
-// only says what is wanted now (`#intent`) and wakes the loop. So there is never a second run before the first is gone,
-// whatever is asked in whatever order.
+// Supervises one instance. A single loop starts its processes, waits for them to exit and decides
+// whether to restart. All other methods only set `#intent` and wake the loop. A new run therefore
+// never starts before the previous one is gone, in whatever order the methods are called.
 
 import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import { Status } from "../../base/status.ts";
@@ -29,11 +29,11 @@ import type {
 import { type Verdict, Vitals } from "./vitals.ts";
 
 export interface InstanceDependencies extends LaunchDependencies, LogKeeperDependencies {
-  /** Commands among the probes run in these surroundings. */
+  /** Creates the probe runner. Command probes use the given environment, directory and user. */
   readonly createProbes: (surroundings: Surroundings) => RunProbe;
-  /** A number in [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number;
-  /** What programs get of the agent's own environment. */
+  /** The part of the agent's environment that the worker inherits. */
   readonly inherited: Readonly<Record<string, string>>;
 }
 
@@ -41,15 +41,23 @@ type Intent = "run" | "restart" | "stop";
 type Surroundings = Omit<CommandOptions, "command">;
 
 interface Ending extends Verdict {
-  /** The machine had no room to start it: no fault of the program. */
+  /**
+   * True if the machine lacked the resources to start the program, which is not the program's
+   * fault.
+   */
   readonly isMachines?: boolean;
 }
 
 const gone = { pid: undefined, ready: false, readySince: undefined, cpuUsed: 0, memoryBytes: 0 };
-/** The last words of a failure are told until it has been ready for so long. */
+/**
+ * The log lines of the last failure are reported until the instance has been ready for this long.
+ */
 const recoveredMs = 60_000;
 const machineRetryMs = 10_000;
-/** Then a service is given up here: another machine may have room. What came of a job would count as its result. */
+/**
+ * After this many failed starts, a service is given up so that it can move to another machine. A
+ * job keeps retrying, because giving up would be stored as its result.
+ */
 const maxMachineRetries = 18;
 
 export class ProcessInstance implements Instance {
@@ -70,12 +78,12 @@ export class ProcessInstance implements Instance {
   };
   #intent: Intent = "run";
   #restartsAsked: number;
-  /** How often in a row the machine had no room for it. */
+  /** Number of consecutive starts that failed for lack of resources. */
   #machineRetries = 0;
-  /** What a stop gives that comes before the processes are there. */
+  /** Grace period for a stop that is requested while the processes are still being launched. */
   #graceMs: number;
   #current: { readonly run: Run; readonly vitals: Vitals } | undefined;
-  /** Settled when the loop has ended; undefined while there is none. */
+  /** Resolves when the supervision loop exits. Undefined while the loop is not running. */
   #life: Promise<void> | undefined;
   #pause: AutoResetEvent | undefined;
   #settleEnded!: (outcome: InstanceOutcome) => void;
@@ -154,7 +162,7 @@ export class ProcessInstance implements Instance {
 
   async sample(): Promise<void> {
     const current = this.#current;
-    // A machine that does not tell now may do so the next time.
+    // Skip this sample if the process table cannot be read.
     const reading = await current?.vitals.measure().catch(() => undefined);
     if (reading === undefined || this.#current !== current) return;
     const { readySince = Number.POSITIVE_INFINITY, lastLines } = this.#facts;
@@ -185,7 +193,10 @@ export class ProcessInstance implements Instance {
     });
   }
 
-  /** Run after run, until it is not wanted any more, or may not go on: that is an outcome. */
+  /**
+   * The supervision loop. Returns the outcome if the restart policy forbids another run, and
+   * undefined if the instance was stopped or detached.
+   */
   async #live(found: RunRecord | undefined): Promise<InstanceOutcome | undefined> {
     const { files } = this.#dependencies;
     if (found === undefined) await quietly(files.removeOutcome());
@@ -214,7 +225,9 @@ export class ProcessInstance implements Instance {
     if (this.#wants("run") && !end.isMachines) this.#set({ restarts: this.#facts.restarts + 1 });
   }
 
-  /** Undefined when the agent has left. */
+  /**
+   * Starts or adopts one run and waits for its end. Returns undefined if the agent has detached.
+   */
   async #runOnce(found: RunRecord | undefined): Promise<Ending | undefined> {
     const { environment, spec, folder } = this.#options;
     const surroundings: Surroundings = {
@@ -288,7 +301,7 @@ export class ProcessInstance implements Instance {
     const verdict = vitals.judge(end);
     const isDone = verdict.succeeded && this.#options.spec.kind === "job";
     const lastLines = this.#wants("run") && !isDone ? await this.#logs.readLastWords() : undefined;
-    // Told together with what follows from it.
+    // Do not notify the host yet. These changes are reported together with the next phase.
     this.#facts = {
       ...this.#facts,
       ...gone,
@@ -330,7 +343,10 @@ export class ProcessInstance implements Instance {
     onUnwell: (why) => this.#askToEnd(this.#options.spec.stop.timeoutMs, why),
   };
 
-  /** Milliseconds until the next start; undefined when there is none. */
+  /**
+   * Returns the delay before the next start in milliseconds, or undefined if the instance must not
+   * restart.
+   */
   #delayAfter(end: Ending): number | undefined {
     const { spec } = this.#options;
     if (end.isMachines) {
@@ -362,7 +378,8 @@ export class ProcessInstance implements Instance {
       message: isTooOften ? `${end.message}; ${limit}` : end.message,
     };
     const order = { ...this.#options, restartsAsked: this.#restartsAsked };
-    // Without word of the outcome run.json and the exit status say as much.
+    // If the outcome cannot be written, run.json and the status file remain, and the next agent
+    // derives it from them.
     await quietly(files.writeOutcome(order, outcome).then(() => files.removeRun()));
     return outcome;
   }
@@ -392,7 +409,10 @@ export class ProcessInstance implements Instance {
     this.#current.run.endWithin(graceMs);
   }
 
-  /** A question rather than a comparison: the answer may change while the loop waits. */
+  /**
+   * A method instead of a comparison, so that TypeScript does not narrow `#intent` across an
+   * `await`.
+   */
   #wants(intent: Intent): boolean {
     return this.#intent === intent;
   }
@@ -405,7 +425,10 @@ export class ProcessInstance implements Instance {
   }
 }
 
-/** For what may fail on a full disk, and is only there for those who come later. */
+/**
+ * Ignores the failure of a file operation. The files serve only a later agent, and a full disk must
+ * not stop supervision.
+ */
 async function quietly(work: Promise<unknown>): Promise<void> {
   await work.catch(() => undefined);
 }

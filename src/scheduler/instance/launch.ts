@@ -1,5 +1,5 @@
-// Starts the processes of an instance. Nothing runs that run.json does not name:
-// the program begins only when the file is written.
+// Starts the processes of an instance. The program is held back until run.json names it, so no
+// program ever runs without a record.
 
 import { installation } from "../../io/installation.ts";
 import type { ControlGroup, ControlGroups } from "../../io/process/control-groups.ts";
@@ -19,7 +19,7 @@ export interface LaunchDependencies {
   readonly clock: Clock;
   readonly controlGroups: ControlGroups;
   readonly files: RunFiles;
-  /** The command that runs a Node module in threads; module, rules and arguments follow. */
+  /** Command that runs a Node module in threads. The module, rules and arguments are appended. */
   readonly threadRunner: readonly string[];
 }
 
@@ -28,7 +28,10 @@ export interface Launched {
   readonly held: HeldProcess;
 }
 
-/** Rejects as `Processes.spawn` does, and when run.json can not be written; then nothing runs. */
+/**
+ * Spawns a held process and writes run.json. If either step fails, it rejects and leaves nothing
+ * running.
+ */
 export async function launch(
   options: InstanceOptions,
   surroundings: Omit<CommandOptions, "command">,
@@ -43,7 +46,8 @@ export async function launch(
     ...surroundings,
     command: commandOf(spec, threadRunner),
     ...outputs,
-    // Where it matters how it ended, also when no agent was there to see it.
+    // Save the exit status if it decides about a restart, because the process may exit while no
+    // agent is running.
     ...(mayEnd(spec) && { statusPath: files.statusPath }),
   });
   try {
@@ -74,7 +78,7 @@ export async function launch(
   }
 }
 
-/** Whether it matters how it ends: there are ends after which it is not started again. */
+/** Whether some exits are final, meaning that the instance is not restarted after them. */
 export function mayEnd(spec: WorkerSpec): boolean {
   return spec.kind === "job" || restartPolicy(spec) !== "always";
 }

@@ -1,20 +1,23 @@
-// An instance's log is the file `log`, to which its processes append, and older ones beside it: `log.1`, `log.2` ... in
-// the order in which they were filled, so that a number stands for the same lines for ever. Each ends with a whole line.
-// `log.skip-123-4567`: the first 123 bytes of `log` are blank, since their lines are in an older file, and what comes then
-// is at 4567, counted from the instance's first line over all that was ever moved away: so readers find their place again,
-// also when the file in which they were is gone. While `log.cut` is there, lines are on their way from `log` to older files;
-// `log.part` is the same of an earlier version.
+// The files that make up an instance's log. A "position" is a byte offset in everything that the
+// instance has ever written, so it stays valid across rotations.
+//
+// - `log` is the current file, to which the processes append.
+// - `log.1`, `log.2` and so on are rotated files, oldest first. They are never renumbered, and they
+//   are split at line ends.
+// - `log.skip-123-4567` is a marker. It says that the first 123 bytes of `log` are blank, because
+//   those lines were rotated, and that the next byte has position 4567.
+// - `log.cut` exists while a rotation is in progress. Earlier releases used `log.part` instead.
 
 import type { Disk, DiskFile } from "../../io/disk/disk.ts";
 
 export interface LogFolder {
-  /** Numbers of the older files, in order. */
+  /** Numbers of the rotated files, in ascending order. */
   readonly older: readonly number[];
-  /** The number that the first lines of `log` will get. */
+  /** Number of the next rotated file. */
   readonly next: number;
-  /** Where the lines of `log` begin in it. */
+  /** Number of blank bytes at the start of `log`. */
   readonly skip: number;
-  /** And where in all that was ever written: what older files have is before that. */
+  /** Position of the first line in `log`. The rotated files end there. */
   readonly begin: number;
   readonly isRotating: boolean;
 }
@@ -23,7 +26,10 @@ export const logFileName = "log";
 export const cutFileName = "log.cut";
 export const partFileName = "log.part";
 
-/** Where standard error is when it is kept apart: a folder of the same kind within the instance's. */
+/**
+ * Returns the subdirectory for a separate standard error log. It has the same layout as the
+ * instance's log.
+ */
 export function errorFolderOf(folder: string): string {
   return `${folder}/stderr`;
 }
@@ -48,7 +54,7 @@ export async function listLogs(disk: Disk, folder: string): Promise<LogFolder> {
     const number = Number(/^log\.(\d{1,15})$/.exec(name)?.[1] ?? 0);
     if (number > 0) older.push(number);
     const [, bytes, at] = /^log\.skip-(\d{1,15})-(\d{1,15})$/.exec(name) ?? [];
-    // After a crash there may be two.
+    // A crash can leave two markers. The one with the higher position is newer.
     if (Number(at) >= begin) [skip, begin] = [Number(bytes), Number(at)];
   }
   older.sort((a, b) => a - b);
@@ -57,7 +63,7 @@ export async function listLogs(disk: Disk, folder: string): Promise<LogFolder> {
   return { older, next, skip, begin, isRotating };
 }
 
-/** Calls `use` with the open file; undefined when it is not there. */
+/** Opens a file, calls `use` and closes the file. Returns undefined if the file does not exist. */
 export async function withFile<Result>(
   disk: Disk,
   path: string,

@@ -1,5 +1,5 @@
-// Looks after the size of an instance's log: often while it grows fast, seldom while it is quiet, and once more when the
-// instance has ended.
+// Polls the size of an instance's log and rotates it. Polls are frequent while the log grows fast
+// and rare while it is idle. A final rotation follows when the instance ends.
 
 import type { Disk } from "../../io/disk/disk.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
@@ -8,14 +8,17 @@ import type { CutFront } from "./cut-front.ts";
 import { LogRotation } from "./log-rotation.ts";
 
 const lookMinMs = 1_000;
-/** What a quiet program writes all of a sudden lies on the disk for so long, whatever its limit. */
+/** Longest poll interval. A sudden burst of output can exceed the size limit for this long. */
 const lookMaxMs = 5_000;
 
 export interface LogKeeperDependencies {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly cutFront: CutFront;
-  /** By folder: the last rotation there. An instance's successor has the same folder, and waits for its turn. */
+  /**
+   * The latest rotation in each directory. An instance's successor uses the same directory, and
+   * waits for that rotation to finish.
+   */
   readonly rotations: Map<string, Promise<unknown>>;
 }
 
@@ -32,7 +35,7 @@ export class LogKeeper {
   constructor(
     options: { readonly folder: string; readonly rules: WorkerSpec["logs"] },
     dependencies: LogKeeperDependencies,
-    /** There was no room for so much of it. */
+    /** Called with the number of log bytes that were discarded because the disk is full. */
     onGivenUp: (bytes: number) => void,
   ) {
     this.#rotation = new LogRotation(options, dependencies);
@@ -49,13 +52,13 @@ export class LogKeeper {
     this.#schedule(lookMinMs);
   }
 
-  /** The processes may go on writing. */
+  /** Stops polling without a final rotation, because the processes may still be writing. */
   stop(): void {
     this.#isOn = false;
     this.#timer?.cancel();
   }
 
-  /** Nobody writes any more. */
+  /** Stops polling and rotates one last time. Call it after the processes have exited. */
   finish(): void {
     if (!this.#isOn) return;
     this.stop();
@@ -73,7 +76,8 @@ export class LogKeeper {
     const grownBytes = Math.max(bytes - this.#last.bytes, 0);
     const msPerByte = (atMs - this.#last.atMs) / grownBytes;
     this.#last = { atMs, bytes };
-    // Half of the time that it takes at this rate; Infinity for a quiet one.
+    // Wait half the time that the log needs to reach its limit at the current rate. For an idle log
+    // this is Infinity.
     const delayMs = (Math.max(this.#maxBytes - bytes, 0) * msPerByte) / 2 || 0;
     this.#schedule(Math.min(Math.max(delayMs, lookMinMs), lookMaxMs));
   }
@@ -81,7 +85,7 @@ export class LogKeeper {
   async #rotate(): Promise<number> {
     const { rotations } = this.#dependencies;
     const before = rotations.get(this.#folder) ?? Promise.resolve();
-    // A disk that fails is no reason to end: the next look may go better.
+    // A disk error is not fatal. The next poll retries.
     const turn = before.then(() => this.#rotation.rotate()).catch(() => 0);
     rotations.set(this.#folder, turn);
     const bytes = await turn;

@@ -1,5 +1,5 @@
-// Reads an instance's log: its last lines, older files included, and then what is added, also while the files are
-// rotated. Holds one buffer of 64 KiB, however long the log is.
+// Reads the last lines of an instance's log, including rotated files, and optionally follows new
+// output across rotations. It uses one 64 KiB buffer, regardless of the log's size.
 
 import { join } from "node:path";
 import type { Disk, DiskFile } from "../../io/disk/disk.ts";
@@ -8,30 +8,38 @@ import { delay } from "../../io/time/delay.ts";
 import { type LogFolder, listLogs, logFileName, olderName, withFile } from "./log-files.ts";
 
 export interface LogReaderOptions {
-  /** The instance's. */
+  /** Directory that contains the log files. */
   readonly folder: string;
-  /** So many of the last lines come first. */
+  /** Number of lines to read from the end of the log. */
   readonly lines: number;
-  /** In their place: all that comes after the `position` of a reader before this one. */
+  /**
+   * Position to start at, instead of the last `lines` lines. Usually the `position` of an earlier
+   * reader.
+   */
   readonly from?: number | undefined;
-  /** Goes on with what is added, until the signal aborts. */
+  /** Whether to keep reading new output until the signal aborts. */
   readonly follow: boolean;
   readonly signal?: AbortSignal;
 }
 
-/** Lines that are in one file. Where they begin and end is counted as in LogFolder.begin. */
+/**
+ * The part of the log that one file holds. `begin` and `end` are log positions (see log-files.ts).
+ */
 interface Part {
   readonly name: string;
   readonly begin: number;
   readonly end: number;
-  /** Where `begin` is in the file. */
+  /** File offset that corresponds to `begin`. */
   readonly skip: number;
 }
 
 const chunkBytes = 64 * 1024;
 const LINE_FEED = 10;
 const pollMs = 200;
-/** A rotation takes less; after that it is taken for one whose agent was killed. */
+/**
+ * A rotation that is still unfinished after this many polls is assumed to have been interrupted by
+ * a crash.
+ */
 const maxRotationPolls = 25;
 
 export class LogReader implements AsyncIterable<Uint8Array> {
@@ -39,7 +47,7 @@ export class LogReader implements AsyncIterable<Uint8Array> {
   readonly #disk: Disk;
   readonly #clock: Clock;
   readonly #buffer = Buffer.allocUnsafe(chunkBytes);
-  /** The older file that was read last: it stays as it is. */
+  /** The rotated file that was read last. It can be cached, because rotated files never change. */
   #older: Part | undefined;
   #position = 0;
 
@@ -52,12 +60,12 @@ export class LogReader implements AsyncIterable<Uint8Array> {
     this.#clock = dependencies.clock;
   }
 
-  /** Behind the last chunk, counted as in LogFolder.begin. */
+  /** Log position after the last chunk. */
   get position(): number {
     return this.#position;
   }
 
-  /** The position behind all that is written by now. */
+  /** Returns the position of the log's current end. */
   async findEnd(): Promise<number> {
     const logs = await this.#settled();
     const { end } = await this.#currentPart(logs);
@@ -65,8 +73,9 @@ export class LogReader implements AsyncIterable<Uint8Array> {
   }
 
   /**
-   * Chunks of at most 64 KiB, cut anywhere. Each is overwritten when the next is asked for. Ends at the end of the log
-   * as it was at the beginning, or, when following, after the signal.
+   * Yields chunks of up to 64 KiB, which may split lines. Each chunk is overwritten by the next.
+   * Iteration stops where the log ended when reading began or, with `follow`, when the signal
+   * aborts.
    */
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array, void> {
     const { follow, signal } = this.#options;
@@ -84,7 +93,7 @@ export class LogReader implements AsyncIterable<Uint8Array> {
     }
   }
 
-  /** One chunk from there on. `isEnd`: nothing more for now. */
+  /** Reads one chunk at position `at`. `isEnd` is true if no more data is available yet. */
   async #read(
     at: number,
     length: number,
@@ -92,12 +101,12 @@ export class LogReader implements AsyncIterable<Uint8Array> {
     const older = this.#older;
     if (older && at >= older.begin && at < older.end) {
       const count = await this.#readPart(older, at, length);
-      if (count === 0) this.#older = undefined; // It is gone.
+      if (count === 0) this.#older = undefined; // The file has been removed.
       return { count, next: at + count, isEnd: false };
     }
     const logs = await this.#settled();
     if (at < logs.begin) {
-      // What is gone by now is left out.
+      // Skip data whose files have already been removed.
       let next = logs.begin;
       for await (const part of this.#olderParts(logs)) {
         this.#older = part;
@@ -108,14 +117,14 @@ export class LogReader implements AsyncIterable<Uint8Array> {
     }
     const current = await this.#currentPart(logs);
     const count = await this.#readPart(current, at, length);
-    // It may have been cut while it was read: again, then, from the file that has it now.
+    // If the log was rotated during the read, retry with the file that now holds this position.
     if (!(await this.#isStill(logs))) return { count: 0, next: at, isEnd: false };
     if (count > 0) return { count, next: at + count, isEnd: false };
-    // Where no older files are kept, only its size tells that it was cut.
+    // If no rotated files are kept, a smaller size is the only sign that the log was truncated.
     return { count: 0, next: current.end < at ? current.begin : at, isEnd: true };
   }
 
-  /** The folder, when nothing is being moved in it. */
+  /** Waits until no rotation is in progress, and lists the log files. */
   async #settled() {
     for (let polls = 0; ; polls++) {
       const logs = await listLogs(this.#disk, this.#options.folder);
@@ -125,7 +134,7 @@ export class LogReader implements AsyncIterable<Uint8Array> {
     }
   }
 
-  /** The end of the log, and where the last `lines` lines before that begin. */
+  /** Returns the positions at which reading starts and at which the log currently ends. */
   async #findStart(): Promise<{ start: number; end: number }> {
     const logs = await this.#settled();
     const current = await this.#currentPart(logs);
@@ -144,12 +153,16 @@ export class LogReader implements AsyncIterable<Uint8Array> {
     return { start, end };
   }
 
-  /** Where the wanted lines begin: then `wanted` is -1. Or the part does, and `wanted` has fewer. */
+  /**
+   * Scans a part backwards for the start of the wanted lines. If it is found, returns its position
+   * and sets `count.wanted` to -1. Otherwise returns the part's start and reduces `count.wanted` by
+   * the lines seen.
+   */
   async #countBack(part: Part, count: { wanted: number; isEnd: boolean }): Promise<number> {
     for (let end = part.end; end > part.begin; ) {
       const from = Math.max(part.begin, end - chunkBytes);
       const bytes = await this.#readPart(part, from, end - from);
-      // The line feed that ends the last line begins none. Without it the line counts as well.
+      // A trailing line feed does not start another line. A last line without one still counts.
       let at = bytes - 1;
       if (count.isEnd && bytes > 0 && this.#buffer[at] === LINE_FEED) at--;
       if (bytes > 0) count.isEnd = false;
@@ -173,12 +186,12 @@ export class LogReader implements AsyncIterable<Uint8Array> {
     return { name: logFileName, begin, end: begin + Math.max(0, size - skip), skip };
   }
 
-  /** From the newest on. */
+  /** Yields the rotated files, newest first. */
   async *#olderParts({ older, begin: end }: LogFolder): AsyncGenerator<Part, void> {
     for (const number of older.toReversed()) {
       const name = olderName(number);
       const size = await this.#size(name);
-      if (size === undefined) return; // Removed just now, as those before it.
+      if (size === undefined) return; // This file was just removed, and so were all older ones.
       yield { name, begin: end - size, end, skip: 0 };
       end -= size;
     }

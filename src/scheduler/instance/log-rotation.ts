@@ -1,10 +1,14 @@
-// Keeps an instance's log within its bounds. The processes hold `log` open for appending: it can not be given another
-// name, and a pipe in its place would tear the lines of several writers, and stop them when nobody reads. So lines are
-// copied into older files, and then the kernel takes them away from the front of `log` (see cut-front.ts): what is
-// written meanwhile stays where it is. It cuts at whole blocks, and what is left of the lines before is made blank.
+// Keeps an instance's log within its size limit.
 //
-// Where that can not be done the log is copied to its end and emptied. What is written between the last read and that
-// (some ten microseconds) is lost there.
+// The processes hold `log` open for appending, so renaming it would not redirect their output. A
+// pipe would interleave the lines of concurrent writers, and would block them while no agent reads.
+// Rotation therefore copies lines into numbered files, and then has the kernel remove them from the
+// start of `log` (see collapse-range.ts). Concurrent writes are preserved. The kernel removes whole
+// blocks only, so the rest of the copied lines is overwritten with blanks.
+//
+// If the file system does not support that, the log is copied to its end and truncated. Output that
+// is written between the last read and the truncation, a window of some tens of microseconds, is
+// then lost.
 
 import { createHash } from "node:crypto";
 import { join } from "node:path";
@@ -27,7 +31,7 @@ import {
 const COPY_BYTES = 256 * 1024;
 const lookBackBytes = 64 * 1024;
 const LINE_FEED = 10;
-/** Of an older file that is not complete, or whose lines are still in `log` as well. */
+/** Suffix of a rotated file that is incomplete, or whose lines are still in `log` too. */
 const NEW = ".new";
 
 interface Piece {
@@ -36,15 +40,20 @@ interface Piece {
   readonly to: number;
 }
 
-/** In `log.cut`: what is about to happen to `log`, for whoever comes after a crash. */
+/**
+ * The contents of `log.cut`. It describes the pending change to `log`, for recovery after a crash.
+ */
 interface Cut {
-  /** Gone from its front. */
+  /** Number of bytes to remove from the start of `log`. */
   readonly bytes: number;
-  /** Blank after that. */
+  /** Number of bytes to blank out after the removal. */
   readonly skip: number;
-  /** Where the last copy begins in all that was ever written; without one, what is left of `log`. */
+  /** Log position of the last copied file or, if nothing was copied, of the remainder of `log`. */
   readonly lastBegin: number;
-  /** What it begins with as long as nothing has happened. */
+  /**
+   * Hash of the first block of `log` before the change. Recovery uses it to detect whether the
+   * change happened.
+   */
   readonly begin: string;
 }
 
@@ -68,17 +77,18 @@ export class LogRotation {
   }
 
   /**
-   * Moves lines away while the log is over its size; resolves to the size that it has then. Without space for copies
-   * older files make room, and if that is not enough, lines are given up: a full disk gets no fuller by it.
+   * Rotates the log if it exceeds its limit, and returns its new size. If the disk is too full for
+   * the copies, old files are deleted first, and then lines are discarded.
    */
   async rotate(): Promise<number> {
     const left = await withFile(this.#disk, this.#path(logFileName), "read-write", async (log) => {
       if (!this.#isMended) await this.#mend(log);
-      // True again at the end: what fails in the middle is mended the next time.
+      // Set again at the end, so that the next call recovers from a failure in between.
       this.#isMended = false;
       const { skip, begin } = await listLogs(this.#disk, this.#folder);
       const size = await log.size();
-      // Its program has emptied it, and may have gone on. Who has read what came then finds the place again.
+      // The program has truncated its log, and may have written more since. Keep the positions of
+      // that new output stable for readers.
       if (size < skip) await this.#writeSkip({ skip: 0, begin });
       else if (!(await isBlank(log, skip))) await this.#writeSkip({ skip: 0, begin: begin - skip });
       else if (size - skip > this.#rules.maxBytes) await this.#moveAway(log, size);
@@ -88,7 +98,7 @@ export class LogRotation {
     return left ?? 0;
   }
 
-  /** How many bytes had no room since this was asked last, and are lost. */
+  /** Returns the number of bytes that were discarded for lack of space since the last call. */
   takeGivenUp(): number {
     const bytes = this.#givenUpBytes;
     this.#givenUpBytes = 0;
@@ -100,7 +110,7 @@ export class LogRotation {
     const { older, next, skip, begin } = await listLogs(this.#disk, this.#folder);
     if (files === 0) {
       await log.truncate(0);
-      // Of a time when some were kept.
+      // Remove the files that remain from a time when `logs.files` was not 0.
       for (const number of older) await this.#remove(olderName(number));
       return this.#writeSkip({ skip: 0, begin });
     }
@@ -110,7 +120,7 @@ export class LogRotation {
     });
     const pieces = await this.#divide(log, { from: skip, size, number: next });
     const end = pieces.at(-1)?.to ?? skip;
-    // Those that would have to go at once are not copied.
+    // Do not copy segments that the file limit would delete immediately.
     let wanted = pieces.slice(-files);
     const wantedBytes = bytesOf(wanted);
     const kept = [...older];
@@ -119,7 +129,7 @@ export class LogRotation {
       if (kept.length > 0) await this.#remove(olderName(kept.shift() ?? 0));
       else wanted.shift();
     }
-    // What did not fit goes with the rest, and is in no file.
+    // Segments that did not fit on the disk are removed from `log` too, and are lost.
     const bytes = this.#canCut ? end - (end % blockBytes) : end;
     const lastBegin = begin + (wanted.at(-1)?.from ?? end) - skip;
     const cut: Cut = { bytes, skip: end - bytes, lastBegin, begin: await beginOf(log) };
@@ -128,14 +138,15 @@ export class LogRotation {
         await this.#remove(olderName(kept.shift() ?? 0));
         continue;
       }
-      // Without copies there is nothing that a crash could leave half done.
+      // There is no space for `log.cut`. Drop the copies, so that a crash cannot leave anything to
+      // recover.
       await this.#removeNew();
       wanted = [];
       break;
     }
     if (!this.#canCut) await this.#empty(log, wanted.at(-1));
     else if (bytes > 0 && !(await this.#cutFront(this.#path(logFileName), bytes))) {
-      this.#canCut = false; // The next time it is emptied.
+      this.#canCut = false; // Fall back to truncation next time.
       return this.#giveUp();
     }
     await this.#finish(log, cut);
@@ -152,7 +163,10 @@ export class LogRotation {
     }
   }
 
-  /** Into pieces of their size, each up to the end of a line; the rest stays. What can not stay goes with the last. */
+  /**
+   * Splits the log at line ends into segments of up to `maxBytes`. The remainder stays in `log`, or
+   * joins the last segment if the log will be truncated.
+   */
   async #divide(
     log: DiskFile,
     { from, size, number }: { from: number; size: number; number: number },
@@ -168,7 +182,10 @@ export class LogRotation {
     return pieces;
   }
 
-  /** False: they did not fit, and nothing is left of them. */
+  /**
+   * Copies the segments into new files. If that fails, removes the partial copies and returns
+   * false.
+   */
   async #copy(log: DiskFile, pieces: readonly Piece[]): Promise<boolean> {
     try {
       for (const piece of pieces) {
@@ -188,7 +205,7 @@ export class LogRotation {
     }
   }
 
-  /** What has been written since the last piece was copied goes with it. */
+  /** Appends any new output to the last copy, and then truncates the log. */
   async #empty(log: DiskFile, last: Piece | undefined): Promise<void> {
     if (last === undefined) return log.truncate(0);
     const copy = await this.#disk.open(this.#path(olderName(last.number) + NEW), "read-write");
@@ -200,7 +217,10 @@ export class LogRotation {
     }
   }
 
-  /** The lines are gone from the front of `log`: the older files have them. */
+  /**
+   * Completes a rotation after the lines have been removed from `log`, by publishing the copies and
+   * the new marker.
+   */
   async #finish(log: DiskFile, { skip, lastBegin }: Cut): Promise<void> {
     if (skip > 0) await log.write(Buffer.from("\n".padStart(skip)), 0, skip, 0);
     const copies = (await this.#disk.list(this.#folder))
@@ -210,7 +230,7 @@ export class LogRotation {
     const last = this.#path(olderName(copies.at(-1) ?? 0) + NEW);
     const lastBytes = await withFile(this.#disk, last, "read", (copy) => copy.size());
     const { begin } = await listLogs(this.#disk, this.#folder);
-    // It is there already when this was begun before.
+    // During recovery, the new marker may already exist.
     await this.#writeSkip({ skip, begin: Math.max(begin, lastBegin + (lastBytes ?? 0)) });
     for (const number of copies) {
       const path = this.#path(olderName(number));
@@ -227,13 +247,13 @@ export class LogRotation {
     }
   }
 
-  /** Nothing has happened to `log`, and it stays so for now. */
+  /** Aborts a rotation that has not modified `log` yet. */
   async #giveUp(): Promise<void> {
     await this.#removeNew();
     await this.#remove(cutFileName);
   }
 
-  /** Ends what an agent has begun that was killed in the middle. */
+  /** Completes or aborts a rotation that was interrupted by a crash or an error. */
   async #mend(log: DiskFile): Promise<void> {
     const text = await readTextFile(this.#disk, this.#path(cutFileName));
     const size = await log.size();
@@ -242,7 +262,8 @@ export class LogRotation {
       const isAsItWas = size >= cut.bytes && (await beginOf(log)) === cut.begin;
       await (isAsItWas ? this.#giveUp() : this.#finish(log, cut));
     } else await this.#removeNew();
-    // Of an earlier version: the copy has the lines if the log has been cut.
+    // Earlier releases copied the log to `log.part`. Keep that copy only if the log was truncated
+    // afterwards.
     const part = this.#path(partFileName);
     const copied = await withFile(this.#disk, part, "read", (copy) => copy.size());
     if (copied === undefined) return;
@@ -270,7 +291,9 @@ function bytesOf(pieces: readonly Piece[]): number {
   return pieces.reduce((sum, { from, to }) => sum + to - from, 0);
 }
 
-/** Where the last line ends that does so before `to`; `to` when none does after `from`. */
+/**
+ * Returns the offset after the last line feed between `from` and `to`, or `to` if there is none.
+ */
 async function lineEnd(log: DiskFile, from: number, to: number): Promise<number> {
   const buffer = Buffer.allocUnsafe(lookBackBytes);
   for (let end = to; end > from; ) {
@@ -283,7 +306,7 @@ async function lineEnd(log: DiskFile, from: number, to: number): Promise<number>
   return to;
 }
 
-/** From `at` on, and no further than there is something. */
+/** Copies a segment starting at offset `at`, and stops early at the end of the log. */
 async function copyBytes(log: DiskFile, copy: DiskFile, piece: Piece, at = piece.from) {
   const buffer = Buffer.allocUnsafe(COPY_BYTES);
   for (let next = at; next < piece.to; ) {

@@ -1,4 +1,4 @@
-// Asking an instance once whether it is well: by a command, HTTP, TCP or gRPC.
+// Runs a single health probe: a command, an HTTP request, a TCP connection or a gRPC health check.
 
 import { errorText } from "../../base/error-text.ts";
 import { hostOf, parseAddress } from "../../base/text/address.ts";
@@ -13,10 +13,13 @@ import {
 } from "../../wire/generated/health.ts";
 import type { Probe } from "../model/worker-spec.ts";
 
-/** What can be asked; "ready" messages come by themselves. */
+/** A probe that the agent runs. The "ready" message is excluded, because the worker sends it. */
 export type ActiveProbe = Exclude<Probe, { message: "ready" }>;
 
-/** Resolves to what is wrong, or to undefined; after `timeoutMs` at the latest. Never rejects. */
+/**
+ * Resolves within `timeoutMs` to the reason for the failure, or to undefined on success. Never
+ * rejects.
+ */
 export type RunProbe = (probe: ActiveProbe, timeoutMs: number) => Promise<string | undefined>;
 
 export interface ProbeDependencies {
@@ -25,7 +28,7 @@ export interface ProbeDependencies {
   readonly processes: Processes;
 }
 
-/** Who asks; a command runs where the instance does. */
+/** User agent of HTTP and gRPC probes. */
 const USER_AGENT = "portal-agent";
 const maxStatusLine = 4_096;
 
@@ -50,7 +53,7 @@ export function createProbes(
   };
 }
 
-/** Ends with the time, also when what `ask` does takes no notice of the signal. */
+/** Enforces the timeout even if the probe ignores its abort signal. */
 function withinTime(
   clock: Clock,
   timeoutMs: number,
@@ -85,7 +88,7 @@ async function askTcp(
   network: Network,
   signal: AbortSignal,
 ): Promise<string | undefined> {
-  // "::1:8080" is taken as well.
+  // Also accept an IPv6 address without brackets, such as "::1:8080".
   const found = parseAddress(address.replace(/^([^[\]]*:[^[\]]*)(:\d+)$/, "[$1]$2"));
   if (typeof found === "string") return `"${address}" is not host:port`;
   const options = { host: found.host || "127.0.0.1", port: found.port, signal };
@@ -93,7 +96,10 @@ async function askTcp(
   return undefined;
 }
 
-/** A connection of its own that ends with the reply: one that stayed open would hold up a server that stops. */
+/**
+ * Uses a new connection and closes it after the status line. A keep-alive connection would delay
+ * the server's graceful shutdown.
+ */
 async function askHttp(
   text: string,
   network: Network,
@@ -108,7 +114,7 @@ async function askHttp(
     host,
     port: Number(url.port) || (isSecure ? 443 : 80),
     signal,
-    // It asks whether the server is well, not who it is: certificates are for other names than 127.0.0.1.
+    // The probe checks health, not identity. Certificates are rarely issued for 127.0.0.1.
     ...(isSecure && { tls: { rejectUnauthorized: false } }),
   };
   const connection = await network.connect(options);

@@ -1,6 +1,9 @@
-// The processes of one run: who they are, and in which order they are told to end. Agent and guard signal workers through
-// nothing else. A process belongs to the run only by what it can not have by chance: the founder's session, the run's mark
-// or control group, or descent from one that belongs. Names, command lines and users count for nothing.
+// Finds the processes of one run, and signals them in the right order. The agent and the guard stop
+// workers only through this class.
+//
+// A process belongs to the run only if it has a property that it cannot have by chance: the session
+// of the run's first process (the leader), the run's mark or control group, or a parent that
+// belongs. Names, command lines and users are ignored.
 
 import type { ControlGroup, ControlGroups } from "../../io/process/control-groups.ts";
 import type { ProcessRow, ProcessTable } from "../../io/process/process-table.ts";
@@ -9,9 +12,9 @@ import type { RunRecord } from "./run-record.ts";
 
 export interface ProcessTreeOptions {
   readonly record: RunRecord;
-  /** The instance's. */
+  /** The instance's directory. */
   readonly folder: string;
-  /** This process has just started the founder. */
+  /** True if this process has just spawned the leader. */
   readonly isChild?: boolean;
 }
 
@@ -20,7 +23,10 @@ export interface ProcessTreeDependencies {
   readonly controlGroups: Pick<ControlGroups, "open">;
 }
 
-/** So long before the kill, a fifth of the time at most, all are asked whose turn has not come. */
+/**
+ * Processes that have not had the stop signal yet get it this long before the kill, or a fifth of
+ * the grace period if that is shorter.
+ */
 const lastCallMs = 1_000;
 const shells = new Set(["sh", "dash", "ash", "bash"]);
 
@@ -29,12 +35,19 @@ export class ProcessTree {
   readonly #record: RunRecord;
   readonly #mark: string;
   readonly #processes: ProcessTreeDependencies["processes"];
-  /** While a session has anybody, its founder's pid is not given away. Once it was empty it may be a stranger's. */
+  /**
+   * Whether the session with the leader's pid belongs to this run. The kernel does not reuse that
+   * pid while the session has members. Once the session has been empty, the id may belong to an
+   * unrelated one.
+   */
   #session: "unproved" | "ours" | "gone";
-  /** At the last look: they still belong when their parents have ended. */
+  /** Processes found by the last scan. They still belong to the run after their parents exit. */
   #known: readonly ProcessRow[] = [];
   readonly #asked = new Set<string>();
-  /** Have left the group and become another user's: waiting for them would never end. */
+  /**
+   * Processes that left the group and cannot be signalled, because they changed user. Waiting for
+   * them would never end.
+   */
   readonly #outOfReach = new Set<string>();
   #firstAskedMs: number | undefined;
 
@@ -51,7 +64,10 @@ export class ProcessTree {
       this.controlGroup = dependencies.controlGroups.open(cgroup);
   }
 
-  /** All that live. Rejects when the machine does not tell: then nobody may be taken for dead. */
+  /**
+   * Returns the run's live processes. Rejects if the process table cannot be read, in which case
+   * the caller must not assume that they are dead.
+   */
   async find(): Promise<readonly ProcessRow[]> {
     if (this.#record.bootId !== (await this.#processes.bootId())) return [];
     const table = await this.#processes.table();
@@ -64,7 +80,8 @@ export class ProcessTree {
       ...this.#known.flatMap((one) => rowOf(table, one) ?? []),
     ]);
     for (const row of found) {
-      // A worker may have started this very agent, whose other workers are not its own.
+      // A worker may have started this agent. The agent and its other workers do not belong to that
+      // run.
       if (row.pid === process.pid) found.delete(row);
       else for (const child of table.byParent.get(row.pid) ?? []) found.add(child);
     }
@@ -72,12 +89,15 @@ export class ProcessTree {
     return this.#known;
   }
 
-  /** One step towards nobody living after `killAtMs`. Returns how many lived before it: call it until that is 0. */
+  /**
+   * Sends the signals that are due, so that no process outlives `killAtMs`. Returns the number of
+   * processes that were alive beforehand. Call it until it returns 0.
+   */
   async end(nowMs: number, killAtMs: number): Promise<number> {
     if (nowMs >= killAtMs) return this.#kill();
     const living = await this.find();
     const { pid, stop, mark } = this.#record;
-    // What an earlier version has started ends as it would have.
+    // A record without a mark is from an earlier release, which signalled the whole group.
     const isForGroup = stop?.wholeGroup === true || mark === undefined;
     if (this.#firstAskedMs === undefined && isForGroup)
       this.#ask(living.filter(({ group }) => group === pid));
@@ -86,7 +106,10 @@ export class ProcessTree {
     return living.length;
   }
 
-  /** A shell runs its trap only when its command has ended, and would be killed without having heard anything. */
+  /**
+   * Returns when all remaining processes get the stop signal. A shell runs its trap only after its
+   * command exits, so without this step both would be killed without warning.
+   */
   lastCallAtMs(killAtMs: number): number {
     return killAtMs - Math.min(lastCallMs, (killAtMs - (this.#firstAskedMs ?? killAtMs)) / 5);
   }
@@ -96,13 +119,17 @@ export class ProcessTree {
     const rows = table.bySession.get(pid) ?? [];
     const founder = rowOf(table, this.#record);
     if (rows.length === 0 || (!founder && table.byPid.has(pid))) this.#session = "gone";
-    // Nobody has watched it: a stranger's daemon may have got the number, and lost its founder as daemons do.
+    // An adopted session needs proof. Its id may have been reused by an unrelated daemon, whose
+    // leader has exited too.
     const isProved = founder || !table.byMark || marked.some(({ session }) => session === pid);
     if (this.#session === "unproved" && isProved) this.#session = "ours";
     return this.#session === "ours" ? rows : [];
   }
 
-  /** Ending its children is a parent's affair. So: the program; then whom it leaves in its group; then who has left that. */
+  /**
+   * Selects the processes to signal next. A parent is responsible for stopping its children, so the
+   * order is: the main program, then orphans in its process group, then orphans outside the group.
+   */
   #whoseTurn(living: readonly ProcessRow[]): readonly ProcessRow[] {
     const { pid, isWrapper } = this.#record;
     const pids = new Set(living.map((row) => row.pid));
@@ -116,7 +143,10 @@ export class ProcessTree {
     return this.#throughShells(inGroup.length > 0 ? inGroup : orphans, living);
   }
 
-  /** A shell takes the keyboard's signals for meant for its command, and waits to see what that makes of them. */
+  /**
+   * Adds the children of shells for SIGINT and SIGQUIT. A shell assumes that the terminal sent
+   * these signals to its command too, and waits for the command to react.
+   */
   #throughShells(due: readonly ProcessRow[], living: readonly ProcessRow[]): readonly ProcessRow[] {
     const signal = this.#record.stop?.signal;
     if (signal !== "SIGINT" && signal !== "SIGQUIT") return due;
@@ -132,20 +162,23 @@ export class ProcessTree {
     });
   }
 
-  /** Each once: many programs take a second signal for the order to drop their work. */
+  /**
+   * Sends the stop signal at most once to each process, because many programs abort their cleanup
+   * on a second signal.
+   */
   #ask(rows: readonly ProcessRow[]): void {
     for (const row of rows) {
       if (this.#asked.has(nameOf(row))) continue;
       this.#processes.signal(row, this.#record.stop?.signal ?? "SIGTERM");
       this.#asked.add(nameOf(row));
-      // Who is stopped (Ctrl-Z, SIGSTOP) hears of it only when it goes on.
+      // A suspended process (Ctrl-Z, SIGSTOP) handles the signal only after it resumes.
       this.#processes.signal(row, "SIGCONT");
     }
   }
 
   async #kill(): Promise<number> {
     const { pid } = this.#record;
-    // Before the look, which takes time and may fail.
+    // Kill the group before scanning the process table, which takes time and may fail.
     if (this.#session === "ours") this.#processes.signalGroup(pid, "SIGKILL");
     const living = await this.find();
     if (living.length > 0) this.controlGroup?.kill();
@@ -157,7 +190,10 @@ export class ProcessTree {
   }
 }
 
-/** With the pid, since the group of the run before may not be gone yet. */
+/**
+ * Returns the name of a run's control group. It includes the pid, because the previous run's group
+ * may still exist.
+ */
 export function controlGroupName({
   worker,
   slot,

@@ -1,4 +1,5 @@
-// One check, asked again and again: never twice at a time, and not at the same moment as those of other instances.
+// Runs one health check periodically. Probes never overlap, and jitter spreads the probes of
+// different instances.
 
 import { backoffDelayMs } from "../../base/async/backoff.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
@@ -8,16 +9,22 @@ import type { ActiveProbe, RunProbe } from "./probes.ts";
 export interface RepeatedCheckOptions {
   readonly check: Check;
   readonly probe: ActiveProbe;
-  /** Asks often until it is good for the first time: nobody wants to wait a whole interval for a quick start. */
+  /**
+   * Probes more often until the first success, so that a fast start does not wait for a full
+   * interval.
+   */
   readonly isEager: boolean;
-  /** `why`: what is wrong, or undefined; `failures`: how often in a row it was not good. */
+  /**
+   * Receives the reason for a failure, or undefined on success, and the number of consecutive
+   * failures.
+   */
   readonly onResult: (why: string | undefined, failures: number) => void;
 }
 
 export interface RepeatedCheckDependencies {
   readonly clock: Clock;
   readonly runProbe: RunProbe;
-  /** A number in [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number;
 }
 

@@ -1,23 +1,27 @@
-// When something that has ended may start again: later each time, and not too often.
+// Decides when an exited process may restart, with exponential backoff and a limit on restarts
+// within a time window.
 
 import { Backoff } from "../../base/async/backoff.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 
-/** What runs for so long, or for the longest delay if that is more, has started well: delays begin anew. */
+/** A run that lasts this long, or `maxDelayMs` if that is longer, resets the backoff. */
 const stableMs = 10_000;
-/** Also a rule without delay leaves the machine time for others. */
+/** Lower bound of the delay, so that a crash loop cannot monopolize the machine. */
 const delayMinMs = 10;
-/** What chance may add, of the delay: many that ended together do not start together. */
+/**
+ * Largest fraction of the delay that is added at random, so that processes that exit together do
+ * not restart together.
+ */
 const CHANCE = 0.25;
 
 export class RestartPolicy {
   readonly #rules: WorkerSpec["restart"];
   readonly #random: () => number;
-  /** When the restarts within the window were, oldest first. */
+  /** Times of the restarts within the window, oldest first. */
   #restarts: number[] = [];
   readonly #delays: Backoff;
 
-  /** `random`: a number in [0, 1). */
+  /** `random` returns a number in [0, 1). */
   constructor(rules: WorkerSpec["restart"], random: () => number) {
     this.#rules = rules;
     this.#random = random;
@@ -27,7 +31,10 @@ export class RestartPolicy {
     });
   }
 
-  /** Milliseconds until it may start again; undefined when it has been started too often. */
+  /**
+   * Counts a restart and returns its delay in milliseconds. Returns undefined if the restart limit
+   * is reached.
+   */
   next(nowMs: number, ranMs: number): number | undefined {
     const { attempts, windowMs, maxDelayMs } = this.#rules;
     this.#restarts = this.#restarts.filter((at) => at > nowMs - windowMs);
@@ -37,7 +44,7 @@ export class RestartPolicy {
     return this.#delays.nextDelayMs() * (1 + CHANCE * this.#random());
   }
 
-  /** Somebody has looked after it: everything counts anew. */
+  /** Resets the restart count and the backoff, after a restart that a user requested. */
   reset(): void {
     this.#restarts = [];
     this.#delays.reset();

@@ -1,5 +1,6 @@
-// What an instance keeps in its folder for those who come after this agent: which processes run (run.json), how the
-// founder ended (status, written by the shell beside it), and that nothing is to run any more (outcome.json).
+// The files that an instance keeps for a later agent. run.json identifies the running processes.
+// `status` holds the exit status, which the wrapper shell writes. outcome.json records that the
+// instance must not run again.
 
 import { join } from "node:path";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
@@ -10,8 +11,9 @@ import { parseRunRecord, RUN_FILE, type RunRecord } from "./run-record.ts";
 import type { InstanceOptions, InstanceOutcome } from "./types.ts";
 
 /**
- * Writes the record of an earlier version anew: those had the whole environment, secrets included. What a crash has left
- * of writing one goes as well. Nobody else may write there meanwhile.
+ * Rewrites a run.json from an earlier release, which stored the whole environment, including
+ * secrets. Also removes a partial file left by a crash. Nothing else may write to the directory
+ * during the call.
  */
 export async function forgetEnvironment(folder: string, disk: Disk): Promise<void> {
   const path = join(folder, RUN_FILE);
@@ -54,13 +56,19 @@ export class RunFiles {
     return this.#turns.run(() => this.#disk.remove(this.#runPath));
   }
 
-  /** Undefined when there is no word of it: the machine stopped, or the shell was killed as well. */
+  /**
+   * Returns the saved exit status. Returns undefined if there is none, because the machine went
+   * down or the wrapper shell was killed too.
+   */
   async readStatus(): Promise<ExitStatus | undefined> {
     const text = await readTextFile(this.#disk, this.statusPath).catch(() => undefined);
     return parseStatus(text ?? "");
   }
 
-  /** Of the same order only: a later one begins anew. */
+  /**
+   * Returns the saved outcome, unless it belongs to an earlier order, generation or restart
+   * request.
+   */
   async readOutcome(order: Order): Promise<InstanceOutcome | undefined> {
     try {
       const text = await readTextFile(this.#disk, this.#outcomePath);

@@ -1,6 +1,6 @@
-// run.json in an instance's folder: which process group runs there. Whoever comes later (an agent that was started
-// again, the guard) finds the processes by it. There as long as something of the group may live. Nothing of their
-// environment is in it, for that has secrets. Without libraries, as the guard is to stay small.
+// The format of run.json, which identifies an instance's process group for the guard and for a
+// restarted agent. The file exists as long as any process of the run may be alive. It omits the
+// environment, which contains secrets. The parser uses no libraries, to keep the guard small.
 
 import type { WorkerSpec } from "../model/worker-spec.ts";
 
@@ -10,31 +10,37 @@ export interface RunRecord {
   readonly generation: number;
   readonly fencingToken: number;
   readonly whenCutOff: WorkerSpec["whenCutOff"];
-  /** Also the process group's id. */
+  /** Pid of the session leader. It is also the id of the process group. */
   readonly pid: number;
-  /** As the system tells it, in its own unit: with the pid and the boot id it names one process for ever. */
+  /**
+   * Process start time, in the operating system's own format. With the pid and the boot id, it
+   * identifies a process uniquely.
+   */
   readonly startTime: string;
   readonly bootId: string;
-  /** Milliseconds since 1970. */
+  /** Start time, in milliseconds since the Unix epoch. */
   readonly startedAt: number;
-  /** While it is ready; for an agent that takes it up. */
+  /** Present while the run is ready, so that an agent that adopts it preserves its readiness. */
   readonly readySince?: number;
   readonly restarts: number;
-  /** The order's `restarts` that this process has followed. */
+  /** The order's `restarts` counter when this process was started. */
   readonly restartsAsked: number;
-  /** Where there is a control group for it: its folder. */
+  /** Path of the run's control group, if it has one. */
   readonly cgroup?: string;
-  /** This and all that follows is missing in records of an earlier version. See HeldProcess. */
+  /** See `HeldProcess`. Records from earlier releases lack this field and those below it. */
   readonly mark?: string;
   readonly isWrapper?: boolean;
   readonly stop?: WorkerSpec["stop"];
-  /** Where its own lines begin in each of the instance's logs. */
+  /** Position at which this run's output begins, for each of the instance's logs. */
   readonly logPositions?: readonly number[];
 }
 
 export const RUN_FILE = "run.json";
 
-/** Undefined for anything but a whole record, as after a crash in the middle of writing. */
+/**
+ * Parses run.json. Returns undefined if the record is invalid or incomplete, for example after a
+ * crash during the write.
+ */
 export function parseRunRecord(text: string): RunRecord | undefined {
   let record: Partial<Record<keyof RunRecord, unknown>>;
   try {
@@ -49,14 +55,14 @@ export function parseRunRecord(text: string): RunRecord | undefined {
     texts.every((value) => typeof value === "string") &&
     [...numbers, record.restartsAsked].every(Number.isFinite) &&
     Number.isInteger(record.pid) &&
-    // 0 and -1 would signal other groups than the one that is meant.
+    // Signalling the group of pid 0 or 1 would hit unrelated processes.
     (record.pid as number) > 1 &&
     ["number", "undefined"].includes(typeof record.readySince) &&
     [record.cgroup, record.mark].every((text) => ["string", "undefined"].includes(typeof text));
   return isWhole ? pick(record as RunRecord) : undefined;
 }
 
-/** What a record is to have, and no more: earlier versions wrote the whole environment as well. */
+/** Copies only the known fields. Earlier releases also stored the whole environment. */
 function pick(record: RunRecord): RunRecord {
   const { worker, slot, generation, fencingToken, whenCutOff, restarts, restartsAsked } = record;
   const {

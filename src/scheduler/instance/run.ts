@@ -1,5 +1,6 @@
-// The owner of an instance's processes for one life of theirs, from their start, or from where an earlier agent has left
-// them, until nobody of them lives: what the founder leaves behind is ended too. Others only say by when that has to be.
+// Owns the processes of one run, from their start or adoption until all of them have exited.
+// Processes that outlive the session leader are stopped too. Callers only set the deadline for
+// stopping.
 
 import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import { Backoff } from "../../base/async/backoff.ts";
@@ -12,13 +13,16 @@ import type { RunRecord } from "./run-record.ts";
 
 export interface RunOptions {
   readonly record: RunRecord;
-  /** The instance's. */
+  /** The instance's directory. */
   readonly folder: string;
-  /** For a record that does not say. */
+  /** Stop settings to use if the record has none. */
   readonly stop: WorkerSpec["stop"];
-  /** When the founder is our child. Otherwise it is looked for every half second. */
+  /**
+   * Resolves when the leader exits, if it is a child of this process. An adopted leader is polled
+   * every 500 ms instead.
+   */
   readonly founderEnded?: Promise<ExitStatus> | undefined;
-  /** See InstanceHost. */
+  /** Aborts when the agent detaches. See `InstanceHost`. */
   readonly left: AbortSignal;
 }
 
@@ -28,20 +32,23 @@ export interface RunDependencies extends ProcessTreeDependencies {
   readonly files: Pick<RunFiles, "readStatus">;
 }
 
-/** How the founder ended. */
+/** How the run's session leader exited. */
 export interface RunEnd extends ExitStatus {
-  /** They were killed because they used more memory than their control group may. */
+  /** Whether the kernel killed the processes for exceeding their control group's memory limit. */
   readonly isOutOfMemory: boolean;
-  /** Nobody had asked it to, and others lived on. */
+  /** Whether the leader exited unprompted and left other processes running. */
   readonly hasLeftOthers: boolean;
 }
 
 const founderLookMs = 500;
-/** Each look reads the table of all processes. */
+/** Backoff between polls while the processes stop. Each poll reads the whole process table. */
 const endingLooks = { initialMs: 10, maxMs: 500 } as const;
 
 export class Run {
-  /** When nobody lives any more; undefined when the agent has left them. Never rejects. */
+  /**
+   * Resolves when all processes have exited, or to undefined if the agent has detached. Never
+   * rejects.
+   */
   readonly ended: Promise<RunEnd | undefined>;
   readonly #options: RunOptions;
   readonly #dependencies: RunDependencies;
@@ -64,13 +71,16 @@ export class Run {
     this.ended = this.#live();
   }
 
-  /** They are asked to end, and killed after `graceMs`. Again: with less time, or no effect. */
+  /**
+   * Asks the processes to stop, and kills them after `graceMs`. A later call can only shorten the
+   * grace period.
+   */
   endWithin(graceMs: number): void {
     this.#killAtMs = Math.min(this.#killAtMs, this.#dependencies.clock.now() + graceMs);
     this.#wakeup.set();
   }
 
-  /** Of all that live, since they started. */
+  /** Returns the total CPU time and current memory of the live processes. */
   async usage(): Promise<{ readonly cpuMs: number; readonly memoryBytes: number }> {
     const sum = { cpuMs: 0, memoryBytes: 0 };
     for (const { cpuMs, memoryBytes } of await this.#tree.find()) {
@@ -94,10 +104,11 @@ export class Run {
     return { ...end, isOutOfMemory, hasLeftOthers };
   }
 
-  /** Until the founder has ended, or has to. */
+  /** Waits until the leader exits, a stop is requested or the agent detaches. */
   async #untilEnding(): Promise<void> {
     const { founderEnded, left, record } = this.#options;
-    // Here and below: when the machine does not tell, for want of open files perhaps, it is asked again.
+    // Reading the process table can fail, for example if file descriptors are exhausted. Here and
+    // below, the next poll retries.
     if (!founderEnded) await this.#tree.find().catch(() => undefined);
     while (!this.#isFounderGone && !left.aborted && this.#killAtMs === Number.POSITIVE_INFINITY) {
       if (!founderEnded) {
@@ -110,7 +121,7 @@ export class Run {
     }
   }
 
-  /** False when there was nobody. */
+  /** Stops all remaining processes. Returns false if there were none. */
   async #endAll(): Promise<boolean> {
     const { clock } = this.#dependencies;
     const { left, founderEnded } = this.#options;
@@ -119,7 +130,8 @@ export class Run {
     while (!left.aborted) {
       const nowMs = clock.now();
       const living = await this.#tree.end(nowMs, this.#killAtMs).catch(() => undefined);
-      // A child does not keep this process alive until its end is told: the timer below does.
+      // Keep polling until a child's exit event arrives. The child does not keep the event loop
+      // alive, but the timer below does.
       if (living === 0 && (!founderEnded || this.#isFounderGone)) break;
       if (living !== undefined && living < before) looks.reset();
       before = living ?? before;

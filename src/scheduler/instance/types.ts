@@ -1,5 +1,6 @@
-// What an agent and one instance that it runs have to do with each other. The agent knows the store, the lease and
-// the orders; the instance knows processes, checks, restarts and log files, and nothing of the store.
+// The interface between an agent and one of its instances. The agent deals with the store, the
+// lease and orders. The instance deals with processes, checks, restarts and log files, and knows
+// nothing about the store.
 
 import type { ResultRecord, StateRecord } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
@@ -9,20 +10,29 @@ export interface InstanceOptions {
   readonly slot: string;
   readonly generation: number;
   readonly spec: WorkerSpec;
-  /** Complete but for what the agent's own process has: the spec's variables, secrets, configuration, PORTAL_*. */
+  /**
+   * The specification's variables, secrets and configuration, and PORTAL_*. The inherited
+   * environment is added later.
+   */
   readonly environment: Readonly<Record<string, string>>;
-  /** Its own, and there already: `log` with its rotated files, and `run.json`. Stays the same over generations. */
+  /**
+   * The instance's existing directory, which holds its logs and run.json. It stays the same across
+   * generations.
+   */
   readonly folder: string;
-  /** The create revision of its claim. */
+  /** Create revision of the instance's claim. */
   readonly fencingToken: number;
-  /** The `restarts` of the order that this follows: kept in run.json, so that none is carried out twice. */
+  /**
+   * The order's `restarts` counter. It is saved in run.json, so that no requested restart is
+   * performed twice.
+   */
   readonly restartsAsked: number;
 }
 
-/** What is reported of an instance. `cpuUsed`: 1 is one whole core. */
+/** The reported status of an instance. A `cpuUsed` of 1 is one full core. */
 export type InstanceFacts = Readonly<Omit<StateRecord, "worker" | "slot" | "generation">>;
 
-/** How it ended for good. */
+/** The final result of an instance that will not be restarted. */
 export type InstanceOutcome = Readonly<
   Pick<
     ResultRecord,
@@ -33,61 +43,72 @@ export type InstanceOutcome = Readonly<
 
 export interface LogTail {
   readonly lines: string[];
-  /** Where standard error is apart. */
+  /** Present if standard error has a separate log. */
   readonly errorLines?: string[];
 }
 
 export interface Instance {
-  /** A new object whenever something has changed. */
+  /** The current status. Every change replaces the object. */
   readonly facts: InstanceFacts;
   /**
-   * Resolves, once, when it ends without having been stopped and is not started again: a job that is done, or anything
-   * that may not be restarted (any more). Nothing of the process group lives then. Never rejects.
+   * Resolves when the instance has exited unprompted and will not restart, because it is a finished
+   * job or its restart policy forbids that. All its processes are dead by then. Never rejects.
    */
   readonly ended: Promise<InstanceOutcome>;
-  /** Starts the processes. A program that can not be started is a fact ("failed", "backoff"), not an exception. */
+  /**
+   * Starts the processes. A failure to start is reported through the phase ("failed" or "backoff"),
+   * not thrown.
+   */
   start(): void;
   /**
-   * Instead of `start`: takes up the process that run.json names, if it is the same one (pid, start time, boot id,
-   * generation, fencing token). False: there is none, nothing of an earlier one lives, and `start` may be called.
+   * Adopts the process that run.json names if its pid, start time, boot id, generation and fencing
+   * token match. Returns false otherwise. All processes of earlier runs are then dead, and the
+   * caller may call `start`.
    */
   adopt(): Promise<boolean>;
-  /** Stops and starts again, at once and without counting as a failure. `restartsAsked`: see InstanceOptions. */
+  /**
+   * Restarts the instance immediately, without counting a failure. See
+   * `InstanceOptions.restartsAsked`.
+   */
   restart(restartsAsked: number): void;
   /**
-   * Asks the processes to end, and kills what is left after `graceMs` (default: as the spec says; 0: at once). Resolves
-   * when nothing of it lives. May be called again, with less time.
+   * Asks the processes to stop, and kills those that remain after `graceMs`, which defaults to
+   * `stop.timeoutMs`. Resolves when all are dead. A later call can shorten the grace period.
    */
   stop(graceMs?: number): Promise<void>;
-  /** Its last lines, as far as they may go into the store. Never rejects. */
+  /** Returns the last log lines that may be copied to the store. Never rejects. */
   readTail(): Promise<LogTail>;
-  /** Reads how much of the machine it uses: `facts` has it then. */
+  /** Measures CPU and memory usage, and updates `facts`. */
   sample(): Promise<void>;
-  /** New values of the configuration keys: for later starts, and told to the worker. */
+  /** Sets new values of the configuration keys, which later runs get in their environment. */
   configure(values: Readonly<Record<string, string>>): void;
-  /** What the worker has said on its channel. */
+  /** Handles a message from the worker's channel. */
   receive(message: WorkerMessage): void;
 }
 
-/** What an instance needs of its agent. */
+/** The services that an agent provides to an instance. */
 export interface InstanceHost {
-  /** Aborts when the processes are to run on for the next agent: nothing is done to them, and no timer or file stays. */
+  /**
+   * Aborts when the agent detaches. The processes keep running for the next agent, and the instance
+   * releases its timers and files.
+   */
   readonly left: AbortSignal;
-  /** `facts` has changed. */
+  /** Called after `facts` has changed. */
   changed(): void;
   /**
-   * Asked at the last moment before a process begins. False when others may have the work by now: an agent that stood
-   * still finds that out only when its timers come, and a start that was due may come first.
+   * Called just before a program starts. Returns false if the slot may have been reassigned. An
+   * agent that was paused notices that only when its timers fire, and an overdue restart could fire
+   * first.
    */
   mayBegin(): boolean;
-  /** Tells all processes of the instance that listen on the channel. */
+  /** Sends a message to all processes of the instance that are connected to its channel. */
   send(message: AgentMessage): void;
 }
 
-/** With clock, disk, processes and network bound already. */
+/** Creates an instance. The clock, disk, processes and network are already bound. */
 export type CreateInstance = (options: InstanceOptions, host: InstanceHost) => Instance;
 
-/** On PORTAL_CHANNEL, one JSON object a line; the agent has checked them. */
+/** A message from a worker on PORTAL_CHANNEL, after validation by the agent. */
 export type WorkerMessage =
   | { readonly type: "ready" }
   | { readonly type: "heartbeat" }

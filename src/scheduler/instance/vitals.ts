@@ -1,5 +1,5 @@
-// How one run fares: its checks, what it uses of the machine, and in the end what to make of how it ended. It judges and
-// tells; it touches no process.
+// Monitors one run. It runs the health checks, measures resource usage and classifies the exit. It
+// only reports, and never signals a process.
 
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import { describeBytes, describeEnd } from "./describe.ts";
@@ -11,7 +11,7 @@ import type { RunRecord } from "./run-record.ts";
 export interface VitalsOptions {
   readonly spec: WorkerSpec;
   readonly record: RunRecord;
-  /** False: an earlier agent has started it. */
+  /** False if the run was adopted from an earlier agent. */
   readonly isNew: boolean;
 }
 
@@ -21,15 +21,17 @@ export interface VitalsDependencies extends HealthDependencies {
 }
 
 export interface Verdict {
-  /** With 0, and not because it had to. */
+  /** True if the run exited with code 0 and was not stopped for a fault. */
   readonly succeeded: boolean;
   readonly ranMs: number;
   readonly message: string;
 }
 
-/** Readings that follow closer than this tell of chance more than of use. */
+/** Shortest interval over which CPU usage is computed. Shorter intervals are mostly noise. */
 const periodMinMs = 200;
-/** What ends later than this has done more than start a daemon. */
+/**
+ * A service that exits within this time and leaves processes behind is assumed to have daemonized.
+ */
 const daemonStartMaxMs = 60_000;
 const BACKGROUND =
   "went into the background: it ended with exit code 0, and what it left running was ended too. " +
@@ -55,7 +57,7 @@ export class Vitals {
     this.#listener = listener;
     this.#dependencies = dependencies;
     this.#beganMs = dependencies.clock.now();
-    // What one that was taken up has used before belongs to no period.
+    // CPU time that an adopted run used earlier must not count towards the first interval.
     this.#last = { atMs: this.#beganMs, cpuMs: isNew ? 0 : Number.POSITIVE_INFINITY, cpuUsed: 0 };
     this.health = new Health(
       { checks: spec.checks, isReady: record.readySince !== undefined },
@@ -67,18 +69,22 @@ export class Vitals {
     );
   }
 
-  /** `cpuUsed`: since the last time; 1 is one whole core. */
+  /**
+   * Measures usage and enforces the memory limit. `cpuUsed` is the mean number of cores since the
+   * last measurement.
+   */
   async measure(): Promise<{ readonly cpuUsed: number; readonly memoryBytes: number }> {
     const { cpuMs, memoryBytes } = await this.#dependencies.run.usage();
     const atMs = this.#dependencies.clock.now();
     const periodMs = atMs - this.#last.atMs;
     if (periodMs >= periodMinMs) {
-      // A child that nobody has waited for takes its time with it.
+      // The total can decrease, because the CPU time of a child that exits without being waited for
+      // is lost.
       const cores = Math.max(0, cpuMs - this.#last.cpuMs) / periodMs;
       this.#last = { atMs, cpuMs, cpuUsed: Math.round(cores * 1_000) / 1_000 };
     }
     const { memoryBytesMax = Number.POSITIVE_INFINITY } = this.#spec.resources;
-    // The kernel sees to it where there is a control group.
+    // If the run has a control group, the kernel enforces the limit.
     if (memoryBytes > memoryBytesMax && this.#record.cgroup === undefined) {
       this.#noteUnwell(`used ${describeBytes(memoryBytes)}, ${this.#overMemory()}`);
     }
@@ -110,7 +116,8 @@ export class Vitals {
     const { clock, files } = this.#dependencies;
     const { readySince, ...record } = this.#record;
     if (isReady !== (readySince !== undefined)) {
-      // For an agent that takes it up: it shall not count as new. Unwritten, it has to prove ready once more.
+      // Save the readiness for an agent that adopts this run. If the write fails, the run just has
+      // to become ready again.
       this.#record = isReady ? { ...record, readySince: clock.wallNow() } : record;
       files.writeRun(this.#record).catch(() => undefined);
     }

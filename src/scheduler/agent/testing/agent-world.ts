@@ -1,5 +1,5 @@
-// An agent in a world without machines: the store is a model, time stands until a test moves it, processes are rows of
-// a table. The agent can be killed at any moment, and another one started on what it has left.
+// A test environment for agents, with an in-memory store, a manual clock and fake processes. A test
+// can kill the agent at any moment and start another on the same data directory.
 
 import { createLogger } from "../../../base/log/logger.ts";
 import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
@@ -20,7 +20,7 @@ export interface RunningAgent {
   readonly client: MemoryClient;
   readonly clock: SteppedClock;
   readonly lines: string[];
-  /** As by kill -9: nothing of it does anything any more. */
+  /** Simulates `kill -9`: the agent stops all activity immediately. */
   kill(): void;
 }
 
@@ -30,9 +30,9 @@ export class AgentWorld {
   readonly processes = new FakeProcesses(this.clock);
   readonly disk = new MemoryDisk(1);
   readonly guard: Guard;
-  /** Another one after a start of the machine. */
+  /** Change this to simulate a reboot. */
   bootId = "boot";
-  /** Whom the sockets were made for, in their order. */
+  /** The permissions of each socket that was opened, in order. */
   readonly channels: ("anybody" | "owner")[] = [];
   #guardTimer: Timer | undefined;
 
@@ -48,7 +48,7 @@ export class AgentWorld {
   }
 
   async start(options: Partial<AgentOptions> = {}, path = "/data"): Promise<RunningAgent> {
-    // Of its own, so that a killed agent's timers stand still.
+    // Each agent has its own clock, so that killing the agent stops its timers.
     const clock = this.clock.child();
     const { user } = options;
     const client = this.store.client({ clock, timeoutMs: 2_000, ...(user && { user }) });
@@ -100,7 +100,7 @@ export class AgentWorld {
     return { agent, client, clock, lines, kill };
   }
 
-  /** Moves time on until it has registered. */
+  /** Advances the clock until the agent has registered. */
   async registered({ agent }: RunningAgent): Promise<void> {
     let isRegistered = false;
     void agent.registered.then(() => {
@@ -109,7 +109,10 @@ export class AgentWorld {
     await this.clock.until(() => isRegistered);
   }
 
-  /** As the planner does: claim and order in one transaction. Returns the revision of both. */
+  /**
+   * Writes a claim and an order in one transaction, as the planner does. Returns their create
+   * revision.
+   */
   order(spec: WorkerSpecInput, slot = "0", agent = "one", more: Partial<OrderRecord> = {}): number {
     const order = {
       worker: spec.name,
@@ -130,7 +133,7 @@ export class AgentWorld {
     return revision;
   }
 
-  /** Changes an order in its place. */
+  /** Updates an existing order. */
   change(worker: string, slot: string, change: Partial<OrderRecord>, agent = "one"): void {
     const put = keys.order(agent, worker, slot);
     const order = this.json(put);
@@ -142,7 +145,7 @@ export class AgentWorld {
     return entry && JSON.parse(Buffer.from(entry.value).toString());
   }
 
-  /** Without the events, which go by themselves, and what stands beside each agent's key. */
+  /** Lists the keys under a prefix, except for events and access records. */
   keysUnder(prefix: string): string[] {
     const found = this.store.read([prefix]).entries.map(({ key }) => key);
     const others = [prefixes.events, prefixes.accesses];

@@ -1,4 +1,5 @@
-// The processes of one machine as a table: they live on when an agent ends, and are taken up by the next one.
+// A fake process table for one machine. The processes outlive their agent, and the next agent
+// adopts them.
 
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { RunRecord } from "../../instance/run-record.ts";
@@ -14,7 +15,9 @@ import type {
 
 export interface FakeProcess extends RunRecord {
   readonly environment: Readonly<Record<string, string>>;
-  /** Who takes no notice of signals has to be killed. */
+  /**
+   * Time from the stop signal to the exit. The process is killed if its grace period is shorter.
+   */
   stopTakesMs: number;
 }
 
@@ -25,7 +28,7 @@ export class FakeProcesses {
   readonly #byFolder = new Map<string, FakeProcess>();
   readonly #instances = new Map<string, FakeInstance>();
   #nextPid = 100;
-  /** For processes to come. */
+  /** The `stopTakesMs` of processes that are started from now on. */
   stopTakesMs = 10;
   started = 0;
 
@@ -44,7 +47,10 @@ export class FakeProcesses {
   readonly createInstance: CreateInstance = (options, host) =>
     this.creatorBy(this.#clock)(options, host);
 
-  /** `clock`: that of the agent's process, which may stand still while its workers go on. */
+  /**
+   * Returns an instance factory that uses the agent's clock, which can be paused while the workers
+   * keep running.
+   */
   creatorBy(clock: Clock): CreateInstance {
     return (options, host) => {
       const instance = new FakeInstance(options, host, { processes: this, clock });
@@ -63,18 +69,18 @@ export class FakeProcesses {
     for (const [folder, run] of this.#byFolder) if (isOver(run)) this.end(folder);
   }
 
-  /** As a guard does it: an agent that still lives finds them gone, and starts them again. */
+  /** Kills processes as the guard does. A live agent notices and restarts them. */
   killWhere(isOver: (run: RunRecord) => boolean): void {
     for (const [folder, run] of this.#byFolder) {
       if (!isOver(run)) continue;
       this.#byFolder.delete(folder);
       const instance = this.#instances.get(folder);
-      // An agent that stands still hears of it when it goes on.
+      // A paused agent notices only when it resumes.
       instance?.hear(() => instance.noteKilled());
     }
   }
 
-  /** By itself: its agent, if it has one, hears of it. */
+  /** Makes a process exit, and notifies its agent if it has one. */
   exit(worker: string, slot: string, exitCode: number): void {
     for (const [folder, run] of this.#byFolder) {
       if (run.worker !== worker || run.slot !== slot) continue;
@@ -83,7 +89,7 @@ export class FakeProcesses {
     }
   }
 
-  /** It was killed: nobody hears of the processes any more, which live on. */
+  /** Detaches all processes from their killed agent. They keep running. */
   forgetAgent(): void {
     for (const instance of this.#instances.values()) instance.leave();
     this.#instances.clear();
@@ -225,7 +231,7 @@ class FakeInstance implements Instance {
   }
 
   noteKilled(): void {
-    if (this.#whenGone.length > 0) return this.noteGone(); // It was to end anyway.
+    if (this.#whenGone.length > 0) return this.noteGone(); // The instance was already stopping.
     this.#set({ phase: "backoff" });
     this.#world.clock.setTimer(restartMs, () => {
       const isOver = this.#isLeft || this.#isStopped;

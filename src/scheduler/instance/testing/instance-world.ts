@@ -1,4 +1,4 @@
-// Instances on a machine that is made up: its time moves when a test says so, and its processes do as they are told.
+// A test environment for instances, with a manual clock, an in-memory disk and scripted processes.
 
 import type { Network } from "../../../io/net/network.ts";
 import type { ControlGroups } from "../../../io/process/control-groups.ts";
@@ -18,7 +18,7 @@ import { mortalise } from "./mortal.ts";
 
 const stepMs = 10;
 
-/** As on most machines where the agent is not root. */
+/** Control groups are unavailable, as on most machines where the agent is not root. */
 const noControlGroups: ControlGroups = {
   create: async () => undefined,
   open: () => {
@@ -28,9 +28,9 @@ const noControlGroups: ControlGroups = {
 
 export interface TestInstance {
   readonly instance: Instance;
-  /** All that was reported, without what only tells of use. */
+  /** Every state that the instance has reported, in order. */
   readonly history: InstanceFacts[];
-  /** As an agent that ends and lets its workers run on. */
+  /** Detaches, like an agent that exits and leaves its workers running. */
   readonly leave: () => void;
   readonly sent: AgentMessage[];
   readonly outcome: () => InstanceOutcome | undefined;
@@ -40,15 +40,18 @@ export class InstanceWorld {
   readonly clock = new ManualClock();
   readonly disk = new MemoryDisk(1);
   readonly processes = new MemoryProcesses(this);
-  /** Whether the agent is sure that the work is its own. */
+  /** The value that `InstanceHost.mayBegin` returns. */
   isSafe = true;
-  /** Answers connections; by default nobody listens anywhere. */
+  /** The network that probes use. By default it refuses all connections. */
   network: Network = {
     listen: () => Promise.reject(new Error("not here")),
     connect: () => Promise.reject(new Error("connection refused")),
   };
 
-  /** Creates instances for an agent that may die: from then on nothing reaches them. */
+  /**
+   * Returns an instance factory for an agent that can be killed. After `die`, its instances receive
+   * no more events.
+   */
   mortal(): { readonly create: InstanceWorld["create"]; readonly die: () => void } {
     const { clock, disk, processes, network } = this;
     const { mortal, die } = mortalise({ clock, disk, processes, network });
@@ -100,7 +103,7 @@ export class InstanceWorld {
     }
   }
 
-  /** Waits for something that takes time on this machine. */
+  /** Advances the clock until `work` settles, and returns its result. */
   async during<Result>(work: Promise<Result>, limitMs = 60_000): Promise<Result> {
     let isOver = false;
     const over = (): void => {
@@ -115,7 +118,7 @@ export class InstanceWorld {
   }
 }
 
-/** Promises and immediates that are under way come to their end. */
+/** Lets pending promises and immediates run. */
 async function settle(): Promise<void> {
   for (let turn = 0; turn < 3; turn++) await new Promise((resolve) => setImmediate(resolve));
 }

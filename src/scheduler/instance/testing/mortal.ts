@@ -1,6 +1,10 @@
-// The world as one process sees it: from its death on nothing that it has begun comes back to it.
+// Simulates the death of a process by wrapping its dependencies. After the death, no call returns
+// and no callback runs.
 
-/** Each of `world` as it is, until `die`. What they return is mortal too. */
+/**
+ * Wraps each member of `world`, and the objects that they return. The wrappers behave normally
+ * until `die` is called.
+ */
 export function mortalise<World extends Readonly<Record<string, object>>>(
   world: World,
 ): { readonly mortal: World; readonly die: () => void } {
@@ -47,7 +51,7 @@ function asCallback(argument: unknown, life: Life): unknown {
   return (...args: unknown[]) => (life.isOver ? undefined : argument(...args));
 }
 
-/** Data (bytes, lists, maps) is nobody's. */
+/** Whether a value needs wrapping. Plain data, such as bytes, arrays and maps, does not. */
 function hasMethods(value: object): boolean {
   if (ArrayBuffer.isView(value) || Array.isArray(value) || value instanceof Map) return false;
   const own = Object.values(value);

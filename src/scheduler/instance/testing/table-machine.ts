@@ -1,14 +1,14 @@
-// A machine whose table of processes a test writes row by row. Only SIGKILL ends anybody.
+// A fake process table that a test fills row by row. Only SIGKILL removes a process.
 
 import { type ProcessRow, tableOf } from "../../../io/process/process-table.ts";
 import type { ProcessIdentity } from "../../../io/process/processes.ts";
 
 export class TableMachine {
   readonly rows = new Map<number, ProcessRow>();
-  /** Who got a signal other than SIGCONT, in order. */
+  /** Pids that received a signal other than SIGCONT, in order. */
   readonly signalled: number[] = [];
 
-  /** Without `ties` it leads a session of its own. */
+  /** Adds a process. By default it leads its own session. */
   add(pid: number, ties: Partial<ProcessRow> = {}): void {
     const { session = pid } = ties;
     const idle = { name: "program", cpuMs: 0, memoryBytes: 0 };
