@@ -4,7 +4,7 @@
 import type { ConnectionOptions } from "node:tls";
 import { Status } from "../base/status.ts";
 import type { Client } from "../client/client.ts";
-import { type Endpoint, formatEndpoint, parseEndpoint } from "../client/endpoint.ts";
+import { type Endpoint, formatEndpoint, parseEndpoint } from "../client/connection/endpoint.ts";
 import { PortalError } from "../client/errors.ts";
 import { systemNetwork } from "../io/net/network.ts";
 import { causeOf } from "../rpc/grpc/failure-cause.ts";

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { formatDuration } from "../base/text/durations.ts";
-import { Keyspace } from "../client/keyspace.ts";
+import { Keyspace } from "../client/kv/keyspace.ts";
 import { resolveGlobalOptions } from "./commands/global-options.ts";
 import { rangeCall } from "./commands/range-flags.ts";
 import { parseCondition, parseStep } from "./commands/txn-syntax.ts";

@@ -1,6 +1,6 @@
 // The certificates that --cacert, --cert and --key name, and their likes.
 
-import type { TlsOptions } from "../client/grpc-transport.ts";
+import type { TlsOptions } from "../client/connection/grpc-transport.ts";
 import { nodeTls } from "../io/node-modules.ts";
 import { ConfigError } from "../store/config/config-error.ts";
 import type { TlsFiles, TlsFlags } from "../store/config/tls/pem-files.ts";

@@ -7,10 +7,10 @@ import type { Permission as WirePermission } from "../wire/generated/auth.ts";
 import { Permission_Type as WireType } from "../wire/generated/auth.ts";
 import type { CallOptions } from "./call-options.ts";
 import { clientOptionRules } from "./call-options.ts";
-import type { Caller } from "./caller.ts";
 import { lookUpChoice } from "./choices.ts";
-import { type KeySelector, toWireRange, type WireRange } from "./key-range.ts";
-import { headerOf, type ResponseHeader } from "./results.ts";
+import type { Caller } from "./connection/caller.ts";
+import { type KeySelector, toWireRange, type WireRange } from "./kv/key-range.ts";
+import { headerOf, type ResponseHeader } from "./kv/results.ts";
 
 export type PermissionType = "read" | "write" | "readwrite";
 

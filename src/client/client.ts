@@ -10,18 +10,18 @@ import { EtcdErrors } from "../wire/errors.ts";
 import { Auth } from "./auth.ts";
 import type { Bytes } from "./bytes.ts";
 import { callKinds, clientOptionRules, toTimeLimitMs } from "./call-options.ts";
-import { Caller, type RetryOptions } from "./caller.ts";
 import { Cluster } from "./cluster.ts";
-import { type Credentials, TokenSource } from "./credentials.ts";
+import { Caller, type RetryOptions } from "./connection/caller.ts";
+import { type Credentials, TokenSource } from "./connection/credentials.ts";
+import { connectTransport, type TlsOptions } from "./connection/grpc-transport.ts";
+import type { Transport } from "./connection/transport.ts";
 import { toPortalError } from "./errors.ts";
-import { connectTransport, type TlsOptions } from "./grpc-transport.ts";
-import { KeepAlive } from "./keep-alive.ts";
-import { Keyspace } from "./keyspace.ts";
 import { KeyspaceClient } from "./keyspace-client.ts";
-import { Leases } from "./leases.ts";
+import { Keyspace } from "./kv/keyspace.ts";
+import { KeepAlive } from "./lease/keep-alive.ts";
+import { Leases } from "./lease/leases.ts";
 import { Maintenance } from "./maintenance.ts";
-import type { Transport } from "./transport.ts";
-import { WatchMultiplexer } from "./watch-multiplexer.ts";
+import { WatchMultiplexer } from "./watch/watch-multiplexer.ts";
 
 export interface ClientOptions {
   /**

@@ -5,8 +5,8 @@ import { Kind } from "../base/options/option-rules.ts";
 import type { Member as WireMember } from "../wire/generated/rpc.ts";
 import type { CallOptions } from "./call-options.ts";
 import { callKinds, clientOptionRules } from "./call-options.ts";
-import type { Caller } from "./caller.ts";
-import { headerOf, type ResponseHeader } from "./results.ts";
+import type { Caller } from "./connection/caller.ts";
+import { headerOf, type ResponseHeader } from "./kv/results.ts";
 
 export interface Member {
   readonly id: bigint;

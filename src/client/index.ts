@@ -13,13 +13,11 @@ export type {
 } from "./auth.ts";
 export type { Bytes } from "./bytes.ts";
 export type { CallOptions } from "./call-options.ts";
-export type { RetryOptions } from "./caller.ts";
 export { Client, type ClientOptions, DEFAULT_ENDPOINT } from "./client.ts";
 export type { Cluster, Member, MemberAdded, MemberList } from "./cluster.ts";
-export { type Comparison, compare, type Relation } from "./compare.ts";
-export type { Credentials } from "./credentials.ts";
-export type { DeleteOptions } from "./delete-options.ts";
-export type { CampaignOptions, Election, Leadership } from "./election.ts";
+export type { RetryOptions } from "./connection/caller.ts";
+export type { Credentials } from "./connection/credentials.ts";
+export type { TlsOptions } from "./connection/grpc-transport.ts";
 export {
   ClosedError,
   CompactedError,
@@ -31,17 +29,20 @@ export {
   LeaseLostError,
   PortalError,
 } from "./errors.ts";
-export type { TlsOptions } from "./grpc-transport.ts";
-export { KeptKeys, type KeptKeysDependencies, type KeptKeysOptions } from "./kept-keys.ts";
-export { allKeys, type KeyRange, type KeySelector, prefix, range } from "./key-range.ts";
-export { ClientKeySource, type Entry, type KeyChange } from "./key-source.ts";
-export type { KeyValue } from "./key-value.ts";
 export type { KeyspaceClient } from "./keyspace-client.ts";
-export type { Kv, ScanOptions } from "./kv.ts";
-export type { Lease, LeaseRenewal, LeaseTimeToLive } from "./lease.ts";
-export type { GrantOptions, LeaseList, LeaseOptions, Leases } from "./leases.ts";
-export { LiveView, type LiveViewDependencies, type LiveViewOptions } from "./live-view.ts";
-export type { Lock } from "./lock.ts";
+export { type Comparison, compare, type Relation } from "./kv/compare.ts";
+export type { DeleteOptions } from "./kv/delete-options.ts";
+export { allKeys, type KeyRange, type KeySelector, prefix, range } from "./kv/key-range.ts";
+export type { KeyValue } from "./kv/key-value.ts";
+export type { Kv, ScanOptions } from "./kv/kv.ts";
+export { type Operation, type OperationResults, op } from "./kv/operation.ts";
+export type { PutOptions } from "./kv/put-request.ts";
+export type { RangeOptions, ReadOptions, SortOrder, SortTarget } from "./kv/range-request.ts";
+export type { DeleteResult, PutResult, RangeResult, ResponseHeader } from "./kv/results.ts";
+export type { Txn, TxnResult } from "./kv/txn.ts";
+export { KeptKeys, type KeptKeysDependencies, type KeptKeysOptions } from "./lease/kept-keys.ts";
+export type { Lease, LeaseRenewal, LeaseTimeToLive } from "./lease/lease.ts";
+export type { GrantOptions, LeaseList, LeaseOptions, Leases } from "./lease/leases.ts";
 export type {
   Alarm,
   AlarmList,
@@ -54,12 +55,11 @@ export type {
   SnapshotPart,
 } from "./maintenance.ts";
 export { channelResolvers, registerEndpoint, type ServiceEndpoint } from "./naming/index.ts";
-export { type Operation, type OperationResults, op } from "./operation.ts";
-export type { PutOptions } from "./put-request.ts";
-export type { LockOptions } from "./queues.ts";
-export type { RangeOptions, ReadOptions, SortOrder, SortTarget } from "./range-request.ts";
-export type { DeleteResult, PutResult, RangeResult, ResponseHeader } from "./results.ts";
-export type { Turn } from "./turn.ts";
-export type { Txn, TxnResult } from "./txn.ts";
-export type { WatchBatch, WatchEvent } from "./watch-event.ts";
-export type { Watcher, WatchOptions } from "./watcher.ts";
+export type { CampaignOptions, Election, Leadership } from "./recipes/election.ts";
+export type { Lock } from "./recipes/lock.ts";
+export type { LockOptions } from "./recipes/queues.ts";
+export type { Turn } from "./recipes/turn.ts";
+export { ClientKeySource, type Entry, type KeyChange } from "./watch/key-source.ts";
+export { LiveView, type LiveViewDependencies, type LiveViewOptions } from "./watch/live-view.ts";
+export type { WatchBatch, WatchEvent } from "./watch/watch-event.ts";
+export type { Watcher, WatchOptions } from "./watch/watcher.ts";

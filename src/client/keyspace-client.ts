@@ -2,21 +2,21 @@
 // one namespace. The namespace's prefix is added to and stripped from keys transparently.
 
 import type { Bytes } from "./bytes.ts";
-import type { DeleteOptions } from "./delete-options.ts";
-import { Election } from "./election.ts";
-import type { KeySelector } from "./key-range.ts";
-import type { KeyValue } from "./key-value.ts";
-import type { Keyspace } from "./keyspace.ts";
-import { Kv } from "./kv.ts";
-import type { Lease } from "./lease.ts";
-import type { GrantOptions, LeaseOptions, Leases } from "./leases.ts";
-import { Lock } from "./lock.ts";
-import type { PutOptions } from "./put-request.ts";
-import { type LockOptions, Queues, type SharedConnections } from "./queues.ts";
-import type { RangeOptions, ReadOptions } from "./range-request.ts";
-import type { DeleteResult, PutResult, RangeResult } from "./results.ts";
-import type { Txn } from "./txn.ts";
-import { Watcher, type WatchOptions } from "./watcher.ts";
+import type { DeleteOptions } from "./kv/delete-options.ts";
+import type { KeySelector } from "./kv/key-range.ts";
+import type { KeyValue } from "./kv/key-value.ts";
+import type { Keyspace } from "./kv/keyspace.ts";
+import { Kv } from "./kv/kv.ts";
+import type { PutOptions } from "./kv/put-request.ts";
+import type { RangeOptions, ReadOptions } from "./kv/range-request.ts";
+import type { DeleteResult, PutResult, RangeResult } from "./kv/results.ts";
+import type { Txn } from "./kv/txn.ts";
+import type { Lease } from "./lease/lease.ts";
+import type { GrantOptions, LeaseOptions, Leases } from "./lease/leases.ts";
+import { Election } from "./recipes/election.ts";
+import { Lock } from "./recipes/lock.ts";
+import { type LockOptions, Queues, type SharedConnections } from "./recipes/queues.ts";
+import { Watcher, type WatchOptions } from "./watch/watcher.ts";
 
 export class KeyspaceClient {
   /**

@@ -14,9 +14,9 @@ import {
 import { archiveMetadata } from "../wire/snapshot-format.ts";
 import type { CallOptions } from "./call-options.ts";
 import { callKinds, clientOptionRules } from "./call-options.ts";
-import type { Caller } from "./caller.ts";
 import { lookUpChoice } from "./choices.ts";
-import { headerOf, type ResponseHeader } from "./results.ts";
+import type { Caller } from "./connection/caller.ts";
+import { headerOf, type ResponseHeader } from "./kv/results.ts";
 
 export interface SnapshotOptions extends CallOptions {
   /**

@@ -7,7 +7,7 @@ import { Kind, withoutNullish } from "../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../base/options/ttl.ts";
 import { Status, StatusError } from "../base/status.ts";
 import { ClientKeySource, KeptKeys, type KeyspaceClient, LiveView } from "../client/index.ts";
-import type { KeyChange } from "../client/key-source.ts";
+import type { KeyChange } from "../client/watch/key-source.ts";
 
 /** Where a cache learns of its peers. Write one of your own for another directory. */
 export interface PeerDirectory {

@@ -4,7 +4,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
 import { patience } from "../../src/base/testing/patience.ts";
 import { Client, PortalError } from "../../src/client/index.ts";
-import { LiveView } from "../../src/client/live-view.ts";
+import { LiveView } from "../../src/client/watch/live-view.ts";
 import { systemClock } from "../../src/io/time/clock.ts";
 import { Portal } from "../../src/portal.ts";
 import { ClientStore } from "../../src/scheduler/store/client-store.ts";

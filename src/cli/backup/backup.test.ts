@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { Random } from "../../base/random.ts";
-import { KeyValue } from "../../client/key-value.ts";
-import type { WatchBatch, WatchEvent } from "../../client/watch-event.ts";
+import { KeyValue } from "../../client/kv/key-value.ts";
+import type { WatchBatch, WatchEvent } from "../../client/watch/watch-event.ts";
 import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import { type Backups, chainFor, chainsOf, endRevision, knownMoments } from "./chain.ts";
 import type { FullBackup } from "./full-backup.ts";

@@ -2,7 +2,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { op } from "../../client/operation.ts";
+import { op } from "../../client/kv/operation.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { Portal } from "../../portal.ts";
 import { runCommandLine } from "../cli.ts";

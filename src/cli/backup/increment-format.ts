@@ -8,7 +8,7 @@
 
 import { readUint64, writeUint64 } from "../../base/bytes.ts";
 import { updateCrc32c } from "../../base/encoding/crc32c.ts";
-import type { WatchEvent } from "../../client/watch-event.ts";
+import type { WatchEvent } from "../../client/watch/watch-event.ts";
 import { KeyValue as WireKeyValue } from "../../wire/generated/kv.ts";
 
 export const MAGIC = Buffer.from("PTLINC1\n");

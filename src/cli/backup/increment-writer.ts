@@ -4,7 +4,7 @@
 import { createHash } from "node:crypto";
 import { dirname } from "node:path";
 import { assert } from "../../base/assert.ts";
-import type { WatchBatch } from "../../client/watch-event.ts";
+import type { WatchBatch } from "../../client/watch/watch-event.ts";
 import type { Disk, DiskFile } from "../../io/disk/disk.ts";
 import {
   type BackupLease,

@@ -4,7 +4,7 @@
 import { dirname, join } from "node:path";
 import type { Client } from "../../client/client.ts";
 import { CompactedError } from "../../client/errors.ts";
-import { allKeys } from "../../client/key-range.ts";
+import { allKeys } from "../../client/kv/key-range.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import type { Sample } from "./full-backup.ts";
 import type { BackupLease, IncrementEnd, Predecessor } from "./increment-format.ts";

@@ -3,7 +3,7 @@
 import type { Auth } from "../../client/auth.ts";
 import type { Client } from "../../client/client.ts";
 import { isDeadlineExceeded, isUnavailable } from "../../client/errors.ts";
-import type { ResponseHeader } from "../../client/results.ts";
+import type { ResponseHeader } from "../../client/kv/results.ts";
 import { readLines } from "../cli-io.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import type { CommandRun } from "./command-run.ts";

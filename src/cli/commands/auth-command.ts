@@ -4,7 +4,7 @@ import type { Command } from "commander";
 import type { Auth } from "../../client/auth.ts";
 import type { CallOptions } from "../../client/call-options.ts";
 import { hasReason } from "../../client/errors.ts";
-import type { ResponseHeader } from "../../client/results.ts";
+import type { ResponseHeader } from "../../client/kv/results.ts";
 import { badArguments } from "../exit-code.ts";
 import { changeAuth, withdraw, type YesFlags, yesOption } from "./auth-change.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "./command-run.ts";

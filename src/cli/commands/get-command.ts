@@ -8,8 +8,8 @@ import {
   type KeyRange,
   keyAfter,
   toWireRange,
-} from "../../client/key-range.ts";
-import type { RangeResult } from "../../client/results.ts";
+} from "../../client/kv/key-range.ts";
+import type { RangeResult } from "../../client/kv/results.ts";
 import { badArguments } from "../exit-code.ts";
 import type { Printer, RangePrintOptions } from "../output/printer.ts";
 import { ProgressBar } from "../progress-bar.ts";

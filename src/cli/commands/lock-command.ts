@@ -3,7 +3,7 @@
 import { spawn } from "node:child_process";
 import { type Command, Option } from "commander";
 import type { Client } from "../../client/client.ts";
-import type { Lock } from "../../client/lock.ts";
+import type { Lock } from "../../client/recipes/lock.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { aborted, onInterrupt } from "../interrupt.ts";
 import { PLAIN_RANGE } from "../output/printer.ts";

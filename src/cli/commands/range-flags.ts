@@ -2,8 +2,8 @@
 
 import { type Command, Option } from "commander";
 import type { Bytes } from "../../client/bytes.ts";
-import type { KeySelector } from "../../client/key-range.ts";
-import type { RangeOptions, SortOrder, SortTarget } from "../../client/range-request.ts";
+import type { KeySelector } from "../../client/kv/key-range.ts";
+import type { RangeOptions, SortOrder, SortTarget } from "../../client/kv/range-request.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { integerOption } from "../parse-number.ts";
 

@@ -2,7 +2,7 @@
 
 import type { Command } from "commander";
 import type { PermissionType } from "../../client/auth.ts";
-import { isOpenEnded, prefixEnd, type WireRange } from "../../client/key-range.ts";
+import { isOpenEnded, prefixEnd, type WireRange } from "../../client/kv/key-range.ts";
 import { badArguments } from "../exit-code.ts";
 import { changeAuth, oneName, withdraw, type YesFlags, yesOption } from "./auth-change.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "./command-run.ts";

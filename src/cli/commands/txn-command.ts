@@ -1,7 +1,7 @@
 // portal txn
 
 import type { Command } from "commander";
-import type { Operation } from "../../client/operation.ts";
+import type { Operation } from "../../client/kv/operation.ts";
 import { readLines } from "../cli-io.ts";
 import { badArguments } from "../exit-code.ts";
 import type { TxnStep } from "../output/printer.ts";

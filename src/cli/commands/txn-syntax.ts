@@ -8,8 +8,8 @@
 
 import { Command } from "commander";
 import type { Bytes } from "../../client/bytes.ts";
-import { type Comparison, compare, type Relation } from "../../client/compare.ts";
-import { type Operation, op } from "../../client/operation.ts";
+import { type Comparison, compare, type Relation } from "../../client/kv/compare.ts";
+import { type Operation, op } from "../../client/kv/operation.ts";
 import { CommandError, ExitCode } from "../exit-code.ts";
 import { goUnquote } from "../go-quote.ts";
 import type { TxnStep } from "../output/printer.ts";

@@ -2,8 +2,8 @@
 // mode.
 
 import { Command, Option } from "commander";
-import type { KeySelector } from "../../client/key-range.ts";
-import type { WatchOptions } from "../../client/watcher.ts";
+import type { KeySelector } from "../../client/kv/key-range.ts";
+import type { WatchOptions } from "../../client/watch/watcher.ts";
 import { badArguments } from "../exit-code.ts";
 import { integerOption } from "../parse-number.ts";
 import { splitWords } from "../words.ts";

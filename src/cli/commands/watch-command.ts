@@ -2,7 +2,7 @@
 
 import type { Command } from "commander";
 import type { Client } from "../../client/client.ts";
-import type { Watcher } from "../../client/watcher.ts";
+import type { Watcher } from "../../client/watch/watcher.ts";
 import { readLines } from "../cli-io.ts";
 import { CommandError, ExitCode } from "../exit-code.ts";
 import type { Printer } from "../output/printer.ts";

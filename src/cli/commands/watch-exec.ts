@@ -1,7 +1,7 @@
 // Runs a command for an event of a watch, and waits for it.
 
 import { spawn } from "node:child_process";
-import type { WatchBatch, WatchEvent } from "../../client/watch-event.ts";
+import type { WatchBatch, WatchEvent } from "../../client/watch/watch-event.ts";
 import { CommandError, ExitCode } from "../exit-code.ts";
 import { goQuote } from "../go-quote.ts";
 

@@ -4,8 +4,8 @@
 import type { Auth, Permission } from "../../client/auth.ts";
 import type { Client } from "../../client/client.ts";
 import { hasReason } from "../../client/errors.ts";
-import { isOpenEnded, type WireRange } from "../../client/key-range.ts";
-import { ClientKeySource } from "../../client/key-source.ts";
+import { isOpenEnded, type WireRange } from "../../client/kv/key-range.ts";
+import { ClientKeySource } from "../../client/watch/key-source.ts";
 import { plannerElection, prefixes } from "../../scheduler/model/keys.ts";
 import { accessRecordSchema } from "../../scheduler/model/records.ts";
 import { recordOf, textOf } from "../../scheduler/store/record.ts";

@@ -1,7 +1,7 @@
 // Changes on their way to another store, gathered into one transaction. Pure. Invariant: a batch changes no key
 // twice, which a transaction may not, and stays within the servers' limits.
 
-import type { WatchEvent } from "../../client/watch-event.ts";
+import type { WatchEvent } from "../../client/watch/watch-event.ts";
 
 export type Change =
   | {

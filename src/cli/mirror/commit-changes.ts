@@ -3,7 +3,7 @@
 
 import type { Client } from "../../client/client.ts";
 import { hasReason } from "../../client/errors.ts";
-import { op } from "../../client/operation.ts";
+import { op } from "../../client/kv/operation.ts";
 import type { Change } from "./change-batch.ts";
 import { at, SideError } from "./persist.ts";
 

@@ -3,8 +3,8 @@
 
 import { createHash } from "node:crypto";
 import type { Client } from "../../client/client.ts";
-import { allKeys } from "../../client/key-range.ts";
-import type { KeyValue } from "../../client/key-value.ts";
+import { allKeys } from "../../client/kv/key-range.ts";
+import type { KeyValue } from "../../client/kv/key-value.ts";
 import type { Change } from "./change-batch.ts";
 
 export interface Pair {

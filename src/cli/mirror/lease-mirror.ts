@@ -4,7 +4,7 @@
 
 import type { Client } from "../../client/client.ts";
 import { hasReason } from "../../client/errors.ts";
-import type { Lease } from "../../client/lease.ts";
+import type { Lease } from "../../client/lease/lease.ts";
 import { at } from "./persist.ts";
 
 const AT_ONCE = 32;

@@ -1,7 +1,7 @@
 // What `portal migrate` does: starts the copy, shows how far it is, and cuts over when it is told to.
 
 import type { Client } from "../../client/client.ts";
-import { allKeys } from "../../client/key-range.ts";
+import { allKeys } from "../../client/kv/key-range.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { readLines } from "../cli-io.ts";

@@ -5,8 +5,8 @@
 
 import type { Client } from "../../client/client.ts";
 import { hasReason } from "../../client/errors.ts";
-import { allKeys } from "../../client/key-range.ts";
-import type { WatchBatch } from "../../client/watch-event.ts";
+import { allKeys } from "../../client/kv/key-range.ts";
+import type { WatchBatch } from "../../client/watch/watch-event.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { type Change, ChangeBatch, changeOf } from "./change-batch.ts";

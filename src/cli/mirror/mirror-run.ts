@@ -2,7 +2,7 @@
 
 import { concatBytes } from "../../client/bytes.ts";
 import type { Client } from "../../client/client.ts";
-import type { KeyRange } from "../../client/key-range.ts";
+import type { KeyRange } from "../../client/kv/key-range.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { towardsSecond } from "../commands/second-cluster.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";

@@ -3,12 +3,17 @@
 import { formatDuration } from "../../base/text/durations.ts";
 import type { AuthStatus, PermissionType, RolePermissions, UserRoles } from "../../client/auth.ts";
 import type { Member, MemberList } from "../../client/cluster.ts";
-import type { KeyValue } from "../../client/key-value.ts";
-import type { LeaseRenewal, LeaseTimeToLive } from "../../client/lease.ts";
-import type { LeaseList } from "../../client/leases.ts";
+import type { KeyValue } from "../../client/kv/key-value.ts";
+import type {
+  DeleteResult,
+  PutResult,
+  RangeResult,
+  ResponseHeader,
+} from "../../client/kv/results.ts";
+import type { LeaseRenewal, LeaseTimeToLive } from "../../client/lease/lease.ts";
+import type { LeaseList } from "../../client/lease/leases.ts";
 import type { AlarmName } from "../../client/maintenance.ts";
-import type { DeleteResult, PutResult, RangeResult, ResponseHeader } from "../../client/results.ts";
-import type { WatchBatch, WatchEvent } from "../../client/watch-event.ts";
+import type { WatchBatch, WatchEvent } from "../../client/watch/watch-event.ts";
 import type { ClusterReport, HealthCheck } from "../commands/cluster-report.ts";
 import { clusterStatusJson } from "./cluster-rows.ts";
 import { type GoJson, goJson, nonEmpty } from "./go-json.ts";

@@ -1,7 +1,7 @@
 // How a role's permissions read.
 
 import type { Permission } from "../../client/auth.ts";
-import { isOpenEnded, prefixEnd } from "../../client/key-range.ts";
+import { isOpenEnded, prefixEnd } from "../../client/kv/key-range.ts";
 
 /** As etcdctl writes them, in parts because keys may be any bytes; `type` is what is listed. */
 export function permissionLines(

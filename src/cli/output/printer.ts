@@ -2,11 +2,16 @@
 
 import type { AuthStatus, RolePermissions, UserRoles } from "../../client/auth.ts";
 import type { Member, MemberAdded, MemberList } from "../../client/cluster.ts";
-import type { LeaseRenewal, LeaseTimeToLive } from "../../client/lease.ts";
-import type { LeaseList } from "../../client/leases.ts";
+import type {
+  DeleteResult,
+  PutResult,
+  RangeResult,
+  ResponseHeader,
+} from "../../client/kv/results.ts";
+import type { LeaseRenewal, LeaseTimeToLive } from "../../client/lease/lease.ts";
+import type { LeaseList } from "../../client/lease/leases.ts";
 import type { Alarm, KvHash, MemberStatus } from "../../client/maintenance.ts";
-import type { DeleteResult, PutResult, RangeResult, ResponseHeader } from "../../client/results.ts";
-import type { WatchBatch } from "../../client/watch-event.ts";
+import type { WatchBatch } from "../../client/watch/watch-event.ts";
 import type { ClusterReport, HealthCheck } from "../commands/cluster-report.ts";
 import type { OutputFormat } from "../commands/global-options.ts";
 import type { Colors } from "./colors.ts";

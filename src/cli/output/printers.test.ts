@@ -2,7 +2,7 @@
 
 import { createColors } from "picocolors";
 import { describe, expect, test } from "vitest";
-import { KeyValue } from "../../client/key-value.ts";
+import { KeyValue } from "../../client/kv/key-value.ts";
 import { createPrinter } from "./create-printer.ts";
 import { goJson } from "./go-json.ts";
 import { PLAIN_RANGE } from "./printer.ts";

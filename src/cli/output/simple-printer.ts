@@ -4,11 +4,16 @@
 import { formatDuration } from "../../base/text/durations.ts";
 import type { AuthStatus, RolePermissions, UserRoles } from "../../client/auth.ts";
 import type { MemberList } from "../../client/cluster.ts";
-import type { KeyValue } from "../../client/key-value.ts";
-import type { LeaseRenewal, LeaseTimeToLive } from "../../client/lease.ts";
-import type { LeaseList } from "../../client/leases.ts";
-import type { DeleteResult, PutResult, RangeResult, ResponseHeader } from "../../client/results.ts";
-import type { WatchBatch } from "../../client/watch-event.ts";
+import type { KeyValue } from "../../client/kv/key-value.ts";
+import type {
+  DeleteResult,
+  PutResult,
+  RangeResult,
+  ResponseHeader,
+} from "../../client/kv/results.ts";
+import type { LeaseRenewal, LeaseTimeToLive } from "../../client/lease/lease.ts";
+import type { LeaseList } from "../../client/lease/leases.ts";
+import type { WatchBatch } from "../../client/watch/watch-event.ts";
 import type { ClusterReport, HealthCheck } from "../commands/cluster-report.ts";
 import { goQuote } from "../go-quote.ts";
 import { ByteLines } from "./byte-lines.ts";

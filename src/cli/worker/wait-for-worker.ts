@@ -1,7 +1,7 @@
 // Implements `--wait`: follows changes to their final outcome, prints the progress, and explains each failure.
 
 import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
-import { LiveView } from "../../client/live-view.ts";
+import { LiveView } from "../../client/watch/live-view.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { isCurrent, type WorkerRecord } from "../../scheduler/model/records.ts";
 import { dependenciesOf } from "../../scheduler/planner/dependencies.ts";

@@ -1,6 +1,6 @@
 // Registers a server under a service name for as long as its process is alive.
 
-import type { KeptKeys } from "../kept-keys.ts";
+import type { KeptKeys } from "../lease/kept-keys.ts";
 import { encodeEndpoint, endpointPrefix, type ServiceEndpoint } from "./endpoint-record.ts";
 
 /**

@@ -13,10 +13,10 @@ import type {
   Resolvers,
   ResolverWorld,
 } from "../../rpc/grpc/resolver/resolver.ts";
-import type { Entry, KeySource } from "../key-source.ts";
-import { ClientKeySource } from "../key-source.ts";
 import type { KeyspaceClient } from "../keyspace-client.ts";
-import { LiveView } from "../live-view.ts";
+import type { Entry, KeySource } from "../watch/key-source.ts";
+import { ClientKeySource } from "../watch/key-source.ts";
+import { LiveView } from "../watch/live-view.ts";
 import { decodeEndpoint, endpointPrefix, weightOf } from "./endpoint-record.ts";
 
 /** Minimum interval between two updates to the channel. */

@@ -3,7 +3,7 @@
 // reads for each big folder in it, however many keys there are.
 
 import type { Client } from "../../client/index.ts";
-import { keyAfter, prefixEnd } from "../../client/key-range.ts";
+import { keyAfter, prefixEnd } from "../../client/kv/key-range.ts";
 import type { LevelEntry, LevelView } from "../api.ts";
 import { keyText } from "../key-text.ts";
 import { leaseText } from "./values.ts";

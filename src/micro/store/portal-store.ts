@@ -5,7 +5,7 @@ import { hint } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { type Bytes, toBytes } from "../../client/bytes.ts";
 import type { KeyspaceClient } from "../../client/index.ts";
-import { prefixEnd } from "../../client/key-range.ts";
+import { prefixEnd } from "../../client/kv/key-range.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
 import { requiredFirst } from "../required-first.ts";

@@ -3,7 +3,7 @@
 // agent can no longer read them.
 
 import type { Logger } from "../../base/log/logger.ts";
-import { LiveView } from "../../client/live-view.ts";
+import { LiveView } from "../../client/watch/live-view.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { type AccessRecord, accessRecordSchema } from "../model/records.ts";

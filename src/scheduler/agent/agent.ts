@@ -10,7 +10,7 @@ import { Backoff } from "../../base/async/backoff.ts";
 import { errorText } from "../../base/error-text.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import type { PortalError } from "../../client/index.ts";
-import { LiveView } from "../../client/live-view.ts";
+import { LiveView } from "../../client/watch/live-view.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import type { Machine } from "../../io/runtime/machine-stats.ts";
 import type { Clock } from "../../io/time/clock.ts";

@@ -2,7 +2,7 @@
 // by all instances that use the key and closed with the last of them.
 
 import type { Logger } from "../../base/log/logger.ts";
-import { LiveView } from "../../client/live-view.ts";
+import { LiveView } from "../../client/watch/live-view.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import type { Store } from "../store/store.ts";
 import { refuseValue } from "./environment.ts";

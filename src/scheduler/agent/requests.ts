@@ -5,7 +5,7 @@ import { gzipSync } from "node:zlib";
 import type { z } from "zod";
 import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import type { Logger } from "../../base/log/logger.ts";
-import { LiveView } from "../../client/live-view.ts";
+import { LiveView } from "../../client/watch/live-view.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { gzipSuffix, keys, prefixes } from "../model/keys.ts";
 import type { AgentRequest } from "../model/records.ts";

@@ -4,7 +4,7 @@
 
 import { anySignal } from "../../base/async/any-signal.ts";
 import { errorText } from "../../base/error-text.ts";
-import { LiveView } from "../../client/live-view.ts";
+import { LiveView } from "../../client/watch/live-view.ts";
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import { claimRecordSchema } from "../model/records.ts";

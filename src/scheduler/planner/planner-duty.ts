@@ -5,7 +5,7 @@
 import { Backoff } from "../../base/async/backoff.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
-import { LiveView } from "../../client/live-view.ts";
+import { LiveView } from "../../client/watch/live-view.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { EventKeeper } from "../events/event-keeper.ts";

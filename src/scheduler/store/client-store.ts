@@ -9,7 +9,7 @@ import {
   type Operation,
   op,
 } from "../../client/index.ts";
-import { ClientKeySource, toEntry } from "../../client/key-source.ts";
+import { ClientKeySource, toEntry } from "../../client/watch/key-source.ts";
 import { prefixes } from "../model/keys.ts";
 import { isRefusal } from "./refusal.ts";
 import type {

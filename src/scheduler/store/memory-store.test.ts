@@ -3,7 +3,7 @@
 import { expect, test, vi } from "vitest";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { patience } from "../../base/testing/patience.ts";
-import { LiveView } from "../../client/live-view.ts";
+import { LiveView } from "../../client/watch/live-view.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { MemoryStore } from "./memory-store.ts";
 

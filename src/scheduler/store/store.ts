@@ -3,9 +3,9 @@
 
 import { Status } from "../../base/status.ts";
 import { PortalError } from "../../client/index.ts";
-import type { KeySource, Snapshot } from "../../client/key-source.ts";
+import type { KeySource, Snapshot } from "../../client/watch/key-source.ts";
 
-export type { Entry, KeyChange, Snapshot } from "../../client/key-source.ts";
+export type { Entry, KeyChange, Snapshot } from "../../client/watch/key-source.ts";
 
 export type Condition =
   | { readonly missing: string }

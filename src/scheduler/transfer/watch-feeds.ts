@@ -1,7 +1,7 @@
 // One live view of the store for all who watch with the same permissions: each change is put into words once, and sent
 // to all of them. Nothing is kept for those that read slowly but what their connection holds.
 
-import { LiveView } from "../../client/live-view.ts";
+import { LiveView } from "../../client/watch/live-view.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import { prefixes } from "../model/keys.ts";
 import { Picture, picturePrefixes } from "../planner/picture.ts";

@@ -6,9 +6,9 @@ import { LenientRules } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../../base/options/ttl.ts";
 import type { Client } from "../../client/client.ts";
-import type { Comparison } from "../../client/compare.ts";
-import type { Leadership } from "../../client/election.ts";
 import { hasReason, isDeadlineExceeded, isUnavailable } from "../../client/errors.ts";
+import type { Comparison } from "../../client/kv/compare.ts";
+import type { Leadership } from "../../client/recipes/election.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 

@@ -3,7 +3,7 @@
 import http from "node:http";
 import https from "node:https";
 import type { ConnectionOptions } from "node:tls";
-import { formatEndpoint, parseEndpoint } from "../../client/endpoint.ts";
+import { formatEndpoint, parseEndpoint } from "../../client/connection/endpoint.ts";
 import { withDial } from "../../io/net/dial.ts";
 import { normalizeTlsOptions } from "../../io/net/tls-trust.ts";
 

@@ -1,7 +1,7 @@
 // For tests of what something costs its store: a real connection that counts the calls that are begun on it.
 
-import { connectTransport } from "../../../client/grpc-transport.ts";
-import type { Transport } from "../../../client/transport.ts";
+import { connectTransport } from "../../../client/connection/grpc-transport.ts";
+import type { Transport } from "../../../client/connection/transport.ts";
 
 export interface CountingTransport {
   readonly transport: Transport;

@@ -5,7 +5,7 @@
 import type { PeerCertificate } from "node:tls";
 import { Wakeup } from "../../../base/async/wakeup.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import type { QueueChange, QueueKeys, QueueStore } from "../../../client/recipes/key-queue.ts";
+import type { QueueChange, QueueKeys, QueueStore } from "../../../client/key-queue/key-queue.ts";
 import type { GrpcServer } from "../../../rpc/grpc/server/server.ts";
 import type { CallContext, MessageType } from "../../../rpc/grpc/types.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";

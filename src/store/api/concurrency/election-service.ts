@@ -3,7 +3,7 @@
 // is deleted.
 
 import { StatusError } from "../../../base/status.ts";
-import { type Contender, KeyQueue, leave, proclaim } from "../../../client/recipes/key-queue.ts";
+import { type Contender, KeyQueue, leave, proclaim } from "../../../client/key-queue/key-queue.ts";
 import type {
   ElectionDefinition,
   LeaderKey,

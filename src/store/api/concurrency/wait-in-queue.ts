@@ -6,7 +6,7 @@ import {
   KeyQueue,
   leave,
   sessionTtlSeconds,
-} from "../../../client/recipes/key-queue.ts";
+} from "../../../client/key-queue/key-queue.ts";
 import type { CallContext } from "../../../rpc/grpc/types.ts";
 import type { ResponseHeader } from "../../../wire/generated/rpc.ts";
 import { CallerClient, type LocalServer } from "./caller-client.ts";

@@ -20,7 +20,7 @@ import { dirname, join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { updateCrc32c } from "../../../base/encoding/crc32c.ts";
 import { SlabAllocator } from "../../../base/encoding/slab-allocator.ts";
-import { prefix } from "../../../client/key-range.ts";
+import { prefix } from "../../../client/kv/key-range.ts";
 import { type Disk, systemDisk as disk } from "../../../io/disk/disk.ts";
 import { systemClock } from "../../../io/time/clock.ts";
 import { Portal } from "../../../portal.ts";

@@ -1,0 +1,239 @@
+// Runs the client's calls. It applies the deadline, attaches the auth token, retries failures and
+// converts errors to `PortalError`.
+//
+// Invariant: a write is retried only if it was certainly not executed, or if the caller has marked
+// it as repeatable.
+
+import { orAborted } from "../../base/async/or-aborted.ts";
+import { Status, StatusError } from "../../base/status.ts";
+import type { Clock } from "../../io/time/clock.ts";
+import { waitAtMost } from "../../io/time/delay.ts";
+import { Metadata } from "../../rpc/grpc/metadata.ts";
+import type { CallOptions as RpcCallOptions } from "../../rpc/grpc/types.ts";
+import { Retries } from "../../rpc/retry/retries.ts";
+import { EtcdErrors } from "../../wire/errors.ts";
+import { type CallOptions, callRules, toTimeLimitMs } from "../call-options.ts";
+import { ClosedError, cancelled, timedOut, toPortalError } from "../errors.ts";
+import type { TokenSource } from "./credentials.ts";
+import type { Transport } from "./transport.ts";
+
+export interface RetryOptions {
+  /** Maximum number of attempts, including the first. A value of 1 disables retries. */
+  readonly attempts: number;
+  readonly minDelayMs: number;
+  readonly maxDelayMs: number;
+}
+
+export type CallKind = "read" | "write";
+
+export interface CallerOptions {
+  readonly timeoutMs: number;
+  readonly retry: RetryOptions;
+}
+
+export interface CallerDependencies {
+  readonly transport: Transport;
+  readonly clock: Clock;
+  readonly random: () => number;
+  readonly tokens: TokenSource | undefined;
+}
+
+const staleTokenMessages: ReadonlySet<string> = new Set([
+  EtcdErrors.invalidAuthToken.message,
+  EtcdErrors.authOldRevision.message,
+  // Authentication was enabled after this client had found it disabled.
+  EtcdErrors.userEmpty.message,
+]);
+
+const loginGraceMs = 50;
+
+/**
+ * Metadata for an anonymous call. It marks the call as coming from a gateway, so the server does
+ * not derive a user from the connection's client certificate.
+ */
+const anonymousMetadata = { "grpcgateway-accept": "*/*" };
+
+export class Caller {
+  readonly transport: Transport;
+  readonly clock: Clock;
+  readonly random: () => number;
+  readonly #options: CallerOptions;
+  readonly #tokens: TokenSource | undefined;
+  readonly #closing = new AbortController();
+
+  constructor(options: CallerOptions, dependencies: CallerDependencies) {
+    this.#options = options;
+    this.transport = dependencies.transport;
+    this.clock = dependencies.clock;
+    this.random = dependencies.random;
+    this.#tokens = dependencies.tokens;
+  }
+
+  get closed(): boolean {
+    return this.#closing.signal.aborted;
+  }
+
+  /** Aborts when the client is closed. */
+  get closeSignal(): AbortSignal {
+    return this.#closing.signal;
+  }
+
+  close(): void {
+    this.#closing.abort();
+  }
+
+  /**
+   * Runs `call` and retries it when that is safe and may succeed. Rejects with a `PortalError`.
+   * Calls that accept more than `CallOptions` pass their own `rules`.
+   */
+  async unary<Response>(
+    call: (options: RpcCallOptions) => Promise<Response>,
+    kind: CallKind,
+    rawOptions: CallOptions = {},
+    rules: { read(options: CallOptions): CallOptions } = callRules,
+  ): Promise<Response> {
+    const options = rules.read(rawOptions);
+    const deadlineMs = this.#deadlineOf(options, this.#options.timeoutMs);
+    const repeatable = kind === "read" || (options.repeatable ?? false);
+    let retries: Retries | undefined;
+    let tokenRefreshes = 0;
+    for (;;) {
+      if (this.closed) throw new ClosedError("Client");
+      let token: string | undefined;
+      try {
+        token = options.token ?? this.#tokens?.current;
+        if (token === undefined && this.#tokens)
+          token = await this.#logIn(this.#tokens, options.signal, deadlineMs);
+        return await call(this.#rpcOptions(options.signal, deadlineMs, token));
+      } catch (error) {
+        if (!(error instanceof StatusError)) throw error;
+        if (this.closed && error.code === Status.CANCELLED)
+          throw new ClosedError("Client", { cause: error, notExecuted: error.notExecuted });
+        const ownToken = options.token === undefined ? token : undefined;
+        if (ownToken !== undefined && this.isStaleToken(error) && tokenRefreshes++ === 0) {
+          this.#tokens?.invalidate(ownToken);
+          continue;
+        }
+        retries ??= this.#newRetries();
+        if (!retries.allows(error, repeatable)) throw toPortalError(error);
+        const { signal } = options;
+        if (await retries.pause({ deadlineMs, signal })) continue;
+        throw signal?.aborted ? cancelled(signal) : toPortalError(error);
+      }
+    }
+  }
+
+  /**
+   * Yields the responses of a server-streaming call. The client's default timeout does not apply,
+   * and the call is not retried.
+   */
+  async *stream<Response>(
+    call: (options: RpcCallOptions) => AsyncIterable<Response>,
+    options: CallOptions,
+    metadata?: Readonly<Record<string, string>>,
+  ): AsyncGenerator<Response, void> {
+    if (this.closed) throw new ClosedError("Client");
+    try {
+      yield* call(await this.streamOptions(options, metadata));
+    } catch (error) {
+      this.recordStreamFailure(error);
+      throw toPortalError(error);
+    }
+  }
+
+  /**
+   * Returns the RPC options for a long-lived stream. They require a leader, so that the stream
+   * fails instead of hanging on a member that has none.
+   */
+  async streamOptions(
+    options: CallOptions,
+    metadata?: Readonly<Record<string, string>>,
+  ): Promise<RpcCallOptions> {
+    const { signal, token } = options;
+    const deadlineMs = this.#deadlineOf(options, Number.POSITIVE_INFINITY);
+    const tokens = this.#tokens;
+    const credentials = token ?? (tokens && (await this.#logIn(tokens, signal, deadlineMs)));
+    return this.#rpcOptions(signal, deadlineMs, credentials, { ...metadata, hasleader: "true" });
+  }
+
+  /** Records a stream failure. If a stale token caused it, the next call logs in again. */
+  recordStreamFailure(error: unknown): void {
+    if (this.isStaleToken(error)) this.#tokens?.invalidateCurrent();
+  }
+
+  /**
+   * Reports whether logging in again may fix `error`: the token is unknown, predates an auth change
+   * or is missing.
+   */
+  isStaleToken(error: unknown): boolean {
+    if (this.#tokens === undefined || !(error instanceof StatusError)) return false;
+    return staleTokenMessages.has(error.message);
+  }
+
+  /**
+   * Returns the call's deadline on the monotonic clock. Throws if the deadline has already passed.
+   */
+  #deadlineOf({ timeoutMs, deadline }: CallOptions, defaultMs: number): number {
+    if (!deadline) return this.clock.now() + toTimeLimitMs(timeoutMs ?? defaultMs);
+    const remainingMs = Math.min(
+      toTimeLimitMs(timeoutMs),
+      deadline.getTime() - this.clock.wallNow(),
+    );
+    if (remainingMs <= 0) throw timedOut("before the call");
+    return this.clock.now() + remainingMs;
+  }
+
+  /**
+   * Builds the RPC options for one attempt. An infinite deadline sends no timeout, and an empty
+   * token makes the call anonymous.
+   */
+  #rpcOptions(
+    signal: AbortSignal | undefined,
+    deadlineMs: number,
+    token: string | undefined,
+    metadata?: Readonly<Record<string, string>>,
+  ): RpcCallOptions {
+    const options: { signal?: AbortSignal; timeoutMs?: number; metadata?: Metadata } = {};
+    if (deadlineMs !== Number.POSITIVE_INFINITY) {
+      options.timeoutMs = Math.max(1, deadlineMs - this.clock.now());
+    }
+    if (signal) options.signal = signal;
+    const credentials = token === "" ? anonymousMetadata : token !== undefined && { token };
+    if (credentials || metadata) options.metadata = new Metadata({ ...metadata, ...credentials });
+    return options;
+  }
+
+  /**
+   * Waits for a token. If this call times out or is cancelled, the shared login continues for other
+   * calls.
+   */
+  async #logIn(
+    tokens: TokenSource,
+    signal: AbortSignal | undefined,
+    deadlineMs: number,
+  ): Promise<string> {
+    const login = signal ? orAborted(tokens.get(), signal) : tokens.get();
+    try {
+      // The login may have the same deadline as this call, and its own error is more informative.
+      // The grace period lets that error arrive first.
+      const token = await waitAtMost(
+        this.clock,
+        deadlineMs + loginGraceMs - this.clock.now(),
+        login,
+      );
+      if (token !== undefined) return token;
+    } catch (error) {
+      throw signal?.aborted ? cancelled(signal) : error;
+    }
+    throw timedOut("while waiting for the login");
+  }
+
+  #newRetries(): Retries {
+    const { attempts, minDelayMs, maxDelayMs } = this.#options.retry;
+    const backoff = { initialMs: minDelayMs, maxMs: maxDelayMs, jitter: "half" } as const;
+    return new Retries(
+      { attemptsMax: attempts, codes: new Set([Status.UNAVAILABLE]), backoff },
+      this,
+    );
+  }
+}

@@ -1,0 +1,170 @@
+// Client for the KV service: reads, writes, deletes, transactions and compaction.
+
+import { Kind } from "../../base/options/option-rules.ts";
+import type { Bytes } from "../bytes.ts";
+import type { CallOptions } from "../call-options.ts";
+import { callKinds, clientOptionRules, wholeNumber } from "../call-options.ts";
+import type { Caller } from "../connection/caller.ts";
+import { invalidArgument } from "../errors.ts";
+import { type DeleteOptions, deleteRules } from "./delete-options.ts";
+import { type KeyRange, type KeySelector, keyAfter, toWireRange } from "./key-range.ts";
+import type { KeyValue } from "./key-value.ts";
+import type { Keyspace } from "./keyspace.ts";
+import { PageSize } from "./page-size.ts";
+import { type PutOptions, putRequest, putRules } from "./put-request.ts";
+import { type RangeOptions, type ReadOptions, rangeRequest, rangeRules } from "./range-request.ts";
+import {
+  type DeleteResult,
+  deleteResult,
+  headerOf,
+  type PutResult,
+  putResult,
+  type RangeResult,
+  type ResponseHeader,
+  rangeResult,
+} from "./results.ts";
+import { Txn } from "./txn.ts";
+
+export type ScanOptions = Omit<RangeOptions, "limit" | "sortBy" | "order">;
+
+const compactRules = clientOptionRules("compact", { ...callKinds, physical: Kind.boolean });
+
+export class Kv {
+  readonly #caller: Caller;
+  readonly #keyspace: Keyspace;
+
+  /** @internal */
+  constructor(caller: Caller, keyspace: Keyspace) {
+    this.#caller = caller;
+    this.#keyspace = keyspace;
+  }
+
+  /** Reads one key. Resolves to undefined if the key does not exist. */
+  async get(key: Bytes, options: ReadOptions = {}): Promise<KeyValue | undefined> {
+    return (await this.getAll(key, options)).kvs[0];
+  }
+
+  /** Reads all selected keys in one response. Use `pages` for ranges that may be large. */
+  getAll(selector: KeySelector, options: RangeOptions = {}): Promise<RangeResult> {
+    return this.#range(selector, options);
+  }
+
+  /** Counts the selected keys without transferring them. */
+  async count(selector: KeySelector, options: ReadOptions = {}): Promise<RangeResult> {
+    return this.#range(selector, { ...options, countOnly: true });
+  }
+
+  async put(key: Bytes, value: Bytes, options: PutOptions = {}): Promise<PutResult> {
+    const { transport } = this.#caller;
+    const given = putRequest(key, value, options);
+    const request = { ...given, key: this.#keyspace.key(given.key) };
+    const response = await this.#caller.unary(
+      (rpc) => transport.kv.put(request, rpc),
+      "write",
+      options,
+      putRules,
+    );
+    return putResult(response, this.#keyspace);
+  }
+
+  async delete(selector: KeySelector, options: DeleteOptions = {}): Promise<DeleteResult> {
+    const { transport } = this.#caller;
+    const range = this.#keyspace.range(toWireRange(selector));
+    const request = { ...range, prevKv: options.prevKv ?? false };
+    const response = await this.#caller.unary(
+      (rpc) => transport.kv.deleteRange(request, rpc),
+      "write",
+      options,
+      deleteRules,
+    );
+    return deleteResult(response, this.#keyspace);
+  }
+
+  /** Returns an empty transaction builder. See `Txn`. */
+  txn(): Txn {
+    return new Txn(this.#caller, this.#keyspace, { conditions: [], success: [], failure: [] });
+  }
+
+  /**
+   * Reads a range of any size in pages, in key order and with bounded memory. All pages are read at
+   * the same revision, and the timeout applies to each page separately.
+   *
+   * Throws a `CompactedError` if that revision is compacted before the last page.
+   */
+  async *pages(range: KeyRange, options: ScanOptions = {}): AsyncGenerator<RangeResult, void> {
+    const { rangeEnd, key: first } = this.#keyspace.range(toWireRange(range));
+    const pageSize = new PageSize();
+    let { revision } = options;
+    for (let key = first; ; ) {
+      const pageOptions = revision === undefined ? options : { ...options, revision };
+      const request = rangeRequest({ key, rangeEnd }, { ...pageOptions, limit: pageSize.limit });
+      const response = await this.#caller.unary(
+        (rpc) => this.#caller.transport.kv.range(request, rpc),
+        "read",
+        options,
+        rangeRules,
+      );
+      const last = response.kvs.at(-1);
+      yield rangeResult(response, this.#keyspace);
+      if (!response.more || !last) return;
+      revision ??= headerOf(response).revision;
+      pageSize.adjust(response.kvs);
+      key = keyAfter(last.key);
+    }
+  }
+
+  /** Reads a range like `pages`, but yields one key-value pair at a time. */
+  async *scan(range: KeyRange, options: ScanOptions = {}): AsyncGenerator<KeyValue, void> {
+    for await (const page of this.pages(range, options)) yield* page.kvs;
+  }
+
+  /**
+   * Reads a range with a single RangeStream call, in chunks whose size the server chooses. Requires
+   * Portal or etcd 3.7.
+   */
+  async *stream(selector: KeySelector, options: RangeOptions = {}): AsyncGenerator<RangeResult> {
+    const request = rangeRequest(this.#keyspace.range(toWireRange(selector)), options);
+    const { kv } = this.#caller.transport;
+    const replies = this.#caller.stream(
+      (rpc) => kv.rangeStream(request, rpc),
+      rangeRules.read(options),
+    );
+    for await (const { rangeResponse } of replies) {
+      if (rangeResponse) yield rangeResult(rangeResponse, this.#keyspace);
+    }
+  }
+
+  /**
+   * Discards the history before `revision`. Reads and watches of earlier revisions then fail with a
+   * `CompactedError`. With `physical`, the call resolves only when the space can be reused.
+   */
+  async compact(
+    revision: number,
+    options: CallOptions & { readonly physical?: boolean } = {},
+  ): Promise<ResponseHeader> {
+    if (!wholeNumber.accepts(revision)) throw invalidArgument("Cannot compact: give a revision");
+    const request = { revision, physical: options.physical ?? false };
+    const response = await this.#caller.unary(
+      (rpc) => this.#caller.transport.kv.compact(request, rpc),
+      "write",
+      options,
+      compactRules,
+    );
+    return headerOf(response);
+  }
+
+  async #range(
+    selector: KeySelector,
+    options: RangeOptions & { readonly countOnly?: boolean },
+  ): Promise<RangeResult> {
+    const { transport } = this.#caller;
+    const request = rangeRequest(this.#keyspace.range(toWireRange(selector)), options);
+    const response = await this.#caller.unary(
+      (rpc) => transport.kv.range(request, rpc),
+      "read",
+      options,
+      rangeRules,
+    );
+    return rangeResult(response, this.#keyspace);
+  }
+}

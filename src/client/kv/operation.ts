@@ -1,0 +1,118 @@
+// Builds the operations of a transaction. Each operation carries the type of its result.
+
+import type { DeepPartial, RequestOp, ResponseOp } from "../../wire/generated/rpc.ts";
+import type { Bytes } from "../bytes.ts";
+import { deleteRules } from "./delete-options.ts";
+import { type KeySelector, toWireRange } from "./key-range.ts";
+import type { KeyValue } from "./key-value.ts";
+import type { Keyspace } from "./keyspace.ts";
+import { type PutOptions, putRequest, putRules } from "./put-request.ts";
+import { type RangeOptions, rangeRequest, rangeRules } from "./range-request.ts";
+import {
+  type DeleteResult,
+  deleteResult,
+  type PutResult,
+  putResult,
+  type RangeResult,
+  rangeResult,
+} from "./results.ts";
+
+/** An operation in a transaction, created with `op`. */
+export interface Operation<Result> {
+  readonly writes: boolean;
+  /** @deprecated This method is internal. `Txn.commit` calls it. */
+  toWire(keyspace: Keyspace): DeepPartial<RequestOp>;
+  /** @deprecated This method is internal. `Txn.commit` calls it. */
+  fromWire(response: ResponseOp, keyspace: Keyspace): Result;
+}
+
+/** The result types of a list of operations, in the same order. */
+export type OperationResults<Operations extends readonly Operation<unknown>[]> = {
+  [Index in keyof Operations]: Operations[Index] extends Operation<infer Result> ? Result : never;
+};
+
+/** A call's options without those that apply only to the transaction as a whole. */
+export type StepOptions<Options> = Omit<Options, "signal" | "timeoutMs" | "deadline">;
+
+export const op = {
+  put(key: Bytes, value: Bytes, options: StepOptions<PutOptions> = {}): Operation<PutResult> {
+    putRules.read(options);
+    const request = putRequest(key, value, options);
+    return {
+      writes: true,
+      toWire: (keyspace) => ({
+        request: {
+          $case: "requestPut",
+          value: { ...request, key: keyspace.key(request.key) },
+        },
+      }),
+      fromWire: (response, keyspace) => putResult(responseBody(response, "responsePut"), keyspace),
+    };
+  },
+
+  /** Reads one key. The result is undefined if the key does not exist. */
+  get(key: Bytes, options: StepOptions<RangeOptions> = {}): Operation<KeyValue | undefined> {
+    const all = op.getAll(key, options);
+    return {
+      ...all,
+      fromWire: (response, keyspace) => all.fromWire(response, keyspace).kvs[0],
+    };
+  },
+
+  getAll(
+    selector: KeySelector,
+    options: StepOptions<RangeOptions> & { readonly countOnly?: boolean } = {},
+  ): Operation<RangeResult> {
+    rangeRules.read(options);
+    const range = toWireRange(selector);
+    return {
+      writes: false,
+      toWire: (keyspace) => ({
+        request: {
+          $case: "requestRange",
+          value: rangeRequest(keyspace.range(range), options),
+        },
+      }),
+      fromWire: (response, keyspace) =>
+        rangeResult(responseBody(response, "responseRange"), keyspace),
+    };
+  },
+
+  delete(
+    selector: KeySelector,
+    options: { readonly prevKv?: boolean } = {},
+  ): Operation<DeleteResult> {
+    deleteRules.read(options);
+    const range = toWireRange(selector);
+    return {
+      writes: true,
+      toWire: (keyspace) => ({
+        request: {
+          $case: "requestDeleteRange",
+          value: {
+            ...keyspace.range(range),
+            prevKv: options.prevKv ?? false,
+          },
+        },
+      }),
+      fromWire: (response, keyspace) =>
+        deleteResult(responseBody(response, "responseDeleteRange"), keyspace),
+    };
+  },
+} as const;
+
+type ResponseCase = NonNullable<ResponseOp["response"]>["$case"];
+
+/**
+ * Returns the body of `response`. Throws if the server responded to a different kind of operation.
+ */
+export function responseBody<Case extends ResponseCase>(
+  response: ResponseOp,
+  expected: Case,
+): Extract<NonNullable<ResponseOp["response"]>, { $case: Case }>["value"] {
+  const body = response.response;
+  if (body?.$case !== expected) {
+    throw new TypeError(`Transaction answered ${body?.$case ?? "nothing"} for ${expected}`);
+  }
+  return body.value as never;
+}

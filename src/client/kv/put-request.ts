@@ -1,0 +1,64 @@
+// Defines the options of a put and builds its `PutRequest`.
+
+import { typeName } from "../../base/encoding/to-bytes.ts";
+import { insteadOf } from "../../base/options/lenient-rules.ts";
+import { Kind } from "../../base/options/option-rules.ts";
+import type { PutRequest } from "../../wire/generated/rpc.ts";
+import { type Bytes, toBytes } from "../bytes.ts";
+import type { CallOptions } from "../call-options.ts";
+import { callKinds, clientOptionRules } from "../call-options.ts";
+import { invalidArgument } from "../errors.ts";
+
+export interface PutOptions extends CallOptions {
+  /** Attaches the key to this lease, so that the key is deleted when the lease ends. */
+  readonly lease?: bigint | { readonly id: bigint };
+  /** Returns the previous key-value pair in the result. */
+  readonly prevKv?: boolean;
+  /**
+   * Keeps the key's current value. Pass an empty string as the value. The put fails if the key does
+   * not exist.
+   */
+  readonly ignoreValue?: boolean;
+  /** Keeps the key's current lease. The put fails if the key does not exist. */
+  readonly ignoreLease?: boolean;
+}
+
+const leaseAdvice = insteadOf("lease", "give a lease, which client.lease({ ttlMs }) makes");
+
+export const putRules = clientOptionRules<PutOptions>(
+  "put",
+  {
+    ...callKinds,
+    lease: Kind.any,
+    prevKv: Kind.boolean,
+    ignoreValue: Kind.boolean,
+    ignoreLease: Kind.boolean,
+  },
+  { ttl: leaseAdvice, ttlMs: leaseAdvice },
+);
+
+/** Builds a put request. The key does not yet include the namespace's prefix. */
+export function putRequest(key: Bytes, value: Bytes, options: PutOptions): PutRequest {
+  const { ignoreValue = false } = options;
+  return {
+    key: toBytes(key),
+    value: toBytes(ignoreValue ? (value ?? "") : value),
+    lease: leaseId(options.lease),
+    prevKv: options.prevKv ?? false,
+    ignoreValue,
+    ignoreLease: options.ignoreLease ?? false,
+  };
+}
+
+/**
+ * Returns the ID of the `lease` option. Throws if the option is not a lease, because ignoring it
+ * would make the key permanent.
+ */
+function leaseId(lease: PutOptions["lease"] = 0n): bigint {
+  // `false` results from `isTemporary && lease`, and etcd uses 0 for "no lease".
+  if ([false, 0, "0"].includes(lease as never)) return 0n;
+  const id = typeof lease === "bigint" ? lease : lease?.id;
+  if (typeof id === "bigint") return id;
+  const text = `Cannot attach a key to ${typeName(lease)}: give a lease, or its id as a bigint`;
+  throw invalidArgument(text);
+}

@@ -1,0 +1,82 @@
+// Defines the options of a read and builds its `RangeRequest`.
+
+import { Kind } from "../../base/options/option-rules.ts";
+import type { DeepPartial, RangeRequest } from "../../wire/generated/rpc.ts";
+import type { CallOptions } from "../call-options.ts";
+import { callKinds, clientOptionRules, wholeNumber } from "../call-options.ts";
+import { lookUpChoice } from "../choices.ts";
+import type { WireRange } from "./key-range.ts";
+import { rangeAdvice } from "./key-range.ts";
+
+export interface ReadOptions extends CallOptions {
+  /** Reads at this revision instead of the current one. */
+  readonly revision?: number;
+  /**
+   * Reads the member's local state without confirming it with the leader. The result may be stale.
+   */
+  readonly serializable?: boolean;
+}
+
+export type SortTarget = "key" | "version" | "createRevision" | "modRevision" | "value";
+export type SortOrder = "ascending" | "descending";
+
+export interface RangeOptions extends ReadOptions {
+  /**
+   * Maximum number of pairs to return. By default, or with 0, there is no limit. The result's
+   * `count` is not affected.
+   */
+  readonly limit?: number;
+  readonly sortBy?: SortTarget;
+  /** The sort order. Defaults to ascending when `sortBy` is set. */
+  readonly order?: SortOrder;
+  /** Omits the values from the result. */
+  readonly keysOnly?: boolean;
+  readonly minModRevision?: number;
+  readonly maxModRevision?: number;
+  readonly minCreateRevision?: number;
+  readonly maxCreateRevision?: number;
+}
+
+export const rangeRules = clientOptionRules<RangeOptions & { readonly countOnly?: boolean }>(
+  "a read",
+  {
+    ...callKinds,
+    revision: wholeNumber,
+    serializable: Kind.boolean,
+    limit: wholeNumber,
+    sortBy: Kind.text,
+    order: Kind.text,
+    keysOnly: Kind.boolean,
+    countOnly: Kind.boolean,
+    minModRevision: wholeNumber,
+    maxModRevision: wholeNumber,
+    minCreateRevision: wholeNumber,
+    maxCreateRevision: wholeNumber,
+  },
+  rangeAdvice,
+);
+
+const sortTargets = { key: 0, version: 1, createRevision: 2, modRevision: 3, value: 4 } as const;
+const sortOrders = { ascending: 1, descending: 2 } as const;
+
+export function rangeRequest(
+  range: WireRange,
+  options: RangeOptions & { readonly countOnly?: boolean },
+): DeepPartial<RangeRequest> {
+  const isSorted = options.sortBy !== undefined || options.order !== undefined;
+  return {
+    key: range.key,
+    rangeEnd: range.rangeEnd,
+    limit: options.limit ?? 0,
+    revision: options.revision ?? 0,
+    sortTarget: lookUpChoice(sortTargets, options.sortBy ?? "key"),
+    sortOrder: isSorted ? lookUpChoice(sortOrders, options.order ?? "ascending") : 0,
+    serializable: options.serializable ?? false,
+    keysOnly: options.keysOnly ?? false,
+    countOnly: options.countOnly ?? false,
+    minModRevision: options.minModRevision ?? 0,
+    maxModRevision: options.maxModRevision ?? 0,
+    minCreateRevision: options.minCreateRevision ?? 0,
+    maxCreateRevision: options.maxCreateRevision ?? 0,
+  };
+}

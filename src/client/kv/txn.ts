@@ -1,0 +1,146 @@
+// The transaction builder. A transaction atomically evaluates its conditions and then runs one of
+// two lists of operations.
+//
+// The builder is immutable and tracks the types of its results. It has no method named `then`,
+// because `await` would treat it as a promise.
+
+import { typeName } from "../../base/encoding/to-bytes.ts";
+import type {
+  DeepPartial,
+  RequestOp,
+  ResponseOp,
+  TxnRequest,
+  TxnResponse,
+} from "../../wire/generated/rpc.ts";
+import type { CallOptions } from "../call-options.ts";
+import type { Caller } from "../connection/caller.ts";
+import { invalidArgument } from "../errors.ts";
+import type { Comparison } from "./compare.ts";
+import type { Keyspace } from "./keyspace.ts";
+import { type Operation, type OperationResults, responseBody } from "./operation.ts";
+import { headerOf, type ResponseHeader } from "./results.ts";
+
+export type Operations = readonly Operation<unknown>[];
+
+/**
+ * The result of a transaction. `succeeded` reports whether all conditions held, and therefore which
+ * branch produced `results`.
+ */
+export type TxnResult<Success extends Operations, Failure extends Operations> = {
+  readonly header: ResponseHeader;
+  readonly revision: number;
+} & (
+  | { readonly succeeded: true; readonly results: OperationResults<Success> }
+  | { readonly succeeded: false; readonly results: OperationResults<Failure> }
+);
+
+interface TxnClauses<Success extends Operations, Failure extends Operations> {
+  readonly conditions: readonly Comparison[];
+  readonly success: Success;
+  readonly failure: Failure;
+}
+
+/**
+ * An immutable builder for an atomic transaction.
+ *
+ * ```ts
+ * const result = await client
+ *   .txn()
+ *   .when(compare.missing("lock"))
+ *   .do(op.put("lock", "me"))
+ *   .otherwise(op.get("lock"))
+ *   .commit();
+ * if (!result.succeeded) console.log("held by", result.results[0]?.text);
+ * ```
+ */
+export class Txn<Success extends Operations = [], Failure extends Operations = []>
+  implements Operation<TxnResult<Success, Failure>>
+{
+  readonly #caller: Caller;
+  readonly #keyspace: Keyspace;
+  readonly #clauses: TxnClauses<Success, Failure>;
+
+  /** @internal */
+  constructor(caller: Caller, keyspace: Keyspace, clauses: TxnClauses<Success, Failure>) {
+    this.#caller = caller;
+    this.#keyspace = keyspace;
+    this.#clauses = clauses;
+  }
+
+  /** Adds conditions, all of which must hold. A transaction without conditions always succeeds. */
+  when(...conditions: Comparison[]): Txn<Success, Failure> {
+    const all = [...this.#clauses.conditions, ...conditions];
+    return new Txn(this.#caller, this.#keyspace, { ...this.#clauses, conditions: all });
+  }
+
+  /** Adds operations to run if all conditions hold. Another `Txn` can be nested as an operation. */
+  do<const More extends Operations>(...more: More): Txn<[...Success, ...More], Failure> {
+    const success = [...this.#clauses.success, ...more] as [...Success, ...More];
+    return new Txn(this.#caller, this.#keyspace, { ...this.#clauses, success });
+  }
+
+  /** Adds operations to run if any condition fails. */
+  otherwise<const More extends Operations>(...more: More): Txn<Success, [...Failure, ...More]> {
+    const failure = [...this.#clauses.failure, ...more] as [...Failure, ...More];
+    return new Txn(this.#caller, this.#keyspace, { ...this.#clauses, failure });
+  }
+
+  get writes(): boolean {
+    return [...this.#clauses.success, ...this.#clauses.failure].some((step) => step.writes);
+  }
+
+  async commit(options: CallOptions = {}): Promise<TxnResult<Success, Failure>> {
+    const request = this.#request(this.#keyspace);
+    const response = await this.#caller.unary(
+      (rpc) => this.#caller.transport.kv.txn(request, rpc),
+      this.writes ? "write" : "read",
+      options,
+    );
+    return this.#result(response, this.#keyspace);
+  }
+
+  /** @deprecated This method is internal. `Txn.commit` calls it. */
+  toWire(keyspace: Keyspace): DeepPartial<RequestOp> {
+    return { request: { $case: "requestTxn", value: this.#request(keyspace) } } as const;
+  }
+
+  /** @deprecated This method is internal. `Txn.commit` calls it. */
+  fromWire(response: ResponseOp, keyspace: Keyspace): TxnResult<Success, Failure> {
+    return this.#result(responseBody(response, "responseTxn"), keyspace);
+  }
+
+  #request(keyspace: Keyspace): DeepPartial<TxnRequest> {
+    const { conditions, success, failure } = this.#clauses;
+    for (const condition of conditions) checkPart(condition, "condition");
+    for (const step of [...success, ...failure]) checkPart(step, "step");
+    return {
+      compare: conditions.map((condition) => condition.toWire(keyspace)),
+      success: success.map((step) => step.toWire(keyspace)),
+      failure: failure.map((step) => step.toWire(keyspace)),
+    };
+  }
+
+  #result(response: TxnResponse, keyspace: Keyspace): TxnResult<Success, Failure> {
+    const { succeeded } = response;
+    const header = headerOf(response);
+    const steps = succeeded ? this.#clauses.success : this.#clauses.failure;
+    const results = steps.map((step, index) =>
+      step.fromWire(response.responses[index] ?? { response: undefined }, keyspace),
+    );
+    return { header, revision: header.revision, succeeded, results } as TxnResult<Success, Failure>;
+  }
+}
+
+/**
+ * Checks that `part` is of the expected kind. An operation passed as a condition would otherwise be
+ * sent as an empty condition.
+ */
+function checkPart(part: Comparison | Operation<unknown>, wanted: "condition" | "step"): void {
+  const kind =
+    typeof part?.toWire !== "function" ? undefined : "fromWire" in part ? "step" : "condition";
+  if (kind === wanted) return;
+  const maker = wanted === "step" ? "op.put, op.get or op.delete" : "compare";
+  throw invalidArgument(
+    `Cannot use ${kind ? `a ${kind}` : typeName(part)} as a ${wanted} of a transaction: make each with ${maker}`,
+  );
+}

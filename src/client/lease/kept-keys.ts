@@ -1,0 +1,284 @@
+// Keeps keys in the store for as long as their owner is alive. Service registrations, cache peers
+// and endpoint addresses all use it.
+//
+// The keys share one lease. They are written again if another client deletes them, or if the lease
+// is lost because of a process pause, a network partition or a cluster outage.
+
+import { Backoff } from "../../base/async/backoff.ts";
+import { markHandled } from "../../base/async/mark-handled.ts";
+import { SerialQueue } from "../../base/async/serial-queue.ts";
+import { typeName } from "../../base/encoding/to-bytes.ts";
+import { type Logger, silentLogger } from "../../base/log/logger.ts";
+import { Kind } from "../../base/options/option-rules.ts";
+import { leaseSecondsOf } from "../../base/options/ttl.ts";
+import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
+import { type Bytes, toBytes } from "../bytes.ts";
+import { clientOptionRules } from "../call-options.ts";
+import { ClosedError, cleanUpQuietly, hasReason, invalidArgument } from "../errors.ts";
+import type { KeyspaceClient } from "../keyspace-client.ts";
+import { compare } from "../kv/compare.ts";
+import { op } from "../kv/operation.ts";
+import type { Lease } from "./lease.ts";
+
+export interface KeptKeysOptions {
+  /**
+   * How long the keys remain after the process dies, rounded up to whole seconds. Defaults to
+   * 10,000.
+   */
+  readonly ttlMs?: number;
+  /** @deprecated Use `ttlMs`. */
+  readonly ttlSeconds?: number;
+  /** Interval between checks that all keys still exist. Defaults to 30,000. */
+  readonly checkMs?: number;
+  /** Receives the failures that are retried in the background. */
+  readonly log?: Logger;
+  readonly clock?: Clock;
+}
+
+/** @deprecated Use `new KeptKeys(client, options)`. */
+export interface KeptKeysDependencies {
+  readonly client: KeyspaceClient;
+  readonly clock?: Clock;
+  readonly log?: Logger;
+}
+
+const rules = clientOptionRules<KeptKeysOptions>("KeptKeys", {
+  ttlMs: Kind.duration,
+  ttlSeconds: Kind.any,
+  checkMs: Kind.duration,
+  log: Kind.object,
+  clock: Kind.object,
+});
+
+/** Stays below etcd's default limit of 128 operations per transaction. */
+const maxTxnOperations = 100;
+
+/**
+ * A set of keys that exist while this object is open and its process is alive.
+ *
+ * ```ts
+ * const keys = new KeptKeys(client, { ttlMs: 5_000 });
+ * await keys.put("peers/a", "127.0.0.1:9000");
+ * await keys.close(); // Deletes the key immediately.
+ * ```
+ */
+export class KeptKeys implements AsyncDisposable {
+  readonly #client: KeyspaceClient;
+  readonly #clock: Clock;
+  readonly #log: Logger;
+  readonly #ttlMs: number;
+  readonly #checkMs: number;
+  readonly #backoff = new Backoff({ initialMs: 100, maxMs: 5_000, jitter: "half" });
+  readonly #desired = new Map<string, Uint8Array>();
+  /** Keys whose desired value has not been written under the current lease yet. */
+  readonly #pendingWrites = new Set<string>();
+  /** Keys that the owner has deleted but that may still exist under the current lease. */
+  readonly #pendingDeletes = new Set<string>();
+  #lease: Lease | undefined;
+  readonly #writeQueue = new SerialQueue();
+  #timer: Timer | undefined;
+  #isClosed = false;
+
+  constructor(client: KeyspaceClient, options?: KeptKeysOptions);
+  /** @deprecated Use `new KeptKeys(client, options)`. */
+  constructor(options: KeptKeysOptions, dependencies: KeptKeysDependencies);
+  constructor(
+    first: KeyspaceClient | KeptKeysOptions,
+    second: KeptKeysOptions | KeptKeysDependencies = {},
+  ) {
+    const [client, rawOptions] = argumentsOf(first, second);
+    const options = rules.read(rawOptions);
+    this.#client = client;
+    this.#clock = options.clock ?? systemClock;
+    this.#log = (options.log ?? silentLogger).named("kept-keys");
+    this.#ttlMs = 1000 * leaseSecondsOf(options, 10);
+    this.#checkMs = options.checkMs ?? 30_000;
+  }
+
+  /**
+   * Writes a key and resolves once it is stored. If the first attempt fails, the promise rejects
+   * with a `PortalError`, but retries continue in the background until the key is written or
+   * deleted, or this object is closed.
+   */
+  put(key: string, value: Bytes): Promise<void> {
+    if (this.#isClosed) {
+      return markHandled(Promise.reject(new ClosedError("The owner of the keys")));
+    }
+    try {
+      // Validate the key and value now, because an invalid one would fail the transaction that also
+      // writes the other keys.
+      this.#desired.set(checkedKey(key), toBytes(value));
+    } catch (error) {
+      return Promise.reject(error);
+    }
+    this.#pendingWrites.add(key);
+    this.#pendingDeletes.delete(key);
+    return markHandled(this.#write());
+  }
+
+  /**
+   * Deletes a key, unless another owner has taken it over. If the first attempt fails, the promise
+   * rejects, but retries continue in the background because the shared lease would otherwise keep
+   * the key alive.
+   */
+  delete(key: string): Promise<void> {
+    if (this.#isClosed || !(this.#desired.delete(key) || this.#pendingDeletes.has(key))) {
+      return Promise.resolve();
+    }
+    this.#pendingWrites.delete(key);
+    this.#pendingDeletes.add(key);
+    return markHandled(this.#write());
+  }
+
+  /**
+   * Removes all keys by revoking the lease. If the store is unreachable, they disappear when the
+   * lease expires.
+   */
+  async close(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#timer?.cancel();
+    await this.#writeQueue.run(async () => {
+      const lease = this.#lease;
+      this.#lease = undefined;
+      if (lease !== undefined) await cleanUpQuietly(() => lease.revoke());
+    });
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  async #write(): Promise<void> {
+    try {
+      await this.#writeQueue.run(() => this.#writeOnce());
+      this.#backoff.reset();
+      this.#schedule(this.#checkMs, () => this.#check(), { unref: true });
+    } catch (error) {
+      const delayMs = this.#backoff.nextDelayMs();
+      if (!this.#isClosed)
+        this.#log.warn("cannot write the keys, trying again", { error, delayMs });
+      // With no lease renewal active, the retry timer must keep the process alive, unless the
+      // client is closed.
+      this.#schedule(delayMs, () => this.#write(), { unref: hasReason(error, "closed") });
+      throw error;
+    }
+  }
+
+  async #writeOnce(): Promise<void> {
+    await this.#applyDeletes();
+    while (this.#pendingWrites.size > 0 && !this.#isClosed) {
+      const lease = this.#lease ?? (await this.#acquireLease());
+      const keys = [...this.#pendingWrites].slice(0, maxTxnOperations);
+      const values = keys.map((key) => this.#desired.get(key) as Uint8Array);
+      const puts = keys.map((key, i) => op.put(key, values[i] as Uint8Array, { lease }));
+      try {
+        await this.#client
+          .txn()
+          .do(...puts)
+          .commit({ repeatable: true });
+      } catch (error) {
+        if (!hasReason(error, "leaseNotFound")) throw error;
+        this.#discardLease(lease);
+        continue;
+      }
+      // The lease was lost during the write, so these keys will be deleted with it.
+      if (this.#lease !== lease) continue;
+      keys.forEach((key, i) => {
+        if (this.#desired.get(key) === values[i]) this.#pendingWrites.delete(key);
+      });
+    }
+  }
+
+  async #applyDeletes(): Promise<void> {
+    while (this.#pendingDeletes.size > 0 && this.#lease !== undefined) {
+      const { id } = this.#lease;
+      const keys = [...this.#pendingDeletes].slice(0, maxTxnOperations / 2);
+      const deletions = keys.map((key) => {
+        const isOurs = compare.lease(key, "=", id);
+        return this.#client.txn().when(isOurs).do(op.delete(key));
+      });
+      await this.#client
+        .txn()
+        .do(...deletions)
+        .commit({ repeatable: true });
+      for (const key of keys) this.#pendingDeletes.delete(key);
+    }
+  }
+
+  async #acquireLease(): Promise<Lease> {
+    const lease = await this.#client.lease({ ttlMs: this.#ttlMs });
+    this.#lease = lease;
+    lease.onLost((error) => {
+      if (this.#lease !== lease) return;
+      this.#log.warn("the lease was lost, writing the keys again", { error });
+      this.#discardLease(lease);
+      // `#write` logs its own failures and schedules the retry.
+      void this.#write().catch(() => undefined);
+    });
+    return lease;
+  }
+
+  #discardLease(lease: Lease): void {
+    lease.release();
+    this.#lease = undefined;
+    this.#pendingDeletes.clear();
+    for (const key of this.#desired.keys()) this.#pendingWrites.add(key);
+  }
+
+  /**
+   * Restores keys that another client has deleted. Existing keys are not rewritten, so watchers see
+   * no spurious events.
+   */
+  async #check(): Promise<void> {
+    await this.#writeQueue
+      .run(async () => {
+        const keys = [...this.#desired.keys()];
+        for (let i = 0; i < keys.length && this.#lease !== undefined; i += maxTxnOperations / 2) {
+          const lease = this.#lease;
+          const repairs = keys.slice(i, i + maxTxnOperations / 2).flatMap((key) => {
+            const value = this.#desired.get(key);
+            if (value === undefined) return []; // The owner deleted it meanwhile.
+            const repair = this.#client.txn().when(compare.missing(key));
+            return [repair.do(op.put(key, value, { lease }))];
+          });
+          await this.#client
+            .txn()
+            .do(...repairs)
+            .commit({ repeatable: true });
+        }
+      })
+      .catch((error: unknown) => this.#log.warn("cannot look after the keys", { error }));
+    await this.#write();
+  }
+
+  #schedule(
+    delayMs: number,
+    work: () => Promise<void>,
+    options: { readonly unref: boolean },
+  ): void {
+    this.#timer?.cancel();
+    if (this.#isClosed || this.#desired.size + this.#pendingDeletes.size === 0) return;
+    // `#write` logs its own failures and schedules the retry.
+    const run = () => void work().catch(() => undefined);
+    this.#timer = this.#clock.setTimer(delayMs, run, options);
+  }
+}
+
+function checkedKey(key: string): string {
+  if (typeof key === "string" && key !== "") return key;
+  const what = key === "" ? "an empty text" : typeName(key);
+  throw invalidArgument(`Cannot keep a key: it is ${what}`);
+}
+
+function argumentsOf(
+  first: KeyspaceClient | KeptKeysOptions,
+  second: KeptKeysOptions | KeptKeysDependencies,
+): [KeyspaceClient, KeptKeysOptions] {
+  if ("client" in second) {
+    const { client, clock = systemClock, log = silentLogger } = second;
+    return [client, { ...first, clock, log }];
+  }
+  if (first && "txn" in first) return [first, second];
+  throw invalidArgument(`Cannot keep keys with ${typeName(first)}: give a client first`);
+}

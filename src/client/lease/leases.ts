@@ -1,0 +1,242 @@
+// Client for the Lease service, which grants, renews, inspects and revokes leases.
+
+import { AsyncResource } from "node:async_hooks";
+import { invokeCallback } from "../../base/async/invoke-callback.ts";
+import { markHandled } from "../../base/async/mark-handled.ts";
+import { typeName } from "../../base/encoding/to-bytes.ts";
+import { Kind } from "../../base/options/option-rules.ts";
+import { leaseSecondsOf } from "../../base/options/ttl.ts";
+import { Status } from "../../base/status.ts";
+import { EtcdErrors } from "../../wire/errors.ts";
+import type { CallOptions } from "../call-options.ts";
+import { callKinds, callRules, clientOptionRules, wholeNumber } from "../call-options.ts";
+import type { Caller } from "../connection/caller.ts";
+import { invalidArgument, PortalError } from "../errors.ts";
+import type { Keyspace } from "../kv/keyspace.ts";
+import { headerOf, type ResponseHeader } from "../kv/results.ts";
+import type { ContenderGates } from "../recipes/contender-gates.ts";
+import type { KeepAlive } from "./keep-alive.ts";
+import { Lease, type LeaseRenewal, type LeaseTimeToLive, renewal } from "./lease.ts";
+
+export interface GrantOptions extends CallOptions {
+  /** The ID of the new lease. By default, the server chooses one. */
+  readonly id?: bigint;
+  /** Whether to renew the lease in the background. Defaults to true. */
+  readonly keepAlive?: boolean;
+  readonly onRenewed?: (renewal: LeaseRenewal) => void;
+}
+
+export interface LeaseOptions extends GrantOptions {
+  /** How long the lease lasts without a renewal, rounded up to whole seconds. */
+  readonly ttlMs: number;
+}
+
+export interface LeaseList {
+  readonly header: ResponseHeader;
+  readonly ids: readonly bigint[];
+}
+
+const grantRules = clientOptionRules<LeaseOptions>("a lease", {
+  ...callKinds,
+  ttlMs: Kind.number,
+  id: wholeNumber,
+  keepAlive: Kind.boolean,
+  onRenewed: Kind.function,
+});
+const timeToLiveRules = clientOptionRules("timeToLive", { ...callKinds, keys: Kind.boolean });
+
+export class Leases {
+  readonly #caller: Caller;
+  readonly #keyspace: Keyspace;
+  readonly #keepAlive: KeepAlive;
+
+  /** @internal */
+  constructor(caller: Caller, keyspace: Keyspace, keepAlive: KeepAlive) {
+    this.#caller = caller;
+    this.#keyspace = keyspace;
+    this.#keepAlive = keepAlive;
+  }
+
+  /** @deprecated This method is internal. Use `client.namespace(prefix).leases`. */
+  under(keyspace: Keyspace): Leases {
+    return new Leases(this.#caller, keyspace, this.#keepAlive);
+  }
+
+  /** Grants a lease and keeps it alive until it is released, revoked or lost. */
+  grant(options: LeaseOptions): Promise<Lease>;
+  /** @deprecated Use `grant({ ttlMs })`. */
+  grant(ttlSeconds: number, options?: GrantOptions): Promise<Lease>;
+  async grant(first: LeaseOptions | number, second: GrantOptions = {}): Promise<Lease> {
+    if (typeof first !== "object" || first === null)
+      return this.#grant(wholeSeconds(first), second);
+    const options = grantRules.read(first);
+    if (!Number.isFinite(options.ttlMs))
+      throw invalidArgument("Cannot grant a lease without an end: give a number as ttlMs");
+    return this.#grant(leaseSecondsOf(options, 0), options);
+  }
+
+  async #grant(TTL: number, options: GrantOptions): Promise<Lease> {
+    const { transport } = this.#caller;
+    const startedMs = this.#keepAlive.clock.now();
+    const response = await this.#caller.unary(
+      (rpc) => transport.lease.leaseGrant({ TTL, ID: options.id ?? 0n }, rpc),
+      "write",
+      options,
+      grantRules,
+    );
+    if (response.error !== "") throw new PortalError(Status.UNKNOWN, response.error);
+    const grant = {
+      id: response.ID,
+      grantedTtlSeconds: response.TTL,
+      header: headerOf(response),
+    };
+    return this.#hold(grant, startedMs, options);
+  }
+
+  /**
+   * Starts keeping an existing lease alive. Rejects with the reason "leaseNotFound" if the lease
+   * does not exist.
+   */
+  async keepAlive(
+    id: bigint,
+    options: CallOptions & Pick<GrantOptions, "onRenewed"> = {},
+  ): Promise<Lease> {
+    const startedMs = this.#keepAlive.clock.now();
+    const first = await this.#keepAliveOnce(id, options, grantRules);
+    invokeCallback(options.onRenewed, first);
+    const grant = { id, grantedTtlSeconds: first.ttlSeconds, header: first.header };
+    // Two objects for one lease use the same lock keys, so their tasks must wait at the same gates.
+    return this.#hold(grant, startedMs, options, this.#keepAlive.handleOf(id)?.gates);
+  }
+
+  /** Renews a lease once. Rejects with the reason "leaseNotFound" if the lease does not exist. */
+  keepAliveOnce(id: bigint, options: CallOptions = {}): Promise<LeaseRenewal> {
+    return markHandled(this.#keepAliveOnce(id, options));
+  }
+
+  async #keepAliveOnce(id: bigint, options: CallOptions, rules = callRules): Promise<LeaseRenewal> {
+    const ID = checkedId(id);
+    const response = await this.#caller.unary(
+      async (rpc) => {
+        const stream = this.#caller.transport.lease.leaseKeepAlive(rpc);
+        stream.write({ ID }).catch(() => {}); // The loop below sees the same error.
+        for await (const answer of stream) return answer;
+        throw new PortalError(Status.UNAVAILABLE, "Keep-alive stream ended without an answer");
+      },
+      "read", // A renewal is idempotent, so it is safe to retry.
+      options,
+      rules,
+    );
+    if (response.TTL <= 0) {
+      throw new PortalError(EtcdErrors.leaseNotFound.code, EtcdErrors.leaseNotFound.message);
+    }
+    return renewal(response, headerOf(response));
+  }
+
+  revoke(id: bigint, options: CallOptions = {}): Promise<ResponseHeader> {
+    return markHandled(this.#revoke(id, options));
+  }
+
+  async #revoke(id: bigint, options: CallOptions): Promise<ResponseHeader> {
+    const ID = checkedId(id);
+    const response = await this.#caller.unary(
+      (rpc) => this.#caller.transport.lease.leaseRevoke({ ID }, rpc),
+      "write",
+      options,
+    );
+    return headerOf(response);
+  }
+
+  async timeToLive(
+    id: bigint,
+    options: CallOptions & { readonly keys?: boolean } = {},
+  ): Promise<LeaseTimeToLive> {
+    const request = { ID: checkedId(id), keys: options.keys ?? false };
+    const response = await this.#caller.unary(
+      (rpc) => this.#caller.transport.lease.leaseTimeToLive(request, rpc),
+      "read",
+      options,
+      timeToLiveRules,
+    );
+    return {
+      header: headerOf(response),
+      id: response.ID,
+      ttlMs: response.TTL * 1000,
+      grantedTtlMs: response.grantedTTL * 1000,
+      ttlSeconds: response.TTL,
+      grantedTtlSeconds: response.grantedTTL,
+      keys: this.#keyspace.strip(response.keys),
+    };
+  }
+
+  async list(options: CallOptions = {}): Promise<LeaseList> {
+    const response = await this.#caller.unary(
+      (rpc) => this.#caller.transport.lease.leaseLeases({}, rpc),
+      "read",
+      options,
+    );
+    return { header: headerOf(response), ids: response.leases.map((lease) => lease.ID) };
+  }
+
+  /** @deprecated Use `Client.close`, or `release` of each lease. */
+  close(): Promise<void> {
+    return this.#keepAlive.close();
+  }
+
+  #hold(
+    grant: { id: bigint; grantedTtlSeconds: number; header: ResponseHeader },
+    requestedAtMs: number,
+    options: GrantOptions,
+    gates?: ContenderGates,
+  ): Lease {
+    const expiresAtMs = requestedAtMs + grant.grantedTtlSeconds * 1000;
+    const { keepAlive: isKeptAlive = true } = options;
+    const { clock } = this.#keepAlive;
+    const lease: Lease = new Lease(
+      { ...grant, expiresAtMs },
+      {
+        leases: this,
+        gates,
+        stopRenewing: () => this.#keepAlive.remove(grant.id),
+        isOver: (endMs) => isKeptAlive && clock.now() >= endMs,
+        sleptMs: () => Math.max(0, Math.round(clock.now() - this.#caller.clock.now())),
+      },
+    );
+    if (isKeptAlive && !this.#caller.closed) {
+      const notifyRenewed = AsyncResource.bind((one: LeaseRenewal) =>
+        invokeCallback(options.onRenewed, one),
+      );
+      this.#keepAlive.add(
+        {
+          id: grant.id,
+          handle: lease,
+          onRenewed: (response, renewedUntilMs) => {
+            lease.noteRenewed(renewedUntilMs);
+            notifyRenewed(renewal(response, headerOf(response)));
+          },
+          onLost: (why, cause) => lease.noteLost(why, cause),
+        },
+        grant.grantedTtlSeconds,
+        requestedAtMs,
+      );
+    }
+    return lease;
+  }
+}
+
+/**
+ * Rounds a TTL up to the whole seconds that the store uses. Throws for a non-numeric TTL, which
+ * would otherwise get the shortest possible lease.
+ */
+function wholeSeconds(ttlSeconds: number): number {
+  const seconds = Math.ceil(Number(String(ttlSeconds)));
+  if (Number.isSafeInteger(seconds)) return seconds;
+  const text = `Cannot grant a lease for ${ttlSeconds} seconds: give a number`;
+  throw invalidArgument(text);
+}
+
+/** Validates a lease ID. A request without one would silently refer to lease 0. */
+function checkedId(id: bigint): bigint {
+  if (["bigint", "number", "string"].includes(typeof id)) return id;
+  throw invalidArgument(`Cannot tell which lease is meant by ${typeName(id)}: give its id`);
+}

@@ -1,0 +1,121 @@
+// The interface that `LiveView` needs to mirror keys: a consistent read at one revision, and a
+// watch for the changes after it. Keys are strings, and values are bytes that usually hold JSON.
+
+import { Kind } from "../../base/options/option-rules.ts";
+import { clientOptionRules } from "../call-options.ts";
+import { isCompacted } from "../errors.ts";
+import type { KeyspaceClient } from "../keyspace-client.ts";
+import type { KeyValue } from "../kv/key-value.ts";
+import { watchUntilRollback } from "./watch-until-rollback.ts";
+
+export interface Entry {
+  readonly key: string;
+  readonly value: Uint8Array;
+  /**
+   * The revision at which the key was created. It changes if the key is deleted and written again.
+   */
+  readonly createRevision: number;
+  readonly modRevision: number;
+}
+
+/** All entries under a set of prefixes, read at one revision. */
+export interface Snapshot {
+  readonly revision: number;
+  readonly entries: readonly Entry[];
+}
+
+export interface KeyChange {
+  readonly type: "put" | "delete";
+  /** The entry after the change. For a deletion, it has the key and revisions but no value. */
+  readonly entry: Entry;
+}
+
+/**
+ * A source of snapshots and changes. Its calls reject with a `PortalError` if the store does not
+ * respond in time.
+ */
+export interface KeySource {
+  read(prefixes: readonly string[]): Promise<Snapshot>;
+  /**
+   * Yields the changes after `revision` in order, and never splits a revision across batches.
+   * Returns when `signal` aborts. Throws if the revision has been compacted, in which case the
+   * caller must read again.
+   */
+  watch(prefix: string, revision: number, signal: AbortSignal): AsyncIterable<readonly KeyChange[]>;
+}
+
+/** Maximum attempts for a paged read whose revision is compacted between pages. */
+const readAttempts = 5;
+
+const rules = clientOptionRules("ClientKeySource", { keysOnly: Kind.boolean });
+
+const noValue = new Uint8Array(0);
+
+/** A `KeySource` that reads from Portal or etcd, within the client's namespace. */
+export class ClientKeySource implements KeySource {
+  readonly #client: KeyspaceClient;
+  readonly #keysOnly: boolean;
+
+  /**
+   * With `keysOnly`, entries omit their values, which keeps a view small even if the values are
+   * large.
+   */
+  constructor(client: KeyspaceClient, options: { readonly keysOnly?: boolean } = {}) {
+    this.#client = client;
+    this.#keysOnly = rules.read(options).keysOnly ?? false;
+  }
+
+  async read(prefixes: readonly string[]): Promise<Snapshot> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await this.#readOnce(prefixes);
+      } catch (error) {
+        if (!isCompacted(error) || attempt === readAttempts) throw error;
+      }
+    }
+  }
+
+  async *watch(
+    prefix: string,
+    revision: number,
+    signal: AbortSignal,
+  ): AsyncGenerator<readonly KeyChange[], void> {
+    const batches = watchUntilRollback(this.#client, prefix, {
+      startRevision: revision + 1,
+      signal,
+    });
+    try {
+      for await (const { events } of batches) {
+        yield events.map(({ type, kv }) => ({ type, entry: this.#entry(kv) }));
+      }
+    } catch (error) {
+      if (!signal.aborted) throw error;
+    }
+  }
+
+  async #readOnce(prefixes: readonly string[]): Promise<Snapshot> {
+    let revision: number | undefined;
+    const entries: Entry[] = [];
+    for (const prefix of prefixes) {
+      const options = { keysOnly: this.#keysOnly, ...(revision !== undefined && { revision }) };
+      for await (const page of this.#client.kv.pages({ prefix }, options)) {
+        revision ??= page.revision;
+        for (const kv of page.kvs) entries.push(this.#entry(kv));
+      }
+    }
+    return { revision: revision ?? 0, entries };
+  }
+
+  #entry(kv: KeyValue): Entry {
+    if (!this.#keysOnly) return toEntry(kv);
+    const { keyText: key, createRevision, modRevision } = kv;
+    return { key, value: noValue, createRevision, modRevision };
+  }
+}
+
+export function toEntry(kv: KeyValue): Entry {
+  const { keyText: key, createRevision, modRevision } = kv;
+  // Copy the value. It is a view into the response buffer and would otherwise retain the whole
+  // response.
+  return { key, value: new Uint8Array(kv.value), createRevision, modRevision };
+}

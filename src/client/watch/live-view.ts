@@ -1,0 +1,248 @@
+// An in-memory mirror of the keys under a set of prefixes. It reads them once and then applies
+// changes from a watch, in order and one whole transaction at a time.
+//
+// If the watch fails or its revision is compacted, the view reads all keys again. While watches
+// keep failing, this amounts to polling with a backoff of up to five seconds.
+
+import { Backoff } from "../../base/async/backoff.ts";
+import { Wakeup } from "../../base/async/wakeup.ts";
+import { type Logger, silentLogger } from "../../base/log/logger.ts";
+import { Kind } from "../../base/options/option-rules.ts";
+import { type Clock, systemClock } from "../../io/time/clock.ts";
+import { clientOptionRules } from "../call-options.ts";
+import { hasReason, invalidArgument, isCompacted } from "../errors.ts";
+import type { Entry, KeyChange, KeySource, Snapshot } from "./key-source.ts";
+
+export interface LiveViewOptions {
+  /** The prefixes to mirror. A single watch on their longest common prefix covers all of them. */
+  readonly prefixes: readonly string[];
+  /**
+   * Maximum total size of keys and values. If the data exceeds it, the view keeps its previous
+   * contents and sets `failure`. Defaults to 256 MiB.
+   */
+  readonly bytesMax?: number;
+  /**
+   * Called after changes have been applied to the view. After a full re-read, it receives only the
+   * differences, so it sees the latest state of every key but may miss intermediate states.
+   */
+  readonly onChange?: (changes: readonly KeyChange[]) => void;
+}
+
+export interface LiveViewDependencies {
+  readonly store: KeySource;
+  readonly clock?: Clock;
+  readonly log?: Logger;
+}
+
+const rules = clientOptionRules<LiveViewOptions>("LiveView", {
+  prefixes: Kind.listOf(Kind.text),
+  bytesMax: Kind.number,
+  onChange: Kind.function,
+});
+
+/**
+ * An in-memory mirror of the keys under a set of prefixes, kept current by a watch.
+ *
+ * ```ts
+ * const view = new LiveView({ prefixes: ["jobs/"] }, { store: new ClientKeySource(client) });
+ * await view.ready;
+ * for (const entry of view.under("jobs/").values()) ...
+ * await view.close();
+ * ```
+ */
+export class LiveView implements AsyncDisposable {
+  /** Resolves after the initial read, or when the view is closed if that happens first. */
+  readonly ready: Promise<void>;
+  readonly #options: LiveViewOptions;
+  readonly #store: KeySource;
+  readonly #clock: Clock;
+  readonly #log: Logger;
+  readonly #byPrefix = new Map<string, Map<string, Entry>>();
+  readonly #abort = new AbortController();
+  readonly #wakeup = new Wakeup();
+  readonly #running: Promise<void>;
+  #bytes = 0;
+  #revision = 0;
+  #failure: unknown;
+  #settleReady!: () => void;
+
+  constructor(rawOptions: LiveViewOptions, dependencies: LiveViewDependencies) {
+    const options = rules.read(rawOptions);
+    if (typeof dependencies?.store?.read !== "function") {
+      throw invalidArgument(
+        "Cannot make a LiveView: give { store: new ClientKeySource(client) } after its options",
+      );
+    }
+    this.#options = options;
+    this.#store = dependencies.store;
+    this.#clock = dependencies.clock ?? systemClock;
+    this.#log = (dependencies.log ?? silentLogger).named("live-view");
+    for (const prefix of options.prefixes) this.#byPrefix.set(prefix, new Map());
+    this.ready = new Promise((resolve) => {
+      this.#settleReady = resolve;
+    });
+    this.#running = this.#run();
+  }
+
+  /** The store revision that the view reflects, or 0 before the initial read. */
+  get revision(): number {
+    return this.#revision;
+  }
+
+  /** The error that currently prevents updates, or undefined while the view is healthy. */
+  get failure(): unknown {
+    return this.#failure;
+  }
+
+  /**
+   * Returns the entries under one of the view's prefixes. The map is not a copy and changes with
+   * the view.
+   */
+  under(prefix: string): ReadonlyMap<string, Entry> {
+    const entries = this.#byPrefix.get(prefix);
+    if (!entries) throw new TypeError(`The view is of other prefixes than ${prefix}`);
+    return entries;
+  }
+
+  get(key: string): Entry | undefined {
+    return this.#mapOf(key)?.get(key);
+  }
+
+  /**
+   * Waits until the view reflects `revision`, for example to read back a write under one of its
+   * prefixes. Resolves to false if `timeoutMs` elapses or the view is closed first.
+   */
+  async reaches(revision: number, timeoutMs = 5_000): Promise<boolean> {
+    const deadlineMs = this.#clock.now() + timeoutMs;
+    while (this.#revision < revision) {
+      const leftMs = deadlineMs - this.#clock.now();
+      if (leftMs <= 0 || this.#abort.signal.aborted) return false;
+      await this.#waitForChange(leftMs);
+    }
+    return true;
+  }
+
+  /** Stops the view and resolves when its background work has finished. */
+  async close(): Promise<void> {
+    this.#abort.abort();
+    this.#wakeup.wake();
+    this.#settleReady();
+    await this.#running;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  async #run(): Promise<void> {
+    const { signal } = this.#abort;
+    const backoff = new Backoff({ initialMs: 100, maxMs: 5_000 });
+    while (!signal.aborted) {
+      try {
+        const snapshot = await this.#store.read(this.#options.prefixes);
+        if (signal.aborted) return;
+        this.#replace(snapshot);
+        this.#failure = undefined;
+        this.#settleReady();
+        const prefix = commonPrefix(this.#options.prefixes);
+        for await (const events of this.#store.watch(prefix, snapshot.revision, signal)) {
+          backoff.reset();
+          this.#apply(events);
+        }
+      } catch (error) {
+        if (signal.aborted) return;
+        if (!isCompacted(error)) {
+          this.#log.warn("cannot follow the store, reading again", { error });
+          this.#failure = error;
+        }
+      }
+      await this.#waitForChange(backoff.nextDelayMs());
+    }
+  }
+
+  #replace({ entries, revision }: Snapshot): void {
+    const changes: KeyChange[] = [];
+    const seen = new Set<string>();
+    for (const entry of entries) {
+      seen.add(entry.key);
+      if (this.get(entry.key)?.modRevision !== entry.modRevision) {
+        changes.push({ type: "put", entry });
+      }
+    }
+    for (const map of this.#byPrefix.values()) {
+      for (const { key } of map.values()) {
+        if (seen.has(key)) continue;
+        const value = new Uint8Array(0);
+        const entry = { key, value, createRevision: 0, modRevision: revision };
+        changes.push({ type: "delete", entry });
+      }
+    }
+    this.#change(changes, revision);
+  }
+
+  #apply(events: readonly KeyChange[]): void {
+    const last = events.at(-1);
+    if (!last) return;
+    const ours = events.filter(({ entry }) => this.#mapOf(entry.key) !== undefined);
+    this.#change(ours, last.entry.modRevision);
+  }
+
+  #change(changes: readonly KeyChange[], revision: number): void {
+    const bytes = this.#bytes + this.#growth(changes);
+    const { bytesMax = 256 * 1024 * 1024, prefixes } = this.#options;
+    if (bytes > bytesMax) {
+      const what = `${prefixes.join(", ")}: ${bytes} bytes, at most ${bytesMax} are kept`;
+      throw new RangeError(`There is too much under ${what}. Delete what is not needed any more`);
+    }
+    this.#bytes = bytes;
+    for (const { type, entry } of changes) {
+      const map = this.#mapOf(entry.key);
+      if (type === "put") map?.set(entry.key, entry);
+      else map?.delete(entry.key);
+    }
+    this.#revision = revision;
+    if (changes.length > 0) void this.#notify(changes);
+    this.#wakeup.wake();
+  }
+
+  async #notify(changes: readonly KeyChange[]): Promise<void> {
+    try {
+      await this.#options.onChange?.(changes);
+    } catch (error) {
+      this.#log.error("who follows the view failed", { error });
+    }
+  }
+
+  #growth(changes: readonly KeyChange[]): number {
+    const last = new Map<string, number>();
+    for (const { type, entry } of changes) last.set(entry.key, type === "put" ? sizeOf(entry) : 0);
+    let growth = 0;
+    for (const [key, size] of last) growth += size - sizeOf(this.get(key));
+    return growth;
+  }
+
+  #mapOf(key: string): Map<string, Entry> | undefined {
+    for (const [prefix, map] of this.#byPrefix) if (key.startsWith(prefix)) return map;
+    return undefined;
+  }
+
+  /** Resolves at the next change, when the view is closed, or after `timeoutMs`. */
+  #waitForChange(timeoutMs: number): Promise<void> {
+    // Like the watch that it replaces, the backoff timer keeps the process alive unless the client
+    // is closed.
+    const unref = hasReason(this.#failure, "closed");
+    return this.#wakeup.waitAtMost(this.#clock, timeoutMs, { unref });
+  }
+}
+
+function sizeOf(entry: Entry | undefined): number {
+  return entry === undefined ? 0 : entry.key.length + entry.value.length;
+}
+
+function commonPrefix(prefixes: readonly string[]): string {
+  let common = prefixes[0] ?? "";
+  for (const prefix of prefixes) {
+    while (!prefix.startsWith(common)) common = common.slice(0, -1);
+  }
+  return common;
+}
