@@ -228,7 +228,7 @@ test("an agent whose lease is over registers anew, and follows what is ordered t
   client.cut();
   await world.clock.until(() => world.json(keys.agent("one")) === undefined);
   expect(world.processes.living.map(({ worker }) => worker)).toEqual(["other"]);
-  // The planner gives the lost agent's work away.
+  // The planner releases the lost agent's slots.
   const gone = ["demo", "other"].flatMap((name) => [
     keys.order("one", name, "0"),
     keys.claim(name, "0"),

@@ -1,4 +1,4 @@
-// Logs and usage from an agent's folder, through the store, to who asks.
+// Tests reading logs and usage from an agent through the store.
 import { appendFileSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -20,7 +20,7 @@ import { UsageHistory } from "./usage-history.ts";
 
 ignoreStalls();
 
-/** Agent "one" has demo/0. */
+/** Sets up the agent "one" with the instance demo/0. */
 function open(logs = {}) {
   const path = mkdtempSync(join(tmpdir(), "portal-answers-"));
   const store = new MemoryStore(systemClock);

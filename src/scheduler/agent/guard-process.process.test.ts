@@ -41,7 +41,7 @@ test.runIf(process.platform === "linux")(
         restartsAsked: 0,
       });
       write(GUARD_FILE, { pid: process.pid, startTime: "1" });
-      // Opening it goes well, and reading fails.
+      // A directory in place of the file can be opened but not read.
       mkdirSync(join(dataFolder, DEADLINE_FILE));
       const guarding = guard(dataFolder);
       const soon = new Promise((resolve) => setTimeout(resolve, 100, "still there"));

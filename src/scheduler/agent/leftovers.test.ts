@@ -32,7 +32,7 @@ test("a run that begins in a folder while others are still being ended stays on 
   const { signal } = processes;
   let written: Promise<void> | undefined;
   processes.signal = (...given) => {
-    // The agent has a new order for web/0 meanwhile, whose last run was dead already.
+    // Meanwhile the agent gets a new order for web/0, whose previous run was already dead.
     written ??= write(files.first, "0", 5_000_012);
     void written.then(() => signal(...given));
     return true;

@@ -1,4 +1,4 @@
-// An agent with real processes, files and sockets, on a store in memory.
+// Tests an agent with real processes, files and sockets against an in-memory store.
 
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -145,7 +145,7 @@ test("what an agent writes down is for its owner alone, and no secret is in it",
   store.commit([], [{ put: "secrets/token", value: secret }]);
   const run = { shell: 'test -n "$TOKEN" && echo there; exec sleep 600' };
   order({ name: "job", kind: "job", run, secrets: { TOKEN: "secrets/token" } }, "0");
-  // While it runs: that is when the agent keeps most.
+  // Check while the job runs, because the agent has the most files then.
   const log = join(dataFolder, "instances/job/0/log");
   await vi.waitFor(() => expect(readFileSync(log, "utf8")).toBe("there\n"), patience);
   await vi.waitFor(() => expect(store.read([prefixes.states]).entries).toHaveLength(1), patience);

@@ -1,4 +1,5 @@
-// A store that refuses an agent: users were turned on, or its own was taken away. See cut-off.ts.
+// Tests an agent that the store rejects, because authentication was enabled or its user was
+// deleted. See lease-watchdog.ts.
 
 import { expect, test } from "vitest";
 import { drainAgent } from "../control/drain-agent.ts";
@@ -10,7 +11,7 @@ import { AgentWorld, type RunningAgent } from "./testing/agent-world.ts";
 
 const service = { name: "demo", run: { command: ["demo"] } };
 
-/** An agent with one worker, and somebody who is always let in and plans. */
+/** Sets up an agent with one worker, and a planner that the store always accepts. */
 async function worldWith(user?: string) {
   const world = new AgentWorld();
   const running = await world.start(user === undefined ? {} : { user });
@@ -26,7 +27,7 @@ async function worldWith(user?: string) {
   return { world, running, token, pid: world.processes.living[0]?.pid };
 }
 
-/** There to take work, as somebody who is let in. */
+/** Registers a second agent that connects as `user` and could take over the work. */
 async function otherAgent(world: AgentWorld, user: string): Promise<void> {
   const record = { ...world.json(keys.agent("one")), name: "two", identity: "two" };
   world.store.commit(
@@ -82,7 +83,7 @@ test("a user is deleted whom all agents came as: workers run on", async () => {
   await world.clock.advance(60_000);
   expect(pids(world)).toEqual([pid]);
   expect(refusals(running)).toHaveLength(1);
-  // The other one is given a user first, and leaves alone what may live here.
+  // The other agent gets a new user first. The first agent's claims must still be kept.
   const [record, access] = [{ name: "two" }, { user: "new", refusedAs: "agents" }];
   world.store.commit(
     [],

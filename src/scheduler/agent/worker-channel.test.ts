@@ -39,7 +39,7 @@ test("who sends nonsense is not heard, who sends without end or comes too often 
   const others = Array.from({ length: 65 }, connect);
   await expect.poll(() => others.at(-1)?.onEnd).toHaveBeenCalled();
   expect(others[0]?.onEnd).not.toHaveBeenCalled();
-  // Nobody guesses the name, and an agent that was started again finds it.
+  // The socket's name is a hash, so it cannot be guessed.
   expect(channel.path).toMatch(/^\/c\/[\w-]{22}$/);
   await channel.close();
 });

@@ -1,5 +1,5 @@
-// The agent's process dies at any moment, and the next one goes on: there are never two lives of one instance, and no
-// program runs that run.json does not name. Everything is drawn from a seed.
+// A seeded test that kills the agent at random moments. It checks that an instance never has two
+// live runs, and that run.json names every running program.
 import { expect, test } from "vitest";
 import { Random } from "../../base/random.ts";
 import { readTextFile } from "../../io/disk/text-file.ts";
@@ -61,7 +61,7 @@ async function run(seed: number): Promise<void> {
     if (random.chance(0.02)) {
       agent.die();
       processes.loseParent();
-      // Another order may have taken the place of the one that the dead agent followed.
+      // The dead agent's order may have been replaced in the meantime.
       if (random.chance(0.2)) fencingToken++;
       agent = begin();
     } else if (random.chance(0.005)) void agent.instance.then((one) => one.restart(step));

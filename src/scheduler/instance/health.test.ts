@@ -1,4 +1,4 @@
-// Checks over time: what they say is made up, and when they are asked is counted.
+// Tests the timing of health checks, with scripted probe results.
 import { describe, expect, test } from "vitest";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { checksSchema } from "../model/worker-spec.ts";
@@ -10,13 +10,13 @@ const command = { command: ["live"] };
 
 class Patient {
   readonly clock = new ManualClock();
-  /** What is wrong with it, by the kind of probe. */
+  /** The failure that each kind of probe returns. */
   wrong: Record<string, string | undefined> = {};
-  /** Kinds of probes, and when they were asked. */
+  /** The kind and time of each probe that was run. */
   readonly asked: [string, number][] = [];
   readonly heard: string[] = [];
   readonly health: Health;
-  /** How long an answer takes. */
+  /** Duration of each probe. */
   answerMs = 0;
 
   constructor(checks: object, options: Partial<HealthOptions> = {}) {
@@ -132,7 +132,7 @@ describe("messages", () => {
   test("are not missed because this process stood still", async () => {
     const patient = new Patient({ live: { probe: { message: "ready" }, intervalMs: 5_000 } });
     patient.health.noteHeartbeat();
-    // One timer is late by minutes; the heartbeats that waited are read right after it.
+    // Heartbeats arrive every 10 s, within the timeout of 15 s.
     patient.clock.advance(1_000);
     for (let minute = 0; minute < 5; minute++) {
       patient.health.noteHeartbeat();

@@ -1,4 +1,4 @@
-// The life of an instance on a machine whose time and processes are made up.
+// Tests the lifecycle of an instance with a manual clock and fake processes.
 import { describe, expect, test } from "vitest";
 import { resourceExhausted } from "../../io/testing/memory-processes.ts";
 import { InstanceWorld } from "./testing/instance-world.ts";
@@ -263,7 +263,7 @@ describe("a job", () => {
       expect(await second.instance.adopt()).toBe(true);
       await world.advance(1_000);
       expect(second.outcome()).toMatchObject({ succeeded: true, exitCode: 0 });
-      // And once more, by the outcome alone.
+      // A third agent finds only outcome.json.
       const third = await world.create(job);
       expect(await third.instance.adopt()).toBe(true);
       await world.advance(0);

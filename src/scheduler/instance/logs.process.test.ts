@@ -1,4 +1,4 @@
-// The log files of an instance, on a real disk as its processes write them, and on one that is full.
+// Tests log rotation and reading, on a real disk and on a full in-memory disk.
 import { spawn } from "node:child_process";
 import {
   appendFileSync,
@@ -37,7 +37,7 @@ const cutFront = systemCutFront(systemProcesses());
 const canCut = await canCutFront(root, { disk: systemDisk, cutFront });
 const rotation = (maxBytes: number, files: number) =>
   new LogRotation({ folder, rules: { maxBytes, files } }, { disk: systemDisk, cutFront });
-/** As on file systems that can not cut. */
+/** Creates a rotation that truncates, as on file systems that cannot collapse ranges. */
 const emptying = (maxBytes: number, files: number, disk: Disk = systemDisk, at = folder) =>
   new LogRotation(
     { folder: at, rules: { maxBytes, files } },
@@ -207,7 +207,7 @@ test.runIf(canCut)(
   },
 );
 
-/** Counts to `count` in lines of some length, as fast as it can, in writes of many lines. */
+/** A program that writes `count` numbered lines as fast as it can, 700 lines per write. */
 const writer = `
   const { writeSync } = require("node:fs");
   const [, name, count] = process.argv;
@@ -233,7 +233,7 @@ test.runIf(canCut)(
     const rules = { maxBytes: 1_000_000, files: 100 };
     let rotations = 0;
     for (; left > 0; rotations++) {
-      // Another one each time, as after a restart of the agent.
+      // Use a new rotation each time, as a restarted agent would.
       await new LogRotation({ folder, rules }, { disk: systemDisk, cutFront }).rotate();
     }
     expect(rotations).toBeGreaterThan(3);
@@ -257,7 +257,7 @@ test("an agent that is killed while it moves lines loses and doubles none", asyn
       await disk.makeFolder("/i");
       const log = await disk.open("/i/log", "create-exclusive");
       await log.write(Buffer.from(text), 0, text.length, 0);
-      // What the kernel does in one step.
+      // Emulates the kernel's atomic collapse of a range.
       const cutFront = async (path: string, bytes: number): Promise<boolean> => {
         if (!canCut) return false;
         const file = await disk.open(path, "read-write");
@@ -286,7 +286,7 @@ test("an agent that is killed while it moves lines loses and doubles none", asyn
   }
 });
 
-/** Nothing of it happens any more after so many steps. */
+/** Wraps the dependencies so that every call fails after the first `steps` calls. */
 function dyingAfter<World extends { readonly disk: Disk }>(steps: number, world: World): World {
   let left = steps;
   const mortal = <Value extends object>(value: Value): Value =>

@@ -1,4 +1,4 @@
-// Probes against real listeners: what a good answer is, and what is said of a bad one.
+// Tests the results and failure messages of probes against real listeners.
 import { createServer, type Server } from "node:http";
 import { type AddressInfo, createServer as createTcpServer } from "node:net";
 import { afterAll, beforeAll, expect, test } from "vitest";

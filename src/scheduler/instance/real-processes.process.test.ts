@@ -1,4 +1,4 @@
-// Instances with real processes of this machine: shells that behave well, badly, and very badly.
+// Tests instances with real shell processes, including ones that ignore signals or daemonize.
 
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -89,7 +89,7 @@ test.runIf(process.platform === "linux")(
     first.leave();
     const pid = first.instance.facts.pid ?? 0;
     processes.signalGroup(pid, "SIGKILL");
-    // On a busy machine it takes its time to die, and would be taken up.
+    // Wait for the exit. On a busy machine the process could otherwise still be adopted.
     await vi.waitFor(
       async () => expect(await processes.startTimeOf(pid)).toBeUndefined(),
       patience,
@@ -151,7 +151,7 @@ test("a hundred instances start and stop side by side", async () => {
 });
 
 const isLinux = process.platform === "linux";
-/** Longer than a test may take: nobody ends because its time is over. */
+/** A grace period longer than the test timeout, so that no process is killed. */
 const patient = { timeoutMs: 600_000 };
 
 async function begun(...given: Parameters<typeof create>) {

@@ -1,8 +1,9 @@
-// The names of all keys that the scheduler uses. docs/scheduler-keys.md says who writes what.
+// The names of all keys that the scheduler uses. docs/scheduler-keys.md lists the writer and
+// contents of each.
 
 const root = "scheduler/";
 
-/** Each ends in "/": a prefix of everything of its kind. */
+/** The key prefix of each kind of record. Each ends in "/". */
 export const prefixes = {
   all: root,
   workers: `${root}workers/`,
@@ -20,15 +21,21 @@ export const prefixes = {
   events: `${root}events/`,
   logRequests: `${root}log-requests/`,
   usageRequests: `${root}usage-requests/`,
-  /** Not below the others: who watches all of them (planner, Transfers) is not to get everybody's logs. */
+  /**
+   * Log data is outside `root`, so that the planner and Transfers, which watch that prefix, do not
+   * receive it.
+   */
   logChunks: "scheduler-logs/",
   tails: "scheduler-logs/tails/",
 } as const;
 
-/** The election of who plans, by the client's recipe: candidates' keys are under "scheduler/planner/". */
+/**
+ * Name of the planner election. It uses the client's election recipe, so candidates' keys are under
+ * "scheduler/planner/".
+ */
 export const plannerElection = `${root}planner`;
 
-/** Behind the key of a chunk that is compressed. */
+/** Suffix of the key of a compressed chunk. */
 export const gzipSuffix = ".gz";
 
 export const keys = {
@@ -44,23 +51,26 @@ export const keys = {
     `${prefixes.orders}${agent}/${worker}/${slot}`,
   state: (agent: string, worker: string, slot: string) =>
     `${prefixes.states}${agent}/${worker}/${slot}`,
-  /** One for each generation, so that a job that is run again keeps what came of it before. */
+  /** Each generation has its own key, so that running a job again keeps its earlier results. */
   result: (worker: string, slot: string, generation: number) =>
     `${prefixes.results}${worker}/${slot}/${padded(generation)}`,
   schedule: (worker: string) => `${prefixes.schedules}${worker}`,
   setback: (worker: string, slot: string) => `${prefixes.setbacks}${worker}/${slot}`,
-  /** In the order of time; `unique` keeps apart what happened in one millisecond. */
+  /** Event keys sort by time. `unique` distinguishes events within one millisecond. */
   event: (at: number, unique: string) =>
     `${prefixes.events}${String(at).padStart(14, "0")}-${unique}`,
   logRequest: (agent: string, id: string) => `${prefixes.logRequests}${agent}/${id}`,
   tail: (worker: string, slot: string, agent: string) =>
     `${prefixes.tails}${worker}/${slot}/${agent}`,
   usageRequest: (agent: string, id: string) => `${prefixes.usageRequests}${agent}/${id}`,
-  /** Bytes of an answer, 64 KiB at most; an empty one is the end. Who reads deletes it; four may lie there at a time. */
+  /**
+   * One chunk of a response, up to 64 KiB. An empty chunk marks the end. The reader deletes each
+   * chunk, and at most four exist at a time.
+   */
   logChunk: (id: string, number: number) => `${prefixes.logChunks}${id}/${padded(number)}`,
 } as const;
 
-/** So that the order of keys is that of numbers. */
+/** Pads a number with zeros, so that keys sort numerically. */
 function padded(number: number): string {
   return String(number).padStart(10, "0");
 }

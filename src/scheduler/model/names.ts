@@ -1,10 +1,14 @@
-// Names of workers, agents and instances: what may stand in a key, a URL and a file name alike.
+// Names of workers, agents and instances. They are restricted so that they are safe in keys, URLs
+// and file names.
 
 import { z } from "zod";
 
 const NAME = /^[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$/;
 
-/** 1 to 63 letters, digits, dots, hyphens and underscores; letter or digit at both ends. */
+/**
+ * A name has 1 to 63 letters, digits, dots, hyphens and underscores. It starts and ends with a
+ * letter or digit.
+ */
 export const nameSchema = z
   .string()
   .regex(
@@ -12,18 +16,19 @@ export const nameSchema = z
     "use 1 to 63 letters, digits, '.', '-' and '_', with a letter or digit at both ends",
   );
 
-/** The same rule, for many at a time. */
+/** Applies the rule of `nameSchema` without zod's overhead. */
 export function isName(text: string): boolean {
   return NAME.test(text);
 }
 
 /**
- * Which of a worker's instances one is: "0", "1", ... for those that run on, "at-1767225600" for the run of a
- * schedule that was due at that second since 1970; when a run has several, the others are "at-1767225600-1", ...
+ * A slot identifies one instance of a worker. Services and jobs use "0", "1" and so on. A scheduled
+ * run uses "at-1767225600", with the Unix time at which it was due. Further instances of that run
+ * are "at-1767225600-1" and so on.
  */
 export const slotSchema = z.string().regex(/^(?:\d{1,6}|at-\d{1,12}(?:-\d{1,6})?)$/, "not a slot");
 
-/** How an instance is called: "demo/0". */
+/** Returns an instance's display name, such as "demo/0". */
 export function instanceId(worker: string, slot: string): string {
   return `${worker}/${slot}`;
 }

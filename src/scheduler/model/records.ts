@@ -1,28 +1,33 @@
-// What lies under the scheduler's keys, beside the workers' specifications: who wrote it is said at each. Times are
-// milliseconds since 1970 by the writer's clock, and serve people: no decision compares those of two machines.
+// Schemas of the records under the scheduler's keys. Times are milliseconds since the Unix epoch on
+// the writer's clock. They are for display, and no decision compares the times of two machines.
 
 import { z } from "zod";
 import { nameSchema, slotSchema } from "./names.ts";
 import { workerSpecSchema } from "./worker-spec.ts";
 
-/** What a Date can hold. */
+/** A timestamp within the range of a Date. */
 const time = z.number().int().min(0).max(8_640_000_000_000_000);
 const generation = z.number().int().min(1);
 
-/** What a process printed before it failed, without the values of its secrets. */
+/** The last lines that a process printed before it failed, with secrets redacted. */
 const lastLines = z.array(z.string()).optional();
 
-/** The same, and whose they are: "demo/0". */
+/** The last lines of a failed process, and the id of its instance, such as "demo/0". */
 export const lastWordsSchema = z.object({ instance: z.string(), lines: z.array(z.string()) });
 
-/** Desired. Written by Transfers and the command line; the planner reads it. */
+/**
+ * The desired state of a worker. Transfers and the command line write it, and the planner reads it.
+ */
 export const workerRecordSchema = z.object({
   spec: workerSpecSchema,
-  /** Counts the changes of what runs; a change of `count` or `stopped` alone leaves it as it is. */
+  /**
+   * Incremented by each change that replaces the instances. Changing only `count` or `stopped`
+   * leaves it unchanged.
+   */
   generation,
-  /** Wanted, but not now. */
+  /** A stopped worker keeps its specification but has no instances. */
   stopped: z.boolean().default(false),
-  /** After a roll-back: instances of this earlier generation are what is wanted, and stay. */
+  /** Set by a rollback. Instances of this earlier generation count as current and keep running. */
   sameAs: generation.optional(),
   changedAt: time,
   changedBy: z.string(),
@@ -35,42 +40,60 @@ export function isCurrent(record: WorkerRecord, generation: number | undefined):
   );
 }
 
-/** Revisions of earlier generations are deleted. */
+/** Number of generations whose revision records are kept. */
 export const generationsKept = 50;
 
-/** One for each generation: what a roll-back goes back to. Written together with the worker's record. */
+/**
+ * The specification of one generation, for history and rollbacks. It is written together with the
+ * worker's record.
+ */
 export const revisionRecordSchema = z.object({
   spec: workerSpecSchema,
   generation,
   at: time,
   by: z.string(),
-  /** "created", "changed", "rolled back to 3", "restarted" ... */
+  /**
+   * Free-text description of the change, such as "created", "changed", "restarted" or "rolled back
+   * to 3".
+   */
   reason: z.string(),
 });
 
-/** How far the newest generation has come. Written by the planner. */
+/** The rollout progress of the newest generation. The planner writes it. */
 export const deploymentRecordSchema = z.object({
   generation,
   state: z.enum(["rolling", "succeeded", "failed", "rolled-back"]),
   startedAt: time,
-  /** The last time that something moved on. */
+  /** When the deployment last made progress. */
   progressAt: time,
-  /** The last generation that succeeded: where an automatic roll-back goes. */
+  /** The last generation that succeeded. It is the target of an automatic rollback. */
   goodGeneration: generation.optional(),
-  /** The generation that failed, when this one takes it back by itself: not done a second time in a row. */
+  /**
+   * If this generation is an automatic rollback, the generation that failed. A rollback is never
+   * rolled back automatically.
+   */
   takesBack: generation.optional(),
-  /** How many instances of it have proved to be well so far: when it grows, the deadline begins anew. */
+  /**
+   * Number of instances that have become healthy so far. Each increase resets the progress
+   * deadline.
+   */
   healthy: z.number().int().default(0),
   message: z.string().default(""),
-  /** Why nothing rolls: no instance is wanted, or it waits for other workers. The deadline begins anew afterwards. */
+  /**
+   * Why the rollout is paused: no instances are wanted, or a dependency is unmet. The deadline
+   * restarts when it resumes.
+   */
   halted: z.enum(["stopped", "waiting"]).optional(),
   /** The generation of each direct and indirect dependency when this deployment began. */
   dependencies: z.record(z.string(), generation).optional(),
   /** For a service with dependencies: the oldest generation that had instances most recently. Null after a stop. */
   serving: generation.nullable().optional(),
-  /** Of the instance that made it fail, or made the generation fail that it takes back. */
+  /**
+   * Last log lines of the instance that caused this deployment to fail, or that caused this
+   * rollback.
+   */
   lastWords: lastWordsSchema.optional(),
-  /** How earlier generations ended, the last twenty, oldest first. */
+  /** Outcomes of the last 20 earlier generations, oldest first. */
   history: z
     .array(
       z.object({
@@ -84,15 +107,16 @@ export const deploymentRecordSchema = z.object({
 });
 
 /**
- * Which runs of a schedule have been decided upon, each once, whoever plans. Written by the planner, only where it is as
- * it was read. Seconds since 1970.
+ * Tracks which runs of a schedule have been started or skipped. The planner updates it by
+ * compare-and-swap, so each run is decided once even if the leader changes. Times are seconds since
+ * the Unix epoch.
  */
 export const scheduleRecordSchema = z.object({
-  /** Of the worker. Another one begins anew: what was due before it is not its own. */
+  /** The worker's generation. A new generation does not make up runs that were due before it. */
   generation,
-  /** Whatever was due up to here was begun or left out. */
+  /** All runs that were due up to this time have been started or skipped. */
   decidedUntil: time,
-  /** Runs that are not over yet, by when they were due. */
+  /** Due times of the unfinished runs. */
   runs: z.array(time),
 });
 
@@ -108,7 +132,7 @@ const finalExitSchema = z.object({
  */
 export const setbackRecordSchema = z.object({
   generation,
-  /** How often in a row. */
+  /** Number of consecutive failures. */
   count: z.number().int().min(1),
   agent: nameSchema,
   at: time,
@@ -118,10 +142,13 @@ export const setbackRecordSchema = z.object({
   final: finalExitSchema.optional(),
 });
 
-/** One machine. Written by its Agent, on its lease: while the key is there, the Agent's work is its own. */
+/**
+ * One machine. Its Agent writes the record on its lease, and owns its slots as long as the key
+ * exists.
+ */
 export const agentRecordSchema = z.object({
   name: nameSchema,
-  /** Drawn once for a data folder: tells two agents of one name apart. */
+  /** Generated once for each data directory. It distinguishes two agents with the same name. */
   identity: z.string(),
   host: z.string(),
   version: z.string(),
@@ -131,7 +158,7 @@ export const agentRecordSchema = z.object({
   reportedAt: time,
   cpus: z.number(),
   memoryBytes: z.number(),
-  /** From 0 to 1, of all cores. */
+  /** CPU utilization of the whole machine, from 0 to 1. */
   cpuUsed: z.number(),
   memoryUsedBytes: z.number(),
   diskBytes: z.number(),
@@ -140,36 +167,45 @@ export const agentRecordSchema = z.object({
 });
 
 /**
- * As whom an agent comes to the store. Stays when the agent is not heard any more: then it tells whether the agent may be
- * refused, and live (see agent/cut-off.ts). Written by the agent with its record, deleted by it or by the planner.
+ * The store user that an agent connects as. The record outlives the agent's lease, so that the
+ * planner can judge whether a missing agent may be alive but rejected (see
+ * agent/lease-watchdog.ts). The agent writes it, and the agent or the planner deletes it.
  */
 export const accessRecordSchema = z.object({
-  /** "": as nobody. */
+  /** Empty for an anonymous agent. */
   user: z.string(),
-  /** For so long its workers may run on after it was refused last. */
+  /** How long the agent's workers may keep running after its last rejected request. */
   leaseTtlMs: z.number().default(0),
-  /** As whom it was refused before it was let in again. */
+  /** The user as which the agent was rejected before it registered again. */
   refusedAs: z.string().optional(),
 });
 
-/** Desired: no new work for this agent, and what it has moves elsewhere. Written by Transfers. */
+/**
+ * Marks an agent as drained: it gets no new instances, and its services move elsewhere. Transfers
+ * and the command line write it.
+ */
 export const drainRecordSchema = z.object({
   since: time,
   by: z.string(),
   reason: z.string().default(""),
-  /** The agent was not heard then: its machine is gone for good, and others may have its work. */
+  /**
+   * True if the agent was not registered when it was drained. Its machine is then assumed to be
+   * gone, and its claims may be released.
+   */
   isGone: z.boolean().optional(),
 });
 
 /**
- * Who has a slot. Created by the planner, only where there was none, in one transaction with the order. Its create
- * revision is the fencing token of the instance. There as long as the slot may still have a process somewhere.
+ * Records which agent owns a slot. The planner creates it together with the order, and only if no
+ * claim exists. Its create revision is the instance's fencing token. It exists as long as the slot
+ * may have a process anywhere.
  */
 export const claimRecordSchema = z.object({ agent: nameSchema });
 
 /**
- * What one agent is to run. Written by the planner. To end it, the planner sets `stop`; the agent stops the processes
- * and then deletes order and claim. Only the order of an agent that is lost is deleted by the planner.
+ * Instructs one agent to run an instance. The planner writes it, and sets `stop` to end the
+ * instance. The agent then stops the processes and deletes the order and the claim. The planner
+ * deletes an order only if its agent is lost.
  */
 export const orderRecordSchema = z.object({
   worker: nameSchema,
@@ -177,51 +213,54 @@ export const orderRecordSchema = z.object({
   spec: workerSpecSchema,
   generation,
   stop: z.boolean().default(false),
-  /** Counts restarts that somebody asked for: when it grows, the agent restarts the processes. */
+  /** Counts requested restarts. The agent restarts the processes whenever it increases. */
   restarts: z.number().int().default(0),
 });
 
 export const phaseSchema = z.enum([
   "starting",
   "running",
-  /** Ended; waits before it starts again. */
+  /** The process has exited, and the agent is waiting to restart it. */
   "backoff",
   "stopping",
-  /** Too many restarts, or it could not be started. */
+  /** The process has failed, and its agent will not restart it. */
   "failed",
 ]);
 
-/** Observed. Written by the agent, on its lease. */
+/** The observed state of an instance. The agent writes it on its lease. */
 export const stateRecordSchema = z.object({
   worker: nameSchema,
   slot: slotSchema,
   generation,
   phase: phaseSchema,
   ready: z.boolean(),
-  /** Since when it has been ready without a break. */
+  /** Start of the current period of uninterrupted readiness. */
   readySince: time.optional(),
   pid: z.number().int().optional(),
   startedAt: time.optional(),
   restarts: z.number().int().default(0),
-  /** Of the last process that ended. */
+  /** Exit code of the last process that exited. */
   exitCode: z.number().int().optional(),
   signal: z.string().optional(),
   lastLines,
-  /** During `backoff`: when it starts again. */
+  /** During `backoff`: the time of the next start. */
   restartAt: time.optional(),
-  /** It has ended with 0, and is not to start again. */
+  /** True if the process exited with code 0 and will not be restarted. */
   isDone: z.boolean().optional(),
   /** With phase `failed`: the machine lacked the memory or disk space to start it, so the program did not run. */
   lacksResources: z.boolean().optional(),
-  /** In words: why it is not ready, or what went wrong. */
+  /** Free text that explains why the instance is not ready, or what went wrong. */
   message: z.string().default(""),
   cpuUsed: z.number().default(0),
   memoryBytes: z.number().default(0),
-  /** From 0 to 1, as the worker reports it. */
+  /** Progress that the worker has reported, from 0 to 1. */
   progress: z.number().min(0).max(1).optional(),
 });
 
-/** How a job's instance ended for good. Written by the agent, in the transaction that deletes order and claim. */
+/**
+ * The final result of a job's instance. The agent writes it in the transaction that deletes the
+ * order and the claim.
+ */
 export const resultRecordSchema = z.object({
   worker: nameSchema,
   slot: slotSchema,
@@ -236,58 +275,70 @@ export const resultRecordSchema = z.object({
   lastLines,
 });
 
-/** What happened, for people. Written by whoever did it, on a lease of a day. */
+/** An informational event. The component that acted writes it, on a lease of one day. */
 export const eventRecordSchema = z.object({
   at: time,
   kind: z.string(),
   worker: z.string().optional(),
   agent: z.string().optional(),
   slot: z.string().optional(),
-  /** Whole sentences. */
+  /** Human-readable description of the event. */
   message: z.string(),
 });
 
-/** What all questions to an agent have. */
+/** Fields that all requests to an agent share. */
 const requestSchema = z.object({
-  /** The request's lease, on which the answers go. Hexadecimal. */
+  /** Hexadecimal id of the request's lease. The response chunks are attached to it too. */
   lease: z.string(),
-  /** Chunks may be compressed: each stays in the store's history until that is compacted. */
+  /**
+   * Allows compressed chunks. This saves space, because each chunk stays in the store's history
+   * until compaction.
+   */
   gzip: z.boolean().optional(),
 });
 
-/** Somebody wants to read an instance's log. Written by a Transfer, on a lease of its own. */
+/** A request for an instance's log. The reader writes it on a dedicated lease. */
 export const logRequestSchema = requestSchema.extend({
   worker: nameSchema,
   slot: slotSchema,
-  /** How many of the last lines come first. */
+  /** Number of lines to read from the end of the log. */
   lines: z.number().int().min(0).max(100_000),
   follow: z.boolean(),
-  /** All that is kept, instead of the last lines. */
+  /** Requests the whole retained log instead of the last lines. */
   all: z.boolean().optional(),
-  /** The log of standard error, where that is apart. */
+  /** Requests the separate standard error log. */
   stderr: z.boolean().optional(),
-  /** Only lines with this text count, in whatever letter case. */
+  /** Returns only the lines that contain this text, ignoring case. */
   search: z.string().max(1000).optional(),
-  /** How far the agent has answered. Written by it with each answer: so it goes on there when it was started again. */
+  /**
+   * Log position up to which the agent has responded. The agent updates it with each chunk, so that
+   * it can resume after a restart.
+   */
   position: z.number().int().min(0).optional(),
 });
 
-/** Somebody wants to know what a worker has used on a machine; without one, the whole machine. See usage.ts. */
+/**
+ * A request for a worker's usage history on one machine, or for the whole machine's if `worker` is
+ * omitted. See usage.ts.
+ */
 export const usageRequestSchema = requestSchema.extend({
   worker: nameSchema.optional(),
   span: z.enum(["hour", "day"]),
 });
 
-/** That an agent has a log of this instance, and its last lines. Written by the agent, on a lease that outlasts it. */
+/**
+ * Records that an agent has a log of an instance, and holds its last lines. The agent writes it on
+ * a lease that outlives the agent.
+ */
 export const tailRecordSchema = z.object({
   worker: nameSchema,
   slot: slotSchema,
   agent: nameSchema,
   at: time,
   lines: z.array(z.string()),
-  /** Where standard error is apart. */
+  /** Present if standard error has a separate log. */
   errorLines: z.array(z.string()).optional(),
-  /** How the instance was when it ended; missing while it is there. */
+  /** Whether the instance was healthy when it ended. Absent while the instance exists. */
   end: z.enum(["well", "unwell"]).optional(),
 });
 

@@ -1,4 +1,5 @@
-// docs/scheduler-keys.md is written by hand; this says when it has fallen behind.
+// Checks that the reference pages match the schemas, and that the schemas stay compatible with
+// earlier releases.
 
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";

@@ -1,5 +1,5 @@
-// The shape of what lies under each of the scheduler's keys, by the kind that stands in the key: as JSON schema, for who
-// reads or writes them from another program.
+// Maps each kind of scheduler key to the schema of its value, and exports those as JSON Schema for
+// other programs.
 
 import { z } from "zod";
 import type { prefixes } from "./keys.ts";
@@ -24,7 +24,7 @@ import {
 
 type Kind = Exclude<keyof typeof prefixes, "all" | "logChunks">;
 
-/** Log chunks are bytes, and have none. */
+/** Log chunks are raw bytes and have no schema. */
 export const recordSchemas = {
   workers: workerRecordSchema,
   revisions: revisionRecordSchema,
@@ -44,7 +44,10 @@ export const recordSchemas = {
   tails: tailRecordSchema,
 } as const satisfies Record<Kind, z.ZodType>;
 
-/** As whoever writes one has to fill it in: what has a default may be left out. `log-requests` is `logRequests` too. */
+/**
+ * Returns the JSON Schema for writing a record, in which fields with defaults are optional. Accepts
+ * both `log-requests` and `logRequests`.
+ */
 export function jsonSchemaOf(kind: string): object | undefined {
   const name = kind.replace(/-(\w)/g, (_, letter: string) => letter.toUpperCase());
   if (!Object.hasOwn(recordSchemas, name)) return undefined;

@@ -1,15 +1,20 @@
-// Processor and memory over time. Each agent keeps its own and is asked for it: in the store, readings would be most of
-// what is ever written.
+// The format of CPU and memory history. Each agent keeps its own history and serves it on request,
+// because the readings would otherwise be most of the store's writes.
 
 import { z } from "zod";
 
-/** Agents measure every ten seconds and a bit: a step has to be longer, or some would stay empty. */
+/**
+ * Agents take a reading slightly more than ten seconds apart. A step must be longer than that, or
+ * some steps would be empty.
+ */
 export const usageSpans = {
   hour: { stepMs: 15_000, steps: 240 },
   day: { stepMs: 300_000, steps: 288 },
 } as const;
 
-/** Oldest first: when a step begins, the mean of cores, the most memory, and of how many readings. */
+/**
+ * Points of the form [start of step, mean cores, peak memory, number of readings], oldest first.
+ */
 export const usagePointsSchema = z
   .array(z.tuple([z.number(), z.number(), z.number(), z.number()]))
   .max(1000);

@@ -1,10 +1,14 @@
-// How much of the store one worker may take: each instance's order holds the whole specification, and whoever plans keeps
-// all of them. One that is larger would end the planning for everybody.
+// Limits the space that one worker may take in the store. Each instance's order contains the whole
+// specification, and the planner holds all orders in memory. An oversized worker could therefore
+// halt planning for the whole cluster.
 
 const maxSpecBytes = 512 * 1024;
 const maxOrdersBytes = 64 * 1024 * 1024;
 
-/** What is too much, as a sentence with what to do; undefined when it is not. `bytes`: of the worker's record. */
+/**
+ * Returns a description of the exceeded limit with a remedy, or undefined if the worker fits.
+ * `bytes` is the size of its record.
+ */
 export function describeExcess(bytes: number, count: number): string | undefined {
   const hint = "keep long texts in files, or in keys that `secrets` or `configuration` name";
   if (bytes > maxSpecBytes) return `it has ${bytes} bytes, ${maxSpecBytes} are allowed: ${hint}`;

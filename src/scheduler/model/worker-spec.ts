@@ -1,11 +1,15 @@
-// What somebody wants to run: the JSON that people write, checked and with its defaults filled in. Nothing here
-// says where it runs or how it fares. A new field is optional and has no default: planners of an earlier version keep their
-// hands off a specification with a field that they do not know.
+// The schema of a worker's specification, with its defaults.
+//
+// A new field must be optional and have no default, because planners of earlier releases ignore a
+// worker whose specification has an unknown field. See "Adding a worker field" in CONTRIBUTING.md.
 
 import { z } from "zod";
 import { nameSchema } from "./names.ts";
 
-/** A text, for which YAML's and JSON's `3000` and `true` will do. */
+/**
+ * Returns a string schema that also accepts numbers and booleans, such as `3000` and `true`, and
+ * converts them.
+ */
 function scalar(maxLength: number) {
   const text = z.string().max(maxLength);
   const exact = z.number().refine((value) => Math.abs(value) <= Number.MAX_SAFE_INTEGER, {
@@ -22,11 +26,17 @@ const variable = z
   .regex(/^[A-Za-z_][A-Za-z0-9_]*$/, "not the name of an environment variable");
 const keyText = z.string().min(1).max(1024);
 
-/** What is executed: a program with its arguments, a line for the shell, or a Node module as threads of one process. */
+/**
+ * The program to run: a command with arguments, a shell command line, or a Node module that runs in
+ * threads.
+ */
 export const runSchema = z.union([
   z.strictObject({
     command: z.array(scalar(131_072)).min(1).max(1024),
-    /** For `node ...`: each instance is so many processes that share their ports, and find their number in `numberAs`. */
+    /**
+     * Runs a `node` command as several processes per instance, which share their ports. The
+     * variable `numberAs` holds each one's index.
+     */
     cluster: z
       .strictObject({
         processes: z.number().int().min(1).max(1024),
@@ -36,22 +46,25 @@ export const runSchema = z.union([
   }),
   z.strictObject({ shell: z.string().min(1).max(131_072) }),
   z.strictObject({
-    /** Resolved against the worker's directory. */
+    /** Path of the module, relative to the worker's directory. */
     module: z.string().min(1).max(4096),
     arguments: z.array(scalar(131_072)).max(1024).default([]),
     threadCount: z.number().int().min(1).max(1024).default(1),
   }),
 ]);
 
-/** How to find out whether an instance is well. `message`: it says "ready" itself, by `portal-kv/worker`. */
+/**
+ * How to check an instance's health. With `message`, the worker reports its own readiness through
+ * `portal-kv/worker`.
+ */
 export const probeSchema = z.union([
   z.strictObject({ message: z.literal("ready") }),
   z.strictObject({ command: z.array(scalar(131_072)).min(1).max(1024) }),
-  /** Good is a status from 200 to 399. */
+  /** Passes if the status is between 200 and 399. */
   z.strictObject({ http: z.string().url() }),
-  /** "host:port" */
+  /** Passes if a connection to "host:port" succeeds. */
   z.strictObject({ tcp: z.string().min(1) }),
-  /** grpc.health.v1 at "host:port", for a service or for the whole server. */
+  /** Calls grpc.health.v1 at "host:port". An empty `service` checks the whole server. */
   z.strictObject({ grpc: z.string().min(1), service: z.string().default("") }),
 ]);
 
@@ -59,26 +72,29 @@ export const checkSchema = z.strictObject({
   probe: probeSchema,
   intervalMs: milliseconds.min(100).default(5_000),
   timeoutMs: milliseconds.min(10).default(2_000),
-  /** So many failures in a row make it bad. */
+  /** Number of consecutive probe failures after which the check fails. */
   failures: z.number().int().min(1).max(1000).default(3),
 });
 
 export const checksSchema = z.strictObject({
-  /** Until it holds, `live` is not asked; within `startTimeoutMs`, or the instance counts as failed. */
+  /**
+   * Startup check. The other checks wait until it passes. The run fails if that takes longer than
+   * `startTimeoutMs`.
+   */
   start: checkSchema.optional(),
   startTimeoutMs: milliseconds.default(60_000),
-  /** Whether it can take work now. Without it, an instance is ready when it has run for a second. */
+  /** Readiness check. Without one, an instance is ready after it has run for one second. */
   ready: checkSchema.optional(),
-  /** When it fails the instance is restarted. */
+  /** Liveness check. The instance is restarted when it fails. */
   live: checkSchema.optional(),
 });
 
 export const restartSchema = z.strictObject({
   policy: z.enum(["always", "on-failure", "never"]).optional(),
-  /** More restarts than this within `windowMs`: it has failed. */
+  /** Maximum number of restarts within `windowMs`. Beyond that, the instance has failed. */
   attempts: z.number().int().min(0).max(1_000_000).default(10),
   windowMs: milliseconds.default(600_000),
-  /** Doubled from one restart to the next, with a quarter of chance. */
+  /** Delay before the first restart. It doubles after each restart, with 25% jitter. */
   minDelayMs: milliseconds.default(500),
   maxDelayMs: milliseconds.default(60_000),
 });
@@ -87,48 +103,57 @@ export const stopSchema = z.strictObject({
   signal: z
     .enum(["SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP", "SIGUSR1", "SIGUSR2"])
     .default("SIGTERM"),
-  /** Then all its processes are killed. */
+  /** Grace period, after which all remaining processes are killed. */
   timeoutMs: milliseconds.default(10_000),
-  /** The whole process group gets the signal at once. Otherwise a process gets it when its parent has ended. */
+  /**
+   * Signals the whole process group at once. By default, a process is signalled after its parent
+   * has exited.
+   */
   wholeGroup: z.boolean().optional(),
 });
 
 export const scheduleSchema = z.strictObject({
-  /** Five fields, or six with seconds in front. */
+  /** Cron expression with five fields, or six with seconds first. */
   cron: z.string().min(1).max(256),
   timeZone: z.string().max(64).default("UTC"),
-  /** When a run is due while the last one is still going. */
+  /** What to do if a run is due while the previous one is still running. */
   overlap: z.enum(["skip", "allow", "replace"]).default("skip"),
-  /** Of the runs that were missed while nobody planned, the last one is made up for if it is no later than this. */
+  /** The latest missed run is started late if it is overdue by no more than this. */
   makeUpMs: milliseconds.default(3_600_000),
 });
 
 export const resourcesSchema = z.strictObject({
-  /** Set aside on the machine when a place is looked for; 0.5 is half a core. */
+  /** Cores reserved on the machine for placement. 0.5 is half a core. */
   cpu: z.number().min(0).max(4096).default(0),
   memoryBytes: z.number().int().min(0).default(0),
-  /** Enforced by cgroup v2 where the Agent may; a worker over its memory is restarted otherwise. */
+  /**
+   * Limits are enforced with cgroup v2 if the Agent has permission. Otherwise `cpuMax` is ignored,
+   * and an instance that exceeds `memoryBytesMax` is restarted.
+   */
   cpuMax: z.number().min(0.01).max(4096).optional(),
   memoryBytesMax: z.number().int().min(1_048_576).optional(),
 });
 
 export const placementSchema = z.strictObject({
-  /** Only on agents that carry all of these. */
+  /** Restricts the worker to agents that have all of these labels. */
   labels: labels.default({}),
   strategy: z.enum(["spread", "pack"]).default("spread"),
-  /** Never on a machine with an instance of one of these workers; its own name: one of it a machine. */
+  /**
+   * Anti-affinity: never shares a machine with these workers. Listing the worker's own name allows
+   * one instance per machine.
+   */
   apartFrom: z.array(nameSchema).max(100).default([]),
 });
 
 export const updateSchema = z.strictObject({
-  /** `start-first` needs room for one more, and lets an old and a new one run at a time. */
+  /** `start-first` runs the old and new instance at the same time, and needs capacity for both. */
   order: z.enum(["stop-first", "start-first"]).default("stop-first"),
   maxParallel: z.number().int().min(1).max(1000).default(1),
-  /** A new instance has to stay ready for so long before the next is replaced. */
+  /** How long a new instance must stay ready before the next one is replaced. */
   healthyMs: milliseconds.default(5_000),
-  /** After so long without progress it has failed. */
+  /** The deployment fails after this long without progress. */
   deadlineMs: milliseconds.default(300_000),
-  /** A deployment that fails goes back to the last one that succeeded. */
+  /** Whether a failed deployment is rolled back to the last successful generation. */
   rollBack: z.boolean().default(true),
 });
 
@@ -138,35 +163,49 @@ export const logsSchema = z.strictObject({
     .int()
     .min(4096)
     .default(10 * 1024 * 1024),
-  /** Old files that are kept beside the current one. */
+  /** Number of rotated files to keep in addition to the current one. */
   files: z.number().int().min(0).max(100).default(5),
-  /** Standard error has files of its own, with the same limits. The order between the two streams is lost then. */
+  /**
+   * Writes standard error to separate files with the same limits. The order between the two streams
+   * is then lost.
+   */
   stderrApart: z.boolean().optional(),
-  /** No last lines are copied into the store, neither at a failure nor for the time after the machine is lost. */
+  /**
+   * Prevents log lines from being copied to the store, both for failures and for reading after the
+   * machine is lost.
+   */
   localOnly: z.boolean().optional(),
 });
 
 export const workerSpecSchema = z.strictObject({
   name: nameSchema,
-  /** A `service` is to run for ever; a `job` until it ends with 0. */
+  /** A `service` runs indefinitely. A `job` runs until it exits with code 0. */
   kind: z.enum(["service", "job"]).default("service"),
   run: runSchema,
-  /** How many instances; for a schedule, of each run. */
+  /** Number of instances. For a schedule, the number in each run. */
   count: count.default(1),
   schedule: scheduleSchema.optional(),
   environment: z.record(variable, scalar(131_072)).default({}),
-  /** Variable -> key of the store whose value it gets when an instance starts. Not shown, not logged. */
+  /**
+   * Maps variables to keys in the store, which are read when an instance starts. The values are
+   * never shown or logged.
+   */
   secrets: z.record(variable, keyText).default({}),
-  /** Variable -> key; `portal-kv/worker` also tells of changes while it runs. */
+  /**
+   * Maps variables to keys in the store. `portal-kv/worker` also notifies a running instance of
+   * changes.
+   */
   configuration: z.record(variable, keyText).default({}),
   directory: z.string().max(4096).optional(),
-  /** A user name or id; the Agent must run as root. */
+  /** OS user name or id to run as. The Agent must run as root. */
   user: scalar(64).optional(),
   resources: resourcesSchema.prefault({}),
   placement: placementSchema.prefault({}),
-  /** Higher ones get a place first, and take it from lower ones when there is none left. */
+  /**
+   * Workers with a higher priority are placed first, and preempt lower ones when capacity runs out.
+   */
   priority: z.number().int().min(-1000).max(1000).default(0),
-  /** Starts when so many instances of these as are wanted are ready, or these jobs are done. */
+  /** Workers that must be ready (services) or have succeeded (jobs) before this one starts. */
   dependsOn: z.array(nameSchema).max(100).default([]),
   checks: checksSchema.prefault({}),
   restart: restartSchema.prefault({}),
@@ -174,17 +213,17 @@ export const workerSpecSchema = z.strictObject({
   update: updateSchema.prefault({}),
   logs: logsSchema.prefault({}),
   /**
-   * What an Agent does that hears nothing of the cluster for so long that others may take its work over. `stop`:
-   * never two at a time. `run-on`: rather two than none.
+   * What the Agent does when it has lost contact with the cluster for so long that the slot may be
+   * reassigned. `stop` guarantees at most one running copy. `run-on` prefers two copies to none.
    */
   whenCutOff: z.enum(["stop", "run-on"]).default("stop"),
 });
 
-/** Complete, with all defaults. */
+/** A complete specification, with all defaults filled in. */
 export type WorkerSpec = z.output<typeof workerSpecSchema>;
 /** Complete except for `count`, which may be omitted to keep the current one. */
 export type RequestedSpec = Omit<WorkerSpec, "count"> & { count?: number | undefined };
-/** As people write it. */
+/** A specification as users write it, before defaults are applied. */
 export type WorkerSpecInput = z.input<typeof workerSpecSchema>;
 export type Probe = z.output<typeof probeSchema>;
 export type Check = z.output<typeof checkSchema>;
@@ -195,7 +234,10 @@ export function withCount(requested: RequestedSpec, current?: WorkerSpec): Worke
   return { name, kind, run, count, ...others };
 }
 
-/** What the restart policy is when none is given: a service always, a job until it succeeds. */
+/**
+ * Returns the effective restart policy. The default is `always` for a service and `on-failure` for
+ * a job.
+ */
 export function restartPolicy(spec: WorkerSpec): "always" | "on-failure" | "never" {
   return spec.restart.policy ?? (spec.kind === "service" ? "always" : "on-failure");
 }

@@ -1,32 +1,39 @@
-// Carries out a plan's actions: as many as fit into one transaction together, several transactions at a time, each only
-// while we lead. When a condition of one does not hold any more, the others of its transaction are tried by themselves.
+// Commits a plan's actions. Actions are batched into transactions, which run concurrently and are
+// each conditional on the planner's leadership. If a batch's conditions fail, it is split in half
+// and retried, so that one stale action does not block the others.
 
 import type { Change, Condition, Store } from "../store/store.ts";
 import { maxCommitSteps } from "../store/store.ts";
 import type { Action } from "./planning.ts";
 
-/** etcd takes requests of 1.5 MiB. */
+/** Maximum size of a batch. It stays well below etcd's request limit of 1.5 MiB. */
 const maxBytes = 512 * 1024;
 const maxParallel = 4;
 
 export interface Carried {
-  /** Those that were committed, in their order. */
+  /** The actions that were committed, in plan order. */
   readonly done: readonly Action[];
-  /** The last revision that one of them made. */
+  /** Highest revision that any of the transactions produced. */
   readonly revision: number;
-  /** How many were refused: the picture they were made from was old, or somebody else leads. */
+  /**
+   * Number of actions whose conditions failed, because the cluster state was stale or leadership
+   * was lost.
+   */
   readonly refused: number;
 }
 
 interface Batch {
   readonly actions: Action[];
-  /** By their text, since many actions have the same. */
+  /** Conditions keyed by their JSON, to remove the duplicates that many actions share. */
   readonly conditions: Map<string, Condition>;
   readonly changes: Change[];
   bytes: number;
 }
 
-/** Rejects when the store does not answer; then it is not known what has been done. */
+/**
+ * Commits the actions. Rejects if the store does not respond, in which case any of them may have
+ * been committed.
+ */
 export async function carryOut(
   store: Pick<Store, "commit">,
   isOurs: Condition,

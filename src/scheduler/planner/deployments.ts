@@ -1,6 +1,9 @@
-// How a generation of a service fares: rolling until all its instances have proved to be well, failed when one is given
-// up, keeps crashing, or nothing moves on until the deadline. What fails is taken back, once, by a new generation
-// that runs what was well before; instances that still run that are left alone.
+// Tracks the rollout of a service's generation. It succeeds when all instances are healthy. It
+// fails if an instance is given up or keeps crashing, or if there is no progress before the
+// deadline.
+//
+// A failed generation is rolled back once, by a new generation with the last good specification.
+// Instances that still run that specification are kept.
 
 import { keys } from "../model/keys.ts";
 import {
@@ -18,13 +21,19 @@ import { failedExits, wantedCount } from "./services.ts";
 import { servingGeneration } from "./serving.ts";
 import { describe, isHealthy, isReady, lastWordsIn, type Staff } from "./staff.ts";
 
-/** Restarts without ever having been ready, after which a generation that can be taken back counts as failed. */
+/**
+ * If a rollback is possible, a generation fails when an unready instance has restarted this many
+ * times.
+ */
 const maxCrashes = 3;
 const maxHistory = 20;
 
 type Outcome = Pick<DeploymentRecord, "state" | "message" | "lastWords">;
 
-/** To be called when it is known who has a place and who has none. */
+/**
+ * Updates the service's deployment record. Call it after placement, because it uses the counts of
+ * placed and unplaced slots.
+ */
 export function reviewDeployment(planning: Planning, staff: Staff): void {
   const { record, worker, fresh, stale, exits, spec } = staff;
   const deployment = worker.deployment?.value;
@@ -123,7 +132,10 @@ function crashing({ fresh, record, worker }: Staff): string | undefined {
   return crashed && `${describe(crashed)}, after ${crashed.state?.restarts} restarts`;
 }
 
-/** Counted from when its last progress was seen. */
+/**
+ * Describes the failure if the progress deadline has passed. The deadline runs from when this
+ * planner last saw the record change.
+ */
 function late(planning: Planning, staff: Staff, healthy: number): string | undefined {
   const { deployment } = staff.worker;
   if (!deployment) return undefined;
@@ -162,7 +174,9 @@ function fail(planning: Planning, staff: Staff, problem: string): void {
   });
 }
 
-/** Where a failure of the newest generation would go back to. */
+/**
+ * Returns the generation to roll back to if the newest one fails, or undefined if there is none.
+ */
 function goodGenerationOf({ worker, record }: Pick<Staff, "worker" | "record">) {
   const deployment = worker.deployment?.value;
   if (deployment === undefined || deployment.takesBack !== undefined) return undefined;
@@ -221,7 +235,7 @@ function write(planning: Planning, staff: Staff, record: DeploymentRecord): void
   const isNews = state !== "rolling" && state !== staff.worker.deployment?.value.state;
   const text = `Generation ${generation} of ${name} has ${state === "failed" ? "failed" : "succeeded"}`;
   planning.act({
-    // Of a deleted worker nothing is to be left.
+    // The first condition prevents the record of a deleted worker from being recreated.
     conditions: [planning.unchanged(name), unchanged(staff)],
     changes: [{ put: keys.deployment(name), value }],
     ...(isNews && {

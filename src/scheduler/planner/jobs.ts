@@ -1,4 +1,5 @@
-// Workers that end: each slot runs until there is a result for its generation. Machines that are drained let them end.
+// Plans jobs. Each slot runs until it has a result for the current generation. A job on a drained
+// agent is allowed to finish.
 
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
@@ -9,7 +10,7 @@ import { replace, slotNumber, wantedCount } from "./services.ts";
 import { currentResults, type Staff } from "./staff.ts";
 import type { Vacancy } from "./vacancies.ts";
 
-/** Beside those that say that something need not run again. */
+/** Number of old results to keep, in addition to those that prevent a slot from running again. */
 export const resultsKept = 10;
 
 export function reviewJob(planning: Planning, staff: Staff): Vacancy[] {
@@ -41,7 +42,7 @@ export function reviewJob(planning: Planning, staff: Staff): Vacancy[] {
   return isWaiting ? [] : vacancies;
 }
 
-/** Deletes the oldest results that nobody needs. */
+/** Deletes the oldest results that are no longer needed. */
 export function forgetResults(
   planning: Planning,
   { worker }: Pick<Staff, "worker">,

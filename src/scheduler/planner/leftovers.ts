@@ -1,4 +1,5 @@
-// What deleted workers leave behind: their instances end, then the planner's own keys about them go.
+// Cleans up after a deleted worker. Its instances are stopped first, and then the planner's records
+// of it are deleted.
 
 import { keys } from "../model/keys.ts";
 import type { Placed, WorkerPicture } from "./picture.ts";
@@ -18,7 +19,7 @@ export function clearLeftovers(
     ...worker.results.keys(),
   ];
   for (const key of left) {
-    // One of the same name that has come meanwhile goes on from what is there.
+    // Keep the records if a new worker has taken the name in the meantime.
     const conditions = [{ missing: keys.worker(worker.name) }];
     if (key !== undefined) planning.act({ conditions, changes: [{ delete: key }] });
   }

@@ -1,22 +1,28 @@
-// An agent whose key is gone is dead, or has ended its work: others may have it. Except for one that the store refuses:
-// its workers may run on (agent/cut-off.ts says when), and what must be one would be two. Here is who is taken for that.
+// Decides whether a missing agent may still be running its workers.
+//
+// Normally an agent whose key is gone is dead or has stopped its workers, so its slots can be
+// reassigned. The exception is an agent that the store rejects, which may keep them running (see
+// agent/lease-watchdog.ts). Reassigning its slots would run instances twice.
 
 import { keys } from "../model/keys.ts";
 import { jsonOf } from "./picture.ts";
 import type { Planning } from "./planning.ts";
 
-/** Beyond the agent's TTL, for the way of what it has heard. */
+/** Added to the agent's TTL to allow for network delay. */
 const marginMs = 1_000;
-/** Nothing tells when the store lets in everybody again. */
+/** Poll interval while authentication is on. No watch event announces that it was turned off. */
 const lookAgainMs = 2_000;
 
-/** Whether its claims have to stand. People end that by draining it while it is away. */
+/**
+ * Whether a missing agent may be alive but rejected, so that its claims must be kept. An operator
+ * overrides this by draining the agent.
+ */
 export function mayBeRefused(planning: Planning, agent: string): boolean {
   const { picture, now } = planning;
   const access = picture.accesses.get(agent)?.value;
   if (access === undefined || picture.drains.get(agent)?.isGone) return false;
   if (access.user !== "") {
-    // Who came as the same user was refused, and is back.
+    // Another agent with the same user has returned and reports that it was rejected.
     return [...picture.agents.keys()].some(
       (other) => picture.accesses.get(other)?.value.refusedAs === access.user,
     );
@@ -26,13 +32,17 @@ export function mayBeRefused(planning: Planning, agent: string): boolean {
     planning.wakeAt(now.ms + lookAgainMs);
     return true;
   }
-  // Refused until then, it may have gone on for as long as its lease would have lasted.
+  // The agent may have been rejected until anonymous access returned, and its workers may run for
+  // one more TTL.
   const endsMs = now.openSinceMs + (access.leaseTtlMs ?? 0) + marginMs;
   planning.wakeAt(endsMs);
   return now.ms < endsMs;
 }
 
-/** Deletes what agents have left that are gone for good, and forgets refusals when all who were refused are back. */
+/**
+ * Deletes the access records of missing agents that have no claims. Clears `refusedAs` once all
+ * agents with that user have returned.
+ */
 export function reviewAccesses(planning: Planning): void {
   const { picture } = planning;
   const working = new Set<string>();

@@ -1,25 +1,25 @@
-// The agents as places: what each has, what is set aside on it, who is there, and who fits where. Reserving here lasts
-// for one plan; what is committed comes back with the picture.
+// Tracks each agent's capacity and reservations, and selects the agent for a new instance.
+// Reservations last for one plan. The next plan rebuilds them from the committed orders.
 
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import type { Need } from "./order-facts.ts";
 import type { AgentPicture, Placed } from "./picture.ts";
 
-/** What is looked for: a need, and where it may go. */
+/** The resources that an instance needs, and the constraints on where it may run. */
 export interface Wish extends Need {
   readonly labels: Readonly<Record<string, string>>;
   readonly strategy: WorkerSpec["placement"]["strategy"];
-  /** Where it has failed: taken only when there is no other. */
+  /** An agent on which the instance has failed. It is chosen only if no other agent fits. */
   readonly avoid?: string | undefined;
-  /** Not there: what leaves a machine does not come back to it. */
+  /** An agent that must not be chosen, because the instance is moving away from it. */
   readonly except?: string | undefined;
 }
 
-/** Somebody on a machine who might have to make room. */
+/** The resources that one instance holds on a machine. It is a candidate for preemption. */
 export interface Tenant extends Need {
   readonly slot: string;
   readonly placed: Placed;
-  /** Has been told to end. */
+  /** Whether the instance has been ordered to stop. */
   isEnding: boolean;
 }
 
@@ -29,11 +29,14 @@ export class Machine {
   readonly tenants = new Set<Tenant>();
   cpu = 0;
   memoryBytes = 0;
-  /** Of what is set aside, what those hold that are ending. */
+  /** The part of the reserved CPU that stopping instances hold. */
   endingCpu = 0;
   endingMemoryBytes = 0;
   instances = 0;
-  /** How many instances of each worker are there, and how many there refuse it. */
+  /**
+   * Instance counts by worker. `excluded` counts the instances that list each worker in
+   * `apartFrom`.
+   */
   readonly workers = new Map<string, number>();
   readonly refused = new Map<string, number>();
 
@@ -42,7 +45,7 @@ export class Machine {
     this.isDrained = isDrained;
   }
 
-  /** Sets aside what `need` asks for; with `sign` -1 gives it back. */
+  /** Reserves the requested resources, or releases them if `sign` is -1. */
   reserve(need: Need, sign: 1 | -1 = 1): void {
     this.cpu += sign * need.cpu;
     this.memoryBytes += sign * need.memoryBytes;
@@ -62,10 +65,10 @@ export class Machine {
     this.endingMemoryBytes += memoryBytes;
   }
 
-  /** Whether there is room; `extra` counts as free too. */
+  /** Whether the request fits. The `extra` amounts count as additional free capacity. */
   hasRoom(need: Need, extraCpu = 0, extraMemoryBytes = 0): boolean {
     const { cpus, memoryBytes } = this.agent;
-    // Fractions of cores do not add up exactly.
+    // The epsilon absorbs floating-point error in sums of fractional cores.
     const freeCpu = cpus - this.cpu + extraCpu + 1e-6;
     const isEnough = (wanted: number, free: number) => wanted === 0 || wanted <= free;
     return (
@@ -74,7 +77,7 @@ export class Machine {
     );
   }
 
-  /** Whether nobody there minds, and it does not mind them. */
+  /** Whether the request satisfies `apartFrom` in both directions. */
   isPeaceful(need: Need): boolean {
     if (this.refused.size > 0 && (this.refused.get(need.worker) ?? 0) > 0) return false;
     return !need.apartFrom.some((other) => (this.workers.get(other) ?? 0) > 0);
@@ -85,7 +88,9 @@ export class Machine {
     return true;
   }
 
-  /** From 0 to 1: how much of the scarcer thing is set aside when `need` is there as well. */
+  /**
+   * Returns the reserved fraction of CPU or memory, whichever is higher, if the request were added.
+   */
   loadWith(need: Pick<Need, "cpu" | "memoryBytes">): number {
     const { cpus, memoryBytes } = this.agent;
     return Math.max(
@@ -112,7 +117,7 @@ export class Machines {
     return this.#machines.values();
   }
 
-  /** The best place with room for it; nothing is set aside yet. */
+  /** Returns the best eligible machine with enough capacity. It does not reserve anything. */
   find(wish: Wish): Machine | undefined {
     return (
       this.#best(wish, (machine) => machine.agent.name !== wish.avoid) ??
@@ -120,7 +125,7 @@ export class Machines {
     );
   }
 
-  /** Whether it may be there at all, room or not. */
+  /** Whether the machine satisfies the request's constraints, regardless of free capacity. */
   mayTake(machine: Machine, wish: Wish): boolean {
     if (machine.isDrained || machine.agent.cpus < 0 || machine.agent.name === wish.except) {
       return false;
@@ -128,7 +133,7 @@ export class Machines {
     return machine.hasLabels(wish.labels) && machine.isPeaceful(wish);
   }
 
-  /** Why there is no place, in words. */
+  /** Explains why no machine can take the request. */
   obstacle(wish: Wish): string {
     if (this.#machines.size === 0) return "there is no agent";
     const counts = { drained: 0, labels: 0, company: 0, room: 0 };
@@ -161,7 +166,9 @@ export class Machines {
 }
 
 const nothing = { cpu: 0, memoryBytes: 0 } as const;
-/** Full machines still differ in how many run there. */
+/**
+ * Lower bound of the free fraction, so that full machines are still ranked by their instance count.
+ */
 const minFreeShare = 0.05;
 
 function isBetter(a: Machine, b: Machine, wish: Wish): boolean {
@@ -173,8 +180,8 @@ function isBetter(a: Machine, b: Machine, wish: Wish): boolean {
 }
 
 /**
- * Instances for each share of the machine that is free. Most workers set nothing aside: by the load alone all of them
- * would go to one machine, since none of them changes it.
+ * Returns the number of instances divided by the machine's free fraction. Most workers reserve
+ * nothing, so ranking by load alone would put all of them on one machine.
  */
 function crowding(machine: Machine, need: Need): number {
   return (machine.instances + 1) / Math.max(1 - machine.loadWith(need), minFreeShare);

@@ -1,12 +1,13 @@
-// Since when the store has let in everybody, as far as this process has seen. Who may plan looks all the time, also while
-// somebody else does: an agent that was refused a moment ago may have work that outlives its lease (see lost-agents.ts).
+// Tracks since when the store has allowed anonymous access. Every planner candidate polls, even
+// while it is not the leader. A new leader needs this history, because the workers of a recently
+// rejected agent can outlive its lease (see lost-agents.ts).
 
 import { repeat } from "../../base/async/repeat.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import type { Store } from "../store/store.ts";
 
 const lookMs = 1_000;
-/** Between two looks that are further apart somebody may have been refused. */
+/** After a longer gap between polls, authentication may have been on without being noticed. */
 const gapMaxMs = 2 * lookMs;
 
 export class OpenStore {
@@ -14,7 +15,7 @@ export class OpenStore {
   readonly #clock: Clock;
   #sinceMs: number | undefined;
   #seenMs = 0;
-  /** When the newest look began that has an answer. */
+  /** Start time of the most recent poll that got a response. */
   #askedMs = Number.NEGATIVE_INFINITY;
   #timer: Timer | undefined;
 
@@ -23,7 +24,10 @@ export class OpenStore {
     this.#clock = clock;
   }
 
-  /** Undefined: it refuses, or that is not known. */
+  /**
+   * Start of the current period of anonymous access. Undefined if the store requires authentication
+   * or its state is unknown.
+   */
   get sinceMs(): number | undefined {
     return this.#clock.now() - this.#seenMs <= gapMaxMs ? this.#sinceMs : undefined;
   }
@@ -37,7 +41,7 @@ export class OpenStore {
     this.#timer?.cancel();
   }
 
-  /** Never rejects: without an answer nothing is known. */
+  /** Polls the store once. Never rejects, and ignores a failed request. */
   async look(): Promise<void> {
     const askedMs = this.#clock.now();
     const isOpen = await this.#store.letsInAnybody().catch(() => undefined);

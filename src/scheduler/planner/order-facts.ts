@@ -1,4 +1,5 @@
-// Of an order, what places and replacements depend on. Orders are many, and each holds a whole specification.
+// The fields of an order that placement and updates depend on. The planner parses only these,
+// because orders are numerous and each contains a whole specification.
 
 import { z } from "zod";
 import { placementSchema, resourcesSchema, type WorkerSpec } from "../model/worker-spec.ts";
@@ -18,7 +19,7 @@ export const orderFactsSchema = z.object({
 
 export type OrderFacts = z.output<typeof orderFactsSchema>;
 
-/** What one instance asks of a machine. */
+/** The resources and anti-affinity that one instance requires of a machine. */
 export interface Need {
   readonly worker: string;
   readonly priority: number;

@@ -1,6 +1,6 @@
-// The scheduler's keys by worker and by agent, kept up to date change by change: what plans and views are made of. Of
-// orders, which are many and large, it keeps only what decisions need. Times are those of this process's clock, taken
-// when something was seen: so no clock of another machine decides anything.
+// An in-memory index of the scheduler's keys by worker and agent, updated incrementally. Plans and
+// views are computed from it. Timestamps record when this process saw a change, so no decision
+// depends on another machine's clock.
 
 import type { z } from "zod";
 import { keys, prefixes } from "../model/keys.ts";
@@ -33,7 +33,7 @@ import { parseRecord, textOf } from "../store/record.ts";
 import type { Entry, KeyChange } from "../store/store.ts";
 import { type OrderFacts, orderFactsSchema } from "./order-facts.ts";
 
-/** What a picture needs of the store, for a LiveView. */
+/** The key prefixes that must be read or watched to maintain a ClusterState. */
 export const picturePrefixes = [
   prefixes.workers,
   prefixes.deployments,
@@ -48,24 +48,24 @@ export const picturePrefixes = [
   prefixes.setbacks,
 ] as const;
 
-/** A record and where it stands in the store's history. */
+/** A parsed record, with the store entry that it came from. */
 export interface Kept<Value> {
   readonly value: Value;
   readonly entry: Entry;
-  /** By the clock of this process: when this version of it was seen first. */
+  /** When this version of the record was first seen, on this process's clock. */
   readonly seenMs: number;
 }
 
-/** A slot that somebody has, or of which something is left. */
+/** The claim, order and reported state of one slot. At least one of them exists. */
 export interface Placed {
   readonly worker: string;
   readonly slot: string;
   claim?: Kept<{ readonly agent: string }> | undefined;
   order?: (Kept<OrderFacts> & { readonly agent: string }) | undefined;
-  /** What lies in the order's place and is none. */
+  /** The entry under the order's key, if it cannot be parsed. */
   brokenOrder?: Entry | undefined;
   state?: (StateRecord & { readonly agent: string }) | undefined;
-  /** Since when it has been seen ready without a break. */
+  /** Since when this process has seen the instance continuously ready. */
   readySeenMs?: number | undefined;
 }
 
@@ -76,17 +76,23 @@ export interface Result extends ResultRecord {
 
 export interface WorkerPicture {
   readonly name: string;
-  /** Undefined: deleted, or not there yet. */
+  /** Undefined if the worker was deleted, does not exist yet or is unreadable. */
   record?: Kept<WorkerRecord> | undefined;
-  /** There is a record, but of a shape that this version does not know, or too large: hands off. */
+  /**
+   * True if the record exists but is too large or has a format that this version does not know. The
+   * planner then leaves the worker alone.
+   */
   isUnreadable: boolean;
-  /** The record as people see it: also one that the planner keeps its hands off. */
+  /**
+   * The record for display. Unlike `record`, it is also set if the record parses but the planner
+   * ignores it.
+   */
   written?: Kept<WorkerRecord> | undefined;
   deployment?: Kept<DeploymentRecord> | undefined;
   schedule?: Kept<ScheduleRecord> | undefined;
   readonly slots: Map<string, Placed>;
   readonly setbacks: Map<string, Kept<SetbackRecord>>;
-  /** By key. */
+  /** Job results by store key. */
   readonly results: Map<string, Result>;
 }
 
@@ -96,22 +102,28 @@ export interface AgentPicture {
   readonly labels: Readonly<Record<string, string>>;
   readonly cpus: number;
   readonly memoryBytes: number;
-  /** Undefined: it can not be read. */
+  /** Undefined if the record cannot be parsed. */
   readonly record: AgentRecord | undefined;
 }
 
 export class Picture {
   readonly workers = new Map<string, WorkerPicture>();
-  /** Those whose record is there. */
+  /** Registered agents by name. */
   readonly agents = new Map<string, AgentPicture>();
-  /** Also of agents whose record is gone. */
+  /** Access records by agent, including those of agents that are no longer registered. */
   readonly accesses = new Map<string, Kept<AccessRecord>>();
-  /** Agents that are to have no work. */
+  /** Drain records by agent. */
   readonly drains = new Map<string, DrainRecord>();
-  /** By key: what a plan has asked for, `undefined` when there is no such key. */
+  /**
+   * Revision records that plans have requested, by key. An undefined value means that the key does
+   * not exist.
+   */
   readonly #revisions = new Map<string, RevisionRecord | undefined>();
 
-  /** True when a plan may come out differently: not so for news of how much of a machine is used. */
+  /**
+   * Applies changes from the store. Returns true if they can affect a plan, which usage reports do
+   * not.
+   */
   apply(changes: readonly KeyChange[], nowMs: number): boolean {
     let matters = false;
     for (const { type, entry } of changes) {
@@ -119,7 +131,7 @@ export class Picture {
       const apply = appliers.get(entry.key.slice(0, end));
       if (!apply) continue;
       const names = entry.key.slice(end).split("/");
-      // Notes that somebody has put beside a worker's key are not that worker.
+      // Ignore unrelated keys under the prefix, such as a user's note below a worker's key.
       if (names.length !== (partsOf.get(entry.key.slice(0, end)) ?? 1) || !names.every(isName)) {
         continue;
       }
@@ -145,7 +157,7 @@ export class Picture {
     return worker;
   }
 
-  /** What a plan said it `needs`: answers to its questions for revisions. */
+  /** Caches the revision records that a plan requested in `needs`. */
   learn(asked: readonly string[], entries: readonly Entry[]): void {
     for (const key of asked) {
       const entry = entries.find((one) => one.key === key);
@@ -153,13 +165,16 @@ export class Picture {
     }
   }
 
-  /** The revision; `"unknown"` when it has to be asked for, undefined when it is not kept any more. */
+  /**
+   * Returns a cached revision record, `"unknown"` if it has not been read yet, or undefined if it
+   * no longer exists.
+   */
   revision(worker: string, generation: number): RevisionRecord | undefined | "unknown" {
     const key = keys.revision(worker, generation);
     return this.#revisions.has(key) ? this.#revisions.get(key) : "unknown";
   }
 
-  /** Of a worker that has changed: what was learned for an earlier decision is not needed any more. */
+  /** Drops a worker's cached revisions. Called when the worker's record changes. */
   forgetRevisions(worker: string): void {
     if (this.#revisions.size === 0) return;
     const prefix = keys.revision(worker, 1).slice(0, -10);
@@ -169,7 +184,7 @@ export class Picture {
   }
 }
 
-/** Of what was just read, for who does not follow the changes. */
+/** Builds a ClusterState from a single read, for callers that do not watch. */
 export function pictureOf(entries: readonly Entry[], nowMs = Date.now()): Picture {
   const picture = new Picture();
   picture.apply(
@@ -179,12 +194,12 @@ export function pictureOf(entries: readonly Entry[], nowMs = Date.now()): Pictur
   return picture;
 }
 
-/** Who has the slot. */
+/** Returns the name of the agent that owns the slot. */
 export function agentOf({ claim, order, state }: Placed): string {
   return claim?.value.agent ?? order?.agent ?? state?.agent ?? "";
 }
 
-/** How many names follow the prefix, where it is not one. */
+/** Number of key segments after each prefix. Prefixes that are not listed have one. */
 const partsOf: ReadonlyMap<string, number> = new Map([
   [prefixes.claims, 2],
   [prefixes.setbacks, 2],
@@ -194,13 +209,16 @@ const partsOf: ReadonlyMap<string, number> = new Map([
 ]);
 
 interface Place {
-  /** The parts of the key after its prefix. */
+  /** The key's segments after its prefix. */
   readonly names: readonly string[];
   readonly key: string;
   readonly nowMs: number;
 }
 
-/** `entry` is undefined when the key is gone. Returns whether it matters for plans. */
+/**
+ * Applies the change of one key, and returns whether it can affect a plan. `entry` is undefined for
+ * a deletion.
+ */
 type Applier = (picture: Picture, entry: Entry | undefined, place: Place) => boolean;
 
 const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
@@ -300,7 +318,8 @@ function applyAgent(picture: Picture, entry: Entry | undefined, { names }: Place
   const [name = ""] = names;
   const before = picture.agents.get(name);
   if (!entry) return picture.agents.delete(name);
-  // One that can not be read is there all the same, and has what it has; it only gets nothing more.
+  // An agent with an unreadable record is still alive and keeps its instances, but it gets no new
+  // ones.
   const record = parseRecord(agentRecordSchema, entry);
   const { labels, cpus, memoryBytes } = record ?? unreadableAgent;
   const agent = { name, createRevision: entry.createRevision, labels, cpus, memoryBytes };
@@ -380,7 +399,7 @@ function keptOf<Schema extends z.ZodType>(
   return entry && value !== undefined ? { value, entry, seenMs } : undefined;
 }
 
-/** The whole JSON of an entry, to write it again with a change. */
+/** Parses an entry without a schema, so that rewriting it preserves unknown fields. */
 export function jsonOf(entry: Entry): Record<string, unknown> {
   return JSON.parse(textOf(entry)) as Record<string, unknown>;
 }

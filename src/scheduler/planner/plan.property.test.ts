@@ -1,5 +1,5 @@
-// Whatever people want and whatever happens to agents: plans come to an end, keep to what machines have, and leave
-// nothing without a place that could have one, or without a reason.
+// Property tests with random workers and agent failures. Planning must converge, respect capacity
+// and anti-affinity, and explain every missing instance.
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
@@ -83,7 +83,7 @@ function take(world: PlanWorld, one: Step): void {
   }
 }
 
-/** No machine has more than it can take, nor anybody whom others there do not bear. */
+/** Asserts that no machine is overcommitted or violates `apartFrom`. */
 function checkMachines(world: PlanWorld): void {
   for (const name of agents) {
     const specs = world.orders.filter(({ agent }) => agent === name).map(({ order }) => order.spec);

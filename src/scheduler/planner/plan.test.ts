@@ -74,7 +74,7 @@ test("gives the work of a lost agent away only while the agent's key is gone", (
   world.settle();
   world.loseAgent("a");
   const { actions } = world.plan();
-  world.agent("a"); // It is back before the planner has noticed.
+  world.agent("a"); // The agent returns before the plan is committed.
   expect(actions.map((action) => world.carryOut(action))).not.toContain(true);
   world.loseAgent("a");
   world.settle();
@@ -93,7 +93,7 @@ test("a higher priority takes the place of lower ones, of as few and as low as s
   world.worker({ name: "high", priority: 10, resources: { cpu: 2 } });
   expect(world.step()).toBe(true);
   expect(world.explain("high")).toMatch(/Waits for room on agent ., where others end/);
-  expect(world.step()).toBe(false); // Nobody else has to go meanwhile.
+  expect(world.step()).toBe(false); // No further instance is preempted during the wait.
   world.settle();
   expect(world.placed.map((text) => text.split("/")[0])).toEqual([
     "high",
@@ -294,7 +294,8 @@ test("what else lies beside workers' keys neither ends them nor keeps others fro
   world.store.commit([], [{ delete: note }]);
   world.put(keys.worker(".."), world.record("demo"));
   world.put(keys.worker("copy"), world.record("demo"));
-  // No transaction has room for an order of this one, nor a store for the orders of that.
+  // The first worker's order exceeds a transaction, and the second worker's orders together exceed
+  // the limit.
   world.worker({ name: "huge", run: { command: Array(10).fill("a".repeat(100_000)) } });
   world.worker({ name: "many", count: 10_000, environment: { A: "a".repeat(10_000) } });
   world.worker({ name: "later" });

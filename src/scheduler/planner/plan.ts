@@ -1,5 +1,6 @@
-// What is to be done: from what is wanted and what is there, and nothing else. The same picture at the same time gives
-// the same plan; whoever carries it out half, or twice, does no harm, and plans again.
+// Computes the actions that move the cluster towards its desired state. A plan is a pure function
+// of the cluster state and the time. It is safe to commit a plan partially or twice, and then plan
+// again.
 
 import { instanceId } from "../model/names.ts";
 import { waitsForDependency } from "./dependencies.ts";
@@ -20,19 +21,21 @@ export type { Action, Now } from "./planning.ts";
 
 export interface Plan {
   readonly actions: readonly Action[];
-  /** By worker: whole sentences that say why it is not as it should be, the most important first. */
+  /** Sentences that explain why each worker is not in its desired state, most important first. */
   readonly reasons: ReadonlyMap<string, readonly string[]>;
-  /** By the clock of `Now.ms`: the plan may be another one then, though nothing has changed. Infinity: never. */
+  /** When to plan again even if nothing changes, on the clock of `Now.ms`. Infinity means never. */
   readonly lookAgainMs: number;
-  /** Keys that have to be read, for `Picture.learn`, before all can be decided. */
+  /**
+   * Keys that must be read and passed to `ClusterState.cacheRevisions` before planning can finish.
+   */
   readonly needs: readonly string[];
-  /** `Now.openSinceMs` has to be known before all can be decided. */
+  /** Whether a decision depends on `Now.anonymousSinceMs`. */
   readonly asksWhoIsLetIn: boolean;
 }
 
 export function plan(picture: Picture, now: Now): Plan {
   const planning = new Planning(picture, now);
-  // Who is where has to be known of all before anybody gets a place.
+  // Register the reservations of all workers before placing anything.
   const stock = [...picture.workers.values()].map((worker) => ({
     worker,
     living: takeStock(planning, worker),
@@ -79,8 +82,8 @@ function review(planning: Planning, staff: Staff): Vacancy[] {
 const maxLines = 20;
 
 /**
- * Why the worker is not (yet) as it should be, in whole sentences: as whoever plans would say it. Empty when all is
- * well, and for a worker that does not exist.
+ * Returns sentences that explain why a worker is not in its desired state. The list is empty if the
+ * worker is healthy or does not exist.
  */
 export function explain(picture: Picture, name: string, now: Now): string[] {
   const worker = picture.workers.get(name);

@@ -1,6 +1,6 @@
-// The duty to plan, which every Agent and Transfer stands for, and one of them has at a time: it keeps the picture, plans
-// when something has changed or is due, and carries the plan out. Every transaction of it holds only while it leads,
-// so one that was replaced without noticing does nothing any more.
+// Runs the planner. Agents and Transfers campaign for leadership. The leader maintains the cluster
+// state, plans whenever something changes or is due, and commits the plan. Every transaction of a
+// plan is conditional on its leadership, so a deposed leader cannot change anything.
 
 import { Backoff } from "../../base/async/backoff.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
@@ -19,9 +19,9 @@ import { Picture, picturePrefixes } from "./picture.ts";
 import { type Plan, plan } from "./plan.ts";
 
 export interface PlannerDutyOptions {
-  /** Who stands for it, as the leader's key shows it: "agent one". */
+  /** The candidate's name in its election key, such as "agent one". */
   readonly name: string;
-  /** After a change, so long is waited for more. Default 20. */
+  /** Time to wait for further changes before planning, in milliseconds. Default 20. */
   readonly gatherMs?: number;
 }
 
@@ -32,19 +32,13 @@ export interface PlannerDutyDependencies {
 }
 
 const again = { initialMs: 200, maxMs: 5_000 } as const;
-/** A leader that can not follow the store for so long lets somebody else plan. */
+/** A leader resigns if its watch has been failing for this long. */
 const blindMaxMs = 10_000;
-/** Planning takes this part of the time at most, however much changes. */
+/** Largest fraction of the time that is spent on planning, regardless of the rate of changes. */
 const share = 0.25;
 const idleMaxMs = 30_000;
 
-/**
- * ```ts
- * const duty = new PlannerDuty({ name: "agent one" }, { store, log });
- * duty.start();
- * await duty.stop(); // Somebody else plans from now on.
- * ```
- */
+/** Campaigns for leadership and plans while it leads, from `start` until `stop`. */
 export class PlannerDuty {
   readonly #options: PlannerDutyOptions;
   readonly #store: Store;
@@ -67,7 +61,7 @@ export class PlannerDuty {
     this.#log = (dependencies.log ?? silentLogger).named("scheduler/planner");
   }
 
-  /** As far as it knows. */
+  /** Whether this process believes that it is the leader. The value can be stale. */
   get isLeading(): boolean {
     return this.#isLeading;
   }
@@ -78,7 +72,9 @@ export class PlannerDuty {
     this.#running = this.#run();
   }
 
-  /** Steps down if it leads, and resolves when nothing of it goes on. Never rejects. */
+  /**
+   * Resigns if this process is the leader, and resolves when the loop has exited. Never rejects.
+   */
   async stop(): Promise<void> {
     this.#abort.abort();
     this.#ring();
@@ -155,7 +151,8 @@ export class PlannerDuty {
     let blindSinceMs: number | undefined;
     let asksWhoIsLetIn = false;
     while (!isOver()) {
-      // Right before the plan: users may have been turned on since the last one.
+      // Poll just before planning, because authentication may have been enabled since the last
+      // plan.
       if (asksWhoIsLetIn) await this.#openStore.look();
       const startedMs = this.#clock.now();
       this.#isRung = false;
@@ -181,7 +178,10 @@ export class PlannerDuty {
     }
   }
 
-  /** False when we lead no more. */
+  /**
+   * Reads the keys that the plan needs and commits its actions. Returns false if leadership was
+   * lost.
+   */
   async #carryOut(next: Plan, reign: Reign, events: EventWriter): Promise<boolean> {
     const { mandate, picture, view } = reign;
     const { needs, actions } = next;
@@ -194,13 +194,13 @@ export class PlannerDuty {
     for (const { event } of done) if (event) this.#log.info(event.message);
     await Promise.all([
       events.write(done.flatMap(({ event }) => (event ? [event] : []))),
-      // What we did has to be in the picture before the next plan.
+      // The cluster state must include these writes before the next plan.
       revision > 0 && view.reaches(revision),
     ]);
     if (refused === 0) return true;
     this.#isRung = true;
     if (!(await this.#isStillOurs(mandate))) return false;
-    // Somebody else's change is on its way here.
+    // A conflicting change has not arrived through the watch yet. Wait for it.
     await this.#rest(again.initialMs);
     return true;
   }
@@ -245,7 +245,7 @@ export class PlannerDuty {
     this.#wakeup.wake();
   }
 
-  /** Until something changes, it is to stop, or the time has passed. */
+  /** Waits until the cluster state changes, the loop is stopped or `ms` have passed. */
   #rest(ms: number): Promise<void> {
     return this.#wakeup.waitAtMost(this.#clock, ms, { signal: this.#abort.signal });
   }

@@ -1,4 +1,4 @@
-// One plan in the making: what has been decided, said and set aside so far.
+// Accumulates the actions, reasons and reservations of one plan.
 
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
@@ -8,19 +8,25 @@ import { type Machine, Machines, type Tenant } from "./machines.ts";
 import { needOf } from "./order-facts.ts";
 import { jsonOf, type Picture, type Placed } from "./picture.ts";
 
-/** `ms` is the clock that the picture was kept with; `wallMs` serves schedules, and what people read. */
+/**
+ * The current time. `ms` is on the same clock as the cluster state. `wallMs` is for schedules and
+ * displayed times.
+ */
 export interface Now {
   readonly ms: number;
   readonly wallMs: number;
-  /** Since when the store has let in everybody. Undefined: it does not, or that is not known. */
+  /**
+   * Since when the store has allowed anonymous access. Undefined if it requires authentication or
+   * its state is unknown.
+   */
   readonly openSinceMs?: number | undefined;
 }
 
-/** All of it or nothing. Done twice, the second time changes nothing: a condition says so. */
+/** An atomic change. Its conditions make it idempotent. */
 export interface Action {
   readonly conditions: readonly Condition[];
   readonly changes: readonly Change[];
-  /** What people are told when it is done. */
+  /** Event to publish after the action is committed. */
   readonly event?: Omit<EventRecord, "at">;
 }
 
@@ -31,10 +37,10 @@ export class Planning {
   readonly now: Now;
   readonly machines: Machines;
   readonly actions: Action[] = [];
-  /** Keys that must be read before all can be decided. */
+  /** Keys that must be read before planning can finish. */
   readonly needs = new Set<string>();
   readonly reasons = new Map<string, string[]>();
-  /** `Now.openSinceMs` matters. */
+  /** Whether a decision depends on `Now.anonymousSinceMs`. */
   asksWhoIsLetIn = false;
   lookAgainMs = Number.POSITIVE_INFINITY;
   readonly #tenants = new Map<Placed, Tenant>();
@@ -49,19 +55,22 @@ export class Planning {
     this.actions.push(action);
   }
 
-  /** Why a worker is not as it should be: whole sentences, the most important first. */
+  /**
+   * Records a sentence that explains why a worker is not in its desired state. Add the most
+   * important reasons first.
+   */
   say(worker: string, text: string): void {
     const reasons = this.reasons.get(worker);
     if (reasons === undefined) this.reasons.set(worker, [text]);
     else if (reasons.length < maxReasons && !reasons.includes(text)) reasons.push(text);
   }
 
-  /** The plan may come out differently at that time, though nothing else changes. */
+  /** Requests another plan at the given time, even if nothing changes. */
   wakeAt(ms: number): void {
     if (ms > this.now.ms && ms < this.lookAgainMs) this.lookAgainMs = ms;
   }
 
-  /** Notes that the machine has this instance. */
+  /** Reserves the resources of an existing instance on its machine. */
   house(machine: Machine, placed: Placed): void {
     const { order, worker, slot } = placed;
     if (!order) return;
@@ -75,7 +84,10 @@ export class Planning {
     return this.machines.get(placed.claim?.value.agent ?? placed.order?.agent ?? "");
   }
 
-  /** Tells the agent to end it; the slot is free when the agent has said that nothing of it lives. */
+  /**
+   * Orders the agent to stop an instance. The slot becomes free only after the agent confirms that
+   * its processes have exited.
+   */
   stop(placed: Placed, why: string, more: readonly Change[] = []): void {
     const { order, worker, slot } = placed;
     const tenant = this.#tenants.get(placed);
@@ -98,13 +110,13 @@ export class Planning {
     return this.#tenants.get(placed)?.isEnding ?? true;
   }
 
-  /** Gives the instance's room on its machine back, or takes it again. */
+  /** Releases the instance's reservation if `sign` is -1, and restores it if `sign` is 1. */
   lift(placed: Placed, sign: 1 | -1): void {
     const tenant = this.#tenants.get(placed);
     if (tenant) this.machineOf(placed)?.reserve(tenant, sign);
   }
 
-  /** A condition that holds while the worker has not been written again since. */
+  /** Returns a condition that holds as long as the worker's record is unmodified. */
   unchanged(worker: string): Condition {
     const entry = this.picture.workers.get(worker)?.record?.entry;
     const key = keys.worker(worker);

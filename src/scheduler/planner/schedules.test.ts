@@ -27,7 +27,7 @@ const runs = (made: PlanWorld) =>
 test("begins each run when it is due, once, whoever plans", () => {
   const made = world();
   made.fates.set("tick", "done");
-  expect(made.placed).toEqual([]); // What was due before it was created is not its own.
+  expect(made.placed).toEqual([]); // Runs that were due before the worker existed are not started.
   expect(made.plan().lookAgainMs).toBeLessThanOrEqual(made.nowMs + 10_000);
   pass(made, 9);
   expect(runs(made)).toEqual([]);

@@ -1,5 +1,5 @@
-// Runs by the clock. Which runs were decided upon lies in the store, and is only changed where it is as it was read:
-// so each is begun once or left out, whoever plans, and however often the planner changes in between.
+// Plans scheduled workers. The record of decided runs is updated by compare-and-swap, so each run
+// is started or skipped exactly once, even if the leader changes.
 
 import { Cron } from "croner";
 import { errorText } from "../../base/error-text.ts";
@@ -13,21 +13,21 @@ import type { Vacancy } from "./vacancies.ts";
 
 type Schedule = NonNullable<WorkerSpec["schedule"]>;
 
-/** With `allow`: more than these are not begun beside each other. */
+/** Maximum number of concurrent runs with `overlap: allow`. */
 const maxRuns = 100;
-/** The wall clock may jump: it is looked at so often at least. */
+/** Longest time between checks of the wall clock, which may jump. */
 const lookMs = 10_000;
-/** A record from further ahead was written by a clock that was wrong. */
+/** A record that is further in the future than this was written by a machine with a wrong clock. */
 const aheadMaxSeconds = 3_600;
 
-/** What a schedule was last asked: working out a time takes the better part of a millisecond. */
+/** A schedule's cached next due time. Computing it takes most of a millisecond. */
 interface Known {
   readonly cron: Cron;
   after: number;
   nextMs: number;
 }
 
-/** A text says what is wrong with it. */
+/** Cached times by schedule. A string is the error of an invalid schedule. */
 const known = new WeakMap<Schedule, Known | string>();
 
 export function reviewSchedule(planning: Planning, staff: Staff, schedule: Schedule): Vacancy[] {
@@ -40,7 +40,8 @@ export function reviewSchedule(planning: Planning, staff: Staff, schedule: Sched
     else if (!isOfRun(placed)) planning.stop(placed, "a later run takes its place");
   }
   if (record.stopped) {
-    // What is due meanwhile is not missed: it is not wanted.
+    // Delete the record, so that runs that are due while the worker is stopped are not made up
+    // later.
     const entry = worker.schedule?.entry;
     if (entry) {
       const { key, modRevision } = entry;
@@ -56,7 +57,7 @@ function slotsOf({ spec }: Staff, run: number): string[] {
   return Array.from({ length: spec.count }, (_, i) => `at-${run}${i === 0 ? "" : `-${i}`}`);
 }
 
-/** Begins or leaves out what is due, and crosses off what is over. */
+/** Starts or skips the run that is due, and removes finished runs from the record. */
 function decide(planning: Planning, staff: Staff, schedule: Schedule): void {
   const { worker, record } = staff;
   const { wallMs, ms } = planning.now;
@@ -80,7 +81,7 @@ function decide(planning: Planning, staff: Staff, schedule: Schedule): void {
   const nextMs = staff.isWaiting ? Number.POSITIVE_INFINITY : times.nextMs;
   planning.wakeAt(ms + Math.min(lookMs, Math.max(1, nextMs - wallMs)));
   if (nextMs <= wallMs) {
-    // The last one before the next second: what is due this very second counts.
+    // Search backwards from the next second, to include a run that is due in the current second.
     const [last] = times.cron.previousRuns(1, new Date((nowSeconds + 1) * 1000));
     const due = Math.floor((last?.getTime() ?? times.nextMs) / 1000);
     const { next, message } = begin({ due, runs, nowSeconds, schedule });
@@ -90,7 +91,10 @@ function decide(planning: Planning, staff: Staff, schedule: Schedule): void {
   }
 }
 
-/** Which runs there are when this one is due, and what there is to say about it. */
+/**
+ * Applies the overlap and make-up rules to a due run. Returns the new list of runs and an optional
+ * event message.
+ */
 function begin(now: {
   readonly due: number;
   readonly runs: readonly number[];
@@ -121,7 +125,7 @@ function isOver(staff: Staff, run: number): boolean {
 
 function vacanciesOf(staff: Staff, runs: ReadonlySet<number>): Vacancy[] {
   const { worker, record, spec } = staff;
-  // Whoever is replaced ends first.
+  // With `overlap: replace`, the previous run must stop before the new one starts.
   const isReplacing = spec.schedule?.overlap === "replace";
   const others = [...worker.slots.values()].some(({ slot }) => !runs.has(runOf(slot)));
   if (isReplacing && others) return [];
@@ -157,7 +161,10 @@ function write(
   });
 }
 
-/** When it is due next after `after`, in seconds. A text: why it makes no sense. */
+/**
+ * Returns the first due time after `after`, which is in seconds. Returns an error message if the
+ * schedule is invalid.
+ */
 function timesOf(schedule: Schedule, after: number): Known | string {
   let times = known.get(schedule);
   if (times === undefined || (typeof times === "object" && times.after !== after)) {

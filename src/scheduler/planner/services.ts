@@ -1,6 +1,7 @@
-// Workers that run on: as many instances as are wanted, in the slots with the lowest numbers; what has failed for good
-// goes elsewhere after a growing delay, unless its restart policy keeps it down (see exits.ts); older generations and
-// those on drained machines are replaced step by step.
+// Plans services. It keeps the desired number of instances in the lowest slots. An instance that
+// its agent has given up is rescheduled with exponential backoff, unless its restart policy keeps
+// it down (see exits.ts). Instances of older generations and instances on drained agents are
+// replaced gradually.
 
 import { backoffDelayMs } from "../../base/async/backoff.ts";
 import { keys } from "../model/keys.ts";
@@ -13,9 +14,12 @@ import type { Planning } from "./planning.ts";
 import { describe, isHealthy, isReady, type Staff } from "./staff.ts";
 import { type Vacancy, wishOf } from "./vacancies.ts";
 
-/** After the first failure for good; doubled with each that follows. */
+/**
+ * Delay before an instance that its agent has given up is rescheduled. It doubles with each
+ * consecutive failure.
+ */
 export const setbackDelay = { initialMs: 10_000, maxMs: 600_000 } as const;
-/** An instance that has been ready for so long has got over its failures. */
+/** The rescheduling backoff is reset after an instance has been ready for this long. */
 const recoveredMs = 600_000;
 
 export function slotNumber({ slot }: { readonly slot: string }): number {
@@ -26,7 +30,7 @@ export function wantedCount({ record, spec }: Staff): number {
   return record.stopped ? 0 : spec.count;
 }
 
-/** Ends what is too much or has failed, and says which slots need a place. */
+/** Stops failed and surplus instances, and returns the slots that need placement. */
 export function reviewService(planning: Planning, staff: Staff): Vacancy[] {
   endFailed(planning, staff);
   endSurplus(planning, staff);
@@ -56,7 +60,10 @@ function countUnproved(planning: Planning, staff: Staff): number {
   return starting.length + (isUpdate ? failedExits(staff).length : 0);
 }
 
-/** The lowest slots that nobody has. One that is still ending, or has to wait after a failure, is only counted. */
+/**
+ * Returns the lowest free slots. A slot that is still stopping or in backoff counts towards
+ * `missing`, but is not returned.
+ */
 function freeSlots(planning: Planning, staff: Staff, missing: number): Vacancy[] {
   const { fresh, stale, exits, worker } = staff;
   const taken = new Set([...fresh, ...stale, ...exits].map(({ slot }) => slot));
@@ -66,7 +73,8 @@ function freeSlots(planning: Planning, staff: Staff, missing: number): Vacancy[]
     const slot = String(number);
     if (taken.has(slot)) continue;
     const isOccupied = worker.slots.get(slot)?.claim ?? worker.slots.get(slot)?.order;
-    // One more beside the others takes another slot; else the slot's next instance waits for the last one's end.
+    // A surge instance can use any free slot. A regular slot waits until its previous instance has
+    // stopped.
     if (isOccupied && number >= wanted) continue;
     missing--;
     const setback = setbackOf(staff, slot);
@@ -95,7 +103,7 @@ function endSurplus(planning: Planning, staff: Staff): void {
   const wanted = wantedCount(staff);
   const why = staff.record.stopped ? "the worker is stopped" : "fewer are wanted";
   const isOneMore = spec.update.order === "start-first";
-  // With `start-first` an old one stays until a new one has proved to be well.
+  // With `start-first`, an old instance stays until its replacement is healthy.
   const replaced = fresh.length + exits.length - (isOneMore ? countUnproved(planning, staff) : 0);
   const staying = Math.max(0, wanted - replaced);
   if (staff.stale.length > staying) {
@@ -115,18 +123,21 @@ function endSurplus(planning: Planning, staff: Staff): void {
   staff.exits = exits.filter(({ slot }) => !surplus.has(slot));
 }
 
-/** Those that serve stay longest, and of them the lowest slots. */
+/** Ranks instances for keeping. Ready instances come first, then lower slots. */
 function rank(placed: Placed): number {
   return (isReady(placed) ? 0 : 1_000_000) + slotNumber(placed);
 }
 
-/** How many may be started beside those that they are to replace. */
+/** Returns how many replacements may start now beside the instances that they replace. */
 function extras(planning: Planning, staff: Staff): number {
   const allowed = staff.spec.update.maxParallel - countUnproved(planning, staff);
   return Math.max(0, Math.min(allowed, staff.stale.length));
 }
 
-/** What the agent has given up is tried elsewhere. */
+/**
+ * Stops the instances that their agents have given up, so that they are rescheduled. Also clears
+ * the setbacks of recovered instances.
+ */
 function endFailed(planning: Planning, staff: Staff): void {
   const { worker, record } = staff;
   for (const group of [staff.fresh, staff.stale]) {
@@ -166,8 +177,9 @@ export function delayAfter({ count }: Pick<SetbackRecord, "count">): number {
 }
 
 /**
- * Replaces older instances in their own slots (`stop-first`), no more at a time than the update allows, and each only
- * when there is a place for its successor: those that do not serve first. The next ones follow when these are well.
+ * Performs a `stop-first` update by replacing stale instances in their own slots, starting with
+ * unready ones. It replaces at most `maxParallel` at a time, and each only if its successor fits
+ * somewhere. The next ones follow when these are healthy.
  */
 export function replaceStale(planning: Planning, staff: Staff): void {
   const { stale, spec, worker } = staff;
@@ -182,7 +194,7 @@ export function replaceStale(planning: Planning, staff: Staff): void {
   let changing = countUnproved(planning, staff) + staff.underWay;
   let down = changing + stale.filter((placed) => !isReady(placed)).length;
   for (const placed of stale.sort((a, b) => rank(b) - rank(a))) {
-    if (planning.isEnding(placed)) continue; // It makes room for somebody.
+    if (planning.isEnding(placed)) continue; // It is being preempted.
     if (changing >= maxParallel || (isReady(placed) && down >= maxParallel)) {
       planning.say(
         worker.name,
@@ -196,7 +208,10 @@ export function replaceStale(planning: Planning, staff: Staff): void {
   }
 }
 
-/** Where it is, if it may stay there; else it ends, and its slot gets another place. False: there is none. */
+/**
+ * Updates an instance in place if its agent is still eligible. Otherwise stops it, so that its slot
+ * is placed elsewhere. Returns false if no agent can take it.
+ */
 export function replace(planning: Planning, staff: Staff, placed: Placed): boolean {
   const { worker, record, spec } = staff;
   const { order, claim, slot } = placed;

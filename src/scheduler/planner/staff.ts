@@ -1,4 +1,4 @@
-// What a worker has at the moment, sorted by what is to become of it.
+// Groups a worker's current instances by what the plan must do with them.
 
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
@@ -14,28 +14,35 @@ export interface Staff {
   readonly worker: WorkerPicture;
   readonly record: WorkerRecord;
   readonly spec: WorkerSpec;
-  /** Of the generation that is wanted, on machines where they may stay. */
+  /** Instances of the current generation on agents that are not drained. */
   fresh: Placed[];
-  /** To be replaced: an older generation, or on a machine that is drained. */
+  /** Instances to replace, because they have an older generation or their agent is drained. */
   stale: Placed[];
   /** Slots of the current generation that stay down. They are in neither `fresh` nor `stale`. */
   exits: Exit[];
-  /** Slots that are wanted and have no instance yet, but will soon: placed by this plan, or still ending. */
+  /**
+   * Number of desired slots that will have an instance soon, because this plan places them or they
+   * only have to wait.
+   */
   underWay: number;
-  /** Slots that are wanted and for which there is no place. */
+  /** Number of desired slots that no agent can take. */
   unplaced: number;
-  /** It waits for other workers. */
+  /** Whether the worker is waiting for a dependency. */
   isWaiting: boolean;
-  /** Why an instance of the newest generation has been given up. */
+  /** Why an agent has given up an instance of the newest generation, if one has. */
   failure: string | undefined;
 }
 
-/** Sorts the instances that are neither ending nor lost; those of lost agents are released on the way. */
+/**
+ * Returns the worker's instances that are neither stopping nor lost. Also registers reservations
+ * and releases the slots of lost agents.
+ */
 export function takeStock(planning: Planning, worker: WorkerPicture): Placed[] {
   const living: Placed[] = [];
   for (const placed of worker.slots.values()) {
     const machine = planning.machineOf(placed);
-    if (!placed.claim && !placed.order) continue; // A state that is going with its lease.
+    // Only a state key is left, and it expires with its lease.
+    if (!placed.claim && !placed.order) continue;
     if (!machine) releaseLost(planning, worker, placed);
     else if (!placed.order) endUnordered(planning, worker, placed);
     else {
@@ -63,7 +70,7 @@ export function staffOf(
     const isDrained = planning.machineOf(placed)?.isDrained ?? false;
     (isWanted && !isDrained ? fresh : stale).push(placed);
   }
-  // Whatever runs by a schedule is to end, and to say how.
+  // A scheduled worker always runs as a job, so that each run produces a result.
   const spec: WorkerSpec = record.spec.schedule ? { ...record.spec, kind: "job" } : record.spec;
   const none = { underWay: 0, unplaced: 0, isWaiting: false, failure: undefined };
   return { worker, record, spec, fresh, stale, exits, ...none };
@@ -85,19 +92,22 @@ export function runOf(slot: string): number {
   return Number(slot.split("-")[1]);
 }
 
-/** Its agent says that it can take work, and means the generation that it was ordered to run. */
+/** Whether the agent reports the instance as ready in the generation of its order. */
 export function isReady({ state, order }: Placed): boolean {
   return state?.ready === true && state.generation === order?.value.generation;
 }
 
-/** "demo/0 on agent a: exit code 1" */
+/** Describes an instance's state, for example "demo/0 on agent a: exited with code 1". */
 export function describe({ worker, slot, state }: Placed): string {
   const where = state ? ` on agent ${state.agent}` : "";
   const what = state?.message || state?.phase || "nothing is reported of it yet";
   return `${instanceId(worker, slot)}${where}: ${what}`;
 }
 
-/** Of an instance of this generation that has failed of late, or was given up and has no successor that is ready. */
+/**
+ * Returns the last log lines of an instance of this generation that failed recently, or that was
+ * given up and has no ready successor.
+ */
 export function lastWordsIn(worker: WorkerPicture, generation: number): LastWords | undefined {
   for (const { slot, state } of worker.slots.values()) {
     if (state?.generation !== generation || !state.lastLines) continue;
@@ -110,7 +120,10 @@ export function lastWordsIn(worker: WorkerPicture, generation: number): LastWord
   return undefined;
 }
 
-/** Ready for as long as an update asks for. When it only has to last a bit longer, the plan looks again then. */
+/**
+ * Whether the instance has been ready for `healthyMs`. If it only needs more time, schedules
+ * another plan for then.
+ */
 export function isHealthy(planning: Planning, placed: Placed, healthyMs: number): boolean {
   if (!isReady(placed) || placed.readySeenMs === undefined) return false;
   const healthyAtMs = placed.readySeenMs + healthyMs;
@@ -120,8 +133,8 @@ export function isHealthy(planning: Planning, placed: Placed, healthyMs: number)
 }
 
 /**
- * The agent's key is gone, and with it, by the agents' rule, every process that may not run twice. The condition makes
- * sure that it is still gone when the slot is given away.
+ * Releases the slot of an agent whose key is gone. Its workers with `whenCutOff: stop` are dead by
+ * then (see agent/lease-watchdog.ts). The transaction verifies that the key is still missing.
  */
 function releaseLost(planning: Planning, of: WorkerPicture, placed: Placed): void {
   const { claim, order, worker, slot } = placed;
@@ -154,7 +167,7 @@ function releaseLost(planning: Planning, of: WorkerPicture, placed: Placed): voi
 
 const lookForLostMs = 2_000;
 
-/** Why the work of a lost agent is not given away; undefined: it is. */
+/** Returns why a lost agent keeps its claims, or undefined if they can be released. */
 function whyKept(planning: Planning, { record }: WorkerPicture, agent: string) {
   if (mayBeRefused(planning, agent)) {
     return `which the store seems to refuse, so that it may still run there: start that agent as a user, or \`portal agents drain ${agent}\` moves its work`;
@@ -165,7 +178,10 @@ function whyKept(planning: Planning, { record }: WorkerPicture, agent: string) {
   return "which is not heard any more; it goes on there, or where another agent comes";
 }
 
-/** Somebody has deleted the order by hand, or broken it: with a new one to end it, the agent makes sure that nothing lives and tells. */
+/**
+ * Handles a claim whose order was deleted or corrupted by hand. It writes a stop order, so that the
+ * agent kills any remaining process and then releases the claim.
+ */
 function endUnordered(planning: Planning, worker: WorkerPicture, placed: Placed): void {
   const { claim, slot } = placed;
   if (!claim) return;

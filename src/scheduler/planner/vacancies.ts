@@ -1,5 +1,6 @@
-// Gives places to what has none: the highest priority first, and where there is no room left, at the cost of lower
-// ones. A claim and its order are written together, only where there is no claim, and only while the agent is there.
+// Places pending instances in order of priority, and preempts lower priorities when capacity runs
+// out. A claim and its order are written in one transaction, which requires that the slot has no
+// claim and that the agent is still registered.
 
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
@@ -12,15 +13,20 @@ import type { Staff } from "./staff.ts";
 export interface Vacancy {
   readonly staff: Staff;
   readonly slot: string;
-  /** An agent where it has failed. */
+  /** An agent on which this slot has failed. */
   readonly avoid?: string | undefined;
-  /** Of a job: placed only while there is no result of it. */
+  /** For a job, the key of its result. The slot is placed only if that key does not exist. */
   readonly resultKey?: string;
 }
 
-/** More places than this are given by the next plan, which follows at once. */
+/**
+ * Maximum number of placements in one plan. The rest are left to the next plan, which follows
+ * immediately.
+ */
 const maxPlaces = 1_000;
-/** Looking for lower priorities costs more than looking for room. */
+/**
+ * Maximum number of preemptions in one plan. They are more expensive to compute than placements.
+ */
 const maxPreemptions = 100;
 
 export function fillVacancies(planning: Planning, vacancies: Vacancy[]): void {
@@ -31,7 +37,7 @@ export function fillVacancies(planning: Planning, vacancies: Vacancy[]): void {
   for (const vacancy of vacancies) {
     const { staff } = vacancy;
     if (staff.unplaced > 0) {
-      staff.unplaced++; // What there is no place for once, there is none for twice.
+      staff.unplaced++; // An identical instance already failed to fit, so skip the search.
       continue;
     }
     if (places >= maxPlaces) {
@@ -85,7 +91,7 @@ function place(planning: Planning, vacancy: Vacancy, machine: Machine, spec: str
     conditions,
     changes: [
       { put: claim, value: JSON.stringify({ agent }) },
-      // The specification is the same text for all instances.
+      // Splice in the specification, which is serialized only once for all instances.
       { put: keys.order(agent, worker.name, slot), value: `${head.slice(0, -1)},"spec":${spec}}` },
     ],
     event: {
@@ -98,7 +104,10 @@ function place(planning: Planning, vacancy: Vacancy, machine: Machine, spec: str
   });
 }
 
-/** Sets a place aside where there will be room when others have ended, and tells them to, if they have not been told. */
+/**
+ * Reserves capacity that stopping instances will free, and preempts further instances if necessary.
+ * Returns false if no machine can be freed.
+ */
 function makeRoom(planning: Planning, wish: Wish): boolean {
   let best: { readonly machine: Machine; readonly victims: readonly Tenant[] } | undefined;
   for (const machine of planning.machines.all) {
@@ -118,7 +127,10 @@ function makeRoom(planning: Planning, wish: Wish): boolean {
   return true;
 }
 
-/** The lowest priorities first; none when those that are ending suffice; undefined when nothing would. */
+/**
+ * Selects the instances to preempt, lowest priority first. Returns an empty list if those already
+ * stopping free enough, and undefined if preemption cannot free enough.
+ */
 function victimsOn(machine: Machine, wish: Wish): Tenant[] | undefined {
   let { endingCpu, endingMemoryBytes } = machine;
   if (machine.hasRoom(wish, endingCpu, endingMemoryBytes)) return [];
@@ -127,7 +139,7 @@ function victimsOn(machine: Machine, wish: Wish): Tenant[] | undefined {
     .sort((a, b) => a.priority - b.priority);
   const victims: Tenant[] = [];
   for (const tenant of weaker) {
-    // Whoever holds nothing of what is missing ends for nothing.
+    // Preempting an instance without reservations would free nothing.
     if (tenant.cpu === 0 && tenant.memoryBytes === 0) continue;
     victims.push(tenant);
     endingCpu += tenant.cpu;
@@ -137,7 +149,7 @@ function victimsOn(machine: Machine, wish: Wish): Tenant[] | undefined {
   return undefined;
 }
 
-/** First whom it hits, then how many. */
+/** Ranks a set of victims by their highest priority, and then by their number. */
 function costOf(victims: readonly Tenant[]): number {
   const highest = victims.at(-1)?.priority ?? Number.NEGATIVE_INFINITY;
   return victims.length === 0 ? highest : highest * 100_000 + victims.length;

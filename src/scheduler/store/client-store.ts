@@ -1,4 +1,5 @@
-// The Store over the client: Portal's or etcd's keys as they are, under no prefix of its own but the client's.
+// Implements Store with a Portal client, for Portal or etcd. It adds no key prefix beyond the
+// client's own.
 
 import {
   type Comparison,
@@ -25,11 +26,13 @@ import type {
 import { checkCommit } from "./store.ts";
 
 export interface ClientStoreOptions {
-  /** When a leader dies, the next one follows after so long. Default 10,000. */
+  /**
+   * TTL of the election lease, which bounds the failover time after a leader dies. Default 10,000.
+   */
   readonly electionTtlMs?: number;
 }
 
-/** Closing the client is the caller's. */
+/** The caller remains responsible for closing the client. */
 export class ClientStore implements Store {
   readonly #client: KeyspaceClient;
   readonly #source: ClientKeySource;

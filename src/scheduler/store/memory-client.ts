@@ -1,5 +1,6 @@
-// One process's connection to a MemoryStore, as the network and the process leave it: calls take time, get lost, or
-// are carried out and their replies get lost; a lease is renewed by this process's clock, and missed when it stands.
+// One simulated process's connection to a MemoryStore. Requests can be delayed or lost, and
+// responses can be lost after the request has taken effect. Leases are renewed on the process's own
+// clock, so they expire if the process is paused.
 
 import { Status } from "../../base/status.ts";
 import { isDeadlineExceeded, LeaseLostError, PortalError } from "../../client/index.ts";
@@ -18,7 +19,7 @@ import {
   type StoreLease,
 } from "./store.ts";
 
-/** The other end, which answers at once: a MemoryStore. */
+/** The synchronous server side, which MemoryStore implements. */
 export interface ModelCluster {
   readonly clock: Clock;
   readonly users: ReadonlySet<string> | undefined;
@@ -33,16 +34,21 @@ export interface ModelCluster {
 }
 
 export interface MemoryClientOptions {
-  /** Of the process. Whatever reaches it comes by a timer of this clock. Default: the store's. */
+  /**
+   * The process's clock. All responses are delivered by its timers. The default is the store's
+   * clock.
+   */
   readonly clock?: Clock;
-  /** One way. Asked anew for everything that travels. Default: 0. */
+  /** Returns the one-way delay of each message. The default is 0. */
   readonly delayMs?: () => number;
-  /** Asked for every call: true carries it out and loses the reply. */
+  /**
+   * Called for each request. If it returns true, the request is executed but its response is lost.
+   */
   readonly losesReply?: () => boolean;
-  /** A call without a reply fails after so long. Default 5,000. */
+  /** Time after which a request without a response fails. Default 5,000. */
   readonly timeoutMs?: number;
   readonly electionTtlMs?: number;
-  /** Default: nobody. */
+  /** The user to connect as. The default is anonymous. */
   readonly user?: string;
 }
 
@@ -63,7 +69,7 @@ export class MemoryClient implements Store {
     return this.#isCut;
   }
 
-  /** From now on nothing arrives, neither there nor here. */
+  /** Drops all messages in both directions until `heal` is called. */
   cut(): void {
     this.#isCut = true;
   }
@@ -89,7 +95,7 @@ export class MemoryClient implements Store {
     return this.#call(() => this.#store.commit(conditions, changes));
   }
 
-  /** Also asked by a store that lets nobody else in. */
+  /** This call succeeds even if the store rejects the client's user. */
   letsInAnybody(): Promise<boolean> {
     return this.#call(() => this.#store.users === undefined, true);
   }
@@ -107,7 +113,8 @@ export class MemoryClient implements Store {
         await this.#untilSomethingChanges(signal);
         continue;
       }
-      // As after a new connection: what history holds from the position on, or that it is gone.
+      // Replay the history from `position`, like a watch that has reconnected. This fails if the
+      // history was compacted.
       const events = settled(() => this.#store.eventsAfter(position, prefix));
       await delay(this.clock, this.#delayMs());
       if (this.#isCut || signal.aborted) continue;
@@ -132,8 +139,8 @@ export class MemoryClient implements Store {
   async campaign(name: string, value: string, signal: AbortSignal): Promise<Mandate> {
     const lease = await this.grantLease(this.#options.electionTtlMs ?? 10_000);
     const key = `${name}/${lease.id.toString(16)}`;
-    // Not by AbortSignal.any: while somebody listens to such a signal, Node keeps all that hangs on it, and nobody ends
-    // the wait of a simulated process that was killed.
+    // AbortSignal.any would leak here. Node retains such a signal while it has listeners, and a
+    // killed simulated process never removes them.
     const over = new AbortController();
     const signals = [signal, lease.lost];
     const end = () => over.abort(signals.find(({ aborted }) => aborted)?.reason);
@@ -148,7 +155,7 @@ export class MemoryClient implements Store {
         resign: () => lease.revoke(),
       };
     } catch (error) {
-      // Out of reach, the lease ends by itself.
+      // If the store is unreachable, the lease simply expires.
       lease.revoke().catch(() => {});
       throw signal.aborted ? cancelled(signal) : error;
     } finally {
@@ -156,7 +163,10 @@ export class MemoryClient implements Store {
     }
   }
 
-  /** Also when the reply to the first attempt was lost. */
+  /**
+   * Creates the candidate's key and returns its create revision. It is safe to retry after a lost
+   * response.
+   */
   async #enter(key: string, value: string, lease: StoreLease): Promise<number> {
     for (;;) {
       try {
@@ -194,7 +204,10 @@ export class MemoryClient implements Store {
     return new MemoryLease({ id, ttlMs, askedAtMs }, { clock: this.clock, renew, revoke });
   }
 
-  /** As in etcd, what runs already goes on. */
+  /**
+   * Throws if the store rejects this client's user. As in etcd, established watches are not
+   * affected.
+   */
   #checkUser(): void {
     const { users } = this.#store;
     const { user } = this.#options;

@@ -1,4 +1,4 @@
-// The model's switches, and how a live view comes through what they do.
+// Tests the model's fault injection, and how a LiveView recovers from it.
 
 import { expect, test, vi } from "vitest";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";

@@ -1,5 +1,6 @@
-// A model of a store in memory: what Portal and etcd promise, in the plainest way. One object is the cluster; each
-// process has its own MemoryClient of it, which can be cut off, slowed down and robbed of its replies.
+// A minimal in-memory model of the guarantees of Portal and etcd. One MemoryStore represents the
+// cluster. Each simulated process has its own MemoryClient, which can be partitioned, delayed or
+// made to lose responses.
 
 import { CompactedError } from "../../client/index.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
@@ -21,19 +22,22 @@ interface ModelLease {
 }
 
 export interface MemoryStoreOptions {
-  /** Leases end so much later than they might, as they do when real leaders change. Default: 0. */
+  /**
+   * Returns an extra delay for a lease's expiry, like the one that a leader change causes. The
+   * default is 0.
+   */
   readonly leaseDelayMs?: () => number;
 }
 
 export class MemoryStore {
   readonly clock: Clock;
-  /** Who is let in; undefined: everybody. */
+  /** The users that the store accepts. Undefined means that authentication is off. */
   users: ReadonlySet<string> | undefined;
   readonly #options: MemoryStoreOptions;
   readonly #entries = new Map<string, Entry & { readonly lease: bigint }>();
   readonly #leases = new Map<bigint, ModelLease>();
   readonly #listeners = new Set<() => void>();
-  /** The changes of one revision each; the last one is that of `revision`. */
+  /** The changes of each retained revision. The last element belongs to the current revision. */
   #history: (readonly KeyChange[])[] = [];
   #revision = 1;
   #nextLease = 0x1000n;
@@ -44,7 +48,7 @@ export class MemoryStore {
     this.#options = options;
   }
 
-  /** The store as one process sees it. */
+  /** Creates the connection of one simulated process. */
   client(options?: MemoryClientOptions): MemoryClient {
     return new MemoryClient(this, options);
   }
@@ -53,13 +57,13 @@ export class MemoryStore {
     return this.#revision;
   }
 
-  /** Watches that have not come so far must read again. */
+  /** Compacts the whole history, so that lagging watches must read again. */
   forgetHistory(): void {
     this.#history = [];
     this.#tell();
   }
 
-  /** Called after every change. Returns what ends it. */
+  /** Calls the listener after every change. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -88,7 +92,10 @@ export class MemoryStore {
     return { committed: true, revision: this.#revision };
   }
 
-  /** What happened under `prefix` after `revision`; throws a CompactedError when that is forgotten. */
+  /**
+   * Returns the changes under `prefix` after `revision`. Throws a CompactedError if they were
+   * compacted.
+   */
   eventsAfter(revision: number, prefix: string): KeyChange[] {
     const missed = this.#revision - revision;
     if (missed <= 0) return [];
@@ -106,7 +113,7 @@ export class MemoryStore {
     return { id, ttlMs };
   }
 
-  /** The lease's TTL, which begins anew; undefined when it is over. */
+  /** Renews a lease and returns its TTL, or undefined if it has expired. */
   renew(id: bigint): number | undefined {
     const lease = this.#leases.get(id);
     if (!lease) return undefined;

@@ -1,12 +1,15 @@
-// Entries as the records that lie in them: checked once, however often they are asked for.
+// Parses store entries into validated records.
 
 import type { z } from "zod";
 import type { Entry } from "./store.ts";
 
-/** An entry never changes: a new version of the key is another one. */
+/** Cache of parsed records. Entries are immutable, so it never needs invalidation. */
 const records = new WeakMap<Entry, unknown>();
 
-/** What the entry says; undefined when that is not what `schema` describes. Always ask one entry for one schema. */
+/**
+ * Returns the entry's record, or undefined if it does not match `schema`. The result is cached, so
+ * always use the same schema for an entry.
+ */
 export function recordOf<Schema extends z.ZodType>(
   schema: Schema,
   entry: Entry,
@@ -17,7 +20,7 @@ export function recordOf<Schema extends z.ZodType>(
   return record;
 }
 
-/** The same without remembering it: for who keeps what it is made of. */
+/** Like `recordOf`, but without the cache, for callers that keep the result themselves. */
 export function parseRecord<Schema extends z.ZodType>(
   schema: Schema,
   entry: Entry,
@@ -30,8 +33,8 @@ export function parseRecord<Schema extends z.ZodType>(
 }
 
 /**
- * The same for who has to do his part also when a newer version has written it: fields that are not known are left out. Not
- * within a choice between shapes: what is meant there is not known at all.
+ * Like `parseRecord`, but drops unknown fields, so that a record from a newer release can still be
+ * used. Unknown fields inside a union still fail, because the intended alternative is unclear.
  */
 export function parseKnownPart<Schema extends z.ZodType>(
   schema: Schema,

@@ -1,12 +1,13 @@
-// A store that refuses answers: it has users, and this process is none of them, or may not do what it asks for. That is
-// another matter than a store that is gone. It ends when somebody gives the process a user, so it is worth trying again.
+// Recognizes authentication and permission errors from the store. Unlike an unreachable store, a
+// store that rejects this process still responds. The rejection ends when an operator fixes the
+// user or its role, so callers keep retrying.
 
 import { Status } from "../../base/status.ts";
 import { type ErrorReason, PortalError } from "../../client/index.ts";
 import type { Clock } from "../../io/time/clock.ts";
 
 const codes: ReadonlySet<number> = new Set([Status.PERMISSION_DENIED, Status.UNAUTHENTICATED]);
-/** Those to which etcd gives other codes. */
+/** Authentication errors for which etcd uses other status codes. */
 const reasons: ReadonlySet<ErrorReason> = new Set<ErrorReason>([
   "userEmpty",
   "userNotFound",
@@ -18,7 +19,7 @@ export function isRefusal(error: unknown): error is PortalError {
   return error instanceof PortalError && (codes.has(error.code) || reasons.has(error.reason));
 }
 
-/** What to give a process that is refused. `process`: "portal agent". */
+/** Returns the remedy for a rejected process. `process` is its command, such as "portal agent". */
 export function adviceFor({ reason }: PortalError, process: string): string {
   const role = "a role that may read and write the prefix `scheduler`";
   if (reason === "userEmpty") {

@@ -1,5 +1,5 @@
-// What the scheduler needs of a key-value store, and no more: so that it runs on Portal, on etcd, and on a model of
-// one that the simulator cuts off, delays and turns back. Keys are texts; values are bytes, JSON by convention.
+// The minimal key-value interface that the scheduler needs. It is implemented for Portal and etcd,
+// and by an in-memory model for the simulator. Keys are strings. Values are bytes, usually JSON.
 
 import { Status } from "../../base/status.ts";
 import { PortalError } from "../../client/index.ts";
@@ -17,53 +17,76 @@ export type Change =
   | { readonly delete: string };
 
 export interface Commit {
-  /** False: a condition did not hold, and nothing was changed. */
+  /** False if a condition failed, in which case nothing was changed. */
   readonly committed: boolean;
   readonly revision: number;
 }
 
-/** Held until it is released or lost. */
+/** A lease that is renewed automatically until it is released or lost. */
 export interface StoreLease {
   readonly id: bigint;
   readonly ttlMs: number;
-  /** By the clock of this process: until then at least the lease lasts, whatever happens. Grows with every renewal. */
+  /**
+   * The lease is guaranteed to last until this time on the local clock. Each renewal advances it.
+   */
   readonly safeUntilMs: number;
-  /** Aborts when the store has said that the lease is over, or when its time has passed without a renewal. */
+  /**
+   * Aborts when the store reports that the lease has ended, or when its TTL passes without a
+   * renewal.
+   */
   readonly lost: AbortSignal;
-  /** Renews at once, besides what goes on by itself: rejects with why the store does not. */
+  /**
+   * Renews the lease immediately, in addition to the automatic renewals. Rejects with the store's
+   * error.
+   */
   renew(): Promise<void>;
-  /** Stops renewing and leaves it to run out: somebody may take it up again by its id. */
+  /**
+   * Stops renewing without revoking. Another process can resume the lease by its id until it
+   * expires.
+   */
   release(): void;
   revoke(): Promise<void>;
 }
 
-/** The right to plan, as long as it lasts. */
+/** The result of winning an election. */
 export interface Mandate {
-  /** Conditions for every transaction that only the leader may make. */
+  /**
+   * A condition that holds as long as this process leads. Add it to every transaction that only the
+   * leader may commit.
+   */
   readonly isOurs: Condition;
   readonly lost: AbortSignal;
   resign(): Promise<void>;
 }
 
-/** All calls reject with a PortalError when the store does not answer in time; then a commit may have happened or not. */
+/**
+ * Every call rejects with a PortalError if the store does not respond in time. A commit may then
+ * have been applied or not.
+ */
 export interface Store extends KeySource {
-  /** These keys alone, as of one revision: also for who may read no others. 100 at most; missing ones are left out. */
+  /**
+   * Reads up to 100 exact keys at one revision, and omits missing ones. It needs no permission for
+   * other keys.
+   */
   readKeys(keys: readonly string[]): Promise<Snapshot>;
-  /** All or nothing. 100 conditions and changes together at most (`maxCommitSteps`), and one change of a key. */
+  /**
+   * Commits atomically. A transaction has at most `maxCommitSteps` conditions and changes in total,
+   * and changes each key at most once.
+   */
   commit(conditions: readonly Condition[], changes: readonly Change[]): Promise<Commit>;
   grantLease(ttlMs: number): Promise<StoreLease>;
-  /** Takes up a lease that an earlier process has left; undefined when it is over. */
+  /** Resumes renewing the lease of an earlier process. Returns undefined if it has expired. */
   resumeLease(id: bigint): Promise<StoreLease | undefined>;
-  /** Whether who is no user may read: so it is while the store has none. */
+  /** Whether anonymous clients may read, which is the case while authentication is off. */
   letsInAnybody(): Promise<boolean>;
   /** Waits until elected. Rejects when `signal` aborts. */
   campaign(name: string, value: string, signal: AbortSignal): Promise<Mandate>;
 }
 
-/** etcd takes 128 of each. */
+/** Maximum number of conditions and changes in a transaction. etcd allows 128 of each. */
 export const maxCommitSteps = 100;
 
-/** Throws INVALID_ARGUMENT for what no store takes, before it is sent. */
+/** Throws INVALID_ARGUMENT if a transaction exceeds `maxCommitSteps` or changes a key twice. */
 export function checkCommit(conditions: readonly Condition[], changes: readonly Change[]): void {
   const steps = conditions.length + changes.length;
   if (steps > maxCommitSteps) {

@@ -1,11 +1,12 @@
-// What Transfer takes and gives over HTTP: the shapes of all requests and replies, as zod schemas that check them,
-// document them (openapi.json) and type them for the command line and the dashboard. Times are milliseconds since 1970.
+// The requests and responses of Transfer's HTTP API. These zod schemas validate requests, generate
+// openapi.json, and provide the types for the command line and the dashboard. Times are
+// milliseconds since the Unix epoch.
 //
-// The routes are a fastify plugin, `transferRoutes` in routes.ts. `portal transfer` (src/cli/server/) makes one
-// fastify server and registers the routes and the dashboard's plugin beside each other, both with the same store:
+// The routes are a fastify plugin, `transferRoutes` in routes.ts. `portal transfer` registers it
+// and the dashboard's plugin on one server, with the same store:
 //
-//   await server.register(transferRoutes, { store, ... });
-//   await server.register(dashboardPlugin({ client, store, ... }));
+//     await server.register(transferRoutes, { store, ... });
+//     await server.register(dashboardPlugin({ client, store, ... }));
 
 import { z } from "zod";
 import { nameSchema, slotSchema } from "../model/names.ts";
@@ -20,30 +21,33 @@ import { workerSpecSchema } from "../model/worker-spec.ts";
 
 const time = z.number().int();
 const generation = z.number().int().min(1);
-/** What it printed before it failed. */
+/** The last lines that a process printed before it failed. */
 const lastLines = z.array(z.string()).optional();
 const count = workerSpecSchema.shape.count.unwrap();
 const threadCount = z.number().int().min(1).max(1024);
 
-/** Every reply with a status from 400 on. */
+/** The body of every response with a status of 400 or higher. */
 export const errorReplySchema = z
   .object({
-    /** Stable: branch on this. "invalid", "not-found", "exists", "conflict", "unauthenticated" ... */
+    /**
+     * Stable code for programs to branch on, such as "invalid", "not-found", "exists", "conflict"
+     * or "unauthenticated".
+     */
     code: z.string(),
-    /** What is wrong, for people. */
+    /** Human-readable description of the error. */
     message: z.string(),
-    /** What to do about it. */
+    /** Suggested remedy. */
     hint: z.string().optional(),
-    /** For "invalid": each field that is wrong, as "update.maxParallel". */
+    /** With code "invalid": the invalid fields, with paths such as "update.maxParallel". */
     fields: z.array(z.object({ field: z.string(), message: z.string() })).optional(),
   })
   .meta({ id: "Error" });
 
-// What happened.
+// Events.
 
 export const eventViewSchema = z
   .object({
-    /** Grows with time: `after` of the next request. */
+    /** Ids increase over time. Pass one as `after` to get the events that follow it. */
     id: z.string(),
     at: time,
     kind: z.string(),
@@ -54,11 +58,11 @@ export const eventViewSchema = z
   })
   .meta({ id: "Event" });
 
-// Workers: what is asked.
+// Worker requests.
 
 /**
- * POST /manage/create: a specification, whose name may also be called `taskName`. `threadCount` is that of
- * `run.module`: how many threads each instance has.
+ * Body of POST /manage/create. It is a specification in which `taskName` is an alias for `name`,
+ * and `threadCount` for `run.threadCount`.
  */
 export const createRequestSchema = workerSpecSchema
   .partial({ name: true })
@@ -72,36 +76,43 @@ export const createRequestSchema = workerSpecSchema
   .meta({ id: "CreateRequest" });
 
 /**
- * For every change: what the one who asks has seen. Without it the newest is changed, whatever it is; with it a change
- * by somebody else in between is answered with 409. The header If-Match with a worker's `revision` does the same.
+ * Optimistic concurrency for all changes. If the worker's revision differs from `expectedRevision`,
+ * the request fails with 409. The If-Match header has the same effect. Without either, the change
+ * is unconditional.
  */
 const expected = { expectedRevision: z.number().int().min(1).optional() };
 
-/** PUT /manage/workers/:name: the whole new specification. The name and the count may be left out. */
+/**
+ * Body of PUT /manage/workers/:name. It is the complete new specification, in which the name and
+ * the count are optional.
+ */
 export const replaceRequestSchema = createRequestSchema
   .extend(expected)
   .meta({ id: "ReplaceRequest" });
 export const scaleRequestSchema = z
   .strictObject({ count, ...expected })
   .meta({ id: "ScaleRequest" });
-/** restart, stop, start: the body may be missing. */
+/** Optional body of the restart, stop and start requests. */
 export const changeRequestSchema = z.strictObject(expected).meta({ id: "ChangeRequest" });
-/** Without a generation: the last one that succeeded before the present one. */
+/** Body of the roll-back request. The default generation is the last earlier one that succeeded. */
 export const rollBackRequestSchema = z
   .strictObject({ generation: generation.optional(), ...expected })
   .meta({ id: "RollBackRequest" });
 
-// Workers: what is answered.
+// Worker responses.
 
 export const instanceViewSchema = z
   .object({
-    /** "demo/0" */
+    /** The worker and slot, such as "demo/0". */
     id: z.string(),
     worker: nameSchema,
     slot: slotSchema,
     /**
-     * As the agent reports it, or: `waiting` has no place yet, `placed` was given to an agent that has not reported
-     * it yet, `lost` is on an agent that is not heard of, and moves when that one's lease has ended.
+     * The phase that the agent reports, or one of these:
+     *
+     * - `waiting`: the instance has not been placed yet.
+     * - `placed`: its agent has not reported it yet.
+     * - `lost`: its agent is no longer registered.
      */
     phase: z.enum([...phaseSchema.options, "waiting", "placed", "lost"]),
     ready: z.boolean(),
@@ -111,22 +122,25 @@ export const instanceViewSchema = z
     pid: z.number().int().optional(),
     startedAt: time.optional(),
     restarts: z.number().int(),
-    /** Cores: 0.5 is half a core. */
+    /** CPU usage in cores. 0.5 is half a core. */
     cpuUsed: z.number(),
     memoryBytes: z.number(),
-    /** Of the last process that ended. */
+    /** Exit code of the last process that exited. */
     exitCode: z.number().int().optional(),
     signal: z.string().optional(),
     lastLines,
-    /** During `backoff`: when it starts again. */
+    /** During `backoff`: the time of the next start. */
     restartAt: time.optional(),
-    /** It has ended with 0, and is not to start again. */
+    /** True if the process exited with code 0 and will not be restarted. */
     isDone: z.boolean().optional(),
     /** With phase `failed`: the machine lacked the memory or disk space to start it. */
     lacksResources: z.boolean().optional(),
-    /** From 0 to 1. */
+    /** Progress that the worker has reported, from 0 to 1. */
     progress: z.number().optional(),
-    /** Why it is not ready, in words; empty when all is well. */
+    /**
+     * Free text that explains why the instance is not ready, or gives a warning or its progress. It
+     * may be empty.
+     */
     message: z.string(),
   })
   .meta({ id: "Instance" });
@@ -134,7 +148,7 @@ export const instanceViewSchema = z
 export const runViewSchema = z
   .object({
     slot: slotSchema,
-    /** When the schedule wanted it. */
+    /** When a scheduled run was due. */
     dueAt: time.optional(),
     state: z.enum(["waiting", "running", "succeeded", "failed"]),
     agent: nameSchema.optional(),
@@ -149,29 +163,32 @@ export const runViewSchema = z
   })
   .meta({ id: "Run" });
 
-/** `stopped`: the worker was stopped, or scaled to 0, before it was through. */
+/**
+ * A deployment record with the additional state `stopped`, for a worker that was stopped or scaled
+ * to 0 during the rollout.
+ */
 export const deploymentViewSchema = deploymentRecordSchema.extend({
   state: z.enum([...deploymentRecordSchema.shape.state.options, "stopped"]),
 });
 
 export const workerStatusSchema = z.enum([
-  /** All that are wanted are ready, in the newest generation. */
+  /** All desired instances are ready and have the newest generation. */
   "running",
-  /** On the way there, and nothing is wrong yet. */
+  /** Instances are starting, and no problem has occurred. */
   "starting",
   /** Instances of an older generation are being replaced. */
   "updating",
-  /** Something is wrong: `problems` says what. */
+  /** The worker has a problem, which `problems` describes. */
   "degraded",
   "stopping",
-  /** `portal worker stop`, or a count of 0. */
+  /** The worker was stopped or has a count of 0. */
   "stopped",
-  /** A schedule between two runs. */
+  /** A scheduled worker is between two runs. */
   "scheduled",
-  /** A job that has succeeded, or a service that has ended with 0 and is not to start again. */
+  /** A job has succeeded, or a service has exited with code 0 and will not be restarted. */
   "done",
   "failed",
-  /** Deleted; its last instances are ending. */
+  /** The worker was deleted, and its last instances are stopping. */
   "deleting",
 ]);
 
@@ -180,32 +197,41 @@ export const workerViewSchema = z
     name: nameSchema,
     spec: workerSpecSchema,
     generation,
-    /** Of the worker's record; changes with every change, also of the count. Also the reply's ETag. */
+    /**
+     * Mod revision of the worker's record, also sent as the ETag. Every change increases it,
+     * including scaling.
+     */
     revision: z.number().int(),
     stopped: z.boolean(),
     changedAt: time,
     changedBy: z.string(),
     status: workerStatusSchema,
-    /** How many instances there should be now. */
+    /** Desired number of instances. */
     wanted: z.number().int(),
-    /** How many processes there are, also of older generations. */
+    /** Number of instances that have a process, including those of older generations. */
     running: z.number().int(),
-    /** How many can take work. */
+    /** Number of ready instances. */
     ready: z.number().int(),
     deployment: deploymentViewSchema.optional(),
     instances: z.array(instanceViewSchema),
-    /** Whole sentences, the most important first; empty when all is well. Why a change was taken back is the last. */
+    /**
+     * Sentences that describe the worker's problems, most important first. The reason for a
+     * rollback comes last. Empty if the worker is healthy.
+     */
     problems: z.array(z.string()),
-    /** Of the failure behind `problems`, or of the last run if that has failed. */
+    /** Last log lines of the failure behind `problems`, or of the last run if it failed. */
     lastWords: lastWordsSchema.optional(),
-    /** For jobs and schedules: the newest twenty, newest first. */
+    /** For jobs and schedules: the last 20 runs, newest first. */
     runs: z.array(runViewSchema).optional(),
     /** For a schedule: when the next run is due. */
     nextRunAt: time.optional(),
   })
   .meta({ id: "Worker" });
 
-/** POST /manage/create (201, or 200 when it was there already, just so) and all that changes a worker. */
+/**
+ * Response to requests that create or change a worker. Creation returns 201, or 200 if an identical
+ * worker exists.
+ */
 export const workerReplySchema = workerViewSchema;
 export const workerListSchema = z
   .object({ workers: z.array(workerViewSchema) })
@@ -216,94 +242,105 @@ export const generationViewSchema = z
     generation,
     at: time,
     by: z.string(),
-    /** "created", "changed", "rolled back to 3" ... */
+    /** Free-text description of the change, such as "created", "changed" or "rolled back to 3". */
     reason: z.string(),
-    /** Whether it is what runs now, or is on its way to. */
+    /** Whether this is the generation that is running or being rolled out. */
     isCurrent: z.boolean(),
-    /** What differs from the generation before, as "run.command: [...] -> [...]". */
+    /** Differences from the previous generation, such as "run.command: [...] -> [...]". */
     changes: z.array(z.string()),
     spec: workerSpecSchema,
   })
   .meta({ id: "Generation" });
 
-/** GET /manage/workers/:name/history, newest first. */
+/** Response to GET /manage/workers/:name/history. The newest generation comes first. */
 export const historyViewSchema = z
   .object({ name: nameSchema, generations: z.array(generationViewSchema) })
   .meta({ id: "History" });
 
-/** GET /manage/workers/:name/why: why it is not (yet) as it should be. */
+/**
+ * Response to GET /manage/workers/:name/why. It explains why the worker is not in its desired
+ * state.
+ */
 export const whyViewSchema = z
   .object({
     name: nameSchema,
     status: workerStatusSchema,
-    /** Whole sentences, the most important first. One that says that all is well, if it is. */
+    /** Sentences in order of importance. For a healthy worker, a single sentence says so. */
     reasons: z.array(z.string()),
     lastWords: lastWordsSchema.optional(),
-    /** The last events of this worker, newest first. */
+    /** The worker's most recent events, newest first. */
     events: z.array(eventViewSchema),
   })
   .meta({ id: "Why" });
 
-/** GET /manage/workers/:name/logs: text/plain. */
+/** Query of GET /manage/workers/:name/logs, which responds with text/plain. */
 export const logsQuerySchema = z.strictObject({
-  /** One instance; without it all, each line with its instance in front. */
+  /**
+   * Selects one instance. By default all are shown, and each line is prefixed with its instance.
+   */
   slot: slotSchema.optional(),
-  /** How many of the last lines come first. */
+  /** Number of lines to read from the end of each log. */
   lines: z.coerce.number().int().min(0).max(100_000).default(100),
   follow: z.stringbool().default(false),
-  /** Only what was printed on this machine. */
+  /** Selects only the logs on this agent. */
   agent: nameSchema.optional(),
-  /** For workers with `logs.stderrApart`; without it both. */
+  /** Selects one stream of a worker with `logs.stderrApart`. The default is both. */
   stream: z.enum(["stdout", "stderr"]).optional(),
-  /** Only lines with this text, in whatever letter case: the last `lines` of them in all that is kept. */
+  /**
+   * Searches the whole retained log for this text, ignoring case, and returns the last `lines`
+   * matches.
+   */
   search: z.string().min(1).max(1000).optional(),
-  /** All that is kept instead of the last lines, as a file. */
+  /** Returns the whole retained log as a file attachment. */
   download: z.stringbool().default(false),
 });
 
-/** GET /manage/workers/:name/log-sources: what `slot` and `agent` can ask for. */
+/**
+ * Response to GET /manage/workers/:name/log-sources. It lists the valid values for a log query's
+ * `slot` and `agent`.
+ */
 export const logSourceListSchema = z
   .object({
     sources: z.array(
       z.object({
         slot: slotSchema,
         agent: nameSchema,
-        /** The instance is not there any more. */
+        /** Whether the instance no longer exists. */
         isGone: z.boolean(),
-        /** Its agent is lost: the last lines that the store has are all that can be read. */
+        /** Whether the agent is lost, so that only the last lines in the store can be read. */
         isTailOnly: z.boolean(),
       }),
     ),
   })
   .meta({ id: "LogSourceList" });
 
-/** GET /manage/workers/:name/usage, GET /manage/agents/:name/usage */
+/** Query of GET /manage/workers/:name/usage and GET /manage/agents/:name/usage. */
 export const usageQuerySchema = z.strictObject({ span: z.enum(["hour", "day"]).default("hour") });
 
-/** Columns of equal length, oldest first; null where nothing ran, or nobody measured. */
+/** Usage history as columns of equal length, oldest first. A step without a reading is null. */
 export const usageViewSchema = z
   .object({
     stepMs: z.number(),
     at: z.array(time),
-    /** Cores, the mean of each step. Of a worker: all its instances together. */
+    /** Mean number of cores in each step. For a worker, this is the sum over its instances. */
     cpuUsed: z.array(z.number().nullable()),
-    /** The most of each step. */
+    /** Peak memory in each step. */
     memoryBytes: z.array(z.number().nullable()),
-    /** Agents that did not answer: their part is left out. */
+    /** Agents that did not respond. Their usage is not included. */
     missing: z.array(nameSchema),
   })
   .meta({ id: "Usage" });
 
 // Jobs.
 
-/** A worker that ends: of the kind `job`, or with a schedule. */
+/** A worker that has the kind `job` or a schedule. */
 export const jobViewSchema = z
   .object({
     name: nameSchema,
     status: workerStatusSchema,
     schedule: workerSpecSchema.shape.schedule,
     nextRunAt: time.optional(),
-    /** Newest first. */
+    /** The job's runs, newest first. */
     runs: z.array(runViewSchema),
   })
   .meta({ id: "Job" });
@@ -316,15 +353,15 @@ export const agentViewSchema = agentRecordSchema
   .extend({
     name: nameSchema,
     /**
-     * `draining` still has instances, `drained` has none and gets none, `lost` has gone without giving back its
-     * instances. Only of a lost one all is missing but the name.
+     * A `draining` agent still has instances, and a `drained` agent has none. A `lost` agent
+     * disappeared without releasing its instances, and the fields of its record are absent.
      */
     state: z.enum(["ready", "draining", "drained", "lost"]),
     drain: drainRecordSchema.optional(),
-    /** For a lost one that may live and be refused by the store: what to do. */
+    /** Remedy for a lost agent that may be alive but rejected by the store. */
     advice: z.string().optional(),
     instances: z.array(instanceViewSchema),
-    /** What the instances have asked to be set aside. */
+    /** Total CPU that the agent's instances have reserved, in cores. */
     reservedCpu: z.number(),
     reservedMemoryBytes: z.number(),
   })
@@ -333,14 +370,17 @@ export const agentListSchema = z
   .object({ agents: z.array(agentViewSchema) })
   .meta({ id: "AgentList" });
 
-/** POST /manage/agents/:name/drain. `off` lets it have work again. */
+/** Body of POST /manage/agents/:name/drain. `off` ends the drain. */
 export const drainRequestSchema = z
   .strictObject({ off: z.boolean().default(false), reason: z.string().max(1000).default("") })
   .meta({ id: "DrainRequest" });
 
 // Events, and the stream of all changes.
 
-/** GET /manage/events: without `after` the newest, else those that follow it; in the order of time either way. */
+/**
+ * Query of GET /manage/events. It selects the events that follow `after`, or else the newest ones.
+ * They are returned oldest first.
+ */
 export const eventsQuerySchema = z.strictObject({
   after: z.string().max(100).optional(),
   limit: z.coerce.number().int().min(1).max(1000).default(100),
@@ -352,25 +392,33 @@ export const eventListSchema = z
   .meta({ id: "EventList" });
 
 /**
- * GET /manage/watch: server-sent events whose `event` is the key here and whose `data` is JSON of that shape. Begins
- * with `snapshot`, which replaces all that was known; it comes again whenever the stream has lost its place. A
- * comment every 15 s keeps the connection open. Who reads too slowly is cut off, and gets a snapshot when it is back.
+ * The server-sent events of GET /manage/watch. Each key is an event name, and its schema describes
+ * the JSON in `data`.
+ *
+ * The stream starts with `snapshot`, which replaces all of the client's state. A comment every 15 s
+ * keeps the connection open. A client that reads too slowly is disconnected, and gets a new
+ * snapshot when it reconnects.
  */
 export const watchEventSchemas = {
-  /** `events` are the newest 100, in the order of time. */
+  /** The full state. `events` holds the newest 100 events, oldest first. */
   snapshot: z.object({
     workers: z.array(workerViewSchema),
     agents: z.array(agentViewSchema),
     events: z.array(eventViewSchema),
   }),
-  /** All about one worker or agent, after a change; at most some times a second. */
+  /**
+   * The complete view of a worker that has changed. Updates are sent at most a few times per
+   * second.
+   */
   worker: workerViewSchema,
   "worker-gone": z.object({ name: nameSchema }),
   agent: agentViewSchema,
   "agent-gone": z.object({ name: nameSchema }),
-  /** Something happened. */
+  /** A new scheduler event. */
   event: eventViewSchema,
-  /** Whether the store answers; what was sent before stands meanwhile, but may be old. */
+  /**
+   * Whether the store is reachable. While it is not, the data that was sent earlier may be stale.
+   */
   store: z.object({ connected: z.boolean(), message: z.string() }),
 } as const;
 

@@ -1,4 +1,5 @@
-// Who stands behind a request: the store as that user sees it, so that its permissions hold, and a name for the history.
+// Resolves the caller of an HTTP request. A caller has a store that enforces the user's
+// permissions, and a name for the history.
 
 import { randomUUID } from "node:crypto";
 import type { FastifyRequest } from "fastify";
@@ -11,14 +12,14 @@ import type { Store } from "../store/store.ts";
 import { RequestTokens } from "./session.ts";
 
 export interface Caller extends Author {
-  /** The store's; "" when the request does not say who it is. */
+  /** The caller's auth token for the store. Empty for an anonymous request. */
   readonly token: string;
 }
 
 export interface CallersOptions {
-  /** For requests that do not say who they are: a store of nobody's. */
+  /** Store for anonymous requests. It must carry no credentials. */
   readonly store: Store;
-  /** To act as those who say who they are. Without it they are nobody as well. */
+  /** Client for acting as authenticated callers. Without it, all requests are anonymous. */
   readonly client?: Client | undefined;
 }
 
@@ -29,14 +30,17 @@ interface User {
 }
 
 const maxUsers = 1_000;
-/** In records. A store without users checks no name. */
+/**
+ * Maximum length of a caller's name in records. With authentication off, the store does not
+ * validate names.
+ */
 const maxNameLength = 1_000;
 
 export class Callers {
   readonly #options: CallersOptions;
   readonly #clock: Clock;
   readonly #tokens: RequestTokens | undefined;
-  /** By token. A client that acts as somebody is a few objects; the connection is shared. */
+  /** LRU cache of users by token. Each is only a few objects, because all share one connection. */
   readonly #users = new Map<string, User>();
   readonly #nobody: User;
 
@@ -47,17 +51,20 @@ export class Callers {
     this.#nobody = this.#user(options.store);
   }
 
-  /** Rejects with the store's PortalError when a password is wrong. */
+  /**
+   * Returns the request's caller. Rejects with the store's PortalError if the password is wrong.
+   */
   async of(request: FastifyRequest): Promise<Caller> {
     const given = (await this.#tokens?.of(request.headers, request.ip)) ?? "";
-    // It is kept, and a part of a string keeps the whole: up to a mebibyte of cookies.
+    // Copy the token before caching it. A substring would retain the whole header, which can be a
+    // mebibyte of cookies.
     const token = Buffer.from(given).toString();
     const by = nameOf(request.headers.authorization) ?? request.ip;
     const { store, events } = this.#userOf(token);
     return { token, by, store, events, now: () => this.#clock.wallNow() };
   }
 
-  /** The store does not know who sent the request, or not any more. */
+  /** Drops the request's cached token after the store has rejected it. */
   forget(request: FastifyRequest): void {
     this.#tokens?.forget(request.headers);
   }
@@ -66,7 +73,7 @@ export class Callers {
     const { client } = this.#options;
     if (token === "" || !client) return this.#nobody;
     const known = this.#users.get(token);
-    // The one that was used last is the last to go.
+    // Reinsert the entry to mark it as most recently used.
     this.#users.delete(token);
     const user = known ?? this.#signedIn(client.as(token));
     this.#users.set(token, user);
@@ -90,7 +97,10 @@ export class Callers {
   }
 }
 
-/** Of Basic; the store has checked it before anything is written. */
+/**
+ * Returns the user name from a Basic header. The store verifies the credentials before anything is
+ * written.
+ */
 function nameOf(authorization = ""): string | undefined {
   const credentials = /^basic (\S+)$/i.exec(authorization)?.[1];
   if (credentials === undefined) return undefined;

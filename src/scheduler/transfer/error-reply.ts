@@ -1,4 +1,4 @@
-// Every failure as status and JSON: a code to branch on, what is wrong, and what to do about it.
+// Converts any error into an HTTP status and a JSON body with a code, a message and a hint.
 
 import type { FastifyError } from "fastify";
 import { ControlError, type ControlErrorCode } from "../control/control-error.ts";
@@ -20,7 +20,7 @@ const statuses: Readonly<Record<ControlErrorCode, number>> = {
 export interface FailedReply {
   readonly status: number;
   readonly body: ErrorReply;
-  /** Nobody expected it: it belongs into the log. */
+  /** True for an unexpected error, which the caller should log. */
   readonly isBug: boolean;
 }
 
@@ -44,7 +44,7 @@ export function errorReply(failure: unknown): FailedReply {
   return { status: 500, body, isBug: true };
 }
 
-/** What fastify refuses by itself. */
+/** Describes a request that fastify rejected before it reached a route. */
 function requestTrouble(code: string, message: string): ErrorReply {
   switch (code) {
     case "FST_ERR_CTP_BODY_TOO_LARGE":

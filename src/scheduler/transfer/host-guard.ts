@@ -1,6 +1,7 @@
-// Anybody can point a name of theirs at this machine and have a browser's page read from it (DNS rebinding). So a name
-// that is neither an address, nor this machine's own, nor one that was given is good only for who has signed in: a page
-// can make up a token, but not one that the store takes.
+// Protects against DNS rebinding, in which an attacker points a domain at this machine so that a
+// web page can read from it. The Host header must be an IP address, this machine's name or a
+// configured name. Other hosts are allowed only with credentials that the store verifies, which a
+// page cannot forge.
 
 import { hostname } from "node:os";
 import type { Client } from "../../client/client.ts";
@@ -8,9 +9,12 @@ import { hasReason } from "../../client/errors.ts";
 import { hasCredentials, type Refusal, type RequestHead } from "./session.ts";
 
 export interface HostGuardOptions {
-  /** Names under which it is opened, beside addresses and the machine's own. */
+  /** Host names to accept in addition to IP addresses and the machine's own name. */
   readonly hosts?: readonly string[];
-  /** Of the store that looks at the tokens. Without it nobody does, and none helps. */
+  /**
+   * Client of the store that verifies tokens. Without it, credentials never make an unknown host
+   * acceptable.
+   */
   readonly client?: { readonly auth: Pick<Client["auth"], "status"> } | undefined;
 }
 
@@ -26,7 +30,10 @@ export class HostGuard {
     this.#client = client;
   }
 
-  /** Undefined when the request may pass. Rejects with the store's PortalError when it does not answer. */
+  /**
+   * Returns the rejection, or undefined if the request is allowed. Rejects with a PortalError if
+   * the store does not respond.
+   */
   async refuse({ headers }: RequestHead): Promise<Refusal | undefined> {
     const host = headers.host ?? "";
     if (this.#isOwnName(host)) return undefined;
@@ -45,7 +52,7 @@ export class HostGuard {
     return name === "localhost" || name.endsWith(".localhost") || this.#names.has(name);
   }
 
-  /** A store without users takes every token. */
+  /** Whether authentication is on. If it is off, the store accepts any token. */
   async #looksAtTokens(): Promise<boolean> {
     if (this.#client === undefined) return false;
     const now = performance.now();

@@ -1,4 +1,4 @@
-// /manage/workers/:name/logs: text that is passed on as it comes, and no faster than it is read.
+// The log routes of a worker. Log text is streamed to the client with backpressure.
 
 import { Readable } from "node:stream";
 import { findLogs, logSourceList, readLogSources } from "../control/log-sources.ts";
@@ -38,12 +38,13 @@ export function logRoute(server: TransferServer, { callers }: RouteContext): voi
         all,
         signal: left.signal,
       });
-      // An agent that does not answer is told with a status, so the first piece comes before the headers.
+      // Read the first chunk before sending the headers, so that an unresponsive agent results in
+      // an error status.
       const first = await logs.next();
       const file = [name, query.slot, query.stream].filter(Boolean).join("-");
       if (all) reply.header("content-disposition", `attachment; filename="${file}.log"`);
       reply.type("text/plain; charset=utf-8").header("x-content-type-options", "nosniff");
-      // A quiet log may have no line for hours.
+      // Send the headers now, because an idle log may produce no output for hours.
       if (query.follow) reply.raw.once("pipe", () => reply.raw.flushHeaders());
       return reply.send(Readable.from(withFirst(first, logs), { objectMode: false }));
     },

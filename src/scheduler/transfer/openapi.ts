@@ -1,4 +1,5 @@
-// The OpenAPI document, made of the same schemas that check requests: what has an id is a component, and referred to.
+// Generates the OpenAPI document from the schemas that validate requests. A schema with an id
+// becomes a referenced component.
 
 import type { FastifyDynamicSwaggerOptions } from "@fastify/swagger";
 import { z } from "zod";
@@ -8,7 +9,7 @@ type Json = Readonly<Record<string, unknown>>;
 
 const componentsPath = "#/components/schemas/";
 
-/** For @fastify/swagger, which gathers the routes. */
+/** Options for @fastify/swagger, which collects the routes. */
 export const documentOptions: FastifyDynamicSwaggerOptions = {
   openapi: {
     openapi: "3.1.0",
@@ -30,7 +31,7 @@ export const documentOptions: FastifyDynamicSwaggerOptions = {
         password: { type: "http", scheme: "basic" },
       },
     },
-    // Any of them, or none where the store has no users.
+    // Any one scheme is sufficient. None is needed if authentication is off.
     security: [{}, { session: [] }, { token: [] }, { password: [] }],
   },
   transform: ({ schema, url }) => {
@@ -63,14 +64,17 @@ function documented(value: unknown, io: "input" | "output"): unknown {
   return value instanceof z.ZodType ? jsonSchema(value, io) : value;
 }
 
-/** Requests as people write them, replies as they are sent: with all defaults. */
+/**
+ * Converts a schema to JSON Schema. Fields with defaults are optional for "input" and required for
+ * "output".
+ */
 function jsonSchema(schema: z.ZodType, io: "input" | "output"): Json {
   const id = schema.meta()?.id;
   if (typeof id === "string") return { $ref: `${componentsPath}${id}` };
   return withoutDialect(z.toJSONSchema(schema, { io, unrepresentable: "any" }));
 }
 
-/** All schemas with an id, by it. */
+/** Returns the JSON Schema of every schema that has an id, keyed by that id. */
 function components(schemas: Readonly<Record<string, unknown>>): Record<string, Json> {
   const registries = { input: z.registry<{ id: string }>(), output: z.registry<{ id: string }>() };
   for (const schema of Object.values(schemas)) {

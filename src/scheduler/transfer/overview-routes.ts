@@ -1,4 +1,4 @@
-// /manage/jobs, /manage/agents and /manage/events.
+// The routes under /manage/jobs, /manage/agents and /manage/events.
 
 import { ControlError } from "../control/control-error.ts";
 import { drainAgent } from "../control/drain-agent.ts";

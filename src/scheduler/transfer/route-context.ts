@@ -1,4 +1,4 @@
-// What all routes of Transfer have in common.
+// Types and helpers that all of Transfer's routes share.
 
 import type {
   FastifyBaseLogger,
@@ -32,12 +32,15 @@ export const namedParams = z.strictObject({ name: nameSchema });
 
 export const errorReplies = { "4xx": errorReplySchema, "5xx": errorReplySchema };
 
-/** `response` of a route: what it answers when all is well, and the shape of all errors. */
+/**
+ * Builds a route's `response` option from the schema of its successful response and the common
+ * error schema.
+ */
 export function replies<Reply extends z.ZodType>(reply: Reply, status = 200) {
   return { [status]: reply, ...errorReplies };
 }
 
-/** For what is no JSON. */
+/** Builds the `response` option of a route that does not return JSON. */
 export function textReply(type: string, description: string) {
   return {
     ...errorReplies,

@@ -1,4 +1,4 @@
-// Transfer on a real member: permissions, the stream of changes, and logs.
+// Tests Transfer's permissions, change stream and logs against a real member.
 
 import fastify, { type FastifyInstance } from "fastify";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";

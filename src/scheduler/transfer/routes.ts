@@ -1,5 +1,5 @@
-// The REST calls of Transfer as a fastify plugin. It keeps nothing that matters: all is in the store, so any number of
-// Transfers serve the same, and any may end at any time.
+// Transfer's REST API, as a fastify plugin. All state is in the store, so Transfers are
+// interchangeable and any of them may exit at any time.
 
 import swagger from "@fastify/swagger";
 import type { FastifyInstance } from "fastify";
@@ -22,17 +22,26 @@ import { workerRoutes } from "./worker-routes.ts";
 import { plainSerializer, type ZodTypes, zodValidator } from "./zod-schemas.ts";
 
 export interface TransferOptions {
-  /** For requests that do not say who they are: nobody's, so that the store refuses them when it asks for users. */
+  /**
+   * Store for anonymous requests. It must carry no credentials, so that these requests fail once
+   * authentication is on.
+   */
   readonly store: Store;
-  /** To act as those who send a token, or a name and a password. Closing it is the caller's. */
+  /**
+   * Client for acting as callers that send a token or a password. The owner remains responsible for
+   * closing it.
+   */
   readonly client?: Client;
-  /** Names, beside this machine's own, by which it is reached: others are good only for who has signed in. */
+  /**
+   * Host names to accept in addition to the machine's own. Requests for other names must be
+   * authenticated.
+   */
   readonly hosts?: readonly string[];
   readonly clock?: Clock;
   readonly log?: Logger;
 }
 
-/** For `server.register(transferRoutes, options)`. */
+/** The fastify plugin. Use it as `server.register(transferRoutes, options)`. */
 export async function transferRoutes(
   parent: FastifyInstance,
   options: TransferOptions,
@@ -72,7 +81,10 @@ export async function transferRoutes(
   server.get("/openapi.json", { schema: { hide: true } }, async () => server.swagger());
 }
 
-/** `curl -X POST -H "Content-Type: application/json"` without a body means one without fields. */
+/**
+ * Treats an empty JSON body as an object without fields, as sent by `curl -X POST -H "Content-Type:
+ * application/json"`.
+ */
 function acceptEmptyJson(server: TransferServer): void {
   const parse = server.getDefaultJsonParser("error", "error");
   server.addContentTypeParser("application/json", { parseAs: "string" }, (request, body, done) => {

@@ -29,7 +29,7 @@ test("a token comes from the cookie, from Bearer, or from a name and a password,
   const ofBasic = await tokens.of(basic("root:secret"));
   expect(await tokens.of(basic("root:secret"))).toBe(ofBasic);
   await expect(tokens.of(basic("root:wrong"))).rejects.toMatchObject({ reason: "authFailed" });
-  // The store has refused the token that was kept: it does not know it any more.
+  // Simulate that the store has rejected the cached token.
   tokens.forget(basic("root:secret"));
   expect(await tokens.of(basic("root:secret"))).not.toBe(ofBasic);
 
@@ -78,7 +78,7 @@ test("a name that anybody may have pointed here is good only with a token that s
   expect(await ask("evil.example:2377")).toBe("unknown-host");
   expect(await ask("evil.example", { cookie: "portal-session=abc.1" })).toBeUndefined();
 
-  // A store without users takes any token: the page of evil.example has made these up.
+  // With authentication off the store accepts any token, so a malicious page could forge these.
   enabled = false;
   for (const askOpen of [asker({ auth }), asker()]) {
     expect(await askOpen("evil.example", { authorization: "Bearer x" })).toBe("unknown-host");

@@ -1,6 +1,6 @@
-// Who a request over HTTP acts as, and whether it may be a page's of somebody else. A session is the store's own token,
-// in a cookie that no script can read, so that every Transfer serves every session and none keeps any. Scripts send
-// `Authorization: Bearer TOKEN`, or Basic with a name and a password.
+// Authenticates HTTP requests and rejects cross-site changes. A session is the store's own token in
+// an HttpOnly cookie, so every Transfer can serve every session without keeping state. Scripts send
+// `Authorization: Bearer TOKEN` or Basic credentials.
 
 import { createHash } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
@@ -9,11 +9,14 @@ import { SignIns } from "./sign-ins.ts";
 
 const COOKIE = "portal-session";
 const TOKEN = /^[\x21\x23-\x2b\x2d-\x3a\x3c-\x5b\x5d-\x7e]{1,4096}$/;
-/** etcd forgets a simple token that nobody has used for 5 minutes. */
+/**
+ * How long a token for Basic credentials is cached. etcd expires a simple token after 5 minutes
+ * without use.
+ */
 const basicKeptMs = 60_000;
 const maxBasicKept = 1_000;
 
-/** The reply's status, and what its body says. */
+/** The status and body fields of a rejected request. */
 export interface Refusal {
   readonly status: 403 | 415 | 421;
   readonly code: string;
@@ -21,13 +24,16 @@ export interface Refusal {
   readonly hint: string;
 }
 
-/** The part of a request that is looked at here; fastify's and Node's have it. */
+/** The request fields that these checks need. Both fastify's and Node's requests have them. */
 export interface RequestHead {
   readonly method: string;
   readonly headers: IncomingHttpHeaders;
 }
 
-/** Finds the token of each request. One for a server; keeps what Basic has signed in for a minute. */
+/**
+ * Resolves the auth token of each request, and caches tokens for Basic credentials for a minute.
+ * Use one instance per server.
+ */
 export class RequestTokens {
   readonly #client: Client;
   readonly #signIns = new SignIns();
@@ -38,9 +44,9 @@ export class RequestTokens {
   }
 
   /**
-   * For `CallOptions.token` or `client.as`. "" when the request does not say who it is: good for a store without
-   * authentication. Rejects with the store's PortalError when name or password of a Basic header are wrong. `sender`: the
-   * address from which it comes.
+   * Returns the request's token for `CallOptions.token` or `client.as`, or "" for an anonymous
+   * request. Rejects with the store's PortalError if Basic credentials are wrong. `sender` is the
+   * client's address.
    */
   async of(headers: IncomingHttpHeaders, sender = ""): Promise<string> {
     const [scheme, credentials] = headers.authorization?.split(" ", 2) ?? [];
@@ -51,13 +57,16 @@ export class RequestTokens {
     return tokenInCookie(headers.cookie);
   }
 
-  /** The store has refused the token of a request: it may have been started anew. The next one signs in again. */
+  /**
+   * Drops a cached token that the store has rejected, for example after a restart. The next request
+   * authenticates again.
+   */
   forget({ authorization = "" }: IncomingHttpHeaders): void {
     const [, credentials] = authorization.split(" ", 2);
     if (credentials !== undefined) this.#basic.delete(idOf(credentials));
   }
 
-  /** As the function of that name, in the sender's turn. */
+  /** Authenticates a user after the earlier attempts from the same address have finished. */
   signIn(sender: string, name: string, password: string): Promise<string> {
     return this.#signIns.run(sender, () => signIn(this.#client, name, password));
   }
@@ -80,7 +89,10 @@ function idOf(credentials: string): string {
   return createHash("sha256").update(credentials).digest("base64");
 }
 
-/** The store's token for a name and a password; "" when it has no authentication. Rejects with its PortalError. */
+/**
+ * Returns the store's token for the credentials, or "" if authentication is off. Rejects with the
+ * store's PortalError.
+ */
 export async function signIn(client: Client, name: string, password: string): Promise<string> {
   try {
     return await client.auth.authenticate(name, password);
@@ -90,13 +102,13 @@ export async function signIn(client: Client, name: string, password: string): Pr
   }
 }
 
-/** The Set-Cookie header that begins a session; with "" as its token the one that ends it. */
+/** Returns the Set-Cookie header that starts a session, or that ends it if `token` is empty. */
 export function sessionCookie(token: string, isSecure: boolean): string {
   const end = token === "" ? "; Max-Age=0" : "";
   return `${COOKIE}=${token}; Path=/; HttpOnly; SameSite=Strict${isSecure ? "; Secure" : ""}${end}`;
 }
 
-/** Whether it says who it is; not whether that is true. */
+/** Whether the request carries credentials. They are not verified here. */
 export function hasCredentials(headers: IncomingHttpHeaders): boolean {
   return headers.authorization !== undefined || tokenInCookie(headers.cookie) !== "";
 }
@@ -110,8 +122,8 @@ function tokenInCookie(header = ""): string {
 }
 
 /**
- * Why a change is refused before anything looks at it; undefined when it may pass. No page of another origin can ask
- * for one.
+ * Protects against cross-site request forgery. Returns the rejection for a change that comes from
+ * another origin or is not JSON, and undefined otherwise.
  */
 export function refuseForeignChange(request: RequestHead): Refusal | undefined {
   const { method, headers } = request;

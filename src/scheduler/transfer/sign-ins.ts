@@ -1,6 +1,7 @@
-// Passwords on their way to the store. It takes long to compare one, and lets those who come from one address wait for
-// each other: all who sign in here are one address to it. So here, too, one at a time of each address is passed on, and a
-// flood of guesses keeps nobody out but who sends it.
+// Queues sign-ins by client address. Checking a password is slow, and the store serializes the
+// attempts of each address. To the store, all of Transfer's clients share one address. Transfer
+// therefore forwards one attempt per client at a time, so that a flood of guesses delays only its
+// sender.
 
 const maxWaiting = 100;
 
@@ -12,7 +13,7 @@ interface Line {
 export class SignIns {
   readonly #lines = new Map<string, Line>();
 
-  /** Resolves as `signIn` does, once it had its turn. */
+  /** Calls `signIn` after the sender's earlier attempts have finished, and returns its result. */
   async run(sender: string, signIn: () => Promise<string>): Promise<string> {
     const line = this.#lines.get(sender) ?? { waiting: 0, last: Promise.resolve() };
     if (line.waiting >= maxWaiting) {
@@ -22,7 +23,7 @@ export class SignIns {
     line.waiting++;
     this.#lines.set(sender, line);
     const turn = line.last.then(signIn);
-    // A refusal is told to who signs in, not to the next in line.
+    // A failure goes to its own caller, and must not fail the next attempt in the queue.
     line.last = turn.catch(() => undefined);
     try {
       return await turn;

@@ -1,4 +1,5 @@
-// /manage/workers/:name/usage and /manage/agents/:name/usage: processor and memory over time.
+// The routes /manage/workers/:name/usage and /manage/agents/:name/usage, which return CPU and
+// memory history.
 
 import { readAgentUsage, readWorkerUsage } from "../control/read-usage.ts";
 import { usageQuerySchema, usageViewSchema } from "./api.ts";

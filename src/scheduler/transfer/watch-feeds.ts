@@ -1,5 +1,6 @@
-// One live view of the store for all who watch with the same permissions: each change is put into words once, and sent
-// to all of them. Nothing is kept for those that read slowly but what their connection holds.
+// Shares one live view of the store among all watchers with the same token. Each change is
+// serialized once and sent to all of them. Nothing is buffered for a slow reader beyond its
+// connection's own buffer.
 
 import { LiveView } from "../../client/watch/live-view.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
@@ -18,7 +19,7 @@ export interface FeedReader {
 }
 
 const flushMs = 300;
-/** Putting changes into words takes this part of the time at most. */
+/** Largest fraction of the time that is spent on serializing changes. */
 const share = 0.1;
 const lookMs = 1_000;
 const heartbeatMs = 15_000;
@@ -36,7 +37,10 @@ export class WatchFeeds {
     return [...this.#feeds.values()].reduce((sum, { readers }) => sum + readers.size, 0);
   }
 
-  /** Sends a snapshot as soon as there is one, then what changes. Returns what ends it. */
+  /**
+   * Sends the reader a snapshot as soon as one is available, and then all changes. Returns a
+   * function that unsubscribes.
+   */
   add(token: string, store: Store, reader: FeedReader): () => void {
     const feed = this.#feeds.get(token) ?? new WatchFeed(store, this.#clock);
     this.#feeds.set(token, feed);
@@ -63,7 +67,7 @@ class WatchFeed {
   readonly #picture = new Picture();
   readonly #workers = new Set<string>();
   readonly #agents = new Set<string>();
-  /** An agent came or went: many may be waiting for that. */
+  /** True if an agent has joined or left, which can change the view of every worker. */
   #concernsAll = false;
   #events: EventView[] = [];
   #isReady = false;
@@ -162,12 +166,12 @@ class WatchFeed {
     this.#pauseMs = Math.max(flushMs, (this.#flushedAt - startedAt) / share);
   }
 
-  /** Whether the store is there, and a word now and then when nothing happens. */
+  /** Reports changes in the store's reachability, and sends periodic heartbeats. */
   #look(): void {
     this.#lookTimer = this.#clock.setTimer(lookMs, () => this.#look(), { unref: true });
     const { failure } = this.#view;
     if (isRefusal(failure)) {
-      // The session has ended: whoever comes back is told so.
+      // The token is no longer valid. Clients get the error status when they reconnect.
       for (const reader of this.readers) reader.end();
       return;
     }

@@ -1,18 +1,21 @@
-// /manage/watch: server-sent events of all that changes, for pages and for whoever wants to follow.
+// The route /manage/watch, which streams all changes as server-sent events.
 
 import { ControlError } from "../control/control-error.ts";
 import { prefixes } from "../model/keys.ts";
 import { type RouteContext, type TransferServer, textReply } from "./route-context.ts";
 
 const maxReaders = 1_000;
-/** A reader with more than this before him is cut off, and starts anew with a snapshot. */
+/**
+ * A reader with more unread output than this is disconnected. It gets a new snapshot when it
+ * reconnects.
+ */
 const maxUnreadBytes = 8 * 1024 * 1024;
 
 export function watchRoute(server: TransferServer, { callers, feeds }: RouteContext): void {
   server.get(
     "/manage/watch",
     {
-      // Nobody would read what a HEAD request begins, nor end it.
+      // A HEAD request would open a stream that is never read or closed.
       exposeHeadRoute: false,
       schema: {
         tags: ["events"],
@@ -25,7 +28,7 @@ export function watchRoute(server: TransferServer, { callers, feeds }: RouteCont
     },
     async (request, reply) => {
       const { store, token } = await callers.of(request);
-      // Who may not read is told with a status.
+      // Check permissions first, while an error can still be sent as an HTTP status.
       await store.read([prefixes.drains]);
       if (feeds.readers >= maxReaders) {
         throw new ControlError("too-many", `${maxReaders} readers watch this Transfer already`);
@@ -49,7 +52,7 @@ export function watchRoute(server: TransferServer, { callers, feeds }: RouteCont
         end: () => raw.end(),
       });
       raw.on("close", remove);
-      // He may have left while the store was asked, and is not told of a second time.
+      // If the client disconnected during the permission check, the close event has already fired.
       if (raw.destroyed) remove();
       raw.on("error", () => raw.destroy());
     },

@@ -1,4 +1,4 @@
-// /manage/create and /manage/workers: what is wanted, and how it fares.
+// The routes /manage/create and /manage/workers, which change workers and report their status.
 
 import type { FastifyReply, FastifyRequest } from "fastify";
 import { ControlError } from "../control/control-error.ts";
@@ -247,7 +247,10 @@ export function workerRoutes(server: TransferServer, context: RouteContext): voi
   );
 }
 
-/** The revision that the caller has seen, if he says so: in the body, or as an ETag. */
+/**
+ * Returns the revision that the caller expects, from the body or the If-Match header, if it gave
+ * one.
+ */
 function expected(request: FastifyRequest, inBody?: number): number | undefined {
   const tag = request.headers["if-match"];
   if (inBody !== undefined || tag === undefined || tag === "*") return inBody;

@@ -1,4 +1,5 @@
-// Lets fastify check requests with zod and write replies as they are: the views are typed, so nothing checks them again.
+// Connects zod to fastify for request validation. Responses are not validated at runtime, because
+// the views are statically typed.
 
 import type { FastifySchemaCompiler, FastifyTypeProvider } from "fastify";
 import type { FastifySerializerCompiler } from "fastify/types/schema.js";
@@ -20,7 +21,7 @@ export const zodValidator: FastifySchemaCompiler<z.ZodType> =
   ({ schema, httpPart }) =>
   (data) => {
     try {
-      // A body that is missing is one without fields.
+      // Treat a missing body as an empty object.
       return { value: check(schema, data ?? {}, parts[httpPart ?? ""] ?? "The request") };
     } catch (error) {
       return { error: error as Error };

@@ -1,10 +1,10 @@
-// One machine as people see it: what it has and uses, what it runs, and whether it takes more.
+// Builds the API view of an agent: its capacity, usage, instances and drain state.
 
 import { agentOf, type Picture } from "../planner/picture.ts";
 import type { AgentView } from "../transfer/api.ts";
 import { adviceForLost, bySlot, instanceView } from "./instance-view.ts";
 
-/** All that report, and those that are lost while they still have instances; by name. */
+/** Returns the registered agents and the lost agents that still have instances, sorted by name. */
 export function agentViews(picture: Picture): AgentView[] {
   const parts = new Map<
     string,

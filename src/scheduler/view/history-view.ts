@@ -1,4 +1,4 @@
-// What a worker ran before, and what changed from one generation to the next.
+// Builds a worker's history: its generations and the differences between them.
 
 import { isDeepStrictEqual } from "node:util";
 import { keys, prefixes } from "../model/keys.ts";
@@ -10,7 +10,7 @@ import type { EventView, GenerationView, HistoryView } from "../transfer/api.ts"
 const maxChanges = 20;
 const maxText = 200;
 
-/** Undefined when there is no such worker. */
+/** Returns the worker's history, or undefined if the worker does not exist. */
 export async function readHistory(store: Store, name: string): Promise<HistoryView | undefined> {
   const { entries } = await store.read([keys.worker(name), `${prefixes.revisions}${name}/`]);
   if (!entries.some(({ key }) => key === keys.worker(name))) return undefined;
@@ -30,7 +30,10 @@ export async function readHistory(store: Store, name: string): Promise<HistoryVi
   return { name, generations: generations.reverse() };
 }
 
-/** "run.command: ["node","a.js"] -> ["node","b.js"]", for each field that differs. */
+/**
+ * Returns one line for each field that differs, such as `run.command: ["node","a.js"] ->
+ * ["node","b.js"]`.
+ */
 export function differences(before: unknown, after: unknown, path: string): string[] {
   if (isDeepStrictEqual(before, after)) return [];
   if (!isPlain(before) || !isPlain(after)) return [`${path}: ${text(before)} -> ${text(after)}`];

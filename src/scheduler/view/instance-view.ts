@@ -1,4 +1,4 @@
-// One instance as people see it: what its agent reports, or why there is no report.
+// Builds the API view of an instance from its agent's report, or explains why there is no report.
 
 import { instanceId } from "../model/names.ts";
 import type { Exit } from "../planner/exits.ts";
@@ -10,7 +10,8 @@ export function instanceView(picture: Picture, placed: Placed): InstanceView {
   const agent = agentOf(placed);
   const base = { id: instanceId(worker, slot), worker, slot, agent };
   const isLost = !picture.agents.has(agent);
-  // Of an agent that has it no more, a state may stay for a moment.
+  // The state from a previous agent can linger briefly, so check that the report is from the slot's
+  // owner.
   if (state?.agent === agent && !isLost) return { ...base, ...state, worker, slot };
   const advice = isLost ? adviceForLost(picture, agent) : undefined;
   return {
@@ -27,13 +28,16 @@ export function instanceView(picture: Picture, placed: Placed): InstanceView {
   };
 }
 
-/** An agent that the store refuses may live, and so may what it runs. Only the agent knows: here is what to look at. */
+/**
+ * Returns advice for a lost agent that may be alive but rejected by the store. Only the agent's own
+ * log can confirm that.
+ */
 export function adviceForLost({ accesses, agents }: Picture, agent: string): string | undefined {
   const user = accesses.get(agent)?.value.user;
   if (user === "") {
     return "If the store has users by now it refuses that agent, and its workers run on: start the agent again with --user";
   }
-  // Where others are heard that came as the same, it is not that.
+  // If another agent with the same user is registered, the store is not rejecting that user.
   if (
     user === undefined ||
     [...agents.keys()].some((other) => accesses.get(other)?.value.user === user)
@@ -43,7 +47,7 @@ export function adviceForLost({ accesses, agents }: Picture, agent: string): str
   return `If that agent lives, the store may refuse it (${user}): see what it says`;
 }
 
-/** One that nobody has yet. */
+/** Returns the view of an instance that has not been placed yet. */
 export function waitingInstance(worker: string, slot: string, message: string): InstanceView {
   return {
     id: instanceId(worker, slot),
@@ -69,7 +73,7 @@ export function exitedInstance(worker: string, exit: Exit): InstanceView {
   };
 }
 
-/** "demo/2" before "demo/10". */
+/** Compares slots numerically, so that "2" sorts before "10". */
 export function bySlot(a: { readonly slot: string }, b: { readonly slot: string }): number {
   return a.slot.length - b.slot.length || (a.slot < b.slot ? -1 : a.slot > b.slot ? 1 : 0);
 }

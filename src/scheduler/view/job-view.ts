@@ -1,4 +1,4 @@
-// Workers that end, each with all its runs that the store knows.
+// Builds the API views of jobs and scheduled workers, each with all its stored runs.
 
 import type { Picture } from "../planner/picture.ts";
 import type { JobView } from "../transfer/api.ts";

@@ -1,9 +1,12 @@
-// When a schedule is due.
+// Computes when a schedule is next due.
 
 import { Cron } from "croner";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 
-/** The next time after `now`, in milliseconds since 1970. Throws a TypeError when the schedule makes no sense. */
+/**
+ * Returns the first due time after `now`, in milliseconds since the Unix epoch. Throws if the
+ * schedule is invalid.
+ */
 export function nextRunAt(
   schedule: NonNullable<WorkerSpec["schedule"]>,
   now: number,

@@ -1,4 +1,4 @@
-// The whole picture, as of one revision.
+// Reads the whole cluster state at one revision.
 
 import { type Picture, pictureOf, picturePrefixes } from "../planner/picture.ts";
 import type { Store } from "../store/store.ts";

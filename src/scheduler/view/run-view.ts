@@ -1,9 +1,9 @@
-// The runs of a job or a schedule: those under way, and how the others have ended.
+// Builds the API views of the active and finished runs of a job or schedule.
 
 import type { ResultRecord } from "../model/records.ts";
 import type { InstanceView, RunView } from "../transfer/api.ts";
 
-/** Newest first. */
+/** Returns the runs, newest first. */
 export function runViews(
   instances: readonly InstanceView[],
   results: Iterable<ResultRecord>,
@@ -57,12 +57,15 @@ function dueAt(slot: string): { readonly dueAt?: number } {
   return seconds === undefined ? {} : { dueAt: Number(seconds) * 1000 };
 }
 
-/** What is still to come or under way comes first. */
+/**
+ * Returns the time to sort a run by. A run that has not started yet and has no due time sorts as
+ * the newest.
+ */
 function timeOf({ dueAt: due, startedAt, endedAt }: RunView): number {
   return endedAt ?? due ?? startedAt ?? Number.MAX_SAFE_INTEGER;
 }
 
-/** Without the fields that are undefined: JSON has none of them. */
+/** Removes the fields whose value is undefined. */
 function defined<Fields extends object>(
   fields: Fields,
 ): { [Name in keyof Fields]?: NonNullable<Fields[Name]> } {

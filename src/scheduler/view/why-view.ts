@@ -1,4 +1,5 @@
-// Why a worker is not as it should be: what the planner and the agents say about it, and what happened last.
+// Explains why a worker is not in its desired state, from the planner's reasons, the agents'
+// reports and recent events.
 
 import { prefixes } from "../model/keys.ts";
 import { type Picture, pictureOf, picturePrefixes } from "../planner/picture.ts";
@@ -10,7 +11,7 @@ import { workerView } from "./worker-view.ts";
 
 const eventsShown = 20;
 
-/** Undefined when there is no such worker. */
+/** Returns the explanation, or undefined if the worker does not exist. */
 export async function readWhy(
   store: Store,
   name: string,
@@ -37,7 +38,7 @@ export async function readWhy(
 
 /** Explains the worker's state in whole sentences, the most important first. */
 export function whyReasons(picture: Picture, view: WorkerView, now: Now): string[] {
-  // Without any agent there is one thing to do, and no need to go into each instance.
+  // Without agents, the only remedy is to start one, so skip the details of each instance.
   const explained = picture.agents.size === 0 ? view.problems : explain(picture, view.name, now);
   return explained.length > 0 ? explained : reasonsOf(view);
 }

@@ -24,7 +24,7 @@ function worker(fields: object = {}, record: object = {}): Entry {
   return entry(keys.worker("demo"), { spec, generation: 2, stopped: false, ...by, ...record });
 }
 
-/** Claim, order and state of one instance. */
+/** Returns the claim, order and state of one instance. */
 function instance(slot: string, state: object, generation = 2): Entry[] {
   const spec = workerSpecSchema.parse({ name: "demo", run: { shell: "x" } });
   const about = { worker: "demo", slot, generation };

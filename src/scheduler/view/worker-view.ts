@@ -1,4 +1,4 @@
-// One worker as people see it: how many instances should be there, which are, and what is wrong, in words.
+// Builds the API view of a worker: its desired and actual instances, its status and its problems.
 
 import { instanceId } from "../model/names.ts";
 import {
@@ -20,22 +20,26 @@ import { bySlot, exitedInstance, instanceView, waitingInstance } from "./instanc
 import { nextRunAt } from "./next-run.ts";
 import { runViews } from "./run-view.ts";
 
-/** So many that have no place yet are listed one by one; `wanted` counts them all. */
+/** Maximum number of unplaced instances that are listed. `wanted` still counts all of them. */
 const waitingShown = 100;
 const runsShown = 20;
 
-/** Undefined when there is no such worker, nor anything left of one. */
+/**
+ * Returns the worker's view, or undefined if neither the worker nor any of its instances exists.
+ */
 export function workerView(picture: Picture, name: string, now: number): WorkerView | undefined {
   return workerViews(picture, now, [name])[0];
 }
 
-/** Those there are, by name, with those that are just ending after their deletion. */
+/**
+ * Returns the views sorted by name, including deleted workers whose instances are still stopping.
+ */
 export function workerViews(
   picture: Picture,
   now: number,
   names: Iterable<string> = picture.workers.keys(),
 ): WorkerView[] {
-  // One plan serves all, and none is needed while nothing waits.
+  // Plan lazily and at most once, because the plan is only needed to explain unplaced instances.
   let planned: Plan | undefined;
   return [...names].sort().flatMap((name) => {
     const reasons = () => {
@@ -100,7 +104,8 @@ function viewOf(
   const status = statusOf(picture, worker, record, view);
   const lastWords =
     lastWordsIn(worker, generation) ?? deployment?.lastWords ?? lastWordsOfRuns(view);
-  // Why a change was taken back is worth knowing, but what runs is as it should be.
+  // Add the rollback note after computing the status, because a completed rollback does not degrade
+  // the worker.
   return {
     ...view,
     status,
@@ -109,7 +114,10 @@ function viewOf(
   };
 }
 
-/** The record has no such state, since planners of earlier versions could not read it. */
+/**
+ * Derives the `stopped` state. It is not stored, because planners of earlier releases could not
+ * parse it.
+ */
 function deploymentView(
   deployment: DeploymentRecord,
   { stopped, spec }: WorkerRecord,
@@ -118,7 +126,7 @@ function deploymentView(
   return isOver ? { ...deployment, state: "stopped" } : deployment;
 }
 
-/** Of the run that ended last, which may have had several instances. */
+/** Returns the last log lines of a failed instance of the most recently finished run. */
 function lastWordsOfRuns({
   name,
   generation,
@@ -129,7 +137,10 @@ function lastWordsOfRuns({
   return failed?.lastLines && { instance: instanceId(name, failed.slot), lines: failed.lastLines };
 }
 
-/** Undefined also for a schedule that makes no sense: other programs write records too. Who asks why is told. */
+/**
+ * Returns the next due time, or undefined if another program has stored an invalid schedule. The
+ * planner's reasons report that error.
+ */
 function dueAt(schedule: NonNullable<WorkerSpec["schedule"]>, now: number): number | undefined {
   try {
     return nextRunAt(schedule, now);
@@ -138,7 +149,10 @@ function dueAt(schedule: NonNullable<WorkerSpec["schedule"]>, now: number): numb
   }
 }
 
-/** Slots of a job that have ended are wanted no more. Those of a schedule come and go. */
+/**
+ * Lists the slots that should have an instance, excluding a job's finished slots. A scheduled
+ * worker has no fixed slots.
+ */
 function wantedSlots(worker: WorkerPicture, record: WorkerRecord): string[] {
   const { spec, stopped } = record;
   if (stopped || spec.schedule) return [];
@@ -181,7 +195,10 @@ function statusOf(
   return isUpdate ? "updating" : "starting";
 }
 
-/** `isStuck`: it would have a place, if there were one for it; else it only waits for its turn. */
+/**
+ * Explains why a slot has no instance. `isStuck` is true if the planner reports an obstacle, and
+ * false if the slot only awaits its turn.
+ */
 function whyWaiting(
   picture: Picture,
   name: string,
@@ -190,7 +207,7 @@ function whyWaiting(
 ): { readonly message: string; readonly isStuck: boolean } {
   if (picture.agents.size === 0) return { message: "there is no agent", isStuck: false };
   const reasons = askPlan();
-  // Of several that wait for the same, the planner names one.
+  // If several slots wait for the same reason, the planner names only one of them.
   const own =
     reasons.find((reason) => reason.startsWith(`${instanceId(name, slot)} `)) ??
     reasons.find((reason) => reason.startsWith(`${name}/`));
@@ -198,7 +215,7 @@ function whyWaiting(
   return { message: text.replace(/\.$/, ""), isStuck: own !== undefined };
 }
 
-/** Many instances often have one trouble: it is told once, with the names of those that have it. */
+/** Lists the worker's problems. Instances with the same message are combined into one entry. */
 function problemsOf(
   picture: Picture,
   worker: WorkerPicture,

@@ -1,4 +1,4 @@
-// A worker's line to its agent, on a real socket whose listener comes and goes.
+// Tests a worker's connection to its agent over a real socket whose listener restarts.
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,5 +1,6 @@
-// A worker's line to its agent: a unix socket that outlives restarts of the agent. What the worker has said of itself is
-// said again to each agent that answers. Never keeps the process alive, and never fails: a worker works without it.
+// A worker's connection to its agent over a Unix socket. It reconnects when the agent restarts, and
+// then resends the worker's readiness and progress. It never keeps the process alive and never
+// throws, because a worker can run without it.
 
 import type { Duplex } from "node:stream";
 import { StringDecoder } from "node:string_decoder";
@@ -9,13 +10,16 @@ import type { Clock, Timer } from "../../io/time/clock.ts";
 import type { AgentMessage, WorkerMessage } from "../instance/types.ts";
 
 export interface AgentLink {
-  /** Of "ready" and "progress" the latest counts. */
+  /** Sends a message. Readiness and the latest progress are sent again after a reconnect. */
   send(message: WorkerMessage): void;
-  /** Connects, if nothing has been sent yet, and tells what comes. */
+  /** Registers a listener for the agent's messages, and connects if necessary. */
   listen(listener: (message: AgentMessage) => void): void;
 }
 
-/** Progress is told so often at most: a loop may report every step. */
+/**
+ * Minimum interval between progress messages, because a worker may report every iteration of a
+ * loop.
+ */
 const progressMs = 100;
 const maxLine = 1024 * 1024;
 
@@ -65,7 +69,7 @@ export class SocketLink implements AgentLink {
   #write(message: WorkerMessage): void {
     const socket = this.#socket;
     if (socket === undefined) return this.#connect();
-    // An agent that does not read: another one may, and is told all that counts.
+    // The agent is not reading. Reconnect, which resends the current state.
     if (socket.writableLength > maxLine) socket.destroy();
     else socket.write(`${JSON.stringify(message)}\n`);
   }
@@ -91,7 +95,7 @@ export class SocketLink implements AgentLink {
       this.#retry();
     });
     socket.on("end", () => socket.end());
-    // A chunk may end within a letter.
+    // A chunk may end in the middle of a UTF-8 character.
     const decoder = new StringDecoder();
     socket.on("data", (chunk: Buffer) => this.#read(decoder.write(chunk)));
     socket.resume();
@@ -119,7 +123,10 @@ export class SocketLink implements AgentLink {
   }
 }
 
-/** What a later agent says that this version does not know is left out. */
+/**
+ * Parses a message from the agent. Returns undefined for invalid messages and for types from a
+ * newer release.
+ */
 function parseMessage(line: string): AgentMessage | undefined {
   try {
     const message: AgentMessage = JSON.parse(line);

@@ -1,4 +1,5 @@
-// What a worker's program gives to be told of is called in the context in which it gave it, not in that of the agent's line.
+// Checks that a worker's callbacks run in the async context in which they were registered, not in
+// that of the agent connection.
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { expect, test } from "vitest";

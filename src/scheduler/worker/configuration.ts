@@ -1,11 +1,11 @@
-// The values of the keys that the worker's specification names, as they are now. They start as environment variables;
-// later ones come from the agent.
+// The current values of the configuration keys that the worker's specification names. The initial
+// values come from environment variables, and the agent sends updates.
 
 import { AsyncResource } from "node:async_hooks";
 import { invokeCallback } from "../../base/async/invoke-callback.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
 
-/** New values by their variables' names. */
+/** The values that have changed, keyed by variable name. */
 export type ConfigurationChange = Readonly<Record<string, string>>;
 
 export class Configuration implements AsyncIterable<ConfigurationChange> {
@@ -14,13 +14,16 @@ export class Configuration implements AsyncIterable<ConfigurationChange> {
   readonly #begin: () => void;
   #values: Readonly<Record<string, string>> = {};
 
-  /** @internal `begin`: somebody wants to hear of changes. */
+  /** @internal `begin` subscribes to the agent's updates, and is called on each use. */
   constructor(environment: Readonly<Record<string, string | undefined>>, begin: () => void) {
     this.#environment = environment;
     this.#begin = begin;
   }
 
-  /** The value now: of a configuration key, or of any other environment variable. */
+  /**
+   * Returns the current value of a configuration variable or of any other environment variable. If
+   * the variable is not set, returns `missing`, or undefined.
+   */
   get(name: string): string | undefined;
   get(name: string, missing: string): string;
   get(name: string, missing?: string): string | undefined {
@@ -28,7 +31,10 @@ export class Configuration implements AsyncIterable<ConfigurationChange> {
     return this.#values[name] ?? this.#environment[name] ?? missing;
   }
 
-  /** Called with what has changed; `get` gives the new values then. Returns what ends it. */
+  /**
+   * Calls `listener` with the changed values after each update. `get` already returns the new
+   * values by then. Returns a function that unsubscribes.
+   */
   onChange(listener: (change: ConfigurationChange) => void): () => void {
     this.#begin();
     const own = AsyncResource.bind((change: ConfigurationChange) =>
@@ -38,7 +44,10 @@ export class Configuration implements AsyncIterable<ConfigurationChange> {
     return () => void this.#listeners.delete(own);
   }
 
-  /** Every change from now on; those that come while the loop is busy are given as one. */
+  /**
+   * Yields each future change. Changes that arrive while the loop body is running are merged into
+   * one.
+   */
   async *[Symbol.asyncIterator](): AsyncGenerator<ConfigurationChange, void> {
     let waiting: ConfigurationChange | undefined;
     const news = new Wakeup();
@@ -58,7 +67,10 @@ export class Configuration implements AsyncIterable<ConfigurationChange> {
     }
   }
 
-  /** @deprecated Not for programs: change the worker's configuration in the scheduler. */
+  /**
+   * @deprecated Do not call this method. Change the worker's configuration keys in the store
+   * instead.
+   */
   update(values: ConfigurationChange): void {
     const changed = Object.entries(values).filter(([name, value]) => {
       return value !== (this.#values[name] ?? this.#environment[name]);

@@ -1,23 +1,23 @@
-// A worker's graceful end: from the first word that it is to stop (by the agent, by a signal) until everything that wanted
-// to know has finished; then the process ends.
+// A worker's graceful shutdown. It begins with the agent's stop message or a signal, runs the
+// registered callbacks, and then exits the process.
 
 import { AsyncResource } from "node:async_hooks";
 import { callAbortController } from "../../base/async/call-signal.ts";
 import type { Clock } from "../../io/time/clock.ts";
 
 export interface Stopping {
-  /** Until the agent kills what still runs. */
+  /** Milliseconds until the agent kills the process. The value decreases on each read. */
   readonly timeLeftMs: number;
 }
 
 export interface EndingDependencies {
   readonly clock: Clock;
-  /** Ends this process or thread. */
+  /** Exits this process or thread. */
   readonly exit: (code: number) => void;
   readonly reportError: (error: unknown) => void;
 }
 
-/** What the agent gives by default, for a stop by a signal alone. */
+/** Grace period to assume if only a signal arrives. It equals the default `stop.timeoutMs`. */
 const GRACE_MS = 10_000;
 
 export class Ending {
@@ -39,19 +39,28 @@ export class Ending {
     return this.#killAtMs !== undefined;
   }
 
-  /** The process ends when all of these have settled. When it is stopping already, it is called at once. */
+  /**
+   * Registers a callback that the exit waits for. If the shutdown has already begun, the callback
+   * runs immediately.
+   */
   add(callback: (stopping: Stopping) => unknown): void {
     const own = AsyncResource.bind(callback);
     this.#callbacks.push(own);
     if (this.isStopping) void this.#call(own);
   }
 
-  /** Comes after all others, and does not end a process by itself. */
+  /**
+   * Registers cleanup that runs after all other callbacks. Unlike `add`, it does not cause the
+   * process to exit.
+   */
   addLast(callback: () => Promise<void>): void {
     this.#last.push(callback);
   }
 
-  /** The agent's word and its signal both come; the time of the agent counts. */
+  /**
+   * Begins the shutdown. The agent sends both a message and a signal, and the grace period from the
+   * message takes precedence.
+   */
   begin(graceMs: number | undefined): void {
     const { clock } = this.#dependencies;
     if (graceMs !== undefined || this.#killAtMs === undefined) {
@@ -64,13 +73,13 @@ export class Ending {
   async #run(): Promise<void> {
     this.#abort.abort(new Error("the worker is stopping"));
     const results = await Promise.all(this.#callbacks.map((callback) => this.#call(callback)));
-    // What can not be closed goes with the process.
+    // Ignore cleanup errors, because the process is about to exit.
     await Promise.all(this.#last.map((callback) => callback().catch(() => undefined)));
-    // Who only follows the signal ends by himself.
+    // A program that uses only the abort signal is responsible for exiting.
     if (results.length > 0) this.#dependencies.exit(results.every(Boolean) ? 0 : 1);
   }
 
-  /** False when it has failed. */
+  /** Runs a callback and reports any error. Returns false if it failed. */
   async #call(callback: (stopping: Stopping) => unknown): Promise<boolean> {
     try {
       await callback(this.#stopping);

@@ -1,4 +1,4 @@
-// What programs import as "portal-kv/worker".
+// The entry point "portal-kv/worker", for programs that run under the scheduler.
 
 import { isMainThread, workerData } from "node:worker_threads";
 import { systemNetwork } from "../../io/net/network.ts";
@@ -7,7 +7,7 @@ import { type AgentLink, SocketLink } from "./agent-link.ts";
 import { THREAD_DATA, type ThreadData, ThreadLink } from "./thread-link.ts";
 import { Worker } from "./worker.ts";
 
-// For users
+// Exports for applications.
 
 export type { Configuration, ConfigurationChange } from "./configuration.ts";
 export type { Stopping } from "./ending.ts";
@@ -50,7 +50,10 @@ function openLink(): AgentLink | undefined {
   return new SocketLink(path, { network: systemNetwork, clock: systemClock });
 }
 
-/** The agent may be told to use any of them; by hand it is Ctrl-C, and a second one for who has no patience. */
+/**
+ * Registers the stop signals. An agent can be configured to send any of them. Without an agent,
+ * Ctrl-C starts a graceful shutdown, and a second Ctrl-C exits immediately.
+ */
 function onSignal(callback: () => void): void {
   if (!isMainThread) return;
   const signals = ["SIGTERM", "SIGINT"] as const;

@@ -1,4 +1,4 @@
-// Leader-only work on a real member: again when it was lost, and over when it is done.
+// Tests leader-only work against a real member.
 
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";

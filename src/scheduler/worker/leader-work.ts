@@ -1,5 +1,5 @@
-// Work that one of all instances does at a time: campaigns, works while it leads, and campaigns again when the leadership
-// is lost, until the worker stops or the work is done.
+// Runs work on one instance at a time. It campaigns, runs the work while it leads, and campaigns
+// again if leadership is lost, until the work finishes or the worker stops.
 
 import { bindListeners } from "../../base/async/call-signal.ts";
 import { LenientRules } from "../../base/options/lenient-rules.ts";
@@ -13,16 +13,25 @@ import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 
 export interface Term {
-  /** Aborts when the leadership is lost, and when the worker stops: end the work then, others begin theirs. */
+  /**
+   * Aborts when leadership is lost or the worker is stopping. Stop the work then, because another
+   * process is about to take over.
+   */
   readonly signal: AbortSignal;
-  /** Higher for every later leader: a fencing token. */
+  /** A fencing token. Each later leader has a higher revision. */
   readonly revision: number;
-  /** A condition for transactions that must not come through after the leadership is lost. */
+  /**
+   * A comparison that holds only during this term. Add it to transactions that must fail once
+   * leadership is lost.
+   */
   readonly isOurs: Comparison;
 }
 
 export interface LeadOptions {
-  /** So long others wait after this process was killed; rounded up to whole seconds. Default 15,000. */
+  /**
+   * TTL of the leader's lease, which is how long other candidates wait if this process is killed.
+   * It is rounded up to whole seconds. Default 15,000.
+   */
   readonly ttlMs?: number;
   /** @deprecated Use `ttlMs`. */
   readonly ttlSeconds?: number;
@@ -30,10 +39,13 @@ export interface LeadOptions {
 
 export interface LeaderWorkOptions extends LeadOptions {
   readonly name: string;
-  /** Who we are, for those who look at the election. */
+  /** This candidate's name, which observers of the election see. */
   readonly candidate: string;
   readonly signal: AbortSignal;
-  /** The store can not be reached; it is tried again until it can. Told once for each time. */
+  /**
+   * Called once for each period in which the store is unreachable. The campaign is retried until it
+   * succeeds.
+   */
   readonly onWaiting: (error: unknown) => void;
 }
 
@@ -45,7 +57,10 @@ export const leadRules = new LenientRules<LeadOptions>("worker.lead", {
 const ttlSeconds = 15;
 const retryMs = 1_000;
 
-/** Rejects when the work does, or when the store refuses it for good. */
+/**
+ * Runs `work` as the leader. Rejects if the work fails, or if the campaign fails with a permanent
+ * error.
+ */
 export async function leadUntilDone(
   options: LeaderWorkOptions,
   work: (term: Term) => unknown,
@@ -72,7 +87,7 @@ export async function leadUntilDone(
   }
 }
 
-/** False when the leadership was lost before the work was done. */
+/** Runs the work for one term. Returns false if it was interrupted before it finished. */
 async function workWhileLeading(
   leadership: Leadership,
   stop: AbortSignal,
@@ -83,11 +98,11 @@ async function workWhileLeading(
     await work({ signal, revision: leadership.revision, isOurs: leadership.isOurs });
     return !leadership.signal.aborted;
   } catch (error) {
-    // What fails because it was called off has not failed.
+    // An error after the signal has aborted is a result of the cancellation, not a failure.
     if (!signal.aborted) throw error;
     return false;
   } finally {
-    // Out of reach, the lease ends by itself.
+    // If the store is unreachable, the lease simply expires.
     await leadership.resign().catch(() => undefined);
   }
 }

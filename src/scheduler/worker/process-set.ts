@@ -1,5 +1,6 @@
-// Several processes of one Node program, which share the ports that they listen on. One that ends is started again alone
-// while others serve; when none is left, or it ends too often, the instance ends, and the agent's rules apply.
+// Runs a Node program as several processes that share their listening ports. A process that exits
+// is restarted while the others keep serving. If none is left, or one exceeds its restart limit,
+// the instance exits and the agent's restart policy applies.
 
 import type { Worker } from "node:cluster";
 import { constants } from "node:os";
@@ -9,7 +10,7 @@ import type { restartPolicy, WorkerSpec } from "../model/worker-spec.ts";
 
 export interface ProcessRules {
   readonly processes: number;
-  /** The variable that tells each which one it is. */
+  /** Name of the environment variable that holds each process's index. */
   readonly numberAs: string;
   readonly policy: ReturnType<typeof restartPolicy>;
   readonly restart: WorkerSpec["restart"];
@@ -19,7 +20,7 @@ export interface ProcessSetDependencies {
   readonly clock: Clock;
   readonly random: () => number;
   readonly fork: (variables: Readonly<Record<string, string>>) => Worker;
-  /** All have called `process.send("ready")`. */
+  /** Called when all processes have called `process.send("ready")`. */
   readonly onReady: () => void;
   readonly report: (line: string) => void;
   readonly exit: (code: number) => void;
@@ -31,9 +32,11 @@ export class ProcessSet {
   readonly #living = new Set<Worker>();
   readonly #ready = new Set<number>();
   #isStopping = false;
-  /** How many wait for their next start: with one of them the instance has not succeeded. */
+  /**
+   * Number of processes that are waiting to restart. If any is, the instance exits with a failure.
+   */
   #waiting = 0;
-  /** Of the first one that failed for good. */
+  /** Exit code of the first process that failed and was not restarted. */
   #exitCode = 0;
 
   constructor(rules: ProcessRules, dependencies: ProcessSetDependencies) {
@@ -44,7 +47,7 @@ export class ProcessSet {
     }
   }
 
-  /** Hands the signal on to all, and starts none again. */
+  /** Forwards the signal to all processes and disables restarts. */
   stop(signal: NodeJS.Signals): void {
     this.#isStopping = true;
     for (const child of this.#living) child.process.kill(signal);
@@ -66,7 +69,7 @@ export class ProcessSet {
       onEnd(code ?? 128 + constants.signals[signal]),
     );
     child.on("error", (error) => {
-      // Others are of messages to one that has just ended.
+      // Only spawn errors matter. Other errors come from sending to a process that has just exited.
       if (child.process.pid !== undefined) return;
       report(`process ${index} can not be started: ${error.message}`);
       onEnd(127);

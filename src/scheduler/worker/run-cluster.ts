@@ -1,6 +1,7 @@
-// The program that an agent starts for a worker whose `run` has a `cluster`:
+// Entry point that the agent starts for a worker with `run.cluster`. RULES is a ProcessRules object
+// in JSON.
 //
-//   node run-cluster.js RULES NODE ARGUMENT...        RULES: JSON, see ProcessRules
+//     node run-cluster.js RULES NODE ARGUMENT...
 
 import cluster from "node:cluster";
 import { systemNetwork } from "../../io/net/network.ts";
@@ -13,7 +14,7 @@ const path = process.env.PORTAL_CHANNEL;
 const world = { network: systemNetwork, clock: systemClock };
 const link = path === undefined ? undefined : new SocketLink(path, world);
 
-// The cluster module has no setting for which Node it starts.
+// The cluster module has no option for the Node binary, and always uses `process.execPath`.
 process.execPath = node;
 cluster.setupPrimary({ exec, args, execArgv: [] });
 const processes = new ProcessSet(JSON.parse(rulesText), {

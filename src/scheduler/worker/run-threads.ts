@@ -1,6 +1,7 @@
-// The program that an agent starts for a worker whose `run` is a module:
+// Entry point that the agent starts for a worker with `run.module`. RULES is a ThreadRules object
+// in JSON.
 //
-//   node run-threads.js MODULE RULES [ARGUMENT...]        RULES: JSON, see ThreadRules
+//     node run-threads.js MODULE RULES [ARGUMENT...]
 
 import { resolve } from "node:path";
 import { systemNetwork } from "../../io/net/network.ts";
@@ -26,7 +27,8 @@ const threads = new ThreadSet(
 );
 let isAsked = false;
 for (const signal of ["SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT", "SIGUSR2"] as const) {
-  // The agent's message says how much time there is; it comes before the signal, if there is an agent.
+  // The default grace period is a fallback. An agent sends the real one in a message before the
+  // signal.
   process.on(signal, () => {
     if (!isAsked) threads.stop(graceMs);
     isAsked = true;

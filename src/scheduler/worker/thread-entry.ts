@@ -1,5 +1,5 @@
-// The first file of every thread that the runner starts: runs the worker's module in it, and calls the function that it
-// exports as its default, if it does.
+// Entry point of each worker thread. It imports the worker's module, and calls its default export
+// if that is a function.
 
 import { pathToFileURL } from "node:url";
 import { workerData } from "node:worker_threads";
@@ -9,9 +9,11 @@ import { THREAD_DATA, type ThreadData } from "./thread-link.ts";
 const { module }: ThreadData = workerData[THREAD_DATA];
 process.argv[1] = module;
 const { default: main } = await import(pathToFileURL(module).href);
-// With more parameters it is no main function but, say, the request handler of a web framework.
+// A function with more parameters is not a main function. It may be the request handler of a web
+// framework.
 if (typeof main === "function" && main.length <= 1) {
-  // A function that waits for nothing but the worker's signal is not at its end, as Node would have it.
+  // Keep the event loop alive. Otherwise Node would exit a thread that only awaits the worker's
+  // abort signal.
   const waiting = setInterval(() => {}, 0x7fff_ffff);
   await main(worker);
   clearInterval(waiting);

@@ -1,11 +1,11 @@
-// What a thread and the runner that started it tell each other, over a port of their own: the module's `parentPort` and
-// messages stay the module's.
+// Messages between a worker thread and its runner. They use a dedicated port, so that `parentPort`
+// remains available to the module.
 
 import type { MessagePort } from "node:worker_threads";
 import type { AgentMessage, WorkerMessage } from "../instance/types.ts";
 import type { AgentLink } from "./agent-link.ts";
 
-/** What a thread finds in its `workerData`, under this name. */
+/** Name of the `workerData` property that holds the ThreadData. */
 export const THREAD_DATA = "portalThread";
 
 export interface ThreadData {
@@ -15,7 +15,10 @@ export interface ThreadData {
   readonly port: MessagePort;
 }
 
-/** `listens`: it wants to hear of a stop, and ends by itself then. */
+/**
+ * A thread sends `listens` if it wants to be notified of a stop. It is then responsible for
+ * exiting.
+ */
 export type ThreadMessage = WorkerMessage | { readonly type: "listens" };
 
 export class ThreadLink implements AgentLink {
@@ -31,7 +34,7 @@ export class ThreadLink implements AgentLink {
 
   listen(listener: (message: AgentMessage) => void): void {
     this.#port.on("message", listener);
-    this.#port.unref(); // A thread whose work is done ends.
+    this.#port.unref(); // The port must not keep a finished thread alive.
     this.#port.postMessage({ type: "listens" } satisfies ThreadMessage);
   }
 }

@@ -1,5 +1,6 @@
-// A module as several threads of one process: each is started again by itself when it ends or hangs, and all of them speak
-// to the agent as one. When the last one that runs fails, the process ends, and the agent's rules apply.
+// Runs a module in several threads of one process, which appear to the agent as one instance. A
+// thread that exits or hangs is restarted individually. If the last running thread fails, the
+// process exits and the agent's restart policy applies.
 
 import { MessageChannel, Worker as NodeThread } from "node:worker_threads";
 import { installation } from "../../io/installation.ts";
@@ -11,28 +12,28 @@ import type { WorkerSpec } from "../model/worker-spec.ts";
 import type { AgentLink } from "./agent-link.ts";
 import { THREAD_DATA, type ThreadData, type ThreadMessage } from "./thread-link.ts";
 
-/** As the agent passes them on. */
+/** The settings that the agent passes on the command line. */
 export interface ThreadRules {
   readonly threadCount: number;
-  /** When a thread that has ended starts again. */
+  /** Decides whether a thread that has exited is restarted. */
   readonly policy: "always" | "on-failure" | "never";
   readonly restart: WorkerSpec["restart"];
 }
 
 export interface ThreadSetOptions extends ThreadRules {
-  /** An absolute path. */
+  /** Absolute path of the module. */
   readonly module: string;
   readonly arguments: readonly string[];
 }
 
 export interface ThreadSetDependencies {
   readonly clock: Clock;
-  /** A number in [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number;
   readonly link: AgentLink | undefined;
-  /** One line for people. */
+  /** Writes one line to the instance's log. */
   readonly report: (line: string) => void;
-  /** Ends the process: nothing is left to do, or it has failed. */
+  /** Exits the process, after all threads have finished or after a failure. */
   readonly exit: (code: number) => void;
 }
 
@@ -83,7 +84,10 @@ export class ThreadSet {
     for (const place of this.#places) this.#start(place);
   }
 
-  /** Tells all threads, ends those that do not listen, and exits when nobody is left. Again: with another time. */
+  /**
+   * Notifies the threads that listen for a stop, and terminates the others. The process exits when
+   * none is left. A later call updates the grace period.
+   */
   stop(graceMs: number): void {
     this.#isStopping = true;
     for (const place of this.#places) {
@@ -131,7 +135,8 @@ export class ThreadSet {
       return this.#exitWhenDone();
     }
     const how = `thread ${place.index} ended with exit code ${code}`;
-    // The agent would take a process without threads for healthy. Where one has done its part of a job, that is kept.
+    // Exit, because the agent would consider a process without threads healthy. If a thread has
+    // already finished its part of a job, stay alive so that the part is not repeated.
     if (!succeeded && this.#places.every(({ thread, outcome }) => !thread && !outcome)) {
       report(`${how}, and no other runs: the process ends`);
       return this.#dependencies.exit(1);
@@ -177,11 +182,14 @@ export class ThreadSet {
     }
   }
 
-  /** Ends threads whose heartbeats stay away, and tells the agent that this one's own do not. */
+  /**
+   * Terminates threads that have stopped sending heartbeats, and sends the runner's own heartbeat
+   * to the agent.
+   */
   #look(): void {
     const { clock, report } = this.#dependencies;
     const nowMs = clock.now();
-    // After a pause of the whole process its threads get time as well.
+    // If the whole process was paused, restart the threads' timeouts.
     const wasPaused = this.#lastLookMs > 0 && nowMs - this.#lastLookMs > 2 * lookMs;
     this.#lastLookMs = nowMs;
     for (const place of this.#places) {

@@ -1,5 +1,5 @@
-// What a program sees of the agent that runs it. Outside of an agent everything is there as well, and does what makes
-// sense: a worker can be tried by hand.
+// The API through which a program talks to the agent that runs it. Every member also works without
+// an agent, so that a worker can be run by hand.
 
 import { errorText } from "../../base/error-text.ts";
 import type { Client, ClientOptions } from "../../client/client.ts";
@@ -16,31 +16,40 @@ export interface WorkerOptions {
 
 export interface WorkerDependencies extends EndingDependencies {
   readonly clock: Clock;
-  /** Undefined outside of an agent. */
+  /** Undefined if the program does not run under an agent. */
   readonly link: AgentLink | undefined;
-  /** Calls back when a signal asks this process to end; from then on the signal alone does not end it. */
+  /** Registers a handler for stop signals. Those signals then no longer terminate the process. */
   readonly onSignal: (callback: () => void) => void;
-  /** False for a thread: what does not follow the agent's word has to be ended by it. */
+  /**
+   * False in a thread, which receives no signals. A thread without a shutdown handler must exit on
+   * the agent's stop message.
+   */
   readonly getsSignals: boolean;
 }
 
-/** The agent takes a worker for hung after 30 s without. */
+/** Interval between heartbeats. By default, the agent restarts a worker after 30 s without one. */
 const heartbeatMs = 2_000;
 
 export class Worker {
   /** Whether an agent runs this program. */
   readonly isManaged: boolean;
-  /** The worker's name and which instance this is: "demo" and "0". Outside of an agent "worker" and "0". */
+  /**
+   * The worker's name, such as "demo". With `slot`, such as "0", it identifies this instance.
+   * Without an agent, they are "worker" and "0".
+   */
   readonly name: string;
   readonly slot: string;
-  /** Counts the changes of the worker's specification; 0 outside of an agent. */
+  /**
+   * Version number of the worker's specification, which each update or restart increases. It is 0
+   * without an agent.
+   */
   readonly generation: number;
   /**
-   * Higher for whoever has this slot later: what takes writes can refuse those of an instance that was replaced. 0
-   * outside of an agent.
+   * A number that is higher for each later holder of this slot. A system that the worker writes to
+   * can use it to reject writes from a replaced instance. It is 0 without an agent.
    */
   readonly fencingToken: number;
-  /** Which of the process's threads this is. */
+  /** The index of this thread, and the number of threads in the instance. */
   readonly thread: { readonly index: number; readonly count: number };
   readonly configuration: Configuration;
   readonly #environment: WorkerOptions["environment"];
@@ -66,19 +75,28 @@ export class Worker {
     this.#ending = new Ending(dependencies);
   }
 
-  /** Can take work now. Needed where the worker's check is `{ "message": "ready" }`; harmless elsewhere. */
+  /**
+   * Reports that this instance is ready to take work. It is required if a check uses the probe `{
+   * "message": "ready" }`, and has no effect otherwise.
+   */
   ready(): void {
     this.#dependencies.link?.send({ type: "ready" });
   }
 
-  /** How far the work has come, from 0 to 1, and what it is at. May be called as often as one likes. */
+  /**
+   * Reports progress from 0 to 1, with an optional description. Updates are throttled, so it is
+   * safe to call this often. Throws a RangeError for any other value.
+   */
   progress(value: number, text?: string): void {
     if (!(value >= 0 && value <= 1)) throw new RangeError(`progress is from 0 to 1, not ${value}`);
     const more = text === undefined ? {} : { text: text.slice(0, 1_000) };
     this.#dependencies.link?.send({ type: "progress", value, ...more });
   }
 
-  /** From now on the agent restarts this worker when its event loop stands still for 30 seconds. */
+  /**
+   * Starts sending heartbeats. From then on, the agent restarts this instance if its event loop is
+   * blocked for 30 seconds.
+   */
   heartbeat(): void {
     const { link, clock } = this.#dependencies;
     if (this.#hasHeartbeat || link === undefined) return;
@@ -91,24 +109,29 @@ export class Worker {
   }
 
   /**
-   * Called when the worker has to end, with the time that is left. When all that was registered has settled, the process
-   * ends: with 0, or with 1 when something of it has failed.
+   * Registers a callback that runs when the worker is asked to stop, and receives the remaining
+   * grace period. The process exits after all callbacks have settled, with code 1 if any of them
+   * failed and 0 otherwise.
    */
   onStopping(callback: (stopping: Stopping) => unknown): void {
     this.#followSignals();
     this.#ending.add(callback);
   }
 
-  /** Aborts when the worker has to end. A program that follows only this ends by itself. */
+  /**
+   * Aborts when the worker is asked to stop. A program that uses this signal without `onStopping`
+   * is responsible for exiting.
+   */
   get signal(): AbortSignal {
     this.#followSignals();
     return this.#ending.signal;
   }
 
   /**
-   * Does `work` in one of all processes that call this with the same name: whoever leads. When the leadership is lost its
-   * signal aborts, another begins, and this one waits for its turn again. Resolves when the work has returned, or when the
-   * worker stops.
+   * Runs `work` in only one of the processes that call this method with the same `name`. If that
+   * process loses leadership, the term's signal aborts, another process takes over, and this one
+   * campaigns again. Resolves when the work has completed or the worker stops, and rejects if the
+   * work fails.
    */
   async lead(
     name: string,
@@ -128,15 +151,18 @@ export class Worker {
     };
     const place = { ...lease, name, candidate, signal, onWaiting };
     const leading = leadUntilDone(place, work, { client, clock });
-    // The ending only waits for it; a failure goes to our caller.
+    // The shutdown only waits for the work. Errors go to the caller of `lead`.
     this.#ending.add(() => leading.catch(() => undefined));
     await leading;
   }
 
   /**
-   * A client of the cluster that runs this worker; outside of an agent of PORTAL_ENDPOINTS, or 127.0.0.1:2379. One for
-   * the process, closed when it stops; the options of the first call count. Its user is PORTAL_USER ("name:password"),
-   * which a worker has among its secrets if it needs one.
+   * Returns a client for the cluster that runs this worker. Without an agent, it connects to
+   * PORTAL_ENDPOINTS or 127.0.0.1:2379. It authenticates with PORTAL_USER ("name:password"), which
+   * can be one of the worker's secrets.
+   *
+   * All calls return the same client, so only the first call's options apply. The client is closed
+   * when the worker stops.
    */
   client(options: ClientOptions = {}): Promise<Client> {
     this.#client ??= this.#createClient(options);
@@ -144,7 +170,7 @@ export class Worker {
   }
 
   async #createClient(options: ClientOptions): Promise<Client> {
-    // Loaded when it is wanted: most workers start faster without it.
+    // Import the client lazily, so that workers that do not need it start faster.
     const { Client, DEFAULT_ENDPOINT } = await import("../../client/client.ts");
     const endpoints = this.#environment.PORTAL_ENDPOINTS || DEFAULT_ENDPOINT;
     const [, name, password] = /^([^:]+):(.*)$/s.exec(this.#environment.PORTAL_USER ?? "") ?? [];

@@ -1,5 +1,5 @@
-// For tests: a store, a picture of it, and agents that do at once what they are told, so that a plan can be carried out
-// again and again until nothing is left to do. Time passes when it is told to.
+// A test environment for the planner, with an in-memory store, a manual clock and fake agents that
+// follow their orders instantly. Tests plan repeatedly until the cluster converges.
 
 import type { Clock } from "../../../io/time/clock.ts";
 import type { Author } from "../../control/worker-changes.ts";
@@ -25,7 +25,10 @@ import { Picture, picturePrefixes } from "../picture.ts";
 import { type Action, explain, type Plan, plan } from "../plan.ts";
 
 export type TestSpec = Omit<WorkerSpecInput, "run"> & Partial<Pick<WorkerSpecInput, "run">>;
-/** What becomes of an instance when its agent gets the order. Jobs end as "done" or "crashed", services as "exited" or "failed". */
+/**
+ * The state that an instance reaches when its agent gets the order. Jobs end as "done" or
+ * "crashed", and services as "exited" or "failed".
+ */
 export type Fate = "ready" | "starting" | "failed" | "exited" | "done" | "crashed" | "restarting";
 
 const maxRounds = 200;
@@ -49,9 +52,12 @@ export class PlanWorld {
   };
   readonly store: MemoryStore;
   readonly picture = new Picture();
-  /** By worker, by "worker/generation" or by "worker/generation/slot". Others become ready. */
+  /**
+   * Fates keyed by "worker", "worker/generation" or "worker/generation/slot". The default is
+   * "ready".
+   */
   readonly fates = new Map<string, Fate>();
-  /** Agents that do nothing. */
+  /** Agents that ignore their orders. */
   readonly idle = new Set<string>();
   readonly events: string[] = [];
   #seen = 1;
@@ -83,7 +89,7 @@ export class PlanWorld {
     this.put(keys.agent(name), record);
   }
 
-  /** Its lease has ended. */
+  /** Deletes the agent's keys, as the expiry of its lease would. */
   loseAgent(name: string): void {
     const states = this.store.read([`${prefixes.states}${name}/`]).entries;
     this.store.commit(
@@ -92,7 +98,7 @@ export class PlanWorld {
     );
   }
 
-  /** Creates the worker, or changes it into another generation. */
+  /** Creates the worker, or gives it a new generation. */
   worker(input: TestSpec, more: Partial<WorkerRecord> = {}): void {
     const spec = specOf(input);
     const before = this.record(spec.name);
@@ -107,7 +113,7 @@ export class PlanWorld {
     return this.json(keys.worker(name));
   }
 
-  /** Changes the record alone: its count, or whether it is stopped. */
+  /** Modifies the worker's record without a new generation, for example to scale or stop it. */
   change(name: string, change: (record: WorkerRecord) => WorkerRecord): void {
     this.put(keys.worker(name), change(this.record(name) as WorkerRecord));
   }
@@ -140,7 +146,7 @@ export class PlanWorld {
     return explain(this.picture, name, this.now).join(" ");
   }
 
-  /** Plans once and carries it out; false when there was nothing to do. */
+  /** Computes and commits one plan. Returns false if there was nothing to do. */
   step(): boolean {
     const { actions, needs } = this.plan();
     if (needs.length > 0) this.picture.learn(needs, this.store.read(needs).entries);
@@ -154,7 +160,7 @@ export class PlanWorld {
     return committed;
   }
 
-  /** Until neither the planner nor an agent has anything to do. */
+  /** Runs the planner and the agents until neither has anything to do. */
   settle(): void {
     for (let round = 0; round < maxRounds; round++) {
       const hasPlanned = this.step();
@@ -193,7 +199,7 @@ export class PlanWorld {
     return workerView(this.picture, name, this.wallMs);
   }
 
-  /** "demo/0@a:2": which slots are where, with their generation. */
+  /** Lists the orders in the form "worker/slot@agent:generation". */
   get placed(): string[] {
     return this.orders.map(
       ({ agent, order }) => `${order.worker}/${order.slot}@${agent}:${order.generation}`,
@@ -210,7 +216,7 @@ export class PlanWorld {
     return all.sort((a, b) => (id(a.order) < id(b.order) ? -1 : 1));
   }
 
-  /** All agents do what they are told. */
+  /** Lets all agents act on their orders. Returns whether anything changed. */
   obey(): boolean {
     let hasChanged = false;
     for (const { agent, order } of this.orders) {
