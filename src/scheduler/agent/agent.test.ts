@@ -8,7 +8,7 @@ import { AgentWorld } from "./testing/agent-world.ts";
 const service = { name: "demo", run: { command: ["demo"] } };
 const job = { ...service, name: "job", kind: "job" as const };
 
-test("an order is followed, reported, and finished by deleting order, claim and state", async () => {
+test("runs an order, reports its state, and deletes the order, claim and state after a stop", async () => {
   const world = new AgentWorld();
   await world.start();
   const revision = world.order({ ...service, environment: { COLOR: "red" } });
@@ -51,7 +51,7 @@ test("an agent with an empty data directory does not run an order whose final ex
   expect(world.json(keys.claim("demo", "0"))).toBeUndefined();
 });
 
-test("the claim stands until no process is left", async () => {
+test("keeps the claim until all processes have exited", async () => {
   const world = new AgentWorld();
   await world.start();
   world.processes.stopTakesMs = 5_000;
@@ -65,7 +65,7 @@ test("the claim stands until no process is left", async () => {
   expect(world.processes.living).toEqual([]);
 });
 
-test("states are reported also when the slot was given anew while a report got lost", async () => {
+test("reports the state of a new order for a slot whose previous report was lost", async () => {
   const world = new AgentWorld();
   const { client, clock } = await world.start();
   const commit = client.commit.bind(client);
@@ -89,7 +89,7 @@ test("states are reported also when the slot was given anew while a report got l
   expect(world.json(stateKey)?.pid).toBe(world.processes.find("demo", "0")?.pid);
 });
 
-test("a job that is done leaves its result, and a reply that is lost after the commit changes nothing", async () => {
+test("stores a finished job's result once, even if the commit's response is lost", async () => {
   const world = new AgentWorld();
   const { client } = await world.start();
   world.order(job);
@@ -113,7 +113,7 @@ test("a job that is done leaves its result, and a reply that is lost after the c
   expect(lost).toBeGreaterThan(0);
 });
 
-test("what is finished is not run again by who reads its order from old news", async () => {
+test("does not rerun a finished job whose order is still in a lagging view", async () => {
   const world = new AgentWorld();
   const { client, clock, lines } = await world.start();
   let isLate = false;
@@ -137,7 +137,7 @@ test("what is finished is not run again by who reads its order from old news", a
   expect(world.processes.started).toBe(1);
 });
 
-test("an order that was replaced meanwhile is not finished in the place of the new one", async () => {
+test("does not delete a newer order when it finishes the one that was replaced", async () => {
   const world = new AgentWorld();
   const { client } = await world.start();
   world.order(service);
@@ -155,7 +155,7 @@ test("an order that was replaced meanwhile is not finished in the place of the n
   expect(world.processes.started).toBe(2);
 });
 
-test("an agent that was killed finds its processes again under the same lease", async () => {
+test("resumes the lease and adopts the processes after the agent is killed", async () => {
   const world = new AgentWorld();
   const first = await world.start();
   world.order(service);
@@ -179,7 +179,7 @@ test("an agent that was killed finds its processes again under the same lease", 
   });
 });
 
-test("what stopped being wanted while the agent was away is ended when it comes back", async () => {
+test("stops instances whose orders were stopped or deleted while the agent was down", async () => {
   const world = new AgentWorld();
   const first = await world.start();
   world.order(service);
@@ -199,7 +199,7 @@ test("what stopped being wanted while the agent was away is ended when it comes 
   expect(world.processes.started).toBe(3);
 });
 
-test("work ends before the lease can, and begins again when the cluster is back in time", async () => {
+test("stops workers before the lease expires, and restarts them if contact returns in time", async () => {
   const world = new AgentWorld();
   const { client, lines } = await world.start();
   world.processes.stopTakesMs = 1_000;
@@ -218,7 +218,7 @@ test("work ends before the lease can, and begins again when the cluster is back 
   expect(world.processes.started).toBe(3);
 });
 
-test("an agent whose lease is over registers anew, and follows what is ordered then", async () => {
+test("registers again after the lease expires, and follows the current orders", async () => {
   const world = new AgentWorld();
   const { client } = await world.start();
   world.processes.stopTakesMs = 60_000;
@@ -244,7 +244,7 @@ test("an agent whose lease is over registers anew, and follows what is ordered t
   expect(world.json(keys.agent("one"))).toBeDefined();
 });
 
-test("an agent that stands still is guarded: its workers are dead before the lease ends", async () => {
+test("the guard kills a paused agent's workers before the lease expires", async () => {
   const world = new AgentWorld();
   const { clock } = await world.start();
   world.order(service);
@@ -257,7 +257,7 @@ test("an agent that stands still is guarded: its workers are dead before the lea
   await world.clock.until(() => world.processes.living.length === 1);
 });
 
-test("a name that another agent has is refused; one whose agent has died is waited for", async () => {
+test("rejects the name of a live agent, and waits for the name of a dead one", async () => {
   const world = new AgentWorld();
   const first = await world.start();
   await world.registered(first);
@@ -271,7 +271,7 @@ test("a name that another agent has is refused; one whose agent has died is wait
   expect(world.json(keys.agent("one"))).toMatchObject({ identity: "identity of /other" });
 });
 
-test("an agent that ends stops its workers and gives its name up, or leaves them to the next one", async () => {
+test("shutdown either leaves the workers running, or stops them and deregisters", async () => {
   const world = new AgentWorld();
   const first = await world.start();
   world.order(service);
@@ -290,7 +290,7 @@ test("an agent that ends stops its workers and gives its name up, or leaves them
   expect(world.json(keys.claim("demo", "0"))).toBeDefined();
 });
 
-test("a worker waits for the keys of its secrets, and is told so", async () => {
+test("waits for the key of a missing secret, and reports it in the instance's state", async () => {
   const world = new AgentWorld();
   await world.start();
   world.order({ ...service, secrets: { PASSWORD: "secrets/db" } });
@@ -303,7 +303,7 @@ test("a worker waits for the keys of its secrets, and is told so", async () => {
   expect(world.processes.living[0]?.environment.PASSWORD).toBe("hidden");
 });
 
-test("a restart that is asked for happens once, also when the agent is killed in between", async () => {
+test("performs a requested restart only once, even if the agent is killed afterwards", async () => {
   const world = new AgentWorld();
   const first = await world.start();
   world.order(service);
@@ -316,7 +316,7 @@ test("a restart that is asked for happens once, also when the agent is killed in
   expect(world.processes.started).toBe(2);
 });
 
-test("a thousand orders leave nothing behind but the last hundred folders", async () => {
+test("leaks no timers or states after 1,000 orders, and keeps only 100 directories", async () => {
   const world = new AgentWorld();
   const { clock } = await world.start();
   await world.clock.advance(1_000);
@@ -334,7 +334,7 @@ test("a thousand orders leave nothing behind but the last hundred folders", asyn
   expect(world.keysUnder(prefixes.states)).toEqual([]);
 });
 
-test("what came of one generation is not taken for the result of the next", async () => {
+test("does not store one generation's outcome as the result of the next", async () => {
   const world = new AgentWorld();
   await world.start();
   world.order(service);
@@ -347,7 +347,7 @@ test("what came of one generation is not taken for the result of the next", asyn
   expect(world.json(keys.result("demo", "0", 2))).toBeUndefined();
 });
 
-test("an order whose key names another slot does not touch what runs there", async () => {
+test("ignores an order whose contents name a different slot than its key", async () => {
   const world = new AgentWorld();
   await world.start();
   world.order(service);
@@ -359,7 +359,7 @@ test("an order whose key names another slot does not touch what runs there", asy
   expect(world.processes.find("demo", "0")?.pid).toBe(pid);
 });
 
-test("an agent that names a user runs nothing as anybody else", async () => {
+test("runs every worker as the user in workersAs", async () => {
   const world = new AgentWorld();
   const users: (string | undefined)[] = [];
   const { createInstance } = world.processes;
@@ -376,7 +376,7 @@ test("an agent that names a user runs nothing as anybody else", async () => {
   expect(users).toEqual(["nobody", "nobody"]);
 });
 
-test("an agent that could not read its orders does not take them for gone", async () => {
+test("does not treat its orders as deleted when it cannot read them", async () => {
   const world = new AgentWorld();
   const first = await world.start();
   world.order({ ...service, whenCutOff: "run-on" });
@@ -391,7 +391,7 @@ test("an agent that could not read its orders does not take them for gone", asyn
   expect(world.processes.living).toHaveLength(1);
 });
 
-test("what ends for a new generation is told as what it was: its restarts would condemn the successor", async () => {
+test("reports an instance that is being replaced under its old generation", async () => {
   const world = new AgentWorld();
   await world.start();
   world.processes.stopTakesMs = 5_000;
@@ -405,7 +405,7 @@ test("what ends for a new generation is told as what it was: its restarts would 
   expect(state()).toMatchObject({ generation: 2 });
 });
 
-test("a worker that becomes another user's gets a socket that this one can open", async () => {
+test("reopens the socket with wider permissions when a worker changes to another user", async () => {
   const world = new AgentWorld();
   await world.start();
   world.order(service);
@@ -416,7 +416,7 @@ test("a worker that becomes another user's gets a socket that this one can open"
   expect(world.channels).toEqual(["owner", "anybody"]);
 });
 
-test("an agent says for whom it waits when it ends", async () => {
+test("logs the instances that delay its shutdown", async () => {
   const world = new AgentWorld();
   const running = await world.start();
   world.processes.stopTakesMs = 45_000;
@@ -427,7 +427,7 @@ test("an agent says for whom it waits when it ends", async () => {
   expect(running.lines).toContain("1 have not ended yet: demo/0");
 });
 
-test("an order of a newer planner is followed as far as the agent knows it", async () => {
+test("runs an order from a newer planner, ignoring unknown fields", async () => {
   const world = new AgentWorld();
   await world.start();
   const spec = workerSpecSchema.parse(service);
@@ -438,7 +438,7 @@ test("an order of a newer planner is followed as far as the agent knows it", asy
   await world.clock.until(() => world.json(keys.claim("demo", "0")) === undefined);
 });
 
-test("an agent that was cut off before it could read its orders does not take them for gone either", async () => {
+test("does not treat its orders as deleted when it is cut off before reading them", async () => {
   const world = new AgentWorld();
   const { client, lines } = await world.start();
   world.order({ ...service, whenCutOff: "run-on" });

@@ -80,7 +80,7 @@ function open(logs = {}) {
 }
 
 test.each([undefined, "LINE"])(
-  "who follows a log sees each line once, also when the agent is started again (search: %s)",
+  "following a log yields each line once across agent restarts (search: %s)",
   async (search) => {
     const { store, signal, append, restartAgent } = open();
     let [seen, expected] = ["", ""];
@@ -108,7 +108,7 @@ test.each([undefined, "LINE"])(
   },
 );
 
-test("all files are searched and downloaded, and little of that goes through the store", async () => {
+test("searches and downloads all log files, and compresses the chunks in the store", async () => {
   const { store, append, read } = open();
   const all = Array.from(
     { length: 120_000 },
@@ -131,7 +131,7 @@ test("all files are searched and downloaded, and little of that goes through the
   );
 });
 
-test("standard error is read alone where it is apart, and elsewhere the refusal says how", async () => {
+test("reads a separate standard error log, and explains how to enable it otherwise", async () => {
   const { append, read } = open({ stderrApart: true });
   append("0/log", "fine\n");
   append("0/stderr/log", "wrong\n");
@@ -145,7 +145,7 @@ test("standard error is read alone where it is apart, and elsewhere the refusal 
   });
 });
 
-test("logs of what is gone: scaled away on request, failed and lost by themselves, deleted as the last there are", async () => {
+test("shows logs of failed, lost and deleted instances by default, and of scaled-down ones on request", async () => {
   const { store, append, tail, read } = open();
   append("0/log", "now\n");
   append("1/log", "earlier\n");
@@ -161,7 +161,7 @@ test("logs of what is gone: scaled away on request, failed and lost by themselve
   expect(await read({ agent: "one" })).toBe("earlier\n");
 });
 
-test("a worker's usage is that of its instances together, and says whose part is missing", async () => {
+test("sums a worker's usage over its instances, and lists the agents that are missing", async () => {
   const { store, usage, tail } = open();
   usage.noteInstances(
     ["demo", "demo", "other"].map((worker) => ({ worker, cpuUsed: 0.25, memoryBytes: 100 })),
@@ -180,7 +180,7 @@ test("a worker's usage is that of its instances together, and says whose part is
   ]);
 });
 
-test("who follows a worker gets instances that come later, and leaves no request behind", async () => {
+test("following a worker includes later instances and leaves no request behind", async () => {
   const { store, signal, append } = open();
   const client = store.client();
   append("0/log", "first\n");

@@ -11,7 +11,7 @@ function resolve(fields: object, value = Buffer.alloc(0)) {
   });
 }
 
-test("numbers and booleans become texts, unless digits are lost already", async () => {
+test("converts numbers and booleans to strings, and rejects numbers that have lost precision", async () => {
   expect(await resolve({ environment: { PORT: 3000, DEBUG: false } })).toEqual({
     PORT: "3000",
     DEBUG: "false",
@@ -19,7 +19,7 @@ test("numbers and booleans become texts, unless digits are lost already", async 
   expect(() => resolve({ environment: { ID: 2 ** 60 } })).toThrow(/in quotes/);
 });
 
-test("a key in another encoding is named, not passed on as something else", async () => {
+test("rejects a value that is not UTF-8 and names its key", async () => {
   const saved = (encoding: BufferEncoding) =>
     resolve({ secrets: { WORD: "word" } }, Buffer.from("données", encoding));
   expect(await saved("utf8")).toEqual({ WORD: "données" });
@@ -27,7 +27,7 @@ test("a key in another encoding is named, not passed on as something else", asyn
   await expect(saved("utf16le")).rejects.toThrow(/UTF-16/);
 });
 
-test("a missing key is named with a command in backticks, which the command line spells as it was run", async () => {
+test("the message for a missing key quotes the command in backticks, so that the CLI can adapt it", async () => {
   const waiting = resolve({ secrets: { WORD: "other" } });
   await expect(waiting).rejects.toThrow("`portal put other VALUE`");
 });

@@ -7,7 +7,7 @@ import { CutOffWatch, type WorkDeadline } from "./cut-off.ts";
 import { DEADLINE_FILE, parseDeadline } from "./deadline.ts";
 import { GuardKeeper } from "./guard-keeper.ts";
 
-test("a full disk does not keep the next deadline from the guard", async () => {
+test("updates the guard's deadline on a full disk", async () => {
   const clock = new ManualClock();
   const disk = new MemoryDisk(1);
   const processes = new MemoryProcesses({ clock, disk });
@@ -22,7 +22,7 @@ test("a full disk does not keep the next deadline from the guard", async () => {
   expect(Math.round((await killAtMs()) - before)).toBeGreaterThanOrEqual(39_000);
 });
 
-test("a guard that can not be told is told again, before anything may start and later", async () => {
+test("retries a failed update of the guard before anything may start, and reports it once", async () => {
   const clock = new ManualClock();
   const told: WorkDeadline[] = [];
   let failures = 2;

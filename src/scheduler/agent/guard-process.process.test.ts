@@ -12,7 +12,7 @@ import { guard } from "./guard.ts";
 import { GUARD_FILE } from "./guard-file.ts";
 
 test.runIf(process.platform === "linux")(
-  "a guard that can not read for a while goes on, and ends also who has left the group",
+  "the guard survives read errors and kills a process that left the group",
 
   async () => {
     const dataFolder = mkdtempSync(join(tmpdir(), "portal-guard-"));

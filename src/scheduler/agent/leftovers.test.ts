@@ -24,7 +24,7 @@ function open() {
   return { processes, write, pidIn, leftovers: new Leftovers("/data", world) };
 }
 
-test("a run that begins in a folder while others are still being ended stays on record", async () => {
+test("keeps the record of a run that starts while orphans are still being killed", async () => {
   const { processes, write, pidIn, leftovers } = open();
   await write(files.first, "0", 5_000_010);
   await write(files.second, "1", 5_000_011);
@@ -42,7 +42,7 @@ test("a run that begins in a folder while others are still being ended stays on 
   expect(await pidIn(files.second)).toBeUndefined();
 });
 
-test("who has left the process group ends as well", async () => {
+test("kills a process that left the process group", async () => {
   const { processes, write, leftovers } = open();
   await write(files.first, "0", 5_000_010);
   processes.add(5_000_077, { marks: ["/data/instances/web/0"] });

@@ -7,7 +7,7 @@ import { AgentWorld } from "./testing/agent-world.ts";
 const service = { name: "web", run: { command: ["web"] } };
 const tailKey = keys.tail("web", "0", "one");
 
-test("the last lines outlast their agent", async () => {
+test("a log's tail remains in the store after its agent is lost", async () => {
   const world = new AgentWorld();
   const { kill } = await world.start();
   world.order(service);
@@ -17,7 +17,7 @@ test("the last lines outlast their agent", async () => {
   expect(world.json(tailKey)).toMatchObject({ lines: ["generation 1"] });
 });
 
-test("a stopped service's log is known before its claim goes, and many jobs do not push it out", async () => {
+test("stores a stopped service's tail before releasing its claim, and keeps it despite many jobs", async () => {
   const world = new AgentWorld();
   await world.start();
   world.order(service);
@@ -35,7 +35,7 @@ test("a stopped service's log is known before its claim goes, and many jobs do n
   expect(await world.disk.list("/data/instances/web")).toEqual(["0"]);
 });
 
-test("instances that never stop printing share a budget, also after the store was away", async () => {
+test("limits the tail writes of noisy instances, also after a store outage", async () => {
   const { clock, disk, store } = new AgentWorld();
   await disk.makeFolder("/data");
   const client = store.client();

@@ -47,7 +47,7 @@ afterEach(async () => {
   rmSync(dataFolder, { recursive: true, force: true });
 });
 
-test("hundreds of jobs leave no file open, no socket and no memory behind", async () => {
+test("hundreds of jobs leak no file descriptors, sockets or directories", async () => {
   const rounds = 8;
   let openAtFirst = 0;
   for (let round = 0; round < rounds; round++) {
@@ -66,7 +66,7 @@ test("hundreds of jobs leave no file open, no socket and no memory behind", asyn
   await vi.waitFor(() => expect(folders()).toHaveLength(100), patience);
 });
 
-test("a log is handed out in chunks, four ahead of the reader, and ends with an empty one", async () => {
+test("serves a log at most four chunks ahead of the reader, and ends it with an empty chunk", async () => {
   const shell = "i=0; while [ $i -lt 40000 ]; do echo line $i; i=$((i+1)); done";
   order({ name: "job", kind: "job", run: { shell } }, "0");
   await vi.waitFor(() => expect(store.read([prefixes.results]).entries).toHaveLength(1), patience);
@@ -99,7 +99,7 @@ test("a log is handed out in chunks, four ahead of the reader, and ends with an 
   expect([lines.length, lines[0], lines.at(-1)]).toEqual([35_000, "line 5000", "line 39999"]);
 });
 
-test("a program says on its channel how far it is, in whatever language", async () => {
+test("accepts progress written directly to the channel socket", async () => {
   const script = `
     const socket = require("node:net").connect(process.env.PORTAL_CHANNEL);
     socket.write('nonsense\\n{"type":"progress","value":0.5,"text":"half"}\\n');
@@ -118,7 +118,7 @@ test("a program says on its channel how far it is, in whatever language", async 
   );
 });
 
-test("what a check or a program says of itself is shown without secrets", async () => {
+test("redacts secrets from probe output and progress messages", async () => {
   store.commit([], [{ put: "secrets/login", value: "pa55word-19bc\nand-a-second-line\n" }]);
   const script = `
     const socket = require("node:net").connect(process.env.PORTAL_CHANNEL);
@@ -140,7 +140,7 @@ test("what a check or a program says of itself is shown without secrets", async 
   await vi.waitFor(() => expect(message("telling")).toMatch(/^as \*\*\*/), patience);
 });
 
-test("what an agent writes down is for its owner alone, and no secret is in it", async () => {
+test("the agent's files are private to its user and contain no secrets", async () => {
   const secret = "pa55word-7f3a";
   store.commit([], [{ put: "secrets/token", value: secret }]);
   const run = { shell: 'test -n "$TOKEN" && echo there; exec sleep 600' };

@@ -45,7 +45,7 @@ const isHeard = (world: AgentWorld) => world.json(keys.agent("one")) !== undefin
 const ownerOf = (world: AgentWorld) => world.json(keys.claim("demo", "0"))?.agent;
 const refusals = ({ lines }: RunningAgent) => lines.filter((line) => line.includes("refuses"));
 
-test("users are turned on: workers run on, nobody takes them over, and all goes on when the agent is let in", async () => {
+test("workers keep running and are not reassigned while authentication locks out an anonymous agent", async () => {
   const { world, running, token, pid } = await worldWith();
   await otherAgent(world, "somebody");
   world.store.users = new Set(["planner"]);
@@ -61,7 +61,7 @@ test("users are turned on: workers run on, nobody takes them over, and all goes 
   expect(world.processes.find("demo", "0")?.fencingToken).toBe(token);
 });
 
-test("an agent that was refused is started again as a user, and takes its workers up", async () => {
+test("a rejected agent that is restarted with a user adopts its workers", async () => {
   const { world, running, pid } = await worldWith();
   await otherAgent(world, "somebody");
   world.store.users = new Set(["planner", "agent"]);
@@ -74,7 +74,7 @@ test("an agent that was refused is started again as a user, and takes its worker
   expect(pids(world)).toEqual([pid]);
 });
 
-test("a user is deleted whom all agents came as: workers run on", async () => {
+test("workers keep running when the user that all agents share is deleted", async () => {
   const { world, running, pid } = await worldWith("agents");
   await otherAgent(world, "agents");
   world.store.users = new Set(["planner"]);
@@ -100,7 +100,7 @@ test("a user is deleted whom all agents came as: workers run on", async () => {
   expect(pids(world)).toEqual([pid]);
 });
 
-test("an agent that is alone keeps its work while it is refused, and what it had goes on", async () => {
+test("the only agent keeps its workers and claims while it is rejected", async () => {
   const { world, pid } = await worldWith("agent");
   world.store.users = new Set(["planner"]);
   await world.clock.until(() => !isHeard(world));
@@ -113,7 +113,7 @@ test("an agent that is alone keeps its work while it is refused, and what it had
   expect(ownerOf(world)).toBe("one");
 });
 
-test("where others are let in as somebody else, they get the work, and it has ended here before", async () => {
+test("a rejected agent stops its workers before an agent with another user takes over", async () => {
   const { world, running } = await worldWith("one");
   await otherAgent(world, "two");
   world.store.users = new Set(["planner", "two"]);
@@ -124,7 +124,7 @@ test("where others are let in as somebody else, they get the work, and it has en
   expect(refusals(running)[0]).toContain("end before others take them over");
 });
 
-test("the work of an agent that is dead is given away, users or not", async () => {
+test("reassigns a dead agent's work with or without authentication", async () => {
   for (const users of [undefined, new Set(["planner", "agent"])]) {
     const { world, running } = await worldWith("agent");
     await otherAgent(world, "agent");
@@ -135,7 +135,7 @@ test("the work of an agent that is dead is given away, users or not", async () =
   }
 });
 
-test("a machine that is gone for good while it was refused is drained, and others get its work", async () => {
+test("draining a rejected agent that has died reassigns its work", async () => {
   const { world, running } = await worldWith();
   await otherAgent(world, "somebody");
   world.store.users = new Set(["planner"]);
@@ -149,7 +149,7 @@ test("a machine that is gone for good while it was refused is drained, and other
   await world.clock.until(() => ownerOf(world) === "two");
 });
 
-test("who ends an agent that is refused ends its workers, or leaves them", async () => {
+test("shutting down a rejected agent stops or leaves its workers, as requested", async () => {
   for (const [ending, left] of [
     ["stop-workers", 0],
     ["leave-workers", 1],

@@ -5,7 +5,7 @@ import { AgentWorld } from "./testing/agent-world.ts";
 
 const service = { name: "demo", run: { command: ["demo"] } };
 
-test("under another name an agent ends what runs in its folder before others can get it", async () => {
+test("an agent with a new name kills the old processes before their slots can be reassigned", async () => {
   const world = new AgentWorld();
   const first = await world.start();
   await world.registered(first);
@@ -28,7 +28,7 @@ test("under another name an agent ends what runs in its folder before others can
   expect(world.processes.living).toEqual([]);
 });
 
-test("a copy of a living agent's folder does not become that agent; after a reboot one comes back", async () => {
+test("rejects a copy of a live agent's directory, but accepts the directory after a reboot", async () => {
   const world = new AgentWorld();
   const first = await world.start();
   await world.registered(first);

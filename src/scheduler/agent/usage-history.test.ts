@@ -5,7 +5,7 @@ import { usageView } from "../control/read-usage.ts";
 import type { UsagePoints } from "../model/usage.ts";
 import { UsageHistory } from "./usage-history.ts";
 
-test("a day is kept over a restart, with a gap where nobody measured, and then forgotten", async () => {
+test("keeps a day of history across a restart, with a gap for the downtime, and then expires it", async () => {
   const world = { disk: new MemoryDisk(1), clock: new ManualClock() };
   const first = new UsageHistory("/data", world);
   for (let reading = 0; reading < 10_000; reading++) {
@@ -28,7 +28,7 @@ test("a day is kept over a restart, with a gap where nobody measured, and then f
   expect(await world.disk.list("/data/usage")).toEqual([]);
 });
 
-test("a step in which only some machines have measured yet is no drop", () => {
+test("omits the current step until all agents have a reading for it", () => {
   const points = (...times: number[]): UsagePoints => times.map((at) => [at, 1, 1, 1]);
   const answers = new Map([
     ["a", points(15_000, 30_000)],

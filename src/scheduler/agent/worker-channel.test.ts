@@ -5,7 +5,7 @@ import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import type { WorkerMessage } from "../instance/types.ts";
 import { channelsIn } from "./worker-channel.ts";
 
-test("who sends nonsense is not heard, who sends without end or comes too often is cut off", async () => {
+test("ignores invalid messages, and closes overlong lines and excess connections", async () => {
   let accept: (connection: Connection) => void = () => undefined;
   const network: Network = {
     listen: async (_, onConnection) => {

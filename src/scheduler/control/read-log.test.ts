@@ -5,7 +5,7 @@ import { keys, prefixes } from "../model/keys.ts";
 import { MemoryStore } from "../store/memory-store.ts";
 import { readLog } from "./read-log.ts";
 
-test("a reader who leaves takes his request along, also when he has not asked for the next piece", async () => {
+test("aborting deletes the request even if the reader does not ask for another chunk", async () => {
   const store = new MemoryStore(systemClock);
   const requests = () => store.read([prefixes.logRequests]).entries;
   const left = new AbortController();

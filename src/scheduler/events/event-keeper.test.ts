@@ -5,7 +5,7 @@ import { keys, prefixes } from "../model/keys.ts";
 import { MemoryStore } from "../store/memory-store.ts";
 import { EventKeeper } from "./event-keeper.ts";
 
-test("the newest events stay, the others go, however many they are", async () => {
+test("keeps the newest events and deletes the rest, across several transactions", async () => {
   const store = new MemoryStore(systemClock);
   const written = Array.from({ length: 250 }, (_, at) => keys.event(at, "x"));
   for (const put of written) store.commit([], [{ put, value: "{}" }]);

@@ -48,7 +48,7 @@ class Patient {
 }
 
 describe("checks", () => {
-  test("come in order: started, then ready; often until the first good answer", async () => {
+  test("run startup before readiness, and probe more often until the first success", async () => {
     const patient = new Patient({ start: { probe: command }, ready: { probe: tcp } });
     patient.wrong = { command: "not yet", tcp: "refused" };
     await patient.advance(1_000);
@@ -66,7 +66,7 @@ describe("checks", () => {
     expect(patient.asked.length - asked).toBeLessThanOrEqual(11);
   });
 
-  test("bear some failures in a row before they count", async () => {
+  test("fail only after the configured number of consecutive failures", async () => {
     const patient = new Patient({ ready: { probe: tcp, intervalMs: 1_000, failures: 3 } });
     await patient.advance(1_000);
     patient.wrong = { tcp: "refused" };
@@ -79,14 +79,14 @@ describe("checks", () => {
     expect(patient.heard.at(-1)).toBe("ready");
   });
 
-  test("never overlap, however long an answer takes", async () => {
+  test("never overlap, however long a probe takes", async () => {
     const patient = new Patient({ live: { probe: tcp, intervalMs: 100 } });
     patient.answerMs = 2_000;
     await patient.advance(10_000);
     expect(patient.asked.length).toBeLessThanOrEqual(5);
   });
 
-  test("restart what does not live, or does not start in time, and are silent then", async () => {
+  test("request one restart when liveness fails or startup times out", async () => {
     const dead = new Patient({ live: { probe: command, intervalMs: 1_000, failures: 2 } });
     dead.wrong = { command: "ended with 1" };
     await dead.advance(5_000);
@@ -97,7 +97,7 @@ describe("checks", () => {
     expect(slow.heard).toEqual(["starts: refused", "restart: had not started after 3 s: refused"]);
   });
 
-  test("leave one ready that was so under an earlier agent", async () => {
+  test("keep an adopted instance ready", async () => {
     const patient = new Patient(
       { start: { probe: command }, ready: { probe: tcp } },
       { isReady: true },
@@ -109,7 +109,7 @@ describe("checks", () => {
 });
 
 describe("messages", () => {
-  test("make it ready when it says so", async () => {
+  test("make the instance ready when it reports readiness", async () => {
     const patient = new Patient({ ready: { probe: { message: "ready" } } });
     await patient.advance(10_000);
     expect(patient.heard).toEqual(["has not said yet that it is ready"]);
@@ -117,7 +117,7 @@ describe("messages", () => {
     expect(patient.heard.at(-1)).toBe("ready");
   });
 
-  test("are missed once there have been heartbeats", async () => {
+  test("cause a restart when heartbeats stop after the first one", async () => {
     const patient = new Patient({});
     await patient.advance(100_000);
     for (let beat = 0; beat < 20; beat++) {
@@ -129,7 +129,7 @@ describe("messages", () => {
     expect(patient.heard.at(-1)).toBe("restart: hung: no heartbeat for 30 s");
   });
 
-  test("are not missed because this process stood still", async () => {
+  test("cause no restart while heartbeats keep arriving", async () => {
     const patient = new Patient({ live: { probe: { message: "ready" }, intervalMs: 5_000 } });
     patient.health.noteHeartbeat();
     // Heartbeats arrive every 10 s, within the timeout of 15 s.

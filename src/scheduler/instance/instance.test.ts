@@ -6,7 +6,7 @@ import { InstanceWorld } from "./testing/instance-world.ts";
 const job = { kind: "job" as const };
 
 describe("an instance", () => {
-  test("starts, is ready after a second, and ends when it is asked to", async () => {
+  test("starts, becomes ready after a second, and stops on request", async () => {
     const world = new InstanceWorld();
     const { instance, history, sent } = await world.create();
     instance.start();
@@ -28,7 +28,7 @@ describe("an instance", () => {
     expect(history.map(({ phase }) => phase)).not.toContain("backoff");
   });
 
-  test("leaves a stranger alone who has got the number of what ended without an agent", async () => {
+  test("does not signal an unrelated process that reuses the pid of a finished run", async () => {
     const world = new InstanceWorld();
     const first = await world.create(job);
     first.instance.start();
@@ -45,7 +45,7 @@ describe("an instance", () => {
     expect(process?.signals).toEqual([]);
   });
 
-  test("is found by run.json before its program begins", async () => {
+  test("is recorded in run.json before its program starts", async () => {
     const world = new InstanceWorld();
     const { instance } = await world.create();
     let files: Promise<string[]> | undefined;
@@ -57,7 +57,7 @@ describe("an instance", () => {
     expect(await files).toContain("run.json");
   });
 
-  test("does not begin when others may have the work by now", async () => {
+  test("does not start while its slot may have been reassigned", async () => {
     const world = new InstanceWorld();
     const { instance } = await world.create();
     let begun = 0;
@@ -74,7 +74,7 @@ describe("an instance", () => {
     await world.during(instance.stop());
   });
 
-  test("that fails starts again, later each time, until it has been too often", async () => {
+  test("restarts with increasing delays until it reaches the restart limit", async () => {
     const world = new InstanceWorld();
     const restart = { attempts: 3, minDelayMs: 500, maxDelayMs: 1_500 };
     const { instance, outcome } = await world.create({ restart });
@@ -98,7 +98,7 @@ describe("an instance", () => {
     expect(outcome()?.message).toContain("3 restarts within 10 min are its limit");
   });
 
-  test("that runs well for a while may fail again and again", async () => {
+  test("keeps restarting if its failures are spread beyond the restart window", async () => {
     const world = new InstanceWorld();
     const { instance } = await world.create({
       restart: { attempts: 2, windowMs: 30_000, maxDelayMs: 5_000 },
@@ -112,7 +112,7 @@ describe("an instance", () => {
     expect(instance.facts.restarts).toBeGreaterThan(5);
   });
 
-  test("is killed with all its children when it takes no notice, and earlier if that is asked", async () => {
+  test("is killed with its children if it ignores the signal, and a second stop shortens the grace period", async () => {
     const world = new InstanceWorld();
     const { instance } = await world.create();
     world.processes.program = (process) => {
@@ -130,7 +130,7 @@ describe("an instance", () => {
     expect(world.processes.living).toEqual([]);
   });
 
-  test("does not start again before those are gone whom its founder has left", async () => {
+  test("does not restart until the children of its previous run have exited", async () => {
     const world = new InstanceWorld();
     const { instance } = await world.create({ stop: { timeoutMs: 2_000 } });
     let alone = true;
@@ -165,7 +165,7 @@ describe("an instance", () => {
     }
   });
 
-  test("restarts at once when it is asked to, also after it has failed", async () => {
+  test("restarts immediately on request, even after it has failed", async () => {
     const world = new InstanceWorld();
     const { instance } = await world.create({ restart: { attempts: 0 } });
     instance.start();
@@ -182,7 +182,7 @@ describe("an instance", () => {
     expect(instance.facts).toMatchObject({ phase: "running", ready: true });
   });
 
-  test("waits for a machine that has no room for the moment", async () => {
+  test("retries without counting restarts while the machine lacks resources", async () => {
     const world = new InstanceWorld();
     const { instance } = await world.create({ restart: { attempts: 1 } });
     world.processes.fault = () => resourceExhausted("ENOSPC: no space left on device");
@@ -200,7 +200,7 @@ describe("an instance", () => {
     expect(instance.facts.phase).toBe("running");
   });
 
-  test("gives a service up on a machine that stays full, and no job", async () => {
+  test("fails on a machine that stays full if it is a service, but keeps retrying as a job", async () => {
     const world = new InstanceWorld();
     world.processes.fault = () => resourceExhausted("ENOSPC: no space left on device");
     const [service, batch] = [await world.create(), await world.create(job, { folder: "/j" })];
@@ -212,7 +212,7 @@ describe("an instance", () => {
     expect(batch.instance.facts.phase).toBe("backoff");
   });
 
-  test("is restarted when it uses more memory than it may", async () => {
+  test("is restarted when it exceeds its memory limit", async () => {
     const world = new InstanceWorld();
     const { instance } = await world.create({
       resources: { memoryBytesMax: 100 << 20, cpuMax: 1 },
@@ -235,7 +235,7 @@ describe("an instance", () => {
 });
 
 describe("a job", () => {
-  test("is done when it ends with 0", async () => {
+  test("is done when it exits with code 0", async () => {
     const world = new InstanceWorld();
     const { instance, outcome } = await world.create(job);
     const codes = [1, 0];
@@ -249,7 +249,7 @@ describe("a job", () => {
   });
 
   test.each([undefined, "always"] as const)(
-    "that ended while no agent was there is not run again (policy %s)",
+    "is not rerun if it finished while no agent was running (policy %s)",
     async (policy) => {
       const world = new InstanceWorld();
       const job = { kind: "job" as const, restart: { policy } };
@@ -275,8 +275,8 @@ describe("a job", () => {
   );
 });
 
-describe("an agent that comes back", () => {
-  test("takes its processes up, ready as they were, and sees their end", async () => {
+describe("a restarted agent", () => {
+  test("adopts a process, preserves its readiness and notices its exit", async () => {
     const world = new InstanceWorld();
     const first = await world.create();
     first.instance.start();
@@ -304,7 +304,7 @@ describe("an agent that comes back", () => {
     await world.during(instance.stop());
   });
 
-  test("ends what belongs to an earlier order, before anything else starts", async () => {
+  test("stops the processes of an earlier order before starting new ones", async () => {
     const world = new InstanceWorld();
     const first = await world.create();
     world.processes.program = (process) => {
@@ -319,7 +319,7 @@ describe("an agent that comes back", () => {
     expect(world.processes.started[0]?.signals).toEqual(["SIGTERM", "SIGCONT"]);
   });
 
-  test("leaves strangers alone that have the pid now, and all after a start of the machine", async () => {
+  test("does not signal a recorded pid after a reboot", async () => {
     const world = new InstanceWorld();
     const first = await world.create();
     first.instance.start();
@@ -331,7 +331,7 @@ describe("an agent that comes back", () => {
     expect(world.processes.started[0]?.signals).toEqual([]);
   });
 
-  test("carries out a restart that was asked for meanwhile, once", async () => {
+  test("performs a restart that was requested while it was down exactly once", async () => {
     const world = new InstanceWorld();
     const first = await world.create();
     first.instance.start();

@@ -57,7 +57,7 @@ async function read(options: Partial<LogReaderOptions>): Promise<string> {
 }
 
 describe("rotation", () => {
-  test("keeps so many older files, and leaves a small log alone", async () => {
+  test("keeps the configured number of files, and does not rotate a small log", async () => {
     append("small\n");
     expect(await emptying(10, 2).rotate()).toBe(6);
     for (const text of ["aaaaaaaaaa\n", "bbbbbbbbbb\n", "cccccccccc\n"]) {
@@ -68,7 +68,7 @@ describe("rotation", () => {
     expect(readFileSync(join(folder, "log.3"), "utf8")).toBe("cccccccccc\n");
   });
 
-  test("keeps as much as it may of a log that has grown far beyond its size, in whole lines", async () => {
+  test("splits a log far beyond its limit into as many files of whole lines as allowed", async () => {
     for (const make of [rotation, emptying]) {
       folder = mkdtempSync(join(root, "instance-"));
       append(numbered(0, 50_000));
@@ -83,7 +83,7 @@ describe("rotation", () => {
     }
   });
 
-  test("ends what a killed agent has begun", async () => {
+  test("recovers a log.part file left by an earlier release", async () => {
     append("new\n");
     writeFileSync(join(folder, "log.part"), "the old lines\n");
     await emptying(10, 2).rotate();
@@ -93,7 +93,7 @@ describe("rotation", () => {
     expect(readdirSync(folder).sort()).toEqual(["log", "log.1"]);
   });
 
-  test("makes room on a full disk: older files first, then the log itself", async () => {
+  test("deletes old files and then discards lines when the disk is full", async () => {
     const disk = new MemoryDisk(1);
     await disk.makeFolder("/i");
     for (const name of ["log.1", "log.2", "log"]) {
@@ -118,7 +118,7 @@ describe("rotation", () => {
 });
 
 describe("the last lines", () => {
-  test("come from the current file, with or without an end of line", async () => {
+  test("come from the current file, with or without a final line feed", async () => {
     append(numbered(0, 20));
     expect(await read({ lines: 3 })).toBe(numbered(17, 20));
     append("half");
@@ -127,7 +127,7 @@ describe("the last lines", () => {
     expect(await read({ lines: 1_000 })).toBe(`${numbered(0, 20)}half`);
   });
 
-  test("reach into older files, and beyond one buffer", async () => {
+  test("can span rotated files and several buffers", async () => {
     for (let from = 0; from < 30_000; from += 10_000) {
       append(numbered(from, from + 10_000));
       await rotation(80_000, 5).rotate();
@@ -138,7 +138,7 @@ describe("the last lines", () => {
     expect(await read({ lines: 100_000 })).toBe(numbered(0, 30_005));
   });
 
-  test("of a log that is not there are none", async () => {
+  test("are empty if the log does not exist", async () => {
     expect(await read({ lines: 5 })).toBe("");
   });
 });
@@ -169,7 +169,7 @@ test("following loses and repeats nothing while the files are rotated", async ()
   expect(seen).toBe(`${numbered(5, 5_010)}and on\n`);
 });
 
-test("following repeats nothing when what was read is not kept", async () => {
+test("following repeats nothing when rotation deletes lines that were already read", async () => {
   for (const make of [rotation, emptying]) {
     folder = mkdtempSync(join(root, "instance-"));
     const stop = new AbortController();
@@ -195,17 +195,14 @@ test("following repeats nothing when what was read is not kept", async () => {
   }
 });
 
-test.runIf(canCut)(
-  "a program that empties its log and goes on loses none of what follows",
-  async () => {
-    append(numbered(0, 1_000));
-    await rotation(5_000, 5).rotate();
-    expect((await listLogs(systemDisk, folder)).skip).toBeGreaterThan(0);
-    writeFileSync(join(folder, "log"), numbered(1_000, 1_500));
-    await rotation(50_000, 5).rotate();
-    expect(await read({ lines: 500 })).toBe(numbered(1_000, 1_500));
-  },
-);
+test.runIf(canCut)("loses no output after a program truncates its own log", async () => {
+  append(numbered(0, 1_000));
+  await rotation(5_000, 5).rotate();
+  expect((await listLogs(systemDisk, folder)).skip).toBeGreaterThan(0);
+  writeFileSync(join(folder, "log"), numbered(1_000, 1_500));
+  await rotation(50_000, 5).rotate();
+  expect(await read({ lines: 500 })).toBe(numbered(1_000, 1_500));
+});
 
 /** A program that writes `count` numbered lines as fast as it can, 700 lines per write. */
 const writer = `
@@ -218,7 +215,7 @@ const writer = `
   }`;
 
 test.runIf(canCut)(
-  "several processes write as fast as they can, and every line is kept, whole and in order",
+  "keeps every line intact and in order while several processes write at full speed",
   async () => {
     const count = 300_000;
     const output = openSync(join(folder, "log"), "a");
@@ -249,7 +246,7 @@ test.runIf(canCut)(
   },
 );
 
-test("an agent that is killed while it moves lines loses and doubles none", async () => {
+test("a crash at any step of a rotation loses and duplicates no lines", async () => {
   const text = numbered(0, 5_000);
   for (const canCut of [true, false]) {
     for (let steps = 0, isKilled = true; isKilled; steps++) {

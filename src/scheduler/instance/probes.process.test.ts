@@ -44,7 +44,7 @@ afterAll(async () => {
   await server.shutdown(100);
 });
 
-test("HTTP: from 200 to 399, on a connection that is closed afterwards", async () => {
+test("an HTTP probe passes for statuses 200 to 399 and closes its connection", async () => {
   const url = `http://127.0.0.1:${webPort}`;
   expect(await runProbe({ http: `${url}/204` }, 10_000)).toBeUndefined();
   expect(await runProbe({ http: `${url}/302` }, 10_000)).toBeUndefined();
@@ -59,13 +59,13 @@ test("HTTP: from 200 to 399, on a connection that is closed afterwards", async (
     .toBe(0);
 });
 
-test("TCP: somebody listens", async () => {
+test("a TCP probe passes if the port accepts a connection", async () => {
   expect(await runProbe({ tcp: `127.0.0.1:${silentPort}` }, 10_000)).toBeUndefined();
   expect(await runProbe({ tcp: "127.0.0.1:1" }, 10_000)).toContain("ECONNREFUSED");
   expect(await runProbe({ tcp: "nowhere" }, 10_000)).toBe('"nowhere" is not host:port');
 });
 
-test("gRPC: the server, or the service, is serving", async () => {
+test("a gRPC probe passes if the server or service is serving", async () => {
   const address = `127.0.0.1:${grpc.port}`;
   expect(await runProbe({ grpc: address, service: "" }, 10_000)).toBeUndefined();
   expect(await runProbe({ grpc: address, service: "shop" }, 10_000)).toBe(
@@ -75,7 +75,7 @@ test("gRPC: the server, or the service, is serving", async () => {
   expect(await runProbe({ grpc: "127.0.0.1:1", service: "" }, 10_000)).toContain("ECONNREFUSED");
 });
 
-test("a command: ends with 0, in the instance's surroundings", async () => {
+test("a command probe runs in the instance's environment and passes on exit code 0", async () => {
   const say = (text: string) => ({ command: ["sh", "-c", text] });
   expect(await runProbe(say('test "$WORD" = well'), 10_000)).toBeUndefined();
   expect(await runProbe(say("echo no disk >&2; exit 2"), 10_000)).toBe("ended with 2: no disk");

@@ -44,7 +44,7 @@ function family(more: Partial<RunRecord> = {}) {
   return opened;
 }
 
-test("each is asked once, when its parent is gone, and who has left the group last", async () => {
+test("signals each process once after its parent exits, and those outside the group last", async () => {
   const { machine, signalledAt } = family();
   for (const next of [main, child, grandchild, daemon]) {
     expect([await signalledAt(0), await signalledAt(0)]).toEqual([[next], []]);
@@ -53,7 +53,7 @@ test("each is asked once, when its parent is gone, and who has left the group la
   expect(await signalledAt(10_000)).toEqual([]);
 });
 
-test("nobody is killed without having been asked", async () => {
+test("sends every process the stop signal before killing it", async () => {
   const { machine, signalledAt } = family();
   expect([await signalledAt(0), await signalledAt(8_999)]).toEqual([[main], []]);
   expect(await signalledAt(9_000)).toEqual([child, grandchild, daemon]);
@@ -61,7 +61,7 @@ test("nobody is killed without having been asked", async () => {
   expect([...machine.rows.keys()]).toEqual([stranger]);
 });
 
-test("the whole group is asked if that is wanted, but not what it starts to tidy up", async () => {
+test("wholeGroup signals the whole group, but not processes started during cleanup", async () => {
   const { machine, signalledAt } = family({
     stop: { signal: "SIGTERM", timeoutMs: 0, wholeGroup: true },
   });
@@ -83,20 +83,20 @@ test.each<[string, Partial<RunRecord>, Parameters<TableMachine["add"]>]>([
   for (const nowMs of [0, 9_500, 10_000, 10_001]) expect(await signalledAt(nowMs)).toEqual([]);
 });
 
-test("who gets the pid of one that belonged does not belong", async () => {
+test("excludes a process that reuses the pid of a former member", async () => {
   const { machine, tree, signalledAt } = family();
   await tree.find();
   machine.add(daemon, { startTime: "later" });
   expect(await signalledAt(10_000)).toEqual([main, child, grandchild]);
 });
 
-test("its control group tells of one that nothing else does", async () => {
+test("finds a process through the control group alone", async () => {
   const { machine, signalledAt } = open({ cgroup: `/groups/portal-web-0-${main}` });
   machine.add(daemon);
   expect(await signalledAt(0)).toEqual([daemon]);
 });
 
-test("a daemon that takes no signal from the agent is not waited for for ever", async () => {
+test("stops waiting for a daemon that the agent cannot signal", async () => {
   const { machine, tree } = open();
   machine.add(daemon, { marks: ["ours"] });
   machine.signal = () => false;

@@ -45,7 +45,7 @@ function create(shell: string, more: Partial<WorkerSpecInput> = {}, given?: stri
   };
 }
 
-test("a service runs, writes its log, is measured, and ends with all its children", async () => {
+test("a service runs, writes its log, reports usage, and stops with all its children", async () => {
   const { instance, log } = create('echo "$COLOR"; sleep 60 & sleep 60 & wait');
   instance.start();
   await vi.waitFor(() => expect(instance.facts.ready).toBe(true), patience);
@@ -58,7 +58,7 @@ test("a service runs, writes its log, is measured, and ends with all its childre
   expect(await groupMembers(pid)).toEqual([]);
 });
 
-test("who ignores signals is killed when its time is over, its children too", async () => {
+test("kills a process that ignores signals, and its children, after the grace period", async () => {
   const shell = "trap '' TERM INT; (trap '' TERM; while :; do sleep 0.1; done) & echo on; wait";
   const { instance, log } = create(shell, { stop: { timeoutMs: 300 } });
   instance.start();
@@ -68,19 +68,22 @@ test("who ignores signals is killed when its time is over, its children too", as
   expect(await groupMembers(pid)).toEqual([]);
 });
 
-test.runIf(process.platform === "linux")("who has left the group ends with it", async () => {
-  const { instance, log } = create("setsid sh -c 'echo $$; exec sleep 60' & sleep 60");
-  instance.start();
-  await vi.waitFor(() => expect(log()).toMatch(/^\d+\n$/), patience);
-  const stray = Number(log());
-  expect(stray).not.toBe(instance.facts.pid);
-  expect(await processes.startTimeOf(stray)).toBeDefined();
-  await instance.stop();
-  expect(await processes.startTimeOf(stray)).toBeUndefined();
-});
+test.runIf(process.platform === "linux")(
+  "stops a process that left the process group",
+  async () => {
+    const { instance, log } = create("setsid sh -c 'echo $$; exec sleep 60' & sleep 60");
+    instance.start();
+    await vi.waitFor(() => expect(log()).toMatch(/^\d+\n$/), patience);
+    const stray = Number(log());
+    expect(stray).not.toBe(instance.facts.pid);
+    expect(await processes.startTimeOf(stray)).toBeDefined();
+    await instance.stop();
+    expect(await processes.startTimeOf(stray)).toBeUndefined();
+  },
+);
 
 test.runIf(process.platform === "linux")(
-  "who has left the group does not live on beside a successor",
+  "kills a process that left the group before a successor starts",
   async () => {
     const first = create("setsid sh -c 'echo $$; exec sleep 60' & sleep 60");
     first.instance.start();
@@ -100,7 +103,7 @@ test.runIf(process.platform === "linux")(
   },
 );
 
-test("a job that fails once is run again, and leaves its outcome", async () => {
+test("retries a job that fails once, and reports its outcome", async () => {
   const shell = "test -e done && exit 0; touch done; exit 9";
   const folder = mkdtempSync(join(root, "job-"));
   const more = { kind: "job", directory: folder, restart: { minDelayMs: 10 } } as const;
@@ -111,7 +114,7 @@ test("a job that fails once is run again, and leaves its outcome", async () => {
   expect(instance.facts.restarts).toBe(1);
 });
 
-test("a program that is not there is no exception but a fact", async () => {
+test("reports a missing program as a failed phase instead of throwing", async () => {
   const { instance } = create("", {
     run: { command: ["no-such-program"] },
     restart: { attempts: 0 },
@@ -121,7 +124,7 @@ test("a program that is not there is no exception but a fact", async () => {
   expect(instance.facts.phase).toBe("failed");
 });
 
-test("a later agent takes up what runs, and learns how it ended without being its parent", async () => {
+test("a later agent adopts a process and learns its exit status without being its parent", async () => {
   const more = { kind: "job" } as const;
   const first = create("echo on; while ! test -e go; do sleep 0.02; done; exit 4", {
     ...more,
@@ -138,7 +141,7 @@ test("a later agent takes up what runs, and learns how it ended without being it
   expect(await second.instance.ended).toMatchObject({ succeeded: false, signal: "SIGTERM" });
 });
 
-test("a hundred instances start and stop side by side", async () => {
+test("100 instances start and stop concurrently", async () => {
   const many = Array.from({ length: 100 }, () => create("exec sleep 60").instance);
   for (const instance of many) instance.start();
   await vi.waitFor(() => {
@@ -162,7 +165,7 @@ async function begun(...given: Parameters<typeof create>) {
 }
 
 test.runIf(isLinux)(
-  "a daemon without parent, session and environment ends, and its twin of another instance does not",
+  "stops a fully detached daemon, but not an identical one of another instance",
   async () => {
     const shell =
       "(setsid env -i /bin/sh -c 'echo $$; exec sleep 60 >/dev/null 2>&1' &); exec sleep 60";
@@ -191,7 +194,7 @@ test.each<[string, string, Partial<WorkerSpecInput>]>([
 });
 
 test.each([{ wholeGroup: true }, { signal: "SIGINT" as const }])(
-  "with %j a shell's command hears it too",
+  "with %j, a shell's command receives the signal too",
   async (stop) => {
     const shell = `trap "echo heard" TERM INT; sh -c "echo on; exec sleep 600"; true`;
     const { instance, log } = await begun(shell, { stop: { ...patient, ...stop } });
@@ -201,7 +204,7 @@ test.each([{ wholeGroup: true }, { signal: "SIGINT" as const }])(
 );
 
 test.each(["sleep 60 &", ...(isLinux ? ["setsid env -i sleep 60 &"] : [])])(
-  "`%s` is told to stay in the foreground",
+  "`%s` fails with the advice to stay in the foreground",
   async (shell) => {
     const { instance } = create(shell, { restart: { attempts: 0 } });
     instance.start();
@@ -209,7 +212,7 @@ test.each(["sleep 60 &", ...(isLinux ? ["setsid env -i sleep 60 &"] : [])])(
   },
 );
 
-test("last words are those of the run that failed, as plain text without secrets", async () => {
+test("the last lines come from the failed run, without escape sequences or secrets", async () => {
   const once = { restart: { attempts: 0 }, secrets: { COLOR: "secrets/color" } };
   const fail = (shell: string, more = {}, folder?: string) => {
     const made = create(`${shell}; exit 3`, { ...once, ...more }, folder);

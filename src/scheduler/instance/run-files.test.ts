@@ -18,7 +18,7 @@ const record = {
   readySince: 1_700_000_000_500,
 };
 
-test("records with the environment in them are read as before, and written anew without it", async () => {
+test("reads an old record that contains the environment, and rewrites it without that", async () => {
   const disk = new MemoryDisk(1);
   await disk.makeFolder("/i");
   const environment = { PASSWORD: "hidden" };

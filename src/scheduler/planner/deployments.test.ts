@@ -24,15 +24,18 @@ function open(fate: Fate, spec: Partial<TestSpec> = {}) {
 test.each<[string, (record: WorkerRecord) => WorkerRecord]>([
   ["stopped", (record) => ({ ...record, stopped: true })],
   ["scaled to 0", (record) => ({ ...record, spec: { ...record.spec, count: 0 } })],
-])("the deployment of what is %s is over, and has its whole time when it goes on", (_, halt) => {
-  const { world, after } = open("starting");
-  const before = world.record("web") as WorkerRecord;
-  world.change("web", halt);
-  expect(after(hourMs)?.deployment?.state).toBe("stopped");
-  world.change("web", () => before);
-  expect(after(1_000)?.deployment?.state).toBe("rolling");
-  expect(after(hourMs)?.deployment?.state).toBe("failed");
-});
+])(
+  "the deployment of a worker that is %s pauses, and gets a new deadline when it resumes",
+  (_, halt) => {
+    const { world, after } = open("starting");
+    const before = world.record("web") as WorkerRecord;
+    world.change("web", halt);
+    expect(after(hourMs)?.deployment?.state).toBe("stopped");
+    world.change("web", () => before);
+    expect(after(1_000)?.deployment?.state).toBe("rolling");
+    expect(after(hourMs)?.deployment?.state).toBe("failed");
+  },
+);
 
 test("waiting for another worker does not use up the deadline", () => {
   const { world, after } = open("starting", { dependsOn: ["database"] });
@@ -44,7 +47,7 @@ test("waiting for another worker does not use up the deadline", () => {
   });
 });
 
-test("last words outlast the instance that was given up, until its successor is well", () => {
+test("keeps a failed instance's last lines until its successor is ready", () => {
   const { world, after } = open("failed");
   expect(world.placed).toEqual([]);
   expect(after(0)?.lastWords).toEqual({ instance: "web/0", lines: ["words of 1"] });
@@ -53,7 +56,7 @@ test("last words outlast the instance that was given up, until its successor is 
   expect(after(60_000)?.lastWords).toBeUndefined();
 });
 
-test("last words outlast a roll-back", () => {
+test("keeps the failed generation's last lines after a rollback", () => {
   const { world, after } = open("ready");
   after(10_000);
   world.fates.set("web/2", "restarting");
@@ -64,7 +67,7 @@ test("last words outlast a roll-back", () => {
   });
 });
 
-test("a service that may end and has ended with 0 is done, and no failure of its deployment", () => {
+test("an on-failure service that exits with code 0 is done, and its deployment succeeds", () => {
   const { world, after } = open("starting", { restart: { policy: "on-failure" } });
   const key = keys.state("a", "web", "0");
   world.idle.add("a");

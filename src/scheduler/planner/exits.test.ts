@@ -136,7 +136,7 @@ test("a failed update is rolled back only to a generation that was still running
   }
 });
 
-test("an instance that its machine had no room to start is placed elsewhere", () => {
+test("reschedules an instance that its machine lacked the resources to start", () => {
   const world = open(never, "starting");
   world.agent("b");
   const key = keys.state("a", "once", "0");

@@ -97,7 +97,7 @@ function checkMachines(world: PlanWorld): void {
   }
 }
 
-test("plans settle, within what machines have, and say what they can not do", () => {
+test("plans converge, respect capacity and explain missing instances", () => {
   fc.assert(
     fc.property(fc.array(step, { minLength: 3, maxLength: 40 }), (steps) => {
       const world = new PlanWorld();
@@ -120,7 +120,7 @@ test("plans settle, within what machines have, and say what they can not do", ()
   );
 });
 
-test("updates and scaling never take away more than they may", () => {
+test("updates and drains never take down more instances than allowed", () => {
   const sizes = fc.record({
     count: fc.integer({ min: 1, max: 8 }),
     maxParallel: fc.integer({ min: 1, max: 4 }),

@@ -10,7 +10,7 @@ const deployment = (world: PlanWorld, name: string) =>
   world.json<DeploymentRecord>(keys.deployment(name));
 const drain = { since: 0, by: "test", reason: "" } satisfies DrainRecord;
 
-test("spreads over the agents, or packs one after the other", () => {
+test("spreads instances across agents, or packs one agent after another", () => {
   const world = new PlanWorld();
   for (const name of ["a", "b", "c"]) world.agent(name);
   world.worker({ name: "wide", count: 4 });
@@ -27,7 +27,7 @@ test("spreads over the agents, or packs one after the other", () => {
   expect(packed.placed).toEqual(["tight/0@a:1", "tight/1@a:1", "tight/2@b:1", "tight/3@b:1"]);
 });
 
-test("places by labels, room and company, and says why there is no place", () => {
+test("places by labels, capacity and anti-affinity, and explains failures", () => {
   const world = new PlanWorld();
   world.agent("a", { labels: { disk: "ssd" } });
   world.agent("b");
@@ -46,7 +46,7 @@ test("places by labels, room and company, and says why there is no place", () =>
   expect(world.explain("fast")).toBe("");
 });
 
-test("ends the highest slots when fewer are wanted, and all when it is stopped or deleted", () => {
+test("stops the highest slots on scale-down, and all slots on stop or delete", () => {
   const world = new PlanWorld();
   world.agent("a");
   world.worker({ name: "demo", count: 4 });
@@ -66,7 +66,7 @@ test("ends the highest slots when fewer are wanted, and all when it is stopped o
   expect(left).toEqual([keys.agent("a"), keys.revision("demo", 1)]);
 });
 
-test("gives the work of a lost agent away only while the agent's key is gone", () => {
+test("releases a lost agent's slots only while its key is missing", () => {
   const world = new PlanWorld();
   world.agent("a");
   world.agent("b");
@@ -82,7 +82,7 @@ test("gives the work of a lost agent away only while the agent's key is gone", (
   expect(world.events.join()).toMatch(/demo\/. is lost with agent a, and gets a new place/);
 });
 
-test("a higher priority takes the place of lower ones, of as few and as low as suffice", () => {
+test("preempts as few instances as necessary, lowest priority first", () => {
   const world = new PlanWorld();
   world.agent("a");
   world.agent("b");
@@ -104,7 +104,7 @@ test("a higher priority takes the place of lower ones, of as few and as low as s
   expect(world.explain("low")).toContain("no room for 2 cores");
 });
 
-test("moves what runs on a drained agent, as long as there is room elsewhere", () => {
+test("moves services off a drained agent once there is capacity elsewhere", () => {
   const world = new PlanWorld();
   world.agent("a", { cpus: 2 });
   world.worker({ name: "demo", count: 2, resources: { cpu: 1 } });
@@ -122,7 +122,7 @@ test("moves what runs on a drained agent, as long as there is room elsewhere", (
   expect(world.placed).toEqual(["demo/0@b:1", "demo/1@b:1", "job/0@a:1"]);
 });
 
-test("replaces one after the other, each when the one before has proved to be well", () => {
+test("replaces instances one at a time, each after the previous one is healthy", () => {
   const world = new PlanWorld();
   world.agent("a");
   world.worker({ name: "demo", count: 3 });
@@ -141,7 +141,7 @@ test("replaces one after the other, each when the one before has proved to be we
   expect(deployment(world, "demo")).toMatchObject({ state: "succeeded", healthy: 3 });
 });
 
-test("start-first begins the successor beside the old one, and never has fewer than are wanted", () => {
+test("start-first runs the successor beside the old instance and never drops below the count", () => {
   const world = new PlanWorld();
   world.agent("a");
   const update = { order: "start-first" as const };
@@ -158,7 +158,7 @@ test("start-first begins the successor beside the old one, and never has fewer t
   expect(world.placed.map((text) => text.split(":")[1])).toEqual(["2", "2"]);
 });
 
-test("start-first without a place for one more says what would help, and that helps", () => {
+test("start-first without spare capacity suggests stop-first, which then succeeds", () => {
   const world = new PlanWorld();
   world.agent("a");
   const change = (order: "start-first" | "stop-first") => {
@@ -172,7 +172,7 @@ test("start-first without a place for one more says what would help, and that he
   expect(world.placed).toEqual(["demo/0@a:3"]);
 });
 
-test("a generation that fails is taken back, and what it has not reached is left alone", () => {
+test("rolls back a failed generation and keeps the instances that were not updated", () => {
   const world = new PlanWorld();
   world.agent("a");
   world.worker({ name: "demo", count: 3, environment: { V: "good" } });
@@ -196,7 +196,7 @@ test("a generation that fails is taken back, and what it has not reached is left
   expect(world.explain("demo")).toContain("It was rolled back: generation 2 has failed");
 });
 
-test("a generation for which there is no place stops nobody, and is taken back at its deadline", () => {
+test("an unplaceable generation stops no instances and is rolled back at its deadline", () => {
   const world = new PlanWorld();
   world.agent("a");
   world.worker({ name: "demo", count: 2 });
@@ -213,7 +213,7 @@ test("a generation for which there is no place stops nobody, and is taken back a
   expect(world.placed).toEqual(["demo/0@a:1", "demo/1@a:1"]);
 });
 
-test("what has failed for good goes elsewhere, each time after a longer delay", () => {
+test("reschedules a failed instance on another agent with exponential backoff", () => {
   const world = new PlanWorld();
   world.agent("a");
   world.agent("b");
@@ -234,7 +234,7 @@ test("what has failed for good goes elsewhere, each time after a longer delay", 
   expect(["abab", "baba"]).toContain(agents.join(""));
 });
 
-test("begins when those that it depends on are ready, or done; never in a circle", () => {
+test("starts a worker once its dependencies are ready or done, and never in a cycle", () => {
   const world = new PlanWorld();
   world.agent("a");
   world.fates.set("db", "starting").set("migrate", "starting");
@@ -273,7 +273,7 @@ test("a job runs once for each generation, and the results of the last ten runs 
   expect(results.at(-1)?.key).toBe(keys.result("job", "1", 15));
 });
 
-test("a worker whose record can not be read is left alone", () => {
+test("ignores a worker whose record cannot be parsed", () => {
   const world = new PlanWorld();
   world.agent("a");
   world.worker({ name: "demo" });
@@ -283,7 +283,7 @@ test("a worker whose record can not be read is left alone", () => {
   expect(world.explain("demo")).toContain("of a newer version");
 });
 
-test("what else lies beside workers' keys neither ends them nor keeps others from their places", () => {
+test("unrelated keys and oversized workers do not affect other workers", () => {
   const world = new PlanWorld();
   world.agent("a");
   world.worker({ name: "demo" });
@@ -304,7 +304,7 @@ test("what else lies beside workers' keys neither ends them nor keeps others fro
   expect(world.explain("many")).toContain("too large");
 });
 
-test("an order that somebody has broken is ended, and its slot gets another one", () => {
+test("stops and replaces a corrupted order", () => {
   const world = new PlanWorld();
   world.agent("a");
   world.worker({ name: "demo" });

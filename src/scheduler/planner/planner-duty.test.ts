@@ -36,7 +36,7 @@ function agent(store: MemoryStore, name: string): void {
   store.commit([], [{ put: keys.agent(name), value: JSON.stringify(record) }]);
 }
 
-test("one plans, more than fits into a transaction; when it is cut off the next one does; each tells what it did", async () => {
+test("the leader commits a large plan and writes events, and another takes over when it is cut off", async () => {
   const store = new MemoryStore(systemClock);
   const clients = [1, 2].map(() => store.client({ electionTtlMs: 1_000, timeoutMs: 3_000 }));
   const duties = clients.map(
@@ -64,7 +64,7 @@ test("one plans, more than fits into a transaction; when it is cut off the next 
   expect(store.read(["scheduler/planner/"]).entries).toEqual([]);
 });
 
-test("steps down when its key is taken away, and stands again", async () => {
+test("steps down and campaigns again when its election key is deleted", async () => {
   const store = new MemoryStore(systemClock);
   const duty = new PlannerDuty({ name: "agent" }, { store: store.client() });
   duty.start();

@@ -24,7 +24,7 @@ const runs = (made: PlanWorld) =>
     .read(["scheduler/results/"])
     .entries.map(({ key }) => Number(/at-(\d+)/.exec(key)?.[1]) - noon);
 
-test("begins each run when it is due, once, whoever plans", () => {
+test("starts each run once when it is due, even if a stale plan is committed", () => {
   const made = world();
   made.fates.set("tick", "done");
   expect(made.placed).toEqual([]); // Runs that were due before the worker existed are not started.
@@ -40,7 +40,7 @@ test("begins each run when it is due, once, whoever plans", () => {
   expect(runs(made)).toEqual([600, 1200]);
 });
 
-test("two planners that decide at the same time begin one run", () => {
+test("two concurrent planners start only one run", () => {
   const made = world();
   made.fates.set("tick", "starting");
   made.pass(600_000);
@@ -55,7 +55,7 @@ test.each([
   ["skip", [600], "is left out: the one before is still going"],
   ["allow", [600, 1200], ""],
   ["replace", [1200], "takes the place of the one before"],
-] as const)("overlap: %s", (overlap, expected, event) => {
+] as const)("applies the overlap policy %s", (overlap, expected, event) => {
   const made = world({ overlap });
   made.fates.set("tick", "starting");
   pass(made, 10);
@@ -64,7 +64,7 @@ test.each([
   expect(made.events.join()).toContain(event);
 });
 
-test("makes up for the last run that was missed, unless it is too late", () => {
+test("makes up the latest missed run, unless it is too late", () => {
   const made = world({ makeUpMs: 300_000 });
   made.fates.set("tick", "done");
   pass(made, 34);
@@ -76,7 +76,7 @@ test("makes up for the last run that was missed, unless it is too late", () => {
   expect(runs(made)).toEqual([1800, 3600]);
 });
 
-test("knows time zones, several instances, and a stop that is no omission", () => {
+test("supports time zones and several instances, and does not make up runs missed during a stop", () => {
   const berlin = world({ cron: "30 13 * * *", timeZone: "Europe/Berlin" }, 2);
   berlin.fates.set("tick", "starting");
   pass(berlin, 30);
@@ -93,7 +93,7 @@ test("knows time zones, several instances, and a stop that is no omission", () =
   expect(runs(made)).toEqual([1200]);
 });
 
-test("a clock that was far ahead stops nothing, and one that goes back begins nothing twice", () => {
+test("recovers from a clock far in the future, and repeats no run when the clock goes back", () => {
   const made = world();
   made.fates.set("tick", "done");
   pass(made, 10);
@@ -111,7 +111,7 @@ test("a clock that was far ahead stops nothing, and one that goes back begins no
   expect(runs(made)).toContain(1200);
 });
 
-test("says what is wrong with a schedule that makes no sense", () => {
+test("explains an invalid schedule", () => {
   expect(world({ cron: "61 * * * *" }).explain("tick")).toContain('"61 * * * *" makes no sense');
   expect(world({ timeZone: "Mars/Base" }).explain("tick")).toContain("makes no sense");
 });

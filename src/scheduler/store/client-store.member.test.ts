@@ -4,7 +4,7 @@ import { Portal } from "../../portal.ts";
 import { ClientStore } from "./client-store.ts";
 import { isRefusal } from "./refusal.ts";
 
-test("a store with users says so to everybody, and its refusals are known as such", async () => {
+test("detects that authentication is enabled, and recognizes the resulting errors", async () => {
   const portal = await Portal.start({ memory: true });
   const { endpoints } = portal;
   const nobody = new Client({ endpoints });

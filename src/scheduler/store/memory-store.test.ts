@@ -9,7 +9,7 @@ import { MemoryStore } from "./memory-store.ts";
 
 ignoreStalls();
 
-test("a client that is cut off hears nothing and changes nothing; its lease ends when its time has passed", async () => {
+test("a partitioned client cannot write, and its lease expires", async () => {
   const store = new MemoryStore(systemClock);
   const client = store.client({ timeoutMs: 50 });
   const lease = await client.grantLease(300);
@@ -24,14 +24,14 @@ test("a client that is cut off hears nothing and changes nothing; its lease ends
   expect((await client.commit([], [{ put: "x", value: "" }])).committed).toBe(true);
 });
 
-test("a lost reply leaves open what happened, which did", async () => {
+test("a request whose response is lost times out but takes effect", async () => {
   const store = new MemoryStore(systemClock);
   const client = store.client({ timeoutMs: 20, losesReply: () => true });
   await expect(client.commit([], [{ put: "x", value: "" }])).rejects.toThrow("did not answer");
   expect(store.read(["x"]).entries).toHaveLength(1);
 });
 
-test("a view reads again when history is gone, and tells only the differences", async () => {
+test("a view reloads after compaction and reports only the differences", async () => {
   const store = new MemoryStore(systemClock);
   store.commit(
     [],
@@ -60,7 +60,7 @@ test("a view reads again when history is gone, and tells only the differences", 
   await view.close();
 });
 
-test("a view that would grow too large stays as it was and says why", async () => {
+test("a view that exceeds its size limit keeps its contents and reports the failure", async () => {
   const store = new MemoryStore(systemClock);
   const view = new LiveView({ prefixes: [""], bytesMax: 100 }, { store: store.client() });
   await view.ready;

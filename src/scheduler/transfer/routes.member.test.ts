@@ -72,7 +72,7 @@ async function nextAbout(kind: Message[0], messages: AsyncGenerator<Message>) {
   }
 }
 
-test("a watcher gets a snapshot, then what changes", async () => {
+test("a watcher receives a snapshot and then the changes", async () => {
   await create("demo");
   const messages = watch();
   const [kind, snapshot] = (await messages.next()).value as Message;
@@ -85,7 +85,7 @@ test("a watcher gets a snapshot, then what changes", async () => {
   await messages.return(undefined);
 });
 
-test("a log is asked for and taken away piece by piece", async () => {
+test("requests a log through the store and deletes each chunk after reading it", async () => {
   await create("demo");
   await putAgent("a1");
   const value = JSON.stringify({ agent: "a1" });
@@ -107,7 +107,7 @@ test("a log is asked for and taken away piece by piece", async () => {
   await store.commit([], [{ delete: keys.claim("demo", "0") }, { delete: keys.agent("a1") }]);
 });
 
-test("each request does what its user may do", async () => {
+test("enforces the permissions of each request's user", async () => {
   const { auth } = portal.client;
   await auth.userAdd("root", { password: "r" });
   await auth.userGrantRole("root", "root");

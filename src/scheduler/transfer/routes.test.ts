@@ -43,7 +43,7 @@ async function call(
 
 const demo = { taskName: "demo", count: 3, run: { command: ["node", "a.js"] } };
 
-test("one Transfer creates, another changes; when one has ended the other goes on", async () => {
+test("two Transfers serve the same workers, and one continues after the other closes", async () => {
   const created = await call(first, "POST", "/manage/create", demo);
   expect(created.status).toBe(201);
   expect(created.headers.location).toBe("/manage/workers/demo");
@@ -64,7 +64,7 @@ test("one Transfer creates, another changes; when one has ended the other goes o
   expect(list.body.workers).toHaveLength(1);
 });
 
-test("another worker of that name is refused", async () => {
+test("rejects a different worker with an existing name", async () => {
   await call(first, "POST", "/manage/create", demo);
   const other = await call(first, "POST", "/manage/create", { ...demo, count: 4 });
   expect(other).toMatchObject({ status: 409, body: { code: "exists" } });
@@ -81,7 +81,7 @@ test("a request without a count keeps the current count", async () => {
   expect(await put({ ...changed, count: 1 })).toMatchObject({ generation: 2, spec: { count: 1 } });
 });
 
-test("threadCount is that of a module", async () => {
+test("accepts threadCount only for a module", async () => {
   const { body } = await call(first, "POST", "/manage/create", {
     taskName: "threads",
     threadCount: 4,
@@ -107,7 +107,7 @@ test.each([
     "schedule.timeZone",
   ],
   [{ name: "a", run: { shell: "x" }, dependsOn: ["a"] }, "dependsOn"],
-])("%j is refused, and the field is named", async (payload, field) => {
+])("rejects %j and names the invalid field", async (payload, field) => {
   const { status, body } = await call(first, "POST", "/manage/create", payload);
   expect(status).toBe(400);
   expect(body.code).toBe("invalid");
@@ -115,7 +115,7 @@ test.each([
   expect(body.message).toContain(field);
 });
 
-test("a change that rests on an old view is refused, also by If-Match", async () => {
+test("rejects a change with a stale expectedRevision or If-Match header", async () => {
   const { headers, body } = await call(first, "POST", "/manage/create", demo);
   const before = body.revision;
   await call(second, "POST", "/manage/workers/demo/scale", { count: 5 });
@@ -131,7 +131,7 @@ test("a change that rests on an old view is refused, also by If-Match", async ()
   expect(matched).toMatchObject({ status: 409, body: { code: "conflict" } });
 });
 
-test("many changes at a time all happen", async () => {
+test("applies all of several concurrent changes", async () => {
   await call(first, "POST", "/manage/create", demo);
   const restart = (server: FastifyInstance) => call(server, "POST", "/manage/workers/demo/restart");
   const replies = await Promise.all([first, second, first, second].map(restart));
@@ -139,7 +139,7 @@ test("many changes at a time all happen", async () => {
   expect((await call(first, "GET", "/manage/workers/demo")).body.generation).toBe(5);
 });
 
-test("history says what changed, and one can go back", async () => {
+test("lists changes in the history and rolls back to an earlier generation", async () => {
   await call(first, "POST", "/manage/create", demo);
   const next = { count: 3, run: { command: ["node", "b.js"] } };
   await call(first, "PUT", "/manage/workers/demo", next);
@@ -157,7 +157,7 @@ test("history says what changed, and one can go back", async () => {
   expect(none).toMatchObject({ status: 404, body: { hint: "there are: 1, 2, 3" } });
 });
 
-test("events say who asked for what", async () => {
+test("events record each change and its author", async () => {
   await call(first, "POST", "/manage/create", demo);
   await call(second, "POST", "/manage/workers/demo/scale", { count: 5 });
   await call(second, "POST", "/manage/workers/demo/restart");
@@ -172,7 +172,7 @@ test("events say who asked for what", async () => {
   expect(later.body.events[0].message).toContain("scaled");
 });
 
-test("a new worker does not take over what a deleted one of that name has left", async () => {
+test("a recreated worker continues after the generations of the deleted one", async () => {
   await call(first, "POST", "/manage/create", demo);
   const { body } = await call(first, "POST", "/manage/workers/demo/restart");
   const order = { worker: "demo", slot: "0", spec: body.spec, generation: 2 };
@@ -191,7 +191,7 @@ test("a new worker does not take over what a deleted one of that name has left",
   expect(again.body.generation).toBe(3);
 });
 
-test("a body that is empty or broken, and a page of another site", async () => {
+test("accepts an empty body, and rejects invalid JSON and foreign origins", async () => {
   await call(first, "POST", "/manage/create", demo);
   const stop = "/manage/workers/demo/stop";
   const json = { "content-type": "application/json" };
@@ -204,7 +204,7 @@ test("a body that is empty or broken, and a page of another site", async () => {
   expect(foreign.status).toBe(403);
 });
 
-test("agents are drained and let back", async () => {
+test("drains an agent and ends the drain", async () => {
   expect((await call(first, "POST", "/manage/agents/a1/drain")).status).toBe(404);
   const agent = {
     name: "a1",
@@ -231,13 +231,13 @@ test("agents are drained and let back", async () => {
   expect(back.body.state).toBe("ready");
 });
 
-test("the OpenAPI document is one", async () => {
+test("serves a valid OpenAPI document", async () => {
   const { body } = await call(first, "GET", "/openapi.json");
   expect(await new Validator().validate(body)).toEqual({ valid: true });
   expect(Object.keys(body.paths)).toContain("/manage/workers/{name}/roll-back");
 });
 
-test("a worker whose orders would fill the store is refused", async () => {
+test("rejects a worker whose orders would be too large for the store", async () => {
   const environment = { TEXT: "a".repeat(100_000) };
   const { status, body } = await call(first, "POST", "/manage/create", {
     ...demo,

@@ -9,7 +9,7 @@ beforeAll(async () => {
 });
 afterAll(() => portal.close());
 
-test("a token comes from the cookie, from Bearer, or from a name and a password, and acts as that user", async () => {
+test("resolves a token from a cookie, a Bearer header or Basic credentials, and acts as that user", async () => {
   const { client } = portal;
   const tokens = new RequestTokens(client);
   expect(await signIn(client, "root", "secret")).toBe("");
@@ -50,7 +50,7 @@ test("a token comes from the cookie, from Bearer, or from a name and a password,
   await root.auth.disable();
 });
 
-test("a change that another site's page asks for is refused", () => {
+test("rejects a cross-site change", () => {
   const change = (headers: object) =>
     refuseForeignChange({ method: "POST", headers: { host: "10.0.0.1:2377", ...headers } })?.code;
   expect(change({})).toBeUndefined();
@@ -62,7 +62,7 @@ test("a change that another site's page asks for is refused", () => {
   expect(change({ "content-type": "text/plain" })).toBe("not-json");
 });
 
-test("a name that anybody may have pointed here is good only with a token that somebody looks at", async () => {
+test("accepts an unknown host only with credentials that the store verifies", async () => {
   let enabled = true;
   const header = { revision: 1 } as never;
   const auth = { status: async () => ({ header, enabled, authRevision: 1 }) };

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { SignIns } from "./sign-ins.ts";
 
-test("who guesses passwords waits for himself, and others do not wait for him", async () => {
+test("a flood of sign-ins delays only its own sender", async () => {
   const signIns = new SignIns();
   const under: string[] = [];
   let end = (_: string): void => {};

@@ -37,20 +37,20 @@ function instance(slot: string, state: object, generation = 2): Entry[] {
 
 const view = (...entries: Entry[]) => workerView(pictureOf(entries), "demo", now);
 
-test("all are ready: it runs", () => {
+test("derives the statuses running, stopping and deleting", () => {
   const all = [agent("a1"), ...instance("0", { pid: 1 }), ...instance("1", { pid: 2 })];
   expect(view(worker(), ...all)).toMatchObject({ status: "running", ready: 2, problems: [] });
   expect(view(worker({}, { stopped: true }), ...all)?.status).toBe("stopping");
   expect(view(...all)).toMatchObject({ status: "deleting", wanted: 0, running: 2 });
 });
 
-test("instances of an older generation are on their way out, unless it is run again", () => {
+test("is updating while an older generation runs, unless a rollback restored that generation", () => {
   const all = [agent("a1"), ...instance("0", {}), ...instance("1", {}, 1)];
   expect(view(worker(), ...all)?.status).toBe("updating");
   expect(view(worker({}, { sameAs: 1 }), ...all)?.status).toBe("running");
 });
 
-test("what stands in the way is told in words, once for all that have the same trouble", () => {
+test("combines instances with the same problem into one entry", () => {
   const failing = { phase: "backoff", ready: false, message: "ended with exit code 3" };
   const all = [agent("a1"), ...instance("0", failing), ...instance("1", failing)];
   expect(view(worker(), ...all)).toMatchObject({
@@ -68,7 +68,7 @@ test("what stands in the way is told in words, once for all that have the same t
   ]);
 });
 
-test("what is told of a lost agent leads to the store that refuses it", () => {
+test("suggests that the store may be rejecting a lost agent", () => {
   const [claim, order] = instance("0", {}) as [Entry, Entry];
   const message = (...others: Entry[]) =>
     view(worker({ count: 1 }), claim, order, ...others)?.instances[0]?.message;
@@ -79,7 +79,7 @@ test("what is told of a lost agent leads to the store that refuses it", () => {
   expect(message(access("a1", "user ops"), ...others)).toMatch(/must have stopped it$/);
 });
 
-test("an agent that is gone, and one that has not reported yet", () => {
+test("distinguishes a lost agent from one that has not reported yet", () => {
   const [claim, order] = instance("0", {}) as [Entry, Entry];
   const one = worker({ count: 1 });
   expect(view(one, claim, order)?.instances).toMatchObject([{ phase: "lost", agent: "a1" }]);
@@ -89,7 +89,7 @@ test("an agent that is gone, and one that has not reported yet", () => {
   });
 });
 
-test("a schedule that somebody wrote into the store and that makes no sense spoils no view", () => {
+test("shows a worker whose stored schedule is invalid", () => {
   const shown = view(worker({ schedule: { cron: "whenever" } }), agent("a1"));
   expect(shown).toMatchObject({ name: "demo" });
   expect(shown?.nextRunAt).toBeUndefined();

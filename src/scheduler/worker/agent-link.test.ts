@@ -23,7 +23,7 @@ async function open() {
   return { channel, messages };
 }
 
-test("what counts is said again to an agent that was started again", async () => {
+test("resends readiness and progress to a restarted agent", async () => {
   const first = await open();
   const link = new SocketLink(first.channel.path, world);
   const heard: AgentMessage[] = [];

@@ -7,7 +7,7 @@ import { systemClock } from "../../io/time/clock.ts";
 import type { AgentMessage } from "../instance/types.ts";
 import { Worker } from "./worker.ts";
 
-test("configuration and the end are told where they were asked for", async () => {
+test("runs configuration and stop callbacks in the async context that registered them", async () => {
   const storage = new AsyncLocalStorage<string>();
   const seen: string[] = [];
   const note = (what: string) => () => void seen.push(`${what} ${storage.getStore()}`);

@@ -23,7 +23,7 @@ function lead(candidate: string, signal: AbortSignal, work: (term: Term) => unkn
   return leadUntilDone(options, work, dependencies);
 }
 
-test("who loses the leadership waits for his turn again", async () => {
+test("campaigns again after losing leadership", async () => {
   const stop = new AbortController();
   const terms: string[] = [];
   const work = (name: string) => async (term: Term) => {
@@ -43,7 +43,7 @@ test("who loses the leadership waits for his turn again", async () => {
   expect((await portal.client.getAll(prefix("report/"))).count).toBe(0);
 });
 
-test("work that is done is not done again, and one that fails says so", async () => {
+test("returns when the work completes, and rejects when it fails", async () => {
   const { signal } = new AbortController();
   const revisions: number[] = [];
   await lead("a", signal, ({ revision }) => revisions.push(revision));
@@ -55,7 +55,7 @@ test("work that is done is not done again, and one that fails says so", async ()
   await expect(failing).rejects.toThrow("no paper");
 });
 
-test("lead takes options that are shared with others, and digits from the environment", async () => {
+test("lead ignores unknown options and accepts a numeric string", async () => {
   const world = {
     clock: systemClock,
     link: undefined,
