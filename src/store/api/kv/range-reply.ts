@@ -200,7 +200,7 @@ class RangeReply {
       this.#sortedBytes += bytes;
       return true;
     }
-    const what = "a range that is sorted without a limit finds no memory";
+    const what = "not enough memory to sort a range that has no limit";
     this.#refuse(tooMuch(what, "--limit-range-bytes"));
     return false;
   }
@@ -284,7 +284,7 @@ class RangeReply {
   #holdAll(): EtcdError | undefined {
     const missing = Math.max(0, this.#owedBytes - this.#keptBytes);
     if (!this.#long.hold(missing)) {
-      return tooMuch("a long reply that is kept whole finds no memory", "--limit-range-bytes");
+      return tooMuch("not enough memory to buffer a long range response", "--limit-range-bytes");
     }
     this.#keptBytes += missing;
     return undefined;

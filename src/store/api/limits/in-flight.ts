@@ -82,10 +82,10 @@ export class ClientAccount implements CallAccount {
     const all = this.#all;
     const { limits } = all;
     if (this.#calls >= limits.clientCalls) {
-      return this.#refuse(`this client has ${this.#calls} calls under way`, "--limit-client-calls");
+      return this.#refuse(`this client has ${this.#calls} calls in flight`, "--limit-client-calls");
     }
     if (all.calls >= limits.calls) {
-      return this.#refuse(`${all.calls} calls are under way`, "--limit-calls");
+      return this.#refuse(`${all.calls} calls are in flight`, "--limit-calls");
     }
     this.#calls++;
     all.calls++;
@@ -96,11 +96,11 @@ export class ClientAccount implements CallAccount {
     const all = this.#all;
     const { limits } = all;
     if (this.#bytes + bytes > limits.clientBytes) {
-      const what = `this client has ${this.#bytes} bytes of requests under way`;
+      const what = `this client has ${this.#bytes} bytes of requests in flight`;
       return this.#refuse(what, "--limit-client-bytes");
     }
     if (all.bytes + bytes > limits.bytes) {
-      return this.#refuse(`${all.bytes} bytes of requests are under way`, "--limit-bytes");
+      return this.#refuse(`${all.bytes} bytes of requests are in flight`, "--limit-bytes");
     }
     this.#bytes += bytes;
     all.bytes += bytes;

@@ -81,10 +81,10 @@ export class LongRanges {
     const { perClientMax, totalMax } = this.#limits;
     const own = this.#byClient.get(client) ?? 0;
     if (perClientMax > 0 && own >= perClientMax) {
-      return tooMuch(`this client has ${own} long ranges at work`, "--limit-client-ranges");
+      return tooMuch(`this client has ${own} long ranges in flight`, "--limit-client-ranges");
     }
     if (totalMax > 0 && this.#count >= totalMax) {
-      return tooMuch(`${this.#count} long ranges are at work`, "--limit-ranges");
+      return tooMuch(`${this.#count} long ranges are in flight`, "--limit-ranges");
     }
     this.#byClient.set(client, own + 1);
     this.#count++;

@@ -60,18 +60,28 @@ export class CallTimes {
     const { range, hash, hashKv } = this.#own;
     registry.labelledHistogram(
       "etcd_server_request_duration_seconds",
-      "Time from a request until its answer.",
+      "Latency of requests, by type.",
       () => this.#requestSamples(),
     );
     registry.labelledHistogram(
       "etcd_server_range_duration_seconds",
-      "Time from a range until its answer.",
+      "Latency of Range requests.",
       () => samplesOf(range, {}),
     );
-    registry.histogram("etcd_mvcc_hash_duration_seconds", "Time of Hash.", hash.succeeded);
-    registry.histogram("etcd_mvcc_hash_rev_duration_seconds", "Time of HashKV.", hashKv.succeeded);
-    registry.labelledHistogram("grpc_server_handling_seconds", "Time that unary calls take.", () =>
-      Array.from(this.#byMethod, ([method, { handling }]) => [labelsOf(method), handling]),
+    registry.histogram(
+      "etcd_mvcc_hash_duration_seconds",
+      "Latency of Hash requests.",
+      hash.succeeded,
+    );
+    registry.histogram(
+      "etcd_mvcc_hash_rev_duration_seconds",
+      "Latency of HashKV requests.",
+      hashKv.succeeded,
+    );
+    registry.labelledHistogram(
+      "grpc_server_handling_seconds",
+      "Latency of unary gRPC calls, by method.",
+      () => Array.from(this.#byMethod, ([method, { handling }]) => [labelsOf(method), handling]),
     );
   }
 
@@ -102,15 +112,19 @@ export function registerClientMetrics(
   registry: MetricRegistry,
   server: Pick<GrpcServer, "clientCalls" | "methodStats">,
 ): void {
-  registry.labelled("counter", "etcd_server_client_requests_total", "Calls by clients.", () =>
-    [...server.clientCalls()].flatMap(([version, calls]): Sample[] => {
-      const labels = (type: string) => ({ client_api_version: version, type });
-      const samples: Sample[] = [
-        [labels("unary"), calls.unary],
-        [labels("stream"), calls.stream],
-      ];
-      return samples.filter(([, count]) => count > 0);
-    }),
+  registry.labelled(
+    "counter",
+    "etcd_server_client_requests_total",
+    "Client calls, by client API version.",
+    () =>
+      [...server.clientCalls()].flatMap(([version, calls]): Sample[] => {
+        const labels = (type: string) => ({ client_api_version: version, type });
+        const samples: Sample[] = [
+          [labels("unary"), calls.unary],
+          [labels("stream"), calls.stream],
+        ];
+        return samples.filter(([, count]) => count > 0);
+      }),
   );
   const bytes = (field: "bytesReceived" | "bytesSent") => () => {
     let sum = 0;
@@ -119,12 +133,12 @@ export function registerClientMetrics(
   };
   registry.counter(
     "etcd_network_client_grpc_received_bytes_total",
-    "Bytes of the messages of clients.",
+    "Bytes of gRPC messages received from clients.",
     bytes("bytesReceived"),
   );
   registry.counter(
     "etcd_network_client_grpc_sent_bytes_total",
-    "Bytes of the messages to clients.",
+    "Bytes of gRPC messages sent to clients.",
     bytes("bytesSent"),
   );
 }

@@ -15,35 +15,31 @@ export function registerClusterMetrics(registry: MetricRegistry, metrics: Member
 function registerLeadership(registry: MetricRegistry, metrics: MemberMetrics): void {
   const counter = (name: string, help: string, read: () => number) =>
     registry.counter(`etcd_server_${name}`, help, read);
-  counter(
-    "leader_changes_seen_total",
-    "Changes of leader seen.",
-    () => metrics.leaderChanges.value,
-  );
+  counter("leader_changes_seen_total", "Leader changes seen.", () => metrics.leaderChanges.value);
   counter(
     "heartbeat_send_failures_total",
-    "Heartbeats of this leader that were late by more than an interval.",
+    "Heartbeats that this leader sent more than one interval late.",
     () => metrics.lateHeartbeats.value,
   );
   counter(
     "slow_read_indexes_total",
-    "Rounds for reads that were asked again, since no answer came.",
+    "Read index requests that were retried because no response arrived.",
     () => metrics.repeatedReadRounds.value,
   );
   counter(
     "read_indexes_failed_total",
-    "Rounds for reads that never got an answer.",
+    "Read index requests that failed.",
     () => metrics.failedReadRounds.value,
   );
   counter(
     "learner_promote_successes",
-    "Learners that got their vote from this leader.",
+    "Learners promoted while this member was the leader.",
     () => metrics.learnersPromoted.value,
   );
   registry.labelled(
     "counter",
     "etcd_server_learner_promote_failures",
-    "Learners that did not get their vote.",
+    "Failed learner promotions, by reason.",
     () =>
       Array.from(metrics.promotionsRefused, ([Reason, { value }]): Sample => [{ Reason }, value]),
   );
@@ -76,15 +72,15 @@ function sampleOf({ field, success, times }: AppliedKind): HistogramSample {
 function registerSnapshots(registry: MetricRegistry, metrics: MemberMetrics): void {
   registry.gauge(
     "etcd_server_snapshot_apply_in_progress_total",
-    "Snapshots of other members that this one is going over to.",
+    "Snapshots from other members that are being installed.",
     () => metrics.snapshotsBeingInstalled,
   );
   registry.histogram(
     "etcd_disk_backend_snapshot_duration_seconds",
-    "Time to write the state as a database file.",
+    "Time to write a backend snapshot as a database file.",
     metrics.databaseFileSeconds,
   );
-  const mark = "Time to note in the log that the database holds all up to an entry.";
+  const mark = "Time to write a snapshot marker to the WAL.";
   registry.histogram(
     "etcd_debugging_snap_save_total_duration_seconds",
     mark,

@@ -18,8 +18,11 @@ export function registerGrpcMetrics(registry: MetricRegistry, server: MethodSour
     (stats) => stats.messagesReceived,
   );
   counter("grpc_server_msg_sent_total", "Messages sent.", (stats) => stats.messagesSent);
-  registry.labelled("counter", "grpc_server_handled_total", "Calls ended, by status.", () =>
-    handledSamples(server),
+  registry.labelled(
+    "counter",
+    "grpc_server_handled_total",
+    "Calls completed, by status code.",
+    () => handledSamples(server),
   );
 }
 

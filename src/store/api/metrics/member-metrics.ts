@@ -34,9 +34,9 @@ function registerServer(registry: MetricRegistry, sources: MemberMetricSources):
   const serverId = replica.memberId.toString(16);
   const one = (name: string, help: string, labels: Record<string, string>) =>
     registry.labelled("gauge", name, help, () => [[labels, 1]]);
-  one("etcd_server_version", "Which version is running.", { server_version: version });
+  one("etcd_server_version", "Version of the running server.", { server_version: version });
   one("etcd_server_id", "Id of this member.", { server_id: serverId });
-  registry.labelled("gauge", "etcd_cluster_version", "Version that the cluster runs as.", () => {
+  registry.labelled("gauge", "etcd_cluster_version", "Cluster version.", () => {
     const [major, minor] = replica.clusterVersion.split(".");
     return minor === undefined ? [] : [[{ cluster_version: `${major}.${minor}` }, 1]];
   });
@@ -51,27 +51,27 @@ function registerServer(registry: MetricRegistry, sources: MemberMetricSources):
   );
   registry.gauge(
     "etcd_server_proposals_committed_total",
-    "Commands committed.",
+    "Proposals committed.",
     () => status().raftIndex,
   );
   registry.gauge(
     "etcd_server_proposals_applied_total",
-    "Commands applied.",
+    "Proposals applied.",
     () => status().appliedIndex,
   );
   registry.gauge(
     "etcd_server_proposals_pending",
-    "Commands waiting to be committed.",
+    "Proposals waiting to be committed.",
     sources.pendingProposals,
   );
   registry.counter(
     "etcd_server_proposals_failed_total",
-    "Commands that failed.",
+    "Proposals that failed.",
     () => metrics.proposalsFailed.value,
   );
   registry.gauge(
     "etcd_server_quota_backend_bytes",
-    "Size that the database may have.",
+    "Backend quota in bytes.",
     () => status().quotaBytes,
   );
 }
@@ -83,17 +83,17 @@ function registerStorage(
   const { store } = replica;
   registry.histogram(
     "etcd_disk_wal_fsync_duration_seconds",
-    "Time from writing a batch to the log until it is durable.",
+    "Time from writing a batch to the WAL until it is durable.",
     metrics.walFsyncSeconds,
   );
   registry.histogram(
     "etcd_disk_wal_write_duration_seconds",
-    "Time of one write to the log; the same call makes it durable.",
+    "Time of one WAL write, which includes the sync.",
     metrics.walFsyncSeconds,
   );
   registry.gauge(
     "etcd_disk_wal_write_bytes_total",
-    "Bytes written to the log.",
+    "Bytes written to the WAL.",
     () => metrics.walBytes.value,
   );
   registry.histogram(
@@ -108,7 +108,7 @@ function registerStorage(
   );
   registry.gauge(
     "etcd_mvcc_db_total_size_in_use_in_bytes",
-    "Size of the database without what is replaced or deleted.",
+    "Size of the database, excluding overwritten and deleted data.",
     () => replica.status().dbSizeInUseBytes,
   );
   registry.gauge(
@@ -148,12 +148,12 @@ function registerStorage(
   );
   registry.gauge(
     "etcd_debugging_mvcc_db_compaction_last",
-    "When the last compaction ended, in seconds since 1970; 0 for none since the start.",
+    "Unix time at which the last compaction finished, or 0 if none has run since the start.",
     () => Math.floor(metrics.lastCompactionSeconds),
   );
   registry.counter(
     "etcd_debugging_mvcc_db_compaction_keys_total",
-    "Versions of keys that compactions freed.",
+    "Key versions removed by compaction.",
     () => store.compactedVersions,
   );
 }
@@ -167,12 +167,12 @@ function registerLeasesAndWatch(registry: MetricRegistry, sources: MemberMetricS
   );
   registry.gauge(
     "etcd_disk_defrag_inflight",
-    "Defragmentations under way.",
+    "Defragmentations in progress.",
     () => metrics.defragmenting,
   );
   registry.histogram(
     "etcd_disk_backend_defrag_duration_seconds",
-    "Time of a defragmentation; the member serves meanwhile.",
+    "Duration of defragmentations, during which the member keeps serving.",
     metrics.defragmentSeconds,
   );
   registry.counter(
@@ -182,7 +182,7 @@ function registerLeasesAndWatch(registry: MetricRegistry, sources: MemberMetricS
   );
   registry.histogram(
     "etcd_debugging_lease_ttl_total",
-    "Time that granted leases have, in seconds.",
+    "TTLs of granted leases, in seconds.",
     metrics.leaseTtls,
   );
   registry.counter(
@@ -207,7 +207,7 @@ function registerLeasesAndWatch(registry: MetricRegistry, sources: MemberMetricS
   );
   registry.gauge(
     "etcd_debugging_mvcc_watch_stream_total",
-    "Watch streams open.",
+    "Open watch streams.",
     () => sources.watchers().streams,
   );
   registry.gauge(
@@ -217,7 +217,7 @@ function registerLeasesAndWatch(registry: MetricRegistry, sources: MemberMetricS
   );
   registry.gauge(
     "etcd_debugging_mvcc_slow_watcher_total",
-    "Watchers that catch up.",
+    "Watchers that are catching up from history.",
     () => sources.watchers().slow,
   );
 }

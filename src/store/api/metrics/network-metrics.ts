@@ -25,9 +25,14 @@ export function registerNetworkMetrics(
   counters("To", "peer_sent_failures_total", "Messages that could not be sent to peers.", (one) => {
     return one.sendFailures;
   });
-  counters("From", "peer_received_failures_total", "What peers sent and was refused.", (one) => {
-    return one.receiveFailures;
-  });
+  counters(
+    "From",
+    "peer_received_failures_total",
+    "Messages from peers that were rejected.",
+    (one) => {
+      return one.receiveFailures;
+    },
+  );
   counters("To", "snapshot_send_success", "Snapshots sent.", (one) => one.snapshotsSent);
   counters("To", "snapshot_send_failures", "Snapshots that could not be sent.", (one) => {
     return one.snapshotSendFailures;
@@ -35,7 +40,7 @@ export function registerNetworkMetrics(
   counters("From", "snapshot_receive_success", "Snapshots received.", (one) => {
     return one.snapshotsReceived;
   });
-  counters("From", "snapshot_receive_failures", "Snapshots that did not arrive whole.", (one) => {
+  counters("From", "snapshot_receive_failures", "Snapshots that could not be received.", (one) => {
     return one.snapshotReceiveFailures;
   });
   registerDurations(registry, sources);
@@ -46,7 +51,7 @@ export function registerNetworkMetrics(
   );
   registry.histogram(
     "etcd_snap_db_fsync_duration_seconds",
-    "Time of the sync at the end of that.",
+    "Time to sync a received snapshot to disk.",
     sources.metrics.snapshotSyncSeconds,
   );
 }
@@ -55,16 +60,16 @@ function registerPeers(registry: MetricRegistry, sources: NetworkMetricSources):
   const { metrics, peers } = sources;
   const Local = sources.memberId.toString(16);
   const pair = (id: bigint) => ({ Local, Remote: id.toString(16) });
-  registry.labelled("gauge", "etcd_network_known_peers", "Members, this one too.", () =>
+  registry.labelled("gauge", "etcd_network_known_peers", "Known members, including this one.", () =>
     [sources.memberId, ...Array.from(peers(), ({ id }) => id)].map((id): Sample => [pair(id), 1]),
   );
-  registry.labelled("gauge", "etcd_network_active_peers", "Peers that messages reach.", () =>
+  registry.labelled("gauge", "etcd_network_active_peers", "Whether each peer is reachable.", () =>
     Array.from(peers(), ({ id }): Sample => [pair(id), metrics.of(id).active]),
   );
   registry.labelled(
     "counter",
     "etcd_network_disconnected_peers_total",
-    "How often peers were lost.",
+    "Disconnections from peers.",
     () => samplesOf(sources, pair, (one) => one.disconnects.value),
   );
   registry.labelled(
@@ -101,21 +106,16 @@ function registerDurations(registry: MetricRegistry, sources: NetworkMetricSourc
     registry.labelledHistogram(`etcd_network_${name}`, help, () =>
       samplesOf(sources, (id) => ({ [label]: id.toString(16) }), read),
     );
-  family("To", "peer_round_trip_time_seconds", "Round trips to peers.", (one) => {
+  family("To", "peer_round_trip_time_seconds", "Round-trip time to peers.", (one) => {
     return one.roundTripSeconds;
   });
-  family(
-    "To",
-    "snapshot_send_total_duration_seconds",
-    "How long snapshots took to send.",
-    (one) => {
-      return one.snapshotSendSeconds;
-    },
-  );
+  family("To", "snapshot_send_total_duration_seconds", "Time to send a snapshot.", (one) => {
+    return one.snapshotSendSeconds;
+  });
   family(
     "From",
     "snapshot_receive_total_duration_seconds",
-    "How long they took to receive.",
+    "Time to receive a snapshot.",
     (one) => {
       return one.snapshotReceiveSeconds;
     },

@@ -7,9 +7,9 @@ import type { MetricRegistry } from "./metric-registry.ts";
 
 type Absent = readonly [name: string, type: "counter" | "gauge", help: string];
 
-const bbolt = "Always zero: there are no B-tree pages to balance or spill here.";
+const bbolt = "Always zero: Portal has no B-tree pages to rebalance or spill.";
 const v2 = "Always zero: there is no v2 store.";
-const proxy = "Always zero: this is no gRPC proxy.";
+const proxy = "Always zero: this process is not a gRPC proxy.";
 
 const absent: readonly Absent[] = [
   ["etcd_debugging_store_expires_total", "counter", v2],
@@ -23,7 +23,7 @@ const absent: readonly Absent[] = [
   [
     "etcd_debugging_mvcc_pending_events_total",
     "gauge",
-    "Always zero: no watcher has a queue; who is slow reads from history.",
+    "Always zero: watchers have no queues, and slow watchers read from history.",
   ],
   ["etcd_mvcc_db_open_read_transactions", "gauge", "Always zero: reads hold no transaction open."],
 ];
@@ -31,7 +31,7 @@ const absent: readonly Absent[] = [
 type AbsentHistogram = readonly [name: string, bounds: readonly number[], help: string];
 
 const seconds = exponentialBounds(0.001, 2, 14);
-const loop = "Always empty: watch responses are sent by no loop of their own.";
+const loop = "Always empty: Portal has no send loop for watch responses.";
 
 const absentHistograms: readonly AbsentHistogram[] = [
   ["etcd_debugging_disk_backend_commit_rebalance_duration_seconds", seconds, bbolt],
@@ -39,7 +39,7 @@ const absentHistograms: readonly AbsentHistogram[] = [
   [
     "etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds",
     exponentialBounds(0.5, 2, 14),
-    "Always empty: there is no index of keys to compact.",
+    "Always empty: Portal has no separate key index to compact.",
   ],
   ["etcd_debugging_server_watch_send_loop_control_stream_duration_seconds", seconds, loop],
   ["etcd_debugging_server_watch_send_loop_progress_duration_seconds", seconds, loop],
@@ -48,7 +48,7 @@ const absentHistograms: readonly AbsentHistogram[] = [
   [
     "etcd_debugging_snap_save_marshalling_duration_seconds",
     seconds,
-    "Always empty: a snapshot mark is one record of the log.",
+    "Always empty: a snapshot marker is a single WAL record.",
   ],
 ];
 

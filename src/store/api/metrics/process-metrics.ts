@@ -24,13 +24,33 @@ export function registerProcessMetrics(
     });
   };
   publish("counter", "process_cpu_seconds_total", "CPU time spent.", (facts) => facts.cpuSeconds);
-  publish("gauge", "process_start_time_seconds", "Start, since 1970.", () => startedSeconds);
+  publish(
+    "gauge",
+    "process_start_time_seconds",
+    "Start time of the process, in seconds since the Unix epoch.",
+    () => startedSeconds,
+  );
   publish("gauge", "process_resident_memory_bytes", "Resident memory.", (f) => f.residentBytes);
   publish("gauge", "process_virtual_memory_bytes", "Virtual memory.", (f) => f.virtualBytes);
   publish("gauge", "process_open_fds", "Open file descriptors.", (f) => f.openDescriptors);
-  publish("gauge", "process_max_fds", "Limit of file descriptors.", (f) => f.maxDescriptors);
+  publish(
+    "gauge",
+    "process_max_fds",
+    "Maximum number of open file descriptors.",
+    (f) => f.maxDescriptors,
+  );
   publish("gauge", "os_fd_used", "Open file descriptors.", (f) => f.openDescriptors);
-  publish("gauge", "os_fd_limit", "Limit of file descriptors.", (f) => f.maxDescriptors);
-  publish("gauge", "nodejs_heap_size_used_bytes", "JavaScript heap.", (f) => f.heapUsedBytes);
+  publish(
+    "gauge",
+    "os_fd_limit",
+    "Maximum number of open file descriptors.",
+    (f) => f.maxDescriptors,
+  );
+  publish(
+    "gauge",
+    "nodejs_heap_size_used_bytes",
+    "JavaScript heap in use.",
+    (f) => f.heapUsedBytes,
+  );
   publish("gauge", "nodejs_external_memory_bytes", "Buffers.", (f) => f.externalBytes);
 }

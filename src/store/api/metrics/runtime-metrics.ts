@@ -4,7 +4,7 @@
 import { getHeapStatistics } from "node:v8";
 import type { MetricRegistry } from "./metric-registry.ts";
 
-const none = "Always zero: Node.js has no such thing.";
+const none = "Always zero: Node.js has no equivalent.";
 
 /** Gauges that have no equivalent in Node.js. */
 const withoutCounterpart = [
@@ -26,10 +26,14 @@ export function registerRuntimeMetrics(registry: MetricRegistry): void {
   heap("alloc_bytes", "JavaScript objects and buffers in use.", (f) => f.used + f.external);
   heap("heap_alloc_bytes", "JavaScript objects in use.", (f) => f.used);
   heap("heap_inuse_bytes", "JavaScript objects in use.", (f) => f.used);
-  heap("heap_idle_bytes", "JavaScript heap that is free.", (f) => f.total - f.used);
-  heap("heap_released_bytes", "JavaScript heap that is not backed.", (f) => f.total - f.physical);
-  heap("heap_sys_bytes", "JavaScript heap.", (f) => f.total);
-  heap("next_gc_bytes", "The limit of the JavaScript heap.", (f) => f.limit);
+  heap("heap_idle_bytes", "Unused JavaScript heap.", (f) => f.total - f.used);
+  heap(
+    "heap_released_bytes",
+    "JavaScript heap that is not backed by physical memory.",
+    (f) => f.total - f.physical,
+  );
+  heap("heap_sys_bytes", "Total size of the JavaScript heap.", (f) => f.total);
+  heap("next_gc_bytes", "Size limit of the JavaScript heap.", (f) => f.limit);
   heap("other_sys_bytes", "Buffers outside the JavaScript heap.", (f) => f.external);
   heap("sys_bytes", "Resident memory.", (f) => f.resident);
   for (const name of withoutCounterpart) registry.gauge(name, none, () => 0);
@@ -37,24 +41,28 @@ export function registerRuntimeMetrics(registry: MetricRegistry): void {
     registry.counter(`go_memstats_${name}`, none, () => 0);
   }
   registry.gauge("go_gc_gogc_percent", none, () => 0);
-  registry.gauge("go_gc_gomemlimit_bytes", "The limit of the JavaScript heap.", () => {
+  registry.gauge("go_gc_gomemlimit_bytes", "Size limit of the JavaScript heap.", () => {
     return readFacts().limit;
   });
-  registry.summary("go_gc_duration_seconds", "Always zero: it is not measured.", () => ({
-    quantiles: [0, 0.25, 0.5, 0.75, 1].map((share) => [share, 0] as const),
-    sum: 0,
-    count: 0,
-  }));
-  registry.gauge("go_goroutines", "Handles and requests that are active.", () => {
+  registry.summary(
+    "go_gc_duration_seconds",
+    "Always zero: garbage collection pauses are not measured.",
+    () => ({
+      quantiles: [0, 0.25, 0.5, 0.75, 1].map((share) => [share, 0] as const),
+      sum: 0,
+      count: 0,
+    }),
+  );
+  registry.gauge("go_goroutines", "Active handles and requests of the event loop.", () => {
     return process.getActiveResourcesInfo().length;
   });
-  registry.gauge("go_threads", "Threads: the main one, and libuv's.", () => {
+  registry.gauge("go_threads", "The main thread plus the size of libuv's thread pool.", () => {
     return 1 + Number(process.env.UV_THREADPOOL_SIZE ?? 4);
   });
   registry.gauge("go_sched_gomaxprocs_threads", "Threads that run JavaScript.", () => 1);
   const { version } = process;
-  registry.labelled("gauge", "go_info", "Which Node.js runs it.", () => [[{ version }, 1]]);
-  registry.labelled("gauge", "etcd_server_go_version", "Which Node.js runs it.", () => [
+  registry.labelled("gauge", "go_info", "Version of Node.js.", () => [[{ version }, 1]]);
+  registry.labelled("gauge", "etcd_server_go_version", "Version of Node.js.", () => [
     [{ server_go_version: version }, 1],
   ]);
 }

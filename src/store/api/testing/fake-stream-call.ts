@@ -42,13 +42,14 @@ export class FakeStreamCall implements RawStreamCall {
   writeFramed(source: Uint8Array, start: number, end: number, messages: number): boolean {
     let bytes = Buffer.concat([this.#unfinished, source.subarray(start, end)]);
     for (this.#begun += messages; this.#begun > 0; this.#begun--) {
-      if (bytes[0] !== 0) throw new Error("a message without prefix");
+      if (bytes[0] !== 0) throw new Error("a message has no gRPC frame prefix");
       const size = 5 + bytes.readUInt32BE(1);
       if (size > bytes.length) break;
       this.messages.push(bytes.subarray(5, size));
       bytes = bytes.subarray(size);
     }
-    if (this.#begun === 0 && bytes.length > 0) throw new Error("bytes after the last message");
+    if (this.#begun === 0 && bytes.length > 0)
+      throw new Error("unexpected bytes after the last message");
     this.#unfinished = bytes;
     return this.#count(end - start);
   }

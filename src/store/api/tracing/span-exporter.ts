@@ -100,7 +100,7 @@ export class SpanExporter {
     if (clock.now() - this.#complainedMs < complaintMs) return;
     this.#complainedMs = clock.now();
     const reason = errorText(error);
-    log.warn("traces could not be sent to the collector", { reason, dropped: this.dropped });
+    log.warn("failed to send traces to the collector", { reason, dropped: this.dropped });
   }
 }
 
