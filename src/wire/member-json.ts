@@ -56,7 +56,7 @@ function parseWithIds(text: string): unknown {
 function contextOf(plain: unknown): ChangeContext {
   if (typeof plain !== "object" || plain === null) throw new SyntaxError("expected a member");
   const { id, peerURLs, isLearner, name, clientURLs, isPromote } = plain as Record<string, unknown>;
-  if (typeof id !== "string") throw new SyntaxError("a member without an id");
+  if (typeof id !== "string") throw new SyntaxError("expected a member with an id");
   return {
     id: BigInt.asUintN(64, BigInt(id)),
     peerUrls: texts(peerURLs),

@@ -30,7 +30,7 @@ export async function fetchMetrics(
   const authority = socketPath === undefined ? formatEndpoint(endpoint) : "localhost";
   const url = `${isSecure ? "https" : "http"}://${authority}/metrics`;
   const { status, body } = await fetchPage(url, tls ?? {}, timeoutMs, socketPath);
-  if (status !== 200) throw new Error(`${url} answered ${status}`);
+  if (status !== 200) throw new Error(`${url} returned HTTP status ${status}`);
   return body.toString();
 }
 
@@ -52,7 +52,8 @@ export function fetchPage(
       response.on("data", (chunk: Buffer) => {
         chunks.push(chunk);
         bytes += chunk.length;
-        if (bytes > maxBodyBytes) request.destroy(new Error(`${url} is too large a page`));
+        if (bytes > maxBodyBytes)
+          request.destroy(new Error(`the response from ${url} is larger than 64 MiB`));
       });
       response.on("error", reject);
       response.on("end", () => {

@@ -198,13 +198,29 @@ export class GrpcProxy {
     registerProcessMetrics(registry, started, readProcessStats);
     registerGrpcMetrics(registry, this.#server);
     const name = (rest: string) => `etcd_grpc_proxy_${rest}`;
-    registry.gauge(name("cache_keys_total"), "Ranges remembered.", () => this.#cache.size);
-    registry.gauge(name("cache_hits_total"), "Reads answered here.", () => this.#cache.hits);
+    registry.gauge(
+      name("cache_keys_total"),
+      "Range responses in the cache.",
+      () => this.#cache.size,
+    );
+    registry.gauge(
+      name("cache_hits_total"),
+      "Reads served from the cache.",
+      () => this.#cache.hits,
+    );
     registry.gauge(name("cache_misses_total"), "Others.", () => this.#cache.misses);
     const coalesced = () => this.#watches.coalesced;
-    registry.gauge(name("watchers_coalescing_total"), "Watches fed by another's.", coalesced);
+    registry.gauge(
+      name("watchers_coalescing_total"),
+      "Watchers that share an upstream watch with another watcher.",
+      coalesced,
+    );
     const events = () => this.#watches.coalescedEvents;
-    registry.counter(name("events_coalescing_total"), "Events got once for several.", events);
+    registry.counter(
+      name("events_coalescing_total"),
+      "Event deliveries saved by sharing upstream watches.",
+      events,
+    );
   }
 }
 

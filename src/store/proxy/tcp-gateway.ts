@@ -120,7 +120,7 @@ export class TcpGateway {
     const { network, clock } = this.#dependencies;
     const abort = new AbortController();
     const timer = clock.setTimer(connectTimeoutMs, () =>
-      abort.abort(new Error("connecting took too long")),
+      abort.abort(new Error("the connection attempt timed out")),
     );
     try {
       return await network.connect({ host, port, signal: abort.signal });
@@ -162,7 +162,7 @@ export class TcpGateway {
           this.#picker.markUp(endpoint);
           log.info("activated", { address });
         },
-        (error: unknown) => log.warn("an endpoint can still not be reached", { address, error }),
+        (error: unknown) => log.warn("endpoint is still unreachable", { address, error }),
       );
     }
   }

@@ -136,7 +136,9 @@ export class ClientStream implements RawStreamHandler, ReceiverStream {
     if (this.#unread?.bytes !== bytes) this.#unread = { bytes, sinceMs: nowMs };
     if (nowMs - this.#unread.sinceMs < stallMs) return;
     this.#close();
-    this.call.abort("the client reads no watch responses, and other clients need the memory");
+    this.call.abort(
+      "the client is not reading its watch responses, and other clients need the memory",
+    );
   }
 
   sendJoined(parts: readonly Uint8Array[]): void {

@@ -127,7 +127,10 @@ export class WatchReceiver {
   interrupted(): void {
     this.#dropJoined();
     if (!this.#hasSentFragment) return;
-    this.stream.end(Status.UNAVAILABLE, "the proxy lost its member in the middle of a revision");
+    this.stream.end(
+      Status.UNAVAILABLE,
+      "the proxy lost its connection to the member while sending a fragmented revision",
+    );
   }
 
   /**

@@ -176,7 +176,7 @@ export class WatchStream implements RawStreamHandler {
   }
 
   cutOff(): void {
-    this.abort("the client reads no watch responses, and others wait for the memory");
+    this.abort("the client is not reading its watch responses, and other streams need the memory");
   }
 
   /** Discards the unsent output and resets the stream. */
