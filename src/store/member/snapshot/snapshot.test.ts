@@ -240,7 +240,7 @@ test("the place that a snapshot was sent for counts, and a file must not be ahea
     clock,
     point: { ...point, index: 140 },
   });
-  await expect(early).rejects.toThrow(/of entry 150/);
+  await expect(early).rejects.toThrow(/at index 150/);
 });
 
 test("a damaged file is refused, whichever bucket is wrong", async () => {
@@ -304,7 +304,7 @@ test("a member goes over to another state while it is read, on sorted files", as
       const point = { index: 160, term: 7, confState };
       const other = snapshots.prepare(path, { ...point, index: 161 });
       await Promise.all([snapshots.prepare(path, point), other, snapshots.prepare(path, point)]);
-      await expect(snapshots.prepare(path, { ...point, index: 159 })).rejects.toThrow(/of entry/);
+      await expect(snapshots.prepare(path, { ...point, index: 159 })).rejects.toThrow(/at index/);
       // Too late to be wanted.
       await snapshots.prepare("/nowhere", { ...point, index: before });
       await snapshots.prepare(path, point);
