@@ -131,7 +131,7 @@ export class Lessor {
 
   /** Loads the leases from `backend`. None of them expires until `promote` is called. */
   constructor(options: LessorOptions, { rows, backend, readClocks }: LessorDependencies) {
-    assert(options.minTtlSeconds >= 1, "leases must live for a second at least");
+    assert(options.minTtlSeconds >= 1, "minTtlSeconds must be at least 1");
     this.#rows = rows;
     this.#readClocks = readClocks;
     this.#minTtl = options.minTtlSeconds;
@@ -293,7 +293,7 @@ export class Lessor {
   /** Attaches a key (latin1) to a lease, which must exist. */
   attach(id: bigint, key: string): void {
     const lease = this.#leases.get(id);
-    assert(lease !== undefined, "a key is attached to a lease that does not exist");
+    assert(lease !== undefined, "cannot attach a key to a lease that does not exist");
     if (!this.#addKey(lease, key)) return;
     const { name, value } = this.#keyRows.add(id, key);
     this.#rows.stage("leaseKeys", name, value);
@@ -503,7 +503,7 @@ export class Lessor {
     backend.scanKeys("leaseKeys", {}, (row) => {
       const { id, key } = this.#keyRows.read(row, (name) => backend.get("leaseKeys", name));
       const lease = this.#leases.get(id);
-      assert(lease !== undefined, "the database holds a key on a lease that does not exist");
+      assert(lease !== undefined, "the database has a key attached to a lease that does not exist");
       this.#addKey(lease, key);
       return undefined;
     });

@@ -339,7 +339,7 @@ class MutableMessage {
 function messageType(fields: FieldReader): MessageType {
   const type = fields.int32();
   if (type === MessageType.appliedPoll || type === MessageType.appliedPollResp) return type;
-  if (type < 0 || type > maxMessageType) throw malformed(`message type ${type}`);
+  if (type < 0 || type > maxMessageType) throw malformed(`unknown message type ${type}`);
   return type as MessageType;
 }
 
@@ -412,7 +412,7 @@ function readPacked(fields: FieldReader, list: bigint[]): void {
   let shift = 0n;
   for (let at = fields.valueStart; at < fields.valueEnd; at++) {
     const byte = fields.source[at] as number;
-    if (shift > 63n) throw malformed("a number is longer than 64 bits");
+    if (shift > 63n) throw malformed("a varint is longer than 64 bits");
     value |= BigInt(byte & 0x7f) << shift;
     shift += 7n;
     if (byte < 0x80) {
@@ -421,7 +421,7 @@ function readPacked(fields: FieldReader, list: bigint[]): void {
       shift = 0n;
     }
   }
-  if (shift !== 0n) throw malformed("a number is cut off");
+  if (shift !== 0n) throw malformed("a varint is truncated");
 }
 
 function safe(fields: FieldReader): number {
@@ -435,7 +435,8 @@ function safe(fields: FieldReader): number {
  * are skipped.
  */
 function refuseKnown(fields: FieldReader, known: number): void {
-  if (fields.field <= known) throw malformed(`wire type ${fields.wireType} in ${fields.field}`);
+  if (fields.field <= known)
+    throw malformed(`unexpected wire type ${fields.wireType} for field ${fields.field}`);
 }
 
 function malformed(what: string): StatusError {

@@ -96,7 +96,7 @@ export class HttpPeerClient implements PeerClient {
     const reply = await this.#get(url, "/members", timeoutMs);
     const members = parseMembers(reply.body.toString());
     const id = String(reply.headers["x-etcd-cluster-id"] ?? "");
-    if (!/^[0-9a-f]{1,16}$/i.test(id)) throw refused(reply, "the cluster's id is missing");
+    if (!/^[0-9a-f]{1,16}$/i.test(id)) throw refused(reply, "the reply has no valid cluster id");
     return { clusterId: BigInt(`0x${id}`), members };
   }
 
@@ -138,7 +138,7 @@ export class HttpPeerClient implements PeerClient {
     const body = LeaseKeepAliveRequest.encode({ ID: id }).finish();
     const reply = await this.#postLease(url, "/leases", body, timeoutMs);
     const { ID, TTL } = LeaseKeepAliveResponse.decode(reply.body);
-    if (ID !== id) throw refused(reply, "another lease was renewed");
+    if (ID !== id) throw refused(reply, "the reply to a renewal names a different lease");
     return TTL;
   }
 
@@ -148,7 +148,8 @@ export class HttpPeerClient implements PeerClient {
     }).finish();
     const reply = await this.#postLease(url, "/leases/internal", body, timeoutMs);
     const { answeredId, ...times } = readLeaseTimes(reply.body);
-    if (answeredId !== id) throw refused(reply, "another lease was looked up");
+    if (answeredId !== id)
+      throw refused(reply, "the reply to a TTL request names a different lease");
     return times;
   }
 

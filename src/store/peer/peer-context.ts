@@ -105,7 +105,7 @@ export class IdleTimer {
   #touchedMs: number;
 
   constructor(clock: Clock, idleMs: number, onIdle: () => void) {
-    assert(idleMs > 0, "an idle time is positive");
+    assert(idleMs > 0, "idleMs must be positive");
     this.#clock = clock;
     this.#idleMs = idleMs;
     this.#onIdle = onIdle;

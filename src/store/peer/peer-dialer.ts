@@ -80,7 +80,7 @@ export class PeerDialer {
     if (request.reusedSocket || !(secure || socket.connecting)) return;
     const timer = this.#clock.setTimer(
       this.#timeoutMs,
-      () => request.destroy(new Error(`no connection within ${this.#timeoutMs} ms`)),
+      () => request.destroy(new Error(`connection attempt timed out after ${this.#timeoutMs} ms`)),
       { unref: true },
     );
     const done = (): void => timer.cancel();

@@ -252,7 +252,7 @@ export class PeerListener {
       body === undefined
         ? { status: 413, headers: {}, body: "" }
         : await this.#reply(request, body).catch((error: unknown) => {
-            this.#log.warn("a page for peers failed", { path: request.url, error });
+            this.#log.warn("failed to handle a peer HTTP request", { path: request.url, error });
             return { status: 500, headers: {}, body: "Internal Server Error\n" };
           });
     if (response.destroyed) return;

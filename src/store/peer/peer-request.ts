@@ -33,7 +33,7 @@ export function askPeer(
   { method, path, timeoutMs, body, ...request }: WholePeerRequest,
 ): Promise<PeerReply> {
   const address = parsePeerUrl(url);
-  if (address === undefined) return Promise.reject(new Error(`${url} is no peer URL`));
+  if (address === undefined) return Promise.reject(new Error(`${url} is not a valid peer URL`));
   const headers: Record<string, string> = { ...request.headers };
   if (body) headers["content-length"] = String(body.length);
   return new Promise((resolve, reject) => {
@@ -66,7 +66,7 @@ async function collect(response: IncomingMessage, maxBytes: number): Promise<Buf
     bytes += chunk.length;
     if (bytes > maxBytes) {
       response.destroy();
-      throw new Error(`the reply has more than ${maxBytes} bytes`);
+      throw new Error(`the reply exceeds the limit of ${maxBytes} bytes`);
     }
     chunks.push(chunk);
   }

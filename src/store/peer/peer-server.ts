@@ -74,7 +74,7 @@ export class PeerServer {
       return refuse(response, 412, "to field mismatch");
     }
     // StreamEncoder produces chunked transfer encoding, which requires HTTP/1.1.
-    if (request.httpVersion !== "1.1") return refuse(response, 505, "HTTP/1.1 is needed");
+    if (request.httpVersion !== "1.1") return refuse(response, 505, "HTTP/1.1 is required");
     response.writeHead(200).flushHeaders();
     this.#transport.attach(from, kind, response);
   }
@@ -129,7 +129,7 @@ export class PeerServer {
     response.setHeader("X-Etcd-Cluster-ID", formatId(identity.clusterId));
     const reason = incompatibility(request.headers, identity);
     if (reason === undefined) return true;
-    log.warn("refused a request of another member", {
+    log.warn("rejected a request from an incompatible member", {
       reason,
       "remote-peer-server-name": header(request.headers, "x-server-from"),
       "remote-peer-server-version": header(request.headers, "x-server-version"),

@@ -91,7 +91,7 @@ export class PeerTransport implements Transport {
   }
 
   start(handler: TransportHandler): void {
-    assert(this.#handler === undefined, "a transport is started once");
+    assert(this.#handler === undefined, "the transport was already started");
     this.#handler = handler;
     this.#tickedMs = this.context.clock.now();
     for (const peer of this.#peers.values()) peer.start();
@@ -207,7 +207,10 @@ export class PeerTransport implements Transport {
   }
 
   #startedHandler(): TransportHandler {
-    assert(this.#handler !== undefined, "the transport is started before peers are heard");
+    assert(
+      this.#handler !== undefined,
+      "the transport must be started before it handles peer traffic",
+    );
     return this.#handler;
   }
 
@@ -235,7 +238,7 @@ export class PeerTransport implements Transport {
     if (accepted.length < messages.length) {
       from.receiveFailures.value += messages.length - accepted.length;
       this.#log.warn(
-        "rejected Raft messages: from a removed member, to another, or not for peers",
+        "rejected Raft messages with a removed sender, a wrong recipient or a local-only type",
         {
           "remote-peer-id": formatId(from.id),
           messages: messages.length - accepted.length,

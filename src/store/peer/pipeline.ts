@@ -108,7 +108,7 @@ export class Pipeline {
 
   #attempt(body: Buffer): Promise<string | undefined> {
     const address = this.#link.picker.current;
-    if (address === undefined) return Promise.resolve("no usable address");
+    if (address === undefined) return Promise.resolve("the peer has no valid URL");
     const { clock, dialer, identity, limits } = this.#link.context;
     return new Promise((resolve) => {
       const request = dialer.open(address, {

@@ -75,7 +75,7 @@ export class Prober {
     const text = await readReply(clock, response);
     if (response.statusCode !== 200) return `status ${response.statusCode}`;
     const peerNowMs = parseProbe(text);
-    if (peerNowMs === undefined) return "the reply makes no sense";
+    if (peerNowMs === undefined) return "the reply to the probe is invalid";
     const roundTripMs = clock.now() - startMs;
     const smoothed = this.#roundTripMs ?? roundTripMs;
     this.#roundTripMs = (1 - newestWeight) * smoothed + newestWeight * roundTripMs;

@@ -34,7 +34,7 @@ export class SnapshotReceiver {
   /** Receives a snapshot and passes it to the member. Never rejects. */
   async receive(request: IncomingMessage): Promise<SnapshotVerdict> {
     if (this.#underWay >= this.#context.limits.snapshotReceivesMax) {
-      return { status: 503, text: "too many snapshots at once" };
+      return { status: 503, text: "too many concurrent snapshot transfers" };
     }
     this.#underWay++;
     const body = new BodyReader(this.#context, request);
@@ -65,7 +65,7 @@ export class SnapshotReceiver {
     const { handler, log, clock, metrics } = this.#context;
     const index = message.snapshot?.metadata.index ?? 0;
     const path = handler.snapshotPath(index);
-    if (path === undefined) return { status: 503, text: "snapshots are not taken now" };
+    if (path === undefined) return { status: 503, text: "the member cannot accept a snapshot now" };
     const from = { "remote-snapshot-sender-id": formatId(message.from), "snapshot-index": index };
     const counters = metrics.of(message.from);
     const startMs = clock.now();
@@ -148,7 +148,8 @@ export class SnapshotReceiver {
     for (;;) {
       const piece = await body.next();
       if (piece === undefined) return at;
-      if (at + piece.length > limits.snapshotBytesMax) throw new Error("it exceeds the limit");
+      if (at + piece.length > limits.snapshotBytesMax)
+        throw new Error(`the snapshot exceeds the limit of ${limits.snapshotBytesMax} bytes`);
       await file.write(piece, 0, piece.length, at);
       at += piece.length;
       onProgress(at);
@@ -200,7 +201,7 @@ class BodyReader {
     const { clock, limits } = this.#context;
     const idleMs = limits.snapshotSilenceMs;
     const timer = new IdleTimer(clock, idleMs, () =>
-      this.#request.destroy(new Error(`nothing came for ${idleMs} ms`)),
+      this.#request.destroy(new Error(`no data received for ${idleMs} ms`)),
     );
     try {
       const { done, value } = await this.#pieces.next();

@@ -86,11 +86,11 @@ export class SnapshotSender {
     fields: Readonly<Record<string, unknown>>,
   ): Promise<string | undefined> {
     const address = this.#link.picker.current;
-    if (address === undefined) return "no usable address";
+    if (address === undefined) return "the peer has no valid URL";
     const source = await this.#link.context.disk.open(file.path, "read");
     try {
       if ((await source.size()) !== file.sizeBytes)
-        return "the file has another size than announced";
+        return "the snapshot file does not have the expected size";
       if (this.#closed) return "stopped";
       const failure = await this.#post(address, message, file, source, fields);
       if (failure !== undefined) this.#link.picker.failed(address);
@@ -123,7 +123,8 @@ export class SnapshotSender {
       for (let at = 0; at < file.sizeBytes && exchange.isOpen; ) {
         const piece = Buffer.allocUnsafeSlow(Math.min(pieceBytes, file.sizeBytes - at));
         const count = await source.read(piece, at);
-        if (count < piece.length) throw new Error("the file became shorter while it was sent");
+        if (count < piece.length)
+          throw new Error("the snapshot file was truncated during the transfer");
         await exchange.write(piece);
         at += count;
         this.#link.counters.sentBytes.value += count;
@@ -224,7 +225,7 @@ class SnapshotExchange {
 
   #limit(idleMs: number): IdleTimer {
     return new IdleTimer(this.#context.clock, idleMs, () =>
-      this.request.destroy(new Error(`nothing happened for ${idleMs} ms`)),
+      this.request.destroy(new Error(`the snapshot transfer made no progress for ${idleMs} ms`)),
     );
   }
 }

@@ -174,7 +174,7 @@ test("rejects entries that are not consecutive", () => {
   const wrong = aMessage({ ...messages[0], type: MessageType.app, term: 1, logTerm: 1, index: 7 });
   const skipped = { ...wrong, entries: entriesFrom(8, 1, 1) };
   const bytes = encode("msgapp", [{ ...wrong, entries: [] }, skipped], 10);
-  expect(() => decode("msgapp", bytes, [100])).toThrow("entry 9 where 8 follows");
+  expect(() => decode("msgapp", bytes, [100])).toThrow("expected entry 8, found entry 9");
 });
 
 test("corrupt input throws only StatusError", () => {

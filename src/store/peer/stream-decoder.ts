@@ -137,12 +137,13 @@ export class StreamDecoder {
     if (type === AppFrame.heartbeat) return;
     if (type === AppFrame.entries) return this.#await("entry count", 8);
     if (type === AppFrame.message) return this.#await("message length", 8);
-    throw malformed(`frame type ${type}`);
+    throw malformed(`unknown frame type ${type}`);
   }
 
   #onEntryCount(count: number): void {
     // Each entry takes at least the 8 bytes of its length prefix.
-    if (count > this.#options.messageBytesMax / 8) throw malformed(`${count} entries at once`);
+    if (count > this.#options.messageBytesMax / 8)
+      throw malformed(`a frame with ${count} entries exceeds the size limit`);
     this.#entriesLeft = count;
     this.#entries = [];
     this.#nextEntry();
@@ -174,7 +175,7 @@ export class StreamDecoder {
     for (let i = 0; i < entries.length; i++) {
       const entry = entries[i] as Entry;
       if (entry.index === index + 1 + i) continue;
-      throw malformed(`entry ${entry.index} where ${index + 1 + i} follows`);
+      throw malformed(`expected entry ${index + 1 + i}, found entry ${entry.index}`);
     }
     const { localId, peerId } = this.#options;
     return appMessage(peerId, localId, this.#term, index, entries, commit);

@@ -70,7 +70,7 @@ export class StreamReader {
     this.#timer?.cancel();
     this.#timer = undefined;
     const address = this.#link.picker.current;
-    if (address === undefined) return this.#failed("dial", "no usable address");
+    if (address === undefined) return this.#failed("dial", "the peer has no valid URL");
     const { identity, clock, dialer } = this.#link.context;
     const request = dialer.open(address, {
       method: "GET",
@@ -116,7 +116,7 @@ export class StreamReader {
     const request = this.#request;
     if (request === undefined || nowMs - this.#heardMs < silenceMs) return;
     const action = this.#isReading ? "read" : "dial";
-    this.#ended(request, action, `nothing came for ${silenceMs} ms`);
+    this.#ended(request, action, `no data received for ${silenceMs} ms`);
     request.destroy();
   }
 
@@ -157,7 +157,7 @@ export class StreamReader {
     });
     response.on("data", (chunk: Buffer) => this.#onData(request, decoder, chunk));
     response.on("error", (error) => this.#ended(request, "read", error.message));
-    response.once("close", () => this.#ended(request, undefined, "the peer closed it"));
+    response.once("close", () => this.#ended(request, undefined, "the peer closed the connection"));
   }
 
   #onData(request: ClientRequest, decoder: StreamDecoder, chunk: Buffer): void {
@@ -237,6 +237,6 @@ export class StreamReader {
 }
 
 function refusalReason(status: number, text: string): string {
-  if (status === 200) return "the peer's version has no such streams";
+  if (status === 200) return "the peer's version does not support this stream type";
   return `status ${status}: ${text.trim()}`;
 }

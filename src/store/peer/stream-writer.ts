@@ -46,7 +46,7 @@ export class StreamWriter {
     this.#connection = connection;
     response.on("error", () => undefined); // A "close" event follows.
     response.once("close", () => {
-      if (this.#connection === connection) this.#lost("the peer closed it");
+      if (this.#connection === connection) this.#lost("the peer closed the connection");
     });
     this.#link.status.activate();
     this.#log("info", "established TCP streaming connection with remote peer");
@@ -80,7 +80,7 @@ export class StreamWriter {
     if (connection === undefined) return;
     const { silenceMs } = this.#link.context.limits;
     if (connection.queuedBytes > 0 && nowMs - connection.progressMs >= silenceMs) {
-      this.#lost(`nothing was taken for ${silenceMs} ms`);
+      this.#lost(`no write completed for ${silenceMs} ms`);
     } else if (nowMs - connection.heartbeatMs >= silenceMs / 3 && connection.queuedBytes === 0) {
       connection.heartbeatMs = nowMs;
       this.#write(connection, connection.encoder.heartbeat, 0);

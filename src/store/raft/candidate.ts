@@ -37,7 +37,7 @@ export function stepCandidate(core: RaftCore, message: Message): "dropped" | und
 function countVote(core: RaftCore, message: Message): void {
   core.tracker.recordVote(message.from, !message.reject);
   const { granted, rejected, result } = core.tracker.tally();
-  core.config.trace?.(`has ${granted} votes and ${rejected} refusals at term ${core.term}`);
+  core.config.trace?.(`received ${granted} votes and ${rejected} rejections at term ${core.term}`);
   if (result === "lost") {
     core.becomeFollower(core.term, 0n);
   } else if (result === "won" && core.role === "preCandidate") {

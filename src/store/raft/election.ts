@@ -23,11 +23,11 @@ const transferContext: Uint8Array = new TextEncoder().encode("CampaignTransfer")
 export function startElection(core: RaftCore, kind: ElectionKind): void {
   if (core.role === "leader") return;
   if (!core.isPromotable()) {
-    core.config.trace?.("can not campaign: not a voter, or a snapshot is being applied");
+    core.config.trace?.("cannot campaign: this member is not a voter or is applying a snapshot");
     return;
   }
   if (core.log.hasUnappliedConfChange()) {
-    core.config.trace?.("can not campaign: a configuration change is not applied yet");
+    core.config.trace?.("cannot campaign: a configuration change is not applied yet");
     return;
   }
   campaign(core, kind);

@@ -60,7 +60,7 @@ export function stepLeader(core: RaftCore, message: Message): "dropped" | undefi
 /** Steps down if the leader has not heard from a quorum since the last check. */
 export function checkQuorum(core: RaftCore): void {
   if (!core.tracker.isQuorumActive()) {
-    core.config.trace?.("steps down: a quorum is out of reach");
+    core.config.trace?.("stepping down: the leader has not heard from a quorum");
     core.becomeFollower(core.term, 0n);
   }
   for (const progress of core.tracker.all) {
@@ -103,7 +103,7 @@ function checkConfChanges(
       core.pendingConfIndex = core.log.lastIndex() + i + 1;
       continue;
     }
-    core.config.trace?.(`ignores a configuration change: ${reason}`);
+    core.config.trace?.(`ignoring a configuration change: ${reason}`);
     checked ??= [...proposals];
     checked[i] = emptyProposal;
   }
@@ -124,10 +124,10 @@ function decode(proposal: Proposal): MembershipChange | undefined {
 
 function refusalOf(core: RaftCore, change: MembershipChange): string | undefined {
   if (core.pendingConfIndex > core.log.applied) {
-    return `entry ${core.pendingConfIndex} may be one that is not applied yet`;
+    return `entry ${core.pendingConfIndex} may be an unapplied configuration change`;
   }
   const leaves = change.changes.length === 0;
-  if (core.tracker.isJoint && !leaves) return "the joint configuration has to be left first";
+  if (core.tracker.isJoint && !leaves) return "the joint configuration must be left first";
   if (!core.tracker.isJoint && leaves) return "there is no joint configuration to leave";
   return undefined;
 }
@@ -204,7 +204,7 @@ function transferLeadership(core: RaftCore, progress: Progress): void {
   if (progress.isLearner || core.leadTransferee === progress.id) return;
   core.leadTransferee = 0n;
   if (progress.id === core.id) return;
-  core.config.trace?.(`transfers leadership to ${progress.id.toString(16)}`);
+  core.config.trace?.(`transferring leadership to ${progress.id.toString(16)}`);
   // The transfer is aborted if it takes longer than one election timeout.
   core.electionElapsed = 0;
   core.leadTransferee = progress.id;

@@ -130,7 +130,10 @@ export class LogStorage {
     const first = entries[0];
     if (first === undefined) return;
     const last = this.lastIndex();
-    assert(first.index <= last + 1, `entry ${first.index} leaves a gap after ${last}`);
+    assert(
+      first.index <= last + 1,
+      `appending entry ${first.index} would leave a gap after entry ${last}`,
+    );
     if (first.index <= last) this.#truncate(Math.max(first.index, this.#baseIndex + 1));
     const skipped = Math.max(0, this.#baseIndex + 1 - first.index);
     let bytes = 0;
@@ -149,7 +152,10 @@ export class LogStorage {
   /** Discards all entries and restarts the log after the snapshot. */
   applySnapshot(snapshot: Snapshot): void {
     const { index, term, confState } = snapshot.metadata;
-    assert(index >= this.#baseIndex, `snapshot ${index} is older than ${this.#baseIndex}`);
+    assert(
+      index >= this.#baseIndex,
+      `snapshot ${index} is older than the compacted index ${this.#baseIndex}`,
+    );
     this.#baseIndex = index;
     this.#baseTerm = term;
     this.#pastTerms = [{ index, term }];

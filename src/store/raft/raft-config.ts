@@ -80,11 +80,14 @@ export interface RaftConfig {
 export type CompleteConfig = { readonly [Field in keyof RaftConfig]-?: RaftConfig[Field] };
 
 export function completeConfig(config: RaftConfig): CompleteConfig {
-  assert(config.id !== 0n && !isLocalThread(config.id), "this id can not be a member's");
+  assert(
+    config.id !== 0n && !isLocalThread(config.id),
+    "the member id must not be 0 or the id of a local storage thread",
+  );
   assert(config.heartbeatTick > 0, "heartbeatTick must be greater than 0");
   assert(
     config.electionTick > config.heartbeatTick,
-    "electionTick must be more than heartbeatTick",
+    "electionTick must be greater than heartbeatTick",
   );
   assert(config.maxInflightMsgs > 0, "maxInflightMsgs must be greater than 0");
   const complete: CompleteConfig = {
@@ -116,7 +119,7 @@ export function completeConfig(config: RaftConfig): CompleteConfig {
   );
   assert(
     complete.readOnlyOption !== "leaseBased" || complete.checkQuorum,
-    "reads by lease need checkQuorum",
+    "lease-based reads require checkQuorum",
   );
   return complete;
 }

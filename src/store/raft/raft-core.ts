@@ -80,7 +80,7 @@ export class RaftCore {
       type === MessageType.voteResp ||
       type === MessageType.preVote ||
       type === MessageType.preVoteResp;
-    if (isElection) assert(message.term !== 0, "a vote is for a term");
+    if (isElection) assert(message.term !== 0, "a vote message must have a term");
     // Forwarded proposals and reads carry no term, so that the receiver can accept them even if the
     // term has changed.
     else if (type === MessageType.prop || type === MessageType.readIndex) message.term = 0;
@@ -89,7 +89,7 @@ export class RaftCore {
       this.messagesAfterAppend.push(message);
       return;
     }
-    assert(message.to !== this.id, "a member sends itself only what waits for its disk");
+    assert(message.to !== this.id, "a message to the local member must wait for durable storage");
     this.messages.push(message);
   }
 
@@ -111,7 +111,7 @@ export class RaftCore {
   }
 
   becomeCandidate(): void {
-    assert(this.role !== "leader", "a leader does not campaign");
+    assert(this.role !== "leader", "a leader cannot become a candidate");
     this.#reset(this.term + 1);
     this.vote = this.id;
     this.role = "candidate";
@@ -120,7 +120,7 @@ export class RaftCore {
 
   /** Starts a pre-vote, which changes neither the term nor the vote. */
   becomePreCandidate(): void {
-    assert(this.role !== "leader", "a leader does not campaign");
+    assert(this.role !== "leader", "a leader cannot become a pre-candidate");
     this.tracker.clearVotes();
     this.leader = 0n;
     this.role = "preCandidate";
@@ -129,12 +129,12 @@ export class RaftCore {
 
   /** Becomes the leader. The caller must then append the first entry of the term. */
   becomeLeader(): void {
-    assert(this.role !== "follower", "a follower has to campaign first");
+    assert(this.role !== "follower", "a follower cannot become the leader without an election");
     this.#reset(this.term);
     this.leader = this.id;
     this.role = "leader";
     const own = this.tracker.progress(this.id);
-    assert(own !== undefined, "a leader is in its own configuration");
+    assert(own !== undefined, "the leader must be in its own configuration");
     own.becomeReplicate();
     own.recentActive = true;
     // Assume that any unapplied entry could be a configuration change. This avoids scanning the

@@ -100,7 +100,10 @@ export class RaftLog {
   append(entries: readonly Entry[], start = 0): void {
     const first = entries[start];
     if (first === undefined) return;
-    assert(first.index > this.committed, `entry ${first.index} is committed already`);
+    assert(
+      first.index > this.committed,
+      `cannot replace entry ${first.index}, which is already committed`,
+    );
     this.unstable.append(entries, start);
   }
 
@@ -153,7 +156,7 @@ export class RaftLog {
     const last = this.lastIndex();
     assert(
       index <= last,
-      `entry ${index} is committed, but the log ends at ${last}: it was damaged`,
+      `entry ${index} is committed, but the log ends at ${last}: the log is damaged or was lost`,
     );
     this.committed = index;
   }
@@ -221,7 +224,7 @@ export class RaftLog {
   appliedTo(index: number, entries: readonly Entry[]): void {
     assert(
       index <= this.committed && index >= this.#applied,
-      `applied ${index} is not within [${this.#applied}, ${this.committed}]`,
+      `applied index ${index} is outside [${this.#applied}, ${this.committed}]`,
     );
     this.#applied = index;
     this.#applying = Math.max(this.#applying, index);
@@ -253,7 +256,7 @@ export class RaftLog {
     const isNew = hardState.term === 0 && hardState.vote === 0n && committed === 0;
     assert(
       isNew || (committed >= this.committed && committed <= this.lastIndex()),
-      `commit ${committed} is not within [${this.committed}, ${this.lastIndex()}]`,
+      `commit index ${committed} is outside [${this.committed}, ${this.lastIndex()}]`,
     );
     if (!isNew) this.committed = committed;
     if (applied > 0) this.appliedTo(applied, nothing);

@@ -194,7 +194,7 @@ describe("startup", () => {
     const hardState = { term: 4, vote: 2n, commit: 8 };
     const snapshot = { index: 5, term: 3, confState: confStateOf([1n]) };
     const storage = new LogStorage({ hardState, snapshot, entries: [] });
-    expect(() => makeNode([], { storage })).toThrow(/commit 8/);
+    expect(() => makeNode([], { storage })).toThrow(/commit index 8/);
     expect(() => makeNode([1n], { electionTick: 1 })).toThrow(/electionTick/);
     expect(() => makeNode([1n], { readOnlyOption: "leaseBased" })).toThrow(/checkQuorum/);
     expect(() => makeNode([1n], { id: localAppendThread })).toThrow(/id/);
@@ -360,8 +360,8 @@ describe("abandonUnstable", () => {
   });
 
   it("fails an assertion if the cluster has other members", () => {
-    expect(() => makeNode([1n, 2n]).node.abandonUnstable()).toThrow(/alone/);
-    expect(() => makeNode([1n], {}, [2n]).node.abandonUnstable()).toThrow(/alone/);
+    expect(() => makeNode([1n, 2n]).node.abandonUnstable()).toThrow(/single-member/);
+    expect(() => makeNode([1n], {}, [2n]).node.abandonUnstable()).toThrow(/single-member/);
   });
 });
 

@@ -118,8 +118,8 @@ export class RawNode {
    */
   bootstrap(peers: readonly { readonly id: bigint; readonly context: Uint8Array }[]): void {
     const core = this.#core;
-    assert(peers.length > 0, "a group begins with at least one member");
-    assert(core.log.lastIndex() === 0, "only an empty log is bootstrapped");
+    assert(peers.length > 0, "bootstrap requires at least one member");
+    assert(core.log.lastIndex() === 0, "bootstrap requires an empty log");
     this.#hardState = { term: 0, vote: 0n, commit: 0 };
     core.becomeFollower(1, 0n);
     const type = ConfChangeType.ConfChangeAddNode;
@@ -295,7 +295,7 @@ export class RawNode {
       if (append !== undefined) messages.push(append);
       if (committed.length > 0) messages.push(storageApply(core, committed));
     } else {
-      assert(this.#onAdvance.length === 0, "the last Ready was not followed by advance");
+      assert(this.#onAdvance.length === 0, "advance must be called before the next Ready");
       for (const message of messagesAfterAppend) {
         if (message.to === core.id) this.#onAdvance.push(message);
         else messages.push(message);
@@ -314,7 +314,7 @@ export class RawNode {
    * asynchronous storage writes.
    */
   advance(): void {
-    assert(!this.#isAsync, "with asynchronous storage writes, responses take the place of advance");
+    assert(!this.#isAsync, "advance must not be called with asynchronous storage writes");
     const messages = this.#onAdvance;
     this.#onAdvance = [];
     for (const message of messages) step(this.#core, message);
@@ -331,7 +331,7 @@ export class RawNode {
     const { voters, votersOutgoing, learners } = core.tracker.config;
     assert(
       voters.length === 1 && voters[0] === core.id && votersOutgoing.length + learners.length === 0,
-      "only who is alone can take entries back",
+      "abandonUnstable requires a single-member cluster",
     );
     const last = core.abandonUnstable();
     this.#hardState = core.config.storage.initialState().hardState;

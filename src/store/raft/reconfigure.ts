@@ -14,7 +14,7 @@ import { broadcastAppend, maybeCommit, sendAppend } from "./replication.ts";
  */
 export function applyMembershipChange(core: RaftCore, change: MembershipChange): ConfState {
   const result = applyChange(core.tracker.config, change);
-  assert("config" in result, `a configuration change is impossible: ${refusal(result)}`);
+  assert("config" in result, `cannot apply the configuration change: ${refusal(result)}`);
   core.tracker.change(result, core.log.lastIndex());
   adapt(core);
   return core.tracker.config;
@@ -23,7 +23,7 @@ export function applyMembershipChange(core: RaftCore, change: MembershipChange):
 /** Installs a configuration from storage or from a snapshot, discarding all progress. */
 export function restoreConfig(core: RaftCore, confState: ConfState): void {
   const result = restore(confState);
-  assert("config" in result, `a configuration is impossible: ${refusal(result)}`);
+  assert("config" in result, `cannot restore the configuration: ${refusal(result)}`);
   core.tracker.restart(result.config, core.log.lastIndex());
 }
 
@@ -65,7 +65,7 @@ export function restoreSnapshot(
   if (index <= core.log.committed) return "needless";
   const { voters, learners, votersOutgoing } = confState;
   if (![voters, learners, votersOutgoing].some((ids) => ids.includes(core.id))) {
-    core.config.trace?.(`ignores snapshot ${index}: this member is not in its configuration`);
+    core.config.trace?.(`ignoring snapshot ${index}: this member is not in its configuration`);
     return "needless";
   }
   if (core.log.matches(index, term)) {
@@ -74,11 +74,11 @@ export function restoreSnapshot(
   }
   if (core.log.isApplyingConfChange()) {
     // The pending change would otherwise be applied on top of the snapshot's newer configuration.
-    core.config.trace?.(`ignores snapshot ${index}: a configuration change is being applied`);
+    core.config.trace?.(`ignoring snapshot ${index}: a configuration change is being applied`);
     return "later";
   }
   core.log.restore(snapshot);
   restoreConfig(core, confState);
-  core.config.trace?.(`replaces its log by snapshot ${index}`);
+  core.config.trace?.(`replaced the log with snapshot ${index}`);
   return "restored";
 }

@@ -19,7 +19,9 @@ export function appendProposals(core: RaftCore, proposals: readonly Proposal[]):
   const bytes = payloadSizeOf(proposals);
   const limit = core.config.maxUncommittedEntriesSize;
   if (core.uncommittedBytes > 0 && bytes > 0 && core.uncommittedBytes + bytes > limit) {
-    core.config.trace?.(`refused ${bytes} bytes of proposals: too much is not committed yet`);
+    core.config.trace?.(
+      `dropped ${bytes} bytes of proposals: the limit on uncommitted entries is reached`,
+    );
     return false;
   }
   core.uncommittedBytes += bytes;
@@ -32,7 +34,7 @@ export function appendProposals(core: RaftCore, proposals: readonly Proposal[]):
 /** Appends the no-op entry that starts a leader's term. */
 export function appendEmptyEntry(core: RaftCore): void {
   const appended = appendProposals(core, [{ type: EntryType.normal, data: new Uint8Array(0) }]);
-  assert(appended, "an empty entry is never refused");
+  assert(appended, "an empty entry must always be accepted");
 }
 
 /**
@@ -124,12 +126,12 @@ function sendSnapshot(core: RaftCore, progress: Progress): boolean {
   if (!progress.recentActive) return false;
   const snapshot = core.log.snapshot();
   if (snapshot === undefined) {
-    core.config.trace?.(`no snapshot for ${progress.id.toString(16)} yet`);
+    core.config.trace?.(`no snapshot is available for ${progress.id.toString(16)} yet`);
     return false;
   }
   const { index } = snapshot.metadata;
-  assert(index > 0, "an empty snapshot can not be sent");
-  core.config.trace?.(`sends snapshot ${index} to ${progress.id.toString(16)}`);
+  assert(index > 0, "cannot send an empty snapshot");
+  core.config.trace?.(`sending snapshot ${index} to ${progress.id.toString(16)}`);
   progress.becomeSnapshot(index);
   const message = makeMessage(MessageType.snap, progress.id);
   message.snapshot = snapshot;

@@ -139,7 +139,10 @@ export class UnstableLog {
       this.offset = from;
       this.offsetInProgress = from;
     } else {
-      assert(from <= this.offset + this.entries.length, `entry ${from} leaves a gap`);
+      assert(
+        from <= this.offset + this.entries.length,
+        `appending entry ${from} would leave a gap in the log`,
+      );
       this.truncate(from);
     }
     for (let i = start; i < entries.length; i++) this.entries.push(entries[i] as Entry);

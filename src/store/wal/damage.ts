@@ -78,14 +78,14 @@ export async function judgeTail(
   if (stop.kind === "zero") {
     const sectorEnd = sectorBytes - (offset % sectorBytes);
     if (!isZero(rest, 0, Math.min(sectorEnd, rest.length))) {
-      return { kind: "damaged", text: "expected a frame head, found zeros with data behind" };
+      return { kind: "damaged", text: "expected a frame header, found zeros followed by data" };
     }
   } else if (!hasZeroSector(rest, offset, frameEnd) || deniesItsLength(rest)) {
     return { kind: "damaged", text: stop.text };
   }
   if (wasFollowedByAppends(rest, lastIndex)) {
-    const what = stop.kind === "broken" ? stop.text : "expected a frame head, found zeros";
-    return { kind: "damaged", text: `${what}, with later appends behind` };
+    const what = stop.kind === "broken" ? stop.text : "expected a frame header, found zeros";
+    return { kind: "damaged", text: `${what}, followed by later appends` };
   }
   return { kind: "torn", garbageEnd };
 }

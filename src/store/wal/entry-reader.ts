@@ -96,7 +96,11 @@ export class EntryReader {
       return segment;
     }
     if (following === undefined) {
-      throw new WalCorruptError(path, records.offset, `expected entry ${wanted}, found no more`);
+      throw new WalCorruptError(
+        path,
+        records.offset,
+        `expected entry ${wanted}, found the end of the log`,
+      );
     }
     // The checksum continues across segments, so it reveals any record that was skipped here.
     return this.#open(following, records.crc);

@@ -49,7 +49,7 @@ export class WalFullError extends WalRefusedError {
  */
 export class WalDescriptorsError extends WalRefusedError {
   constructor(file: string, cause: unknown) {
-    super(Status.UNAVAILABLE, `Cannot begin the segment after ${file}: too many open files`, {
+    super(Status.UNAVAILABLE, `Cannot create the segment after ${file}: too many open files`, {
       cause,
     });
   }
@@ -64,7 +64,7 @@ export class WalFailedError extends StatusError {
     const text = errorText(cause);
     super(
       Status.UNAVAILABLE,
-      `Cannot append to ${file}: the disk failed (${text}); restart this member when the disk is sound`,
+      `Cannot append to ${file}: the disk failed (${text}); repair the disk and restart this member`,
       { cause },
     );
   }

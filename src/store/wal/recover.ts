@@ -81,7 +81,7 @@ export async function recover(
 ): Promise<{ recovered: WalRecovered; tail: WalTail }> {
   const segments = await listSegments(disk, folder);
   if (segments.length === 0) {
-    throw new StatusError(Status.NOT_FOUND, `Cannot open the log: ${folder} holds no segments`);
+    throw new StatusError(Status.NOT_FOUND, `Cannot open the log: ${folder} contains no segments`);
   }
   const first = chooseFirst(folder, segments, start);
   const firstIndex = firstOf(segments, first);
@@ -144,7 +144,7 @@ function chooseFirst(
     throw new WalCorruptError(
       join(folder, missing),
       0,
-      `expected segment ${expected}, found segment ${found.sequence} to be the next: a file is missing`,
+      `expected segment ${expected}, found segment ${found.sequence}: a file is missing`,
     );
   }
   return first;
@@ -158,7 +158,7 @@ async function readSegment(
   for (let count = 0; await reader.next(); count++) {
     const expected = count === 0 ? RecordType.crc : count === 1 ? RecordType.metadata : undefined;
     if (expected !== undefined && reader.type !== expected) {
-      const text = `expected a record of type ${expected} at the head of a segment, found type ${reader.type}`;
+      const text = `expected a record of type ${expected} in the segment header, found type ${reader.type}`;
       throw new WalCorruptError(path, reader.offset, text);
     }
     const problem = collector.take(reader);
@@ -175,7 +175,7 @@ async function checkFinished(file: DiskFile, path: string, reader: SegmentReader
   if (stop.kind === "end") return;
   if (stop.kind !== "zero") throw new WalCorruptError(path, reader.offset, stop.text);
   if (await isZeroFrom(file, reader.offset, reader.sizeBytes)) return;
-  const text = "expected a frame head, found zeros with data behind";
+  const text = "expected a frame header, found zeros followed by data";
   throw new WalCorruptError(path, reader.offset, text);
 }
 
@@ -191,8 +191,9 @@ async function checkTail(
 ): Promise<number> {
   const { offset, sizeBytes, stop } = reader;
   if (offset === 0) {
-    const found = stop.kind === "broken" || stop.kind === "short" ? stop.text : "found nothing";
-    throw new WalCorruptError(path, 0, `expected the head of a segment: ${found}`);
+    const found =
+      stop.kind === "broken" || stop.kind === "short" ? stop.text : "the segment is empty";
+    throw new WalCorruptError(path, 0, `invalid segment header: ${found}`);
   }
   const verdict = await judgeTail(file, offset, sizeBytes, stop, lastIndex);
   if (verdict.kind === "damaged") throw new WalCorruptError(path, offset, verdict.text);
@@ -250,7 +251,8 @@ class Collector {
           return undefined;
       }
     } catch (error) {
-      if (error instanceof StatusError) return `a record of type ${reader.type}: ${error.message}`;
+      if (error instanceof StatusError)
+        return `malformed record of type ${reader.type}: ${error.message}`;
       throw error;
     }
   }
@@ -258,11 +260,11 @@ class Collector {
   result(path: string, position: number, tornBytes: number): WalRecovered {
     const commit = this.#hardState?.commit ?? 0;
     if (commit > this.lastIndex) {
-      const text = `expected entries up to ${commit}, which were committed, found the last to be ${this.lastIndex}`;
+      const text = `expected entries up to ${commit}, which were committed, but the log ends at ${this.lastIndex}`;
       throw new WalCorruptError(path, position, text);
     }
     if (this.#start.index > this.lastIndex) {
-      const text = `expected entries up to ${this.#start.index}, which the database holds, found the last to be ${this.lastIndex}`;
+      const text = `expected entries up to ${this.#start.index}, which the database holds, but the log ends at ${this.lastIndex}`;
       throw new WalCorruptError(path, position, text);
     }
     const snapshot = this.#snapshots.findLast((s) => s.index <= commit || s.index === 0);
@@ -298,9 +300,9 @@ class Collector {
     }
     const hasData = (fieldsSeen & 0b1_0000) !== 0;
     if ((fieldsSeen & 0b1100) !== 0b1100 || fieldsSeen > 0b1_1111 || term === 0 || type > 2) {
-      return "expected an entry, found other fields";
+      return "an entry record has missing or invalid fields";
     }
-    if (type === 1 && !hasData) return "expected a configuration change, found none in its entry";
+    if (type === 1 && !hasData) return "a configuration change entry has no data";
     const last = this.#lastIndex;
     if (last !== undefined && index > last + 1) {
       return `expected entry ${last + 1} or an earlier one, found entry ${index}`;
@@ -338,10 +340,10 @@ class Collector {
       else if (this.#fields.field === 2) vote = this.#fields.uint64Big();
       else if (this.#fields.field === 3) commit = this.#fields.uint64();
     }
-    if (fieldsSeen !== 0b1110) return "expected a hard state, found other fields";
+    if (fieldsSeen !== 0b1110) return "a hard state record has missing or unknown fields";
     const before = this.#hardState;
     if (before !== undefined && (term < before.term || commit < before.commit)) {
-      return `expected a hard state from term ${before.term} and commit ${before.commit}, found ${term} and ${commit}`;
+      return `expected a hard state with at least term ${before.term} and commit ${before.commit}, found ${term} and ${commit}`;
     }
     this.#hardState = { term, vote, commit };
     return undefined;
@@ -376,7 +378,7 @@ class Collector {
     }
     // The initial snapshot record has no ConfState, and etcd versions before 3.5 never write one.
     if (fieldsSeen !== 0b1110 && fieldsSeen !== 0b110) {
-      return "expected a snapshot record, found other fields";
+      return "a snapshot record has missing or unknown fields";
     }
     const { index: startIndex, term: startTerm } = this.#start;
     if (startTerm !== undefined && index === startIndex && term !== startTerm) {

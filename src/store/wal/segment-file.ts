@@ -78,7 +78,7 @@ export class SegmentFile {
   async ensure(end: number): Promise<void> {
     while (this.#zeroedTo < end && this.#fill !== undefined) await this.#step;
     if (this.#zeroedTo >= end) return;
-    assert(!this.#closed, "a closed segment takes no records");
+    assert(!this.#closed, "cannot write to a closed segment");
     // Request only the space that is needed, because the disk may be almost full.
     this.#fillError = undefined;
     this.fillTo(Math.ceil(end / pageBytes) * pageBytes);
@@ -91,7 +91,7 @@ export class SegmentFile {
    * length)`.
    */
   write(source: Uint8Array, length: number, position: number): Promise<void> {
-    assert(position + length <= this.#zeroedTo, "records go where zeros stand");
+    assert(position + length <= this.#zeroedTo, "records must be written to preallocated space");
     return this.#file.write(source, 0, length, position);
   }
 

@@ -84,7 +84,10 @@ export class SegmentReader {
     this.offset = at;
     if (at === this.sizeBytes) return this.#stopAt({ kind: "end" });
     if (!this.#has(at, frameHeadBytes) && !(await this.#load(at, frameHeadBytes))) {
-      return this.#stopAt({ kind: "short", text: `a frame head is cut off at ${this.sizeBytes}` });
+      return this.#stopAt({
+        kind: "short",
+        text: `a frame header is truncated at byte ${this.sizeBytes}`,
+      });
     }
     let local = at - this.#windowStart;
     const low = this.source.readUInt32LE(local);
@@ -94,17 +97,20 @@ export class SegmentReader {
     const paddingBytes = high >= 0x8000_0000 ? (high >>> 24) & 7 : 0;
     const frameBytes = frameHeadBytes + recordBytes + paddingBytes;
     if (at + frameBytes > this.sizeBytes) {
-      const text = `expected a record of ${recordBytes} bytes, found the file to end at ${this.sizeBytes}`;
+      const text = `expected a record of ${recordBytes} bytes, but the file ends at byte ${this.sizeBytes}`;
       return this.#stopAt({ kind: "short", text });
     }
     if (!this.#has(at, frameBytes) && !(await this.#load(at, frameBytes))) {
-      return this.#stopAt({ kind: "short", text: "the file became shorter while it was read" });
+      return this.#stopAt({
+        kind: "short",
+        text: "the file was truncated while it was being read",
+      });
     }
     local = at - this.#windowStart + frameHeadBytes;
     const top = high >>> 24;
     const problem =
       (recordBytes + paddingBytes) % 8 !== 0 || top !== (paddingBytes && 0x80 | paddingBytes)
-        ? `expected a record padded to 8 bytes, found frame head ${hex(high)}${hex(low)}`
+        ? `expected a record padded to 8 bytes, found frame header ${hex(high)}${hex(low)}`
         : this.#check(local, local + recordBytes, paddingBytes);
     if (problem !== undefined) {
       return this.#stopAt({ kind: "broken", text: problem, end: at + frameBytes });
@@ -130,17 +136,17 @@ export class SegmentReader {
         else if (fields.field === 3 && fields.wireType === WireType.bytes) {
           dataStart = fields.valueStart;
           dataEnd = fields.valueEnd;
-        } else return `expected a record, found field ${fields.field}`;
+        } else return `a record has the unexpected field ${fields.field}`;
       }
     } catch (error) {
-      if (error instanceof StatusError) return `expected a record, found ${error.message}`;
+      if (error instanceof StatusError) return `malformed record: ${error.message}`;
       throw error;
     }
     if (type < RecordType.metadata || type > RecordType.snapshot) {
       return `expected a record of type 1 to 5, found type ${type}`;
     }
     for (let i = 0; i < paddingBytes; i++) {
-      if (this.source[end + i] !== 0) return "expected zeros as padding, found other bytes";
+      if (this.source[end + i] !== 0) return "a record's padding is not zero";
     }
     const computed = this.#roll(type, crc, dataStart, dataEnd);
     if (computed !== crc) {

@@ -118,7 +118,10 @@ export class Wal {
     const { disk } = dependencies;
     const { folder, nodeId, clusterId } = options;
     if (await Wal.exists(folder, dependencies)) {
-      throw new StatusError(Status.ALREADY_EXISTS, `Cannot create a log: ${folder} holds one`);
+      throw new StatusError(
+        Status.ALREADY_EXISTS,
+        `Cannot create a log: ${folder} already contains one`,
+      );
     }
     // Do not replace an existing directory, because it may be a mount point or a symlink, or
     // contain other files.
@@ -285,7 +288,7 @@ export class Wal {
    * write reaches the disk sooner.
    */
   #inTurn(work: () => Promise<void> | undefined): Promise<void> {
-    assert(!this.#closed || this.#failure !== undefined, "a write to a closed log");
+    assert(!this.#closed || this.#failure !== undefined, "cannot write to a closed WAL");
     const run = async () => {
       try {
         if (this.#failure !== undefined) throw this.#failure;
@@ -330,7 +333,7 @@ export class Wal {
   #encode(entries: readonly WalEntry[]): number {
     let lastIndex = this.#lastIndex;
     for (const { term, index, type, data } of entries) {
-      assert(index <= lastIndex + 1, "the log has no gaps");
+      assert(index <= lastIndex + 1, "an appended entry must not leave a gap in the log");
       this.#records.entry(term, index, type, data, 0, data.length);
       lastIndex = index;
     }
@@ -383,7 +386,7 @@ export class Wal {
     if (headBytes === undefined) await file.close();
     else {
       await file.finish(headBytes).catch((cause: unknown) => {
-        throw new Error(`a refused batch could not be taken out of ${file.path}`, { cause });
+        throw new Error(`failed to remove a rejected batch from ${file.path}`, { cause });
       });
     }
     await this.#disk.remove(file.path);

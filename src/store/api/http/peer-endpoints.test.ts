@@ -185,5 +185,5 @@ test("downgrades, other methods and other paths", async () => {
   expect((await fetch(`${url}/nothing`)).status).toBe(404);
   // Nobody answers there: an error, in time.
   await expect(client.members("http://127.0.0.1:1", soonMs)).rejects.toThrow();
-  await expect(client.members("nonsense", soonMs)).rejects.toThrow("is no peer URL");
+  await expect(client.members("nonsense", soonMs)).rejects.toThrow("is not a valid peer URL");
 });

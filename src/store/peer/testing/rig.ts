@@ -145,7 +145,7 @@ export function isConnected(member: TestMember): boolean {
 export async function until(condition: () => boolean, timeoutMs = patienceMs): Promise<void> {
   const deadline = performance.now() + timeoutMs;
   while (!condition()) {
-    if (performance.now() > deadline) throw new Error(`never happened: ${condition}`);
+    if (performance.now() > deadline) throw new Error(`timed out waiting for ${condition}`);
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
 }

@@ -89,7 +89,7 @@ function procedureOf(transition: ConfChangeTransition, parts: number): ChangePro
     case ConfChangeTransition.ConfChangeTransitionJointExplicit:
       return { name: "enterJoint", autoLeave: false };
     case ConfChangeTransition.UNRECOGNIZED:
-      throw new RangeError("unknown transition of a configuration change");
+      throw new RangeError("the configuration change has an unknown transition");
     default:
       return unreachable(transition);
   }
@@ -106,7 +106,7 @@ function memberChange(type: ConfChangeType, id: bigint): MemberChange {
     case ConfChangeType.ConfChangeUpdateNode:
       return { kind: "update", id };
     case ConfChangeType.UNRECOGNIZED:
-      throw new RangeError("unknown type of a configuration change");
+      throw new RangeError("the configuration change has an unknown type");
     default:
       return unreachable(type);
   }

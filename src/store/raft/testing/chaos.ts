@@ -85,7 +85,7 @@ export class Chaos {
       this.#fairRound();
       if (this.#isTogether()) return;
     }
-    assert(!this.#isFreedFromHighTerms, `the group does not recover: ${this.describe()}`);
+    assert(!this.#isFreedFromHighTerms, `the group did not converge: ${this.describe()}`);
   }
 
   describe(): string {

@@ -41,8 +41,8 @@ export class SafetyChecker implements MemberEvents {
   observe(member: TestMember): void {
     const { raft } = member;
     const view = this.#view(member);
-    assert(raft.term >= view.term, `the term of ${member.id} went back to ${raft.term}`);
-    assert(raft.commit >= view.commit, `the commit index of ${member.id} went back`);
+    assert(raft.term >= view.term, `the term of member ${member.id} decreased to ${raft.term}`);
+    assert(raft.commit >= view.commit, `the commit index of member ${member.id} decreased`);
     view.term = raft.term;
     view.commit = raft.commit;
     this.#noteCommitIndex(member, view);
@@ -64,8 +64,14 @@ export class SafetyChecker implements MemberEvents {
 
   mayRead(member: TestMember, { index, context }: ReadState): void {
     const least = this.#reads.get(Buffer.from(context).toString("hex"));
-    assert(least !== undefined, `${member.id} has an answer to a read that nobody asked for`);
-    assert(index >= least, `a read at ${index} does not see ${least}, which was committed before`);
+    assert(
+      least !== undefined,
+      `member ${member.id} received a read state that was never requested`,
+    );
+    assert(
+      index >= least,
+      `read index ${index} is below index ${least}, which was committed before the read`,
+    );
     this.readsAnswered++;
   }
 
@@ -80,7 +86,7 @@ export class SafetyChecker implements MemberEvents {
     if (first !== undefined) {
       const isNews = first.index > view.lastIndex;
       const wasLeader = isLeader && view.log.get(view.lastIndex) === member.raft.term;
-      assert(isNews || !wasLeader, `leader ${member.id} replaces its entry ${first.index}`);
+      assert(isNews || !wasLeader, `leader ${member.id} overwrote its own entry ${first.index}`);
       this.#extend(view, ready.entries);
     }
     if (isLeader && view.ledIn < member.raft.term) {
@@ -97,7 +103,7 @@ export class SafetyChecker implements MemberEvents {
     const known = this.#applied.get(entry.index);
     assert(
       known === undefined || known === text,
-      `${member.id} applied another entry ${entry.index}: ${text}, not ${known}`,
+      `member ${member.id} diverged at entry ${entry.index}: expected ${known}, found ${text}`,
     );
     this.#applied.set(entry.index, text);
   }
@@ -124,7 +130,7 @@ export class SafetyChecker implements MemberEvents {
     if (known === undefined || known.endsWith("?")) {
       this.#entries.set(place, content);
     } else if (!content.endsWith("?")) {
-      assert(known === content, `two entries ${place}: ${known}, and ${content}`);
+      assert(known === content, `entries with index/term ${place} differ: ${known} and ${content}`);
     }
   }
 
@@ -133,7 +139,10 @@ export class SafetyChecker implements MemberEvents {
     for (const [index, { term, inTerm }] of this.#committed) {
       if (inTerm >= member.raft.term || index <= member.state.index) continue;
       const own = view.log.get(index);
-      assert(own === term, `leader ${member.id} has ${own} at ${index}, and ${term} is committed`);
+      assert(
+        own === term,
+        `leader ${member.id} has term ${own} at index ${index}, but term ${term} is committed there`,
+      );
     }
   }
 
@@ -154,7 +163,7 @@ export class SafetyChecker implements MemberEvents {
     const known = this.#committed.get(entry.index);
     assert(
       known === undefined || known.term === entry.term,
-      `${member.id} commits ${entry.term} at ${entry.index}, others ${known?.term}`,
+      `member ${member.id} committed term ${entry.term} at index ${entry.index}, but others committed term ${known?.term}`,
     );
   }
 

@@ -171,7 +171,7 @@ export class TestGroup implements MemberEvents {
       this.#waiting = [];
       for (const message of messages) this.#deliver(message);
     }
-    assert(false, "the group does not come to rest");
+    assert(false, "the group did not settle");
   }
 
   #hasWork({ id, isUp, raft, appendWork, applyWork }: TestMember): boolean {

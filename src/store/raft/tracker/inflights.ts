@@ -41,7 +41,7 @@ export class Inflights {
    * must not decrease.
    */
   add(index: number, bytes: number): void {
-    assert(!this.isFull, "no append is sent while the window is full");
+    assert(!this.isFull, "cannot send an append while the in-flight window is full");
     if (this.#count * 2 === this.#ring.length) this.#grow();
     const at = (this.#start + this.#count * 2) & (this.#ring.length - 1);
     this.#ring[at] = index;

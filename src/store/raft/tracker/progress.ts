@@ -115,7 +115,7 @@ export class Progress {
 
   /** Records that `count` entries with `bytes` of payload were sent, starting at `next`. */
   sentEntries(count: number, bytes: number): void {
-    assert(this.#state !== "snapshot", "no entries are sent while a snapshot is under way");
+    assert(this.#state !== "snapshot", "cannot send entries while a snapshot is in flight");
     if (this.#state === "probe") {
       if (count > 0) this.appendsPaused = true;
       return;
