@@ -5,16 +5,11 @@ import { LeaseGrantRequest } from "../../wire/generated/rpc.ts";
 import { Store } from "../mvcc/store.ts";
 import { type Backend, maxBackendKeyBytes } from "../storage/backend.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
+import { renewalSlackMs } from "./lease-deadline.ts";
 import { LeaseIdGenerator } from "./lease-id.ts";
 import type { ClockReading } from "./lease-timeline.ts";
-import {
-  type LeaseRows,
-  Lessor,
-  type LessorOptions,
-  maxLeaseTtl,
-  RenewResult,
-  renewalSlackMs,
-} from "./lessor.ts";
+import { Lessor, maxLeaseTtl, RenewResult } from "./lessor.ts";
+import type { LeaseRows, LessorOptions } from "./lessor-options.ts";
 
 /**
  * An in-memory store whose writes take effect immediately, with the reads that a lessor needs to

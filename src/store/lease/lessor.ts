@@ -10,20 +10,16 @@ import { type Steps, sortInSteps } from "../../base/async/steps.ts";
 import { emptyBytes, latin1Bytes } from "../../base/bytes.ts";
 import type { Backend } from "../storage/backend.ts";
 import { decodeLease, encodeLease, encodeLeaseId, Lease } from "./lease.ts";
+import { extendForNewTerm, renewalSlackMs } from "./lease-deadline.ts";
 import { LeaseHeap } from "./lease-heap.ts";
 import { LeaseKeyRows } from "./lease-key-rows.ts";
 import { LeaseKeySet } from "./lease-key-set.ts";
 import { stampOf, withStamp } from "./lease-stamp.ts";
 import { type ClockReading, LeaseTimeline } from "./lease-timeline.ts";
+import type { LeaseRows, LessorDependencies, LessorOptions } from "./lessor-options.ts";
 
 /** Maximum TTL of a lease, in seconds. */
 export const maxLeaseTtl = 9_000_000_000;
-
-/**
- * A logged renewal extends the deadline by this much more than the TTL, so renewals within this
- * time need no log entry.
- */
-export const renewalSlackMs = 250;
 
 const maxCheckpointBatch = 1000;
 /** The longest key that is kept in a Lease object. It bounds the heap that one lease takes. */
@@ -38,35 +34,6 @@ const anchorRow = latin1Bytes("leaseAnchor");
 const pledgeRow = latin1Bytes("leasePledge");
 /** The keys of the rows in the `meta` table that are needed to interpret stored deadlines. */
 export const leaseClockRows = [anchorRow, pledgeRow] as const;
-
-export interface LessorOptions {
-  /** Shorter TTLs are raised to this value. etcd uses 1.5 election timeouts, rounded up. */
-  readonly minTtlSeconds: number;
-  /**
-   * How often the remaining TTL of a lease is logged, if it is longer than this interval. 0
-   * disables periodic checkpoints.
-   */
-  readonly checkpointIntervalMs?: number;
-  /** The time after which an expired lease that has not been revoked is reported again. */
-  readonly revokeRetryMs?: number;
-  /** The grace period that clients get to reconnect after a leader change. */
-  readonly graceMs?: number;
-}
-
-export interface LessorDependencies {
-  readonly rows: LeaseRows;
-  readonly backend: Backend;
-  readonly readClocks: () => ClockReading;
-}
-
-/** Stages row writes, which are committed together with the command that is being applied. */
-export interface LeaseRows {
-  stage(
-    table: "lease" | "leaseKeys" | "meta",
-    key: Uint8Array,
-    value: Uint8Array | undefined,
-  ): void;
-}
 
 /** The results of `Lessor.renew` other than a TTL. */
 export const RenewResult = {
@@ -153,14 +120,14 @@ export class Lessor {
     return this.#leases.has(id);
   }
 
-  /** The number of keys on a lease; 0 if the lease does not exist. */
+  /** Returns the number of keys on a lease, or 0 if the lease does not exist. */
   keyCount(id: bigint): number {
     return this.#leases.get(id)?.keyCount ?? 0;
   }
 
   /**
-   * A snapshot of the keys on a lease, as latin1 strings. They are in byte order, because every member must delete them in
-   * the same order. A lease that does not exist has none.
+   * Returns a snapshot of the keys on a lease, as latin1 strings. They are in byte order, because
+   * every member must delete them in the same order. A lease that does not exist has none.
    */
   keysOf(id: bigint): Iterable<string> {
     const lease = this.#leases.get(id);
@@ -168,7 +135,7 @@ export class Lessor {
     return lease.onlyKey === undefined ? this.#keys.snapshot(id, lease.keyCount) : [lease.onlyKey];
   }
 
-  /** The lowest and the highest key of a lease that has at least one. */
+  /** Returns the lowest and the highest key of a lease that has at least one. */
   boundsOf(id: bigint): [lowest: string, highest: string] {
     const onlyKey = this.#leases.get(id)?.onlyKey;
     return onlyKey === undefined ? this.#keys.bounds(id) : [onlyKey, onlyKey];
@@ -276,17 +243,11 @@ export class Lessor {
     this.#isPledged = false;
     if (wasPledged) this.#rows.stage("meta", pledgeRow, undefined);
     if (this.size > 0) this.#anchor(nowMs);
-    const soonMs = nowMs + this.#graceMs;
-    let looked = 0;
+    let visited = 0;
     for (const lease of this.#leases.values()) {
-      if (!wasPledged || !Number.isFinite(lease.endMs)) {
-        this.#setEnd(lease, soonMs + lease.effectiveTtl * 1000, nowMs);
-      } else if (lease.endMs < soonMs && !lease.isSpared) {
-        const overdueMs = lease.isRenewed ? Math.max(0, nowMs - lease.endMs) : 0;
-        lease.isSpared = true;
-        this.#setEnd(lease, soonMs + Math.min(2 * overdueMs, lease.ttl * 1000), nowMs);
-      }
-      if (++looked % leasesPerStep === 0) yield;
+      const endMs = extendForNewTerm(lease, wasPledged, nowMs, this.#graceMs);
+      if (endMs !== undefined) this.#setEnd(lease, endMs, nowMs);
+      if (++visited % leasesPerStep === 0) yield;
     }
   }
 

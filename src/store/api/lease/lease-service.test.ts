@@ -13,7 +13,8 @@ import {
   LeaseTimeToLiveRequest,
   LeaseTimeToLiveResponse,
 } from "../../../wire/generated/rpc.ts";
-import { Lessor, type LessorOptions } from "../../lease/lessor.ts";
+import { Lessor } from "../../lease/lessor.ts";
+import type { LessorOptions } from "../../lease/lessor-options.ts";
 import type { KnownLeader } from "../../member/leadership/leader-tracker.ts";
 import { LeaseCalls } from "../../member/leases/lease-calls.ts";
 import type { Proposer } from "../../member/loop/proposals.ts";

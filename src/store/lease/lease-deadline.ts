@@ -1,0 +1,65 @@
+// Lease expiry across terms.
+//
+// Invariant: a lease does not expire until one TTL after the client sent its last acknowledged
+// grant or renewal, even if the leader changes or members restart. Lock holders rely on this.
+//
+// etcd keeps renewals in the leader's memory, so a new leader must give every lease a full TTL, and
+// frequent elections keep abandoned leases alive. Portal logs renewals instead. Every member tracks
+// a deadline for each lease, and a new leader continues from its own. The invariant holds for these
+// reasons (the member's side is in src/store/member):
+//
+// 1. A member computes a deadline from its own clock when it applies a grant or renewal. That
+//    happens after the client sent the request, so the deadline can only be late. Members disagree
+//    on the exact value, which is harmless: a deadline only decides when the leader proposes a
+//    revoke, and the committed revoke deletes the lease on all members.
+// 2. The leader acknowledges a renewal only after it has applied the renewal's log entry, which is
+//    a LeaseCheckpoint with a remaining TTL of 0. That entry extends the deadline by the TTL plus
+//    `renewalSlackMs`, so further renewals within the slack need no entry. For those, the leader
+//    confirms its leadership with a ReadIndex instead.
+// 3. A new leader expires nothing until it has applied the first entry of its term
+//    (`Lessor.promote`). By then it has applied every renewal that an earlier leader committed.
+// 4. An etcd or an older Portal acknowledges renewals without logging them, so deadlines cannot be
+//    trusted after such a leader. A leader that logs renewals therefore commits a "pledge", which
+//    is an empty transaction that etcd applies as a no-op. After a term without a pledge, every
+//    lease restarts its countdown, as in etcd.
+// 5. A deposed leader drops the revokes that it has queued instead of forwarding them, because its
+//    successor may have renewed those leases.
+// 6. Stored deadlines survive a restart on a timeline that never runs fast (lease-timeline.ts).
+//
+// Clients cannot renew while there is no leader. A lease that is overdue or nearly due at the start
+// of a term therefore gets a grace period. It gets only one between two renewals, so that repeated
+// elections cannot keep it alive.
+//
+// The invariant would break if a leader acknowledged a renewal that no committed entry covers, if
+// it expired leases before applying its term's first entry, or if one member used a timestamp from
+// another member's clock. There is one deliberate exception: a single member with a full disk
+// renews leases in memory only, and a restart forgets those renewals.
+
+import type { Lease } from "./lease.ts";
+
+/**
+ * A logged renewal extends the deadline by this much more than the TTL, so renewals within this
+ * time need no log entry.
+ */
+export const renewalSlackMs = 250;
+
+/**
+ * Returns a lease's new deadline at the start of a term, or undefined if it keeps the current one.
+ * If the lease gets its grace period, this function records that in `lease`. `wasPledged` is true
+ * if the previous term had a pledge.
+ */
+export function extendForNewTerm(
+  lease: Lease,
+  wasPledged: boolean,
+  nowMs: number,
+  graceMs: number,
+): number | undefined {
+  const graceEndMs = nowMs + graceMs;
+  if (!wasPledged || !Number.isFinite(lease.endMs)) return graceEndMs + lease.effectiveTtl * 1000;
+  if (lease.endMs >= graceEndMs || lease.isSpared) return undefined;
+  lease.isSpared = true;
+  // A client that kept its lease alive backs off during an outage. The longer the outage, the more
+  // time it needs to notice the new leader.
+  const overdueMs = lease.isRenewed ? Math.max(0, nowMs - lease.endMs) : 0;
+  return graceEndMs + Math.min(2 * overdueMs, lease.ttl * 1000);
+}

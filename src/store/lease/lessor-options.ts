@@ -1,0 +1,33 @@
+// The settings and dependencies of the Lessor.
+
+import type { Backend } from "../storage/backend.ts";
+import type { ClockReading } from "./lease-timeline.ts";
+
+export interface LessorOptions {
+  /** Shorter TTLs are raised to this value. etcd uses 1.5 election timeouts, rounded up. */
+  readonly minTtlSeconds: number;
+  /**
+   * How often the remaining TTL of a lease is logged, if it is longer than this interval. 0
+   * disables periodic checkpoints.
+   */
+  readonly checkpointIntervalMs?: number;
+  /** The time after which an expired lease that has not been revoked is reported again. */
+  readonly revokeRetryMs?: number;
+  /** The grace period that clients get to reconnect after a leader change. */
+  readonly graceMs?: number;
+}
+
+export interface LessorDependencies {
+  readonly rows: LeaseRows;
+  readonly backend: Backend;
+  readonly readClocks: () => ClockReading;
+}
+
+/** Stages row writes, which are committed together with the command that is being applied. */
+export interface LeaseRows {
+  stage(
+    table: "lease" | "leaseKeys" | "meta",
+    key: Uint8Array,
+    value: Uint8Array | undefined,
+  ): void;
+}
