@@ -2,7 +2,7 @@
 
 import type { IncomingMessage } from "node:http";
 import type { Clock } from "../../io/time/clock.ts";
-import { IdleTimer } from "./peer-context.ts";
+import { IdleTimer } from "./idle-timer.ts";
 
 const maxReplyBytes = 64 << 10;
 const replyIdleMs = 5000;

@@ -1,11 +1,10 @@
 // The context that all parts of the transport share: the local identity, the limits, and the clock,
 // disk, random source and logger.
 
-import { assert } from "../../base/assert.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import type { Random } from "../../base/random.ts";
 import type { Disk } from "../../io/disk/disk.ts";
-import type { Clock, Timer } from "../../io/time/clock.ts";
+import type { Clock } from "../../io/time/clock.ts";
 import type { Message } from "../raft/message.ts";
 import type { PeerDialer } from "./peer-dialer.ts";
 import type { PeerCounters, PeerMetrics } from "./peer-metrics.ts";
@@ -91,43 +90,4 @@ export interface PeerContext {
    * Delivers a peer's messages to the handler, dropping those that a peer is not allowed to send.
    */
   receive(messages: readonly Message[], from: PeerCounters): void;
-}
-
-/**
- * Calls `onIdle` once when `touch` has not been called for `idleMs`. `touch` is cheap because it
- * does not reset the timer.
- */
-export class IdleTimer {
-  readonly #clock: Clock;
-  readonly #idleMs: number;
-  readonly #onIdle: () => void;
-  #timer: Timer | undefined;
-  #touchedMs: number;
-
-  constructor(clock: Clock, idleMs: number, onIdle: () => void) {
-    assert(idleMs > 0, "idleMs must be positive");
-    this.#clock = clock;
-    this.#idleMs = idleMs;
-    this.#onIdle = onIdle;
-    this.#touchedMs = clock.now();
-    this.#arm(idleMs);
-  }
-
-  touch(): void {
-    this.#touchedMs = this.#clock.now();
-  }
-
-  cancel(): void {
-    this.#timer?.cancel();
-  }
-
-  #arm(delayMs: number): void {
-    this.#timer = this.#clock.setTimer(delayMs, () => this.#check(), { unref: true });
-  }
-
-  #check(): void {
-    const leftMs = this.#touchedMs + this.#idleMs - this.#clock.now();
-    if (leftMs > 0) this.#arm(leftMs);
-    else this.#onIdle();
-  }
 }

@@ -3,8 +3,9 @@
 // status and text as etcd.
 
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { IdleTimer } from "./idle-timer.ts";
 import { MessageReader } from "./message-codec.ts";
-import { IdleTimer, type PeerContext } from "./peer-context.ts";
+import type { PeerContext } from "./peer-context.ts";
 import { formatId, header, incompatibility, parseId, paths } from "./peer-protocol.ts";
 import type { PeerTransport } from "./peer-transport.ts";
 import { probeReply } from "./prober.ts";

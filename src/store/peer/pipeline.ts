@@ -8,8 +8,8 @@ import { BoundedQueue } from "../../base/collections/bounded-queue.ts";
 import type { Timer } from "../../io/time/clock.ts";
 import type { Message } from "../raft/message.ts";
 import { isRemovalNotice, readReply } from "./http-reply.ts";
+import { IdleTimer } from "./idle-timer.ts";
 import { messageSize, writeMessage } from "./message-codec.ts";
-import { IdleTimer } from "./peer-context.ts";
 import type { PeerLink } from "./peer-link.ts";
 import { identityHeaders, paths } from "./peer-protocol.ts";
 

@@ -3,7 +3,7 @@
 
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { readReply } from "./http-reply.ts";
-import { IdleTimer } from "./peer-context.ts";
+import { IdleTimer } from "./idle-timer.ts";
 import type { PeerLink } from "./peer-link.ts";
 import { formatId, paths } from "./peer-protocol.ts";
 

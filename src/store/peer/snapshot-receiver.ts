@@ -7,8 +7,9 @@ import { dirname } from "node:path";
 import { readUint32 } from "../../base/bytes.ts";
 import type { DiskFile } from "../../io/disk/disk.ts";
 import { type Message, MessageType } from "../raft/message.ts";
+import { IdleTimer } from "./idle-timer.ts";
 import { MessageReader } from "./message-codec.ts";
-import { IdleTimer, type PeerContext } from "./peer-context.ts";
+import type { PeerContext } from "./peer-context.ts";
 import { formatId } from "./peer-protocol.ts";
 
 /** Maximum size of the MsgSnap. The file has a separate limit. */
