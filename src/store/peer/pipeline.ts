@@ -15,6 +15,11 @@ import { identityHeaders, paths } from "./peer-protocol.ts";
 
 const maxPosts = 4;
 const maxQueued = 64;
+/** The result of an attempt on a pooled connection that the peer had already closed. */
+const staleConnection = Symbol("stale connection");
+
+/** The reason why an attempt failed, or undefined if it succeeded. */
+type AttemptResult = string | typeof staleConnection | undefined;
 
 export class Pipeline {
   readonly #link: PeerLink;
@@ -102,11 +107,12 @@ export class Pipeline {
    * once if the peer had closed the pooled connection.
    */
   async #post(body: Buffer): Promise<string | undefined> {
-    const first = await this.#attempt(body);
-    return first === "stale" ? this.#attempt(body) : first;
+    let result = await this.#attempt(body);
+    if (result === staleConnection) result = await this.#attempt(body);
+    return result === staleConnection ? "the peer reset the connection" : result;
   }
 
-  #attempt(body: Buffer): Promise<string | undefined> {
+  #attempt(body: Buffer): Promise<AttemptResult> {
     const address = this.#link.picker.current;
     if (address === undefined) return Promise.resolve("the peer has no valid URL");
     const { clock, dialer, identity, limits } = this.#link.context;
@@ -124,17 +130,19 @@ export class Pipeline {
       const timer = new IdleTimer(clock, limits.postTimeoutMs, () =>
         request.destroy(new Error(`no reply within ${limits.postTimeoutMs} ms`)),
       );
-      const settle = (failure: string | undefined): void => {
+      const settle = (failure: AttemptResult): void => {
         timer.cancel();
         this.#underWay.delete(request);
-        if (failure !== undefined && failure !== "stale") this.#link.picker.failed(address);
+        if (typeof failure === "string") this.#link.picker.failed(address);
         resolve(failure);
       };
       request.once("response", (response) => {
         void this.#judge(response).then(settle);
       });
       request.on("error", (error: NodeJS.ErrnoException) => {
-        settle(request.reusedSocket && error.code === "ECONNRESET" ? "stale" : error.message);
+        settle(
+          request.reusedSocket && error.code === "ECONNRESET" ? staleConnection : error.message,
+        );
       });
       request.end(body);
     });

@@ -16,7 +16,6 @@ import {
 
 /** Target size of one encoded buffer. A buffer can exceed it by at most one message. */
 const batchBytes = 1 << 20;
-const stopped = "stopped";
 
 export class StreamWriter {
   readonly #link: PeerLink;
@@ -93,7 +92,7 @@ export class StreamWriter {
   }
 
   close(): void {
-    this.#detach(stopped);
+    this.#detach(undefined);
   }
 
   #isFull(connection: WriterConnection): boolean {
@@ -122,13 +121,15 @@ export class StreamWriter {
     this.#detach(reason);
   }
 
-  #detach(reason: string): void {
+  /** Closes the current connection. `reason` is undefined for a deliberate shutdown. */
+  #detach(reason: string | undefined): void {
     const connection = this.#connection;
     if (connection === undefined) return;
     this.#connection = undefined;
     const hadQueued = connection.queuedMessages > 0;
     connection.response.destroy();
-    if (reason === stopped) this.#log("info", "stopped TCP streaming connection with remote peer");
+    if (reason === undefined)
+      this.#log("info", "stopped TCP streaming connection with remote peer");
     else this.#log("warn", "lost TCP streaming connection with remote peer", reason);
     if (hadQueued) this.#link.context.reportUnreachable(this.#link.peerId);
   }
