@@ -146,7 +146,7 @@ export class AuthStore {
     if (!this.#enabled) return undefined;
     const refusal = this.#checkInfo(info);
     if (refusal) return refusal;
-    const permissions = this.#permissionsOf(info);
+    const permissions = this.permissionsOf(info);
     return permissions.isRoot || permissions.writes.hasKey(key)
       ? undefined
       : EtcdErrors.permissionDenied;
@@ -157,7 +157,7 @@ export class AuthStore {
     if (!this.#enabled) return undefined;
     const refusal = this.#checkInfo(info);
     if (refusal) return refusal;
-    const permissions = this.#permissionsOf(info);
+    const permissions = this.permissionsOf(info);
     return permissions.isRoot || permissions.reads.hasKey(key)
       ? undefined
       : EtcdErrors.permissionDenied;
@@ -197,7 +197,7 @@ export class AuthStore {
   checkAdmin(info: AuthInfo = nobody): EtcdError | undefined {
     if (!this.#enabled) return undefined;
     if (info.user === "") return EtcdErrors.userEmpty;
-    const permissions = this.#permissionsOf(info);
+    const permissions = this.permissionsOf(info);
     if (!permissions.exists) return EtcdErrors.userNotFound;
     return permissions.isRoot ? undefined : EtcdErrors.permissionDenied;
   }
@@ -207,7 +207,15 @@ export class AuthStore {
    * changes.
    */
   permissionsOf(info: AuthInfo): UserPermissions {
-    return this.#permissionsOf(info);
+    const known = info.permissions;
+    if (known !== undefined && known.state === this.#state) return known;
+    let permissions = this.#permissions.get(info.user);
+    if (permissions === undefined) {
+      permissions = this.#compiler.compile(this.#state, this.#users.get(info.user), this.#roles);
+      if (permissions.exists) this.#permissions.set(info.user, permissions);
+    }
+    info.permissions = permissions;
+    return permissions;
   }
 
   putUser(user: AuthUser): void {
@@ -267,7 +275,7 @@ export class AuthStore {
     if (!this.#enabled) return undefined;
     const refusal = this.#checkInfo(info);
     if (refusal) return refusal;
-    const permissions = this.#permissionsOf(info);
+    const permissions = this.permissionsOf(info);
     if (permissions.isRoot) return undefined;
     const ranges = permissions[kind];
     const start = keyText(key);
@@ -281,18 +289,6 @@ export class AuthStore {
   #checkInfo(info: AuthInfo): EtcdError | undefined {
     if (info.revision === 0) return EtcdErrors.userEmpty;
     return info.revision < this.#revision ? EtcdErrors.authOldRevision : undefined;
-  }
-
-  #permissionsOf(info: AuthInfo): UserPermissions {
-    const known = info.permissions;
-    if (known !== undefined && known.state === this.#state) return known;
-    let permissions = this.#permissions.get(info.user);
-    if (permissions === undefined) {
-      permissions = this.#compiler.compile(this.#state, this.#users.get(info.user), this.#roles);
-      if (permissions.exists) this.#permissions.set(info.user, permissions);
-    }
-    info.permissions = permissions;
-    return permissions;
   }
 
   #forget(): void {

@@ -16,6 +16,7 @@ import {
 } from "../../base/encoding/varint.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { bytesFieldSize, numberFieldSize } from "../../wire/reply-writer.ts";
+import { emptyConfState } from "../raft/confchange/changer.ts";
 import {
   type ConfState,
   type Message,
@@ -34,13 +35,6 @@ export const entryOverheadBytes = 32;
 
 const noEntries: readonly Entry[] = [];
 const noMessages: readonly Message[] = [];
-const noVoters: ConfState = {
-  voters: [],
-  learners: [],
-  votersOutgoing: [],
-  learnersNext: [],
-  autoLeave: false,
-};
 
 export function entrySize(entry: Entry): number {
   const { type, term, index, data } = entry;
@@ -349,7 +343,7 @@ function messageType(fields: FieldReader): MessageType {
  */
 function readSnapshot(source: Buffer, start: number, end: number): Snapshot | undefined {
   let data: Uint8Array = emptyBytes;
-  let metadata: SnapshotMetadata = { index: 0, term: 0, confState: noVoters };
+  let metadata: SnapshotMetadata = { index: 0, term: 0, confState: emptyConfState };
   const fields = new FieldReader(source, start, end);
   while (fields.next()) {
     if (fields.wireType !== WireType.bytes) refuseKnown(fields, 2);
@@ -363,7 +357,7 @@ function readSnapshot(source: Buffer, start: number, end: number): Snapshot | un
 function readMetadata(source: Buffer, start: number, end: number): SnapshotMetadata {
   let index = 0;
   let term = 0;
-  let confState = noVoters;
+  let confState = emptyConfState;
   const fields = new FieldReader(source, start, end);
   while (fields.next()) {
     if (fields.field === 1 && fields.wireType === WireType.bytes) {

@@ -3,6 +3,7 @@
 // entries only after they are durable in the WAL.
 
 import { assert } from "../../base/assert.ts";
+import { emptyConfState } from "./confchange/changer.ts";
 import { endWithin } from "./entry-size.ts";
 import type { ConfState, Snapshot, SnapshotMetadata } from "./message.ts";
 import type { Entry, HardState } from "./types.ts";
@@ -38,13 +39,6 @@ const maxPastTerms = 256;
 const minForgotten = 1024;
 
 const emptyHardState: HardState = { term: 0, vote: 0n, commit: 0 };
-const emptyConfState: ConfState = {
-  voters: [],
-  learners: [],
-  votersOutgoing: [],
-  learnersNext: [],
-  autoLeave: false,
-};
 /** A placeholder for compacted entries, which lets their payloads be garbage collected. */
 const forgotten: Entry = { term: 0, index: 0, type: 0, data: new Uint8Array(0) };
 
