@@ -213,11 +213,27 @@ describe("across terms and restarts", () => {
   });
 
   test.each([
-    ["the time between counts", { wallMs: 1e12 + 4000, uptimeMs: 1e6 + 4000 }, 6000],
-    ["a clock that was set forward takes nothing", { wallMs: 2e12, uptimeMs: 1e6 + 4000 }, 6000],
-    ["one that was set back only adds the pause", { wallMs: 0, uptimeMs: 1e6 + 4000 }, 10_000],
-    ["after a boot the time since counts", { wallMs: 2e12, uptimeMs: 3000 }, 7000],
-    ["another member's clocks say nothing", { memberId: 2n, wallMs: 2e12, uptimeMs: 1e9 }, 10_000],
+    ["the downtime counts toward the TTL", { wallMs: 1e12 + 4000, uptimeMs: 1e6 + 4000 }, 6000],
+    [
+      "a wall clock that was set forward does not shorten a lease",
+      { wallMs: 2e12, uptimeMs: 1e6 + 4000 },
+      6000,
+    ],
+    [
+      "a wall clock that was set back adds only the downtime",
+      { wallMs: 0, uptimeMs: 1e6 + 4000 },
+      10_000,
+    ],
+    [
+      "only the time since boot counts if the machine rebooted",
+      { wallMs: 2e12, uptimeMs: 3000 },
+      7000,
+    ],
+    [
+      "the clocks of another member are ignored",
+      { memberId: 2n, wallMs: 2e12, uptimeMs: 1e9 },
+      10_000,
+    ],
   ])("after a restart, %s", (_, clocks, leftMs) => {
     const { lessor } = open(options, granted().rows, { ...clocks, nowMs: 70 });
     lead(lessor, 70);

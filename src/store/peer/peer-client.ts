@@ -195,7 +195,7 @@ export class HttpPeerClient implements PeerClient {
       headers: protobuf,
       body,
       timeoutMs,
-      replyBytesMax: maxLeaseReplyBytes,
+      maxReplyBytes: maxLeaseReplyBytes,
     });
     if (reply.status === 404) throw toStatusError(EtcdErrors.leaseNotFound);
     if (reply.status === 408) throw toStatusError(EtcdErrors.timeout);

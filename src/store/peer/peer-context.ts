@@ -20,11 +20,11 @@ export interface PeerLimits {
    * A connection that is idle for this long is closed. Link heartbeats are sent three times per
    * period.
    */
-  readonly silenceMs: number;
+  readonly idleTimeoutMs: number;
   readonly dialTimeoutMs: number;
   /** The redial backoff starts at this delay and doubles up to `maxRedialMs`. */
-  readonly redialMinMs: number;
-  readonly redialMaxMs: number;
+  readonly minRedialMs: number;
+  readonly maxRedialMs: number;
   /**
    * The redial delay after a stable stream ends. It is short because the attempt usually reveals
    * whether the peer has exited.
@@ -34,7 +34,7 @@ export interface PeerLimits {
   /** Timeout for the reply to a message that is sent as a POST. */
   readonly postTimeoutMs: number;
   /** How long a snapshot transfer may stall, for example on a slow disk. */
-  readonly snapshotSilenceMs: number;
+  readonly snapshotIdleTimeoutMs: number;
   /**
    * Timeout for the reply after the last byte of a snapshot. The peer installs the snapshot during
    * this time.
@@ -44,28 +44,28 @@ export interface PeerLimits {
    * The limits of one stream's send queue. Further messages are dropped, and the peer is reported
    * as unreachable.
    */
-  readonly queuedMessagesMax: number;
-  readonly queuedBytesMax: number;
-  readonly messageBytesMax: number;
-  readonly snapshotBytesMax: number;
-  readonly snapshotReceivesMax: number;
+  readonly maxQueuedMessages: number;
+  readonly maxQueuedBytes: number;
+  readonly maxMessageBytes: number;
+  readonly maxSnapshotBytes: number;
+  readonly maxSnapshotReceives: number;
 }
 
 export const defaultPeerLimits: PeerLimits = {
-  silenceMs: 5000,
+  idleTimeoutMs: 5000,
   dialTimeoutMs: 2000,
-  redialMinMs: 100,
-  redialMaxMs: 400,
+  minRedialMs: 100,
+  maxRedialMs: 400,
   firstRedialMs: 10,
   probeIntervalMs: 4000,
   postTimeoutMs: 10_000,
-  snapshotSilenceMs: 30_000,
+  snapshotIdleTimeoutMs: 30_000,
   snapshotReplyTimeoutMs: 600_000,
-  queuedMessagesMax: 4096,
-  queuedBytesMax: 64 << 20,
-  messageBytesMax: 512 << 20,
-  snapshotBytesMax: 2 ** 40,
-  snapshotReceivesMax: 4,
+  maxQueuedMessages: 4096,
+  maxQueuedBytes: 64 << 20,
+  maxMessageBytes: 512 << 20,
+  maxSnapshotBytes: 2 ** 40,
+  maxSnapshotReceives: 4,
 };
 
 export interface PeerContext {

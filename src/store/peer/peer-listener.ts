@@ -33,7 +33,7 @@ const handshakeMs = 10_000;
  */
 const farewellMs = 1000;
 /** Idle timeout for reading the body of a request outside /raft. */
-const bodySilenceMs = 5000;
+const bodyIdleTimeoutMs = 5000;
 
 /** A request for a peer endpoint outside /raft, with its complete body. */
 export interface PeerPageRequest {
@@ -286,7 +286,7 @@ function readBody(request: IncomingMessage): Promise<Buffer | undefined> {
   return new Promise((resolve) => {
     const parts: Buffer[] = [];
     let bytes = 0;
-    request.setTimeout(bodySilenceMs, () => request.destroy());
+    request.setTimeout(bodyIdleTimeoutMs, () => request.destroy());
     request.on("data", (part: Buffer) => {
       bytes += part.length;
       if (bytes <= maxBodyBytes) parts.push(part);

@@ -18,7 +18,7 @@ export interface WholePeerRequest {
   readonly body?: Uint8Array;
   readonly timeoutMs: number;
   /** Maximum size of the reply body. A larger reply fails the request. */
-  readonly replyBytesMax?: number;
+  readonly maxReplyBytes?: number;
 }
 
 const defaultMaxReplyBytes = 16 << 20;
@@ -47,7 +47,7 @@ export function askPeer(
       reject(error);
     });
     sent.on("response", (response) => {
-      collect(response, request.replyBytesMax ?? defaultMaxReplyBytes)
+      collect(response, request.maxReplyBytes ?? defaultMaxReplyBytes)
         .then(
           (whole) =>
             resolve({ status: response.statusCode ?? 0, headers: response.headers, body: whole }),

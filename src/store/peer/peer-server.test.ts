@@ -104,7 +104,7 @@ test("rejects invalid stream requests with the expected status and text", async 
 });
 
 test("rejects invalid posted messages with the expected status and text", async () => {
-  const member = await startOne({ limits: { messageBytesMax: 1000 } });
+  const member = await startOne({ limits: { maxMessageBytes: 1000 } });
   const post = (body: Buffer, headers = {}) =>
     ask(member, "POST", "/raft", { ...good, ...headers }, body);
 

@@ -155,7 +155,7 @@ export class PeerServer {
     const cut = (): void => {
       if (!request.complete) request.destroy();
     };
-    const timer = clock.setTimer(limits.silenceMs, cut, { unref: true });
+    const timer = clock.setTimer(limits.idleTimeoutMs, cut, { unref: true });
     request.once("close", () => timer.cancel());
   }
 
@@ -168,13 +168,13 @@ export class PeerServer {
    */
   #readBody(request: IncomingMessage): Promise<Buffer | undefined> {
     const { clock, limits } = this.#context;
-    if (Number(request.headers["content-length"] ?? 0) > limits.messageBytesMax) {
+    if (Number(request.headers["content-length"] ?? 0) > limits.maxMessageBytes) {
       return Promise.resolve(undefined);
     }
     return new Promise((resolve) => {
       const parts: Buffer[] = [];
       let bytes = 0;
-      const timer = new IdleTimer(clock, limits.silenceMs, () => request.destroy());
+      const timer = new IdleTimer(clock, limits.idleTimeoutMs, () => request.destroy());
       const settle = (body: Buffer | undefined): void => {
         timer.cancel();
         resolve(body);
@@ -182,7 +182,7 @@ export class PeerServer {
       request.on("data", (part: Buffer) => {
         timer.touch();
         bytes += part.length;
-        if (bytes <= limits.messageBytesMax) parts.push(part);
+        if (bytes <= limits.maxMessageBytes) parts.push(part);
         else settle(undefined);
       });
       request.once("end", () => settle(Buffer.concat(parts)));

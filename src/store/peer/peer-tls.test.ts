@@ -10,7 +10,7 @@ import { isConnected, startMember, type TestMember, until } from "./testing/rig.
 
 ignoreStalls();
 
-const hasty = { silenceMs: 300, dialTimeoutMs: 1000, redialMinMs: 10, redialMaxMs: 40 };
+const fastLimits = { idleTimeoutMs: 300, dialTimeoutMs: 1000, minRedialMs: 10, maxRedialMs: 40 };
 
 let ours: Pair;
 let renewed: Pair;
@@ -41,7 +41,7 @@ async function start(
   listen: PeerListenTls,
   tls: ReturnType<typeof dialTls>,
 ): Promise<TestMember> {
-  const member = await startMember(id, { listenTls: listen, tls, limits: hasty });
+  const member = await startMember(id, { listenTls: listen, tls, limits: fastLimits });
   members.push(member);
   return member;
 }
@@ -64,7 +64,7 @@ test("rejects peers with no certificate, an untrusted certificate or no TLS", as
   const one = await start(1n, listenTls(ours, [ours]), dialTls(ours, [ours, foreign]));
   const bare = await start(2n, listenTls(ours, [ours]), dialTls(undefined, [ours]));
   const stranger = await start(3n, listenTls(foreign, [foreign]), dialTls(foreign, [ours]));
-  const plain = await startMember(4n, { limits: hasty });
+  const plain = await startMember(4n, { limits: fastLimits });
   members.push(plain);
   for (const other of [bare, stranger, plain]) {
     other.transport.addPeer(1n, [one.url.replace("https", other === plain ? "http" : "https")]);

@@ -11,11 +11,11 @@ import { isConnected, startMember, startMembers, type TestMember, until } from "
 
 ignoreStalls();
 
-const hasty: Partial<PeerLimits> = {
-  silenceMs: 300,
+const fastLimits: Partial<PeerLimits> = {
+  idleTimeoutMs: 300,
   dialTimeoutMs: 200,
-  redialMinMs: 10,
-  redialMaxMs: 40,
+  minRedialMs: 10,
+  maxRedialMs: 40,
 };
 
 const closers: (() => Promise<unknown> | unknown)[] = [];
@@ -76,7 +76,7 @@ test("streams deliver messages in order in both directions", async () => {
 });
 
 test("idle streams stay connected", async () => {
-  const [one, two] = (await start(2, { limits: hasty })) as [TestMember, TestMember];
+  const [one, two] = (await start(2, { limits: fastLimits })) as [TestMember, TestMember];
   const since = healthOf(one, 2n)?.activeSinceMs;
   await delay(systemClock, 1_200);
   expect(healthOf(one, 2n)?.activeSinceMs).toBe(since);
@@ -85,7 +85,9 @@ test("idle streams stay connected", async () => {
 });
 
 test("measures round-trip time and clock drift", async () => {
-  const [one] = (await start(2, { limits: { ...hasty, probeIntervalMs: 40 } })) as [TestMember];
+  const [one] = (await start(2, { limits: { ...fastLimits, probeIntervalMs: 40 } })) as [
+    TestMember,
+  ];
   await until(() => healthOf(one, 2n)?.roundTripMs !== undefined);
   expect(healthOf(one, 2n)?.roundTripMs).toBeLessThan(1000);
   expect(Math.abs(healthOf(one, 2n)?.clockDriftMs ?? 9999)).toBeLessThan(1000);
@@ -102,7 +104,7 @@ test("posts messages while no stream is connected", async () => {
       response.writeHead(request.url === "/raft" ? 204 : 404).end();
     });
   });
-  const one = await startOne(1n, { limits: hasty });
+  const one = await startOne(1n, { limits: fastLimits });
   one.transport.addPeer(2n, [url]);
   one.transport.send([heartbeat(1n, 2n), append(1n, 2n, 0, Buffer.alloc(1 << 20))]);
   await until(() => bodies.length === 2);
@@ -121,7 +123,7 @@ test("limits POSTs to 4 in flight and 64 queued, and reports dropped messages", 
       response.writeHead(204).end();
     });
   });
-  const one = await startOne(1n, { limits: hasty });
+  const one = await startOne(1n, { limits: fastLimits });
   one.transport.addPeer(2n, [url]);
   one.transport.send(Array.from({ length: 100 }, (_, i) => heartbeat(1n, 2n, i)));
   await until(() => one.handler.unreachable.length > 0);
@@ -138,7 +140,7 @@ test("backs off instead of flooding a failing peer with connections", async () =
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   closers.push(() => server.close());
-  const one = await startOne(1n, { limits: { ...hasty, redialMinMs: 100, redialMaxMs: 100 } });
+  const one = await startOne(1n, { limits: { ...fastLimits, minRedialMs: 100, maxRedialMs: 100 } });
   one.transport.addPeer(2n, [`http://127.0.0.1:${(server.address() as net.AddressInfo).port}`]);
   const sending = setInterval(() => one.transport.send([heartbeat(1n, 2n)]), 5);
   closers.push(() => clearInterval(sending));
@@ -148,7 +150,7 @@ test("backs off instead of flooding a failing peer with connections", async () =
 });
 
 test("drops messages to a peer that stops reading and disconnects it without delaying other peers", async () => {
-  const limits = { ...hasty, queuedBytesMax: 4 << 20 };
+  const limits = { ...fastLimits, maxQueuedBytes: 4 << 20 };
   const [one, two] = (await start(2, { limits })) as [TestMember, TestMember];
   const url = await fakePeer((_, response) => response.writeHead(404).end());
   one.transport.addPeer(9n, [url]);
@@ -177,7 +179,7 @@ test("drops messages to a peer that stops reading and disconnects it without del
 });
 
 test("keeps a slow stream open while the peer keeps sending", async () => {
-  const one = await startOne(1n, { limits: hasty });
+  const one = await startOne(1n, { limits: fastLimits });
   // The relay forwards the leader's streams at about 3 MB/s, too slowly to drain the queue within
   // the idle timeout.
   const relay = net.createServer((socket) => {
@@ -193,7 +195,7 @@ test("keeps a slow stream open while the peer keeps sending", async () => {
   });
   await new Promise<void>((resolve) => relay.listen(0, "127.0.0.1", resolve));
   closers.push(() => void relay.close());
-  const slow = await startOne(3n, { limits: hasty });
+  const slow = await startOne(3n, { limits: fastLimits });
   slow.transport.addPeer(1n, [`http://127.0.0.1:${(relay.address() as net.AddressInfo).port}`]);
   one.transport.addPeer(3n, [slow.url]);
   await until(() => one.transport.streamsWith(3n) === 4);
@@ -207,7 +209,7 @@ test("keeps a slow stream open while the peer keeps sending", async () => {
 test("marks a silent peer inactive, and active again when it recovers", async () => {
   let isMute = false;
   const sockets = new Set<net.Socket>();
-  const [one, two] = (await start(2, { limits: hasty })) as [TestMember, TestMember];
+  const [one, two] = (await start(2, { limits: fastLimits })) as [TestMember, TestMember];
   // The relay can stop forwarding bytes without closing any connection.
   const relay = net.createServer((socket) => {
     const onward = net.connect(two.listener.port, "127.0.0.1");
@@ -226,7 +228,7 @@ test("marks a silent peer inactive, and active again when it recovers", async ()
     for (const socket of sockets) socket.destroy();
     relay.close();
   });
-  const three = await startOne(3n, { limits: hasty });
+  const three = await startOne(3n, { limits: fastLimits });
   const { port } = relay.address() as net.AddressInfo;
   three.transport.addPeer(2n, [`http://127.0.0.1:${port}`]);
   two.transport.addPeer(3n, [three.url]);
@@ -248,7 +250,7 @@ test("redials a peer that sends garbage, without affecting other peers", async (
     response.writeHead(200, { "X-Server-Version": "3.7.3" });
     response.write(Buffer.from("this is no message, whatever one may think of it"));
   });
-  const [one, two] = (await start(2, { limits: hasty })) as [TestMember, TestMember];
+  const [one, two] = (await start(2, { limits: fastLimits })) as [TestMember, TestMember];
   one.transport.addPeer(9n, [url]);
   await until(() => dials > 4);
   expect(one.transport.metrics.of(9n).receiveFailures.value).toBeGreaterThan(1);
@@ -271,9 +273,9 @@ test("drops local message types and messages from removed members", async () => 
 });
 
 test("rejects a member with another cluster id or an incompatible version", async () => {
-  const one = await startOne(1n, { limits: hasty });
-  const stranger = await startOne(2n, { limits: hasty, clusterId: 0xbadn });
-  const ancient = await startOne(3n, { limits: hasty, serverVersion: "2.3.0" });
+  const one = await startOne(1n, { limits: fastLimits });
+  const stranger = await startOne(2n, { limits: fastLimits, clusterId: 0xbadn });
+  const ancient = await startOne(3n, { limits: fastLimits, serverVersion: "2.3.0" });
   for (const other of [stranger, ancient]) {
     one.transport.addPeer(other.id, [other.url]);
     other.transport.addPeer(1n, [one.url]);
@@ -288,9 +290,9 @@ test("rejects a member with another cluster id or an incompatible version", asyn
 });
 
 test("notifies a removed member on both streams and POSTs", async () => {
-  const one = await startOne(1n, { limits: hasty });
+  const one = await startOne(1n, { limits: fastLimits });
   one.handler.removed.add(2n);
-  const two = await startOne(2n, { limits: hasty });
+  const two = await startOne(2n, { limits: fastLimits });
   two.transport.addPeer(1n, [one.url]);
   await until(() => two.handler.removedNotices > 0);
   const before = two.handler.removedNotices;
@@ -300,14 +302,14 @@ test("notifies a removed member on both streams and POSTs", async () => {
 });
 
 test("reconnects at an updated address and stops sending to a removed peer", async () => {
-  const one = await startOne(1n, { limits: hasty });
-  const old = await startOne(2n, { limits: hasty });
+  const one = await startOne(1n, { limits: fastLimits });
+  const old = await startOne(2n, { limits: fastLimits });
   one.transport.addPeer(2n, [old.url]);
   old.transport.addPeer(1n, [one.url]);
   await until(() => isConnected(one) && isConnected(old));
   await old.close();
   await until(() => healthOf(one, 2n)?.activeSinceMs === undefined);
-  const moved = await startOne(2n, { limits: hasty });
+  const moved = await startOne(2n, { limits: fastLimits });
   moved.transport.addPeer(1n, [one.url]);
   one.transport.updatePeer(2n, ["nonsense", moved.url]);
   await until(() => isConnected(one) && isConnected(moved));
@@ -319,7 +321,7 @@ test("reconnects at an updated address and stops sending to a removed peer", asy
 });
 
 test("reports a peer as gone when it stops listening, but not when it rejects requests", async () => {
-  const [one, two] = (await start(2, { limits: hasty })) as [TestMember, TestMember];
+  const [one, two] = (await start(2, { limits: fastLimits })) as [TestMember, TestMember];
   const refusing = await fakePeer((_, response) => response.writeHead(404).end());
   one.transport.addPeer(9n, [refusing]);
   await until(() => one.transport.streamsWith(2n) === 4);
@@ -333,15 +335,15 @@ test("reports a peer as gone when it stops listening, but not when it rejects re
 
 test("finds the working address among several", async () => {
   const two = await startOne(2n);
-  const one = await startOne(1n, { limits: hasty });
+  const one = await startOne(1n, { limits: fastLimits });
   two.transport.addPeer(1n, [one.url]);
   one.transport.addPeer(2n, ["http://127.0.0.1:1", "unix:///nowhere/at/all", two.url]);
   await until(() => isConnected(one));
 });
 
 test("replies to an unknown member at its advertised URL", async () => {
-  const one = await startOne(1n, { limits: hasty });
-  const late = await startOne(5n, { limits: hasty });
+  const one = await startOne(1n, { limits: fastLimits });
+  const late = await startOne(5n, { limits: fastLimits });
   late.transport.addPeer(1n, [one.url]);
   await until(() => healthOf(late, 1n)?.activeSinceMs === undefined);
   late.transport.send([aMessage({ type: MessageType.appResp, from: 5n, to: 1n, index: 3 })]);

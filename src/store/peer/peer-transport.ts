@@ -43,7 +43,7 @@ export interface PeerTransportDependencies {
  * no Raft replies.
  */
 const maxRemotes = 16;
-const ticksPerSilence = 12;
+const ticksPerIdleTimeout = 12;
 
 export class PeerTransport implements Transport {
   readonly metrics = new PeerMetrics();
@@ -278,7 +278,7 @@ export class PeerTransport implements Transport {
   }
 
   #scheduleTick(): void {
-    const delayMs = this.context.limits.silenceMs / ticksPerSilence;
+    const delayMs = this.context.limits.idleTimeoutMs / ticksPerIdleTimeout;
     this.#ticker = this.context.clock.setTimer(delayMs, () => this.#tick(delayMs), { unref: true });
   }
 

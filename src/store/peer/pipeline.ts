@@ -43,8 +43,8 @@ export class Pipeline {
   send(message: Message): boolean {
     if (this.#closed) return false;
     const size = messageSize(message);
-    const { queuedBytesMax } = this.#link.context.limits;
-    if (this.#queuedBytes > 0 && this.#queuedBytes + size > queuedBytesMax) return false;
+    const { maxQueuedBytes } = this.#link.context.limits;
+    if (this.#queuedBytes > 0 && this.#queuedBytes + size > maxQueuedBytes) return false;
     if (!this.#queue.push(message)) return false;
     this.#queuedBytes += size;
     this.#next();
@@ -91,7 +91,7 @@ export class Pipeline {
   #rest(): void {
     if (this.#pause !== undefined) return;
     const { clock, limits } = this.#link.context;
-    const rule = { initialMs: limits.redialMinMs, maxMs: limits.redialMaxMs };
+    const rule = { initialMs: limits.minRedialMs, maxMs: limits.maxRedialMs };
     this.#pause = clock.setTimer(
       backoffDelayMs(rule, this.#pauses++),
       () => {

@@ -55,8 +55,8 @@ export class Prober {
     const startMs = clock.now();
     const request = dialer.open(address, { method: "GET", path: paths.probing, headers: {} });
     this.#request = request;
-    const timer = new IdleTimer(clock, limits.silenceMs, () =>
-      request.destroy(new Error(`no reply within ${limits.silenceMs} ms`)),
+    const timer = new IdleTimer(clock, limits.idleTimeoutMs, () =>
+      request.destroy(new Error(`no reply within ${limits.idleTimeoutMs} ms`)),
     );
     const settle = (failure: string | undefined): void => {
       timer.cancel();

@@ -13,7 +13,7 @@ import type { PeerContext } from "./peer-context.ts";
 import { formatId } from "./peer-protocol.ts";
 
 /** Maximum size of the MsgSnap. The file has a separate limit. */
-const maxMessageBytes = 64 << 20;
+const maxSnapshotMessageBytes = 64 << 20;
 /** The file is synced after this many bytes, which keeps the final sync short. */
 const syncEveryBytes = 64 << 20;
 const progressIntervalMs = 5000;
@@ -34,7 +34,7 @@ export class SnapshotReceiver {
 
   /** Receives a snapshot and passes it to the member. Never rejects. */
   async receive(request: IncomingMessage): Promise<SnapshotVerdict> {
-    if (this.#underWay >= this.#context.limits.snapshotReceivesMax) {
+    if (this.#underWay >= this.#context.limits.maxSnapshotReceives) {
       return { status: 503, text: "too many concurrent snapshot transfers" };
     }
     this.#underWay++;
@@ -53,7 +53,7 @@ export class SnapshotReceiver {
   async #receive(body: BodyReader): Promise<SnapshotVerdict> {
     const head = await body.read(8);
     const length = readUint32(head, 0) * 2 ** 32 + readUint32(head, 4);
-    if (length > maxMessageBytes) {
+    if (length > maxSnapshotMessageBytes) {
       return {
         status: 400,
         text: "failed to decode raft message (rafthttp: error limit exceeded)",
@@ -147,12 +147,12 @@ export class SnapshotReceiver {
     let syncedAt = 0;
     let reportedMs = clock.now();
     for (;;) {
-      const piece = await body.next();
-      if (piece === undefined) return at;
-      if (at + piece.length > limits.snapshotBytesMax)
-        throw new Error(`the snapshot exceeds the limit of ${limits.snapshotBytesMax} bytes`);
-      await file.write(piece, 0, piece.length, at);
-      at += piece.length;
+      const chunk = await body.next();
+      if (chunk === undefined) return at;
+      if (at + chunk.length > limits.maxSnapshotBytes)
+        throw new Error(`the snapshot exceeds the limit of ${limits.maxSnapshotBytes} bytes`);
+      await file.write(chunk, 0, chunk.length, at);
+      at += chunk.length;
       onProgress(at);
       if (at - syncedAt >= syncEveryBytes) {
         await file.datasync();
@@ -168,14 +168,14 @@ export class SnapshotReceiver {
 /** Reads a request body in chunks, with an idle timeout. A truncated body is an error. */
 class BodyReader {
   readonly #request: IncomingMessage;
-  readonly #pieces: AsyncIterator<Buffer>;
+  readonly #chunks: AsyncIterator<Buffer>;
   readonly #context: PeerContext;
   #left: Buffer = Buffer.alloc(0);
 
   constructor(context: PeerContext, request: IncomingMessage) {
     this.#context = context;
     this.#request = request;
-    this.#pieces = request.iterator({ destroyOnReturn: false })[Symbol.asyncIterator]();
+    this.#chunks = request.iterator({ destroyOnReturn: false })[Symbol.asyncIterator]();
   }
 
   /** Reads exactly `count` bytes. Memory is allocated only for bytes that have arrived. */
@@ -183,11 +183,11 @@ class BodyReader {
     const parts: Buffer[] = [];
     let missing = count;
     while (missing > 0) {
-      const piece = await this.next();
-      if (piece === undefined) throw new Error("unexpected EOF");
-      parts.push(piece.subarray(0, missing));
-      if (piece.length > missing) this.#left = piece.subarray(missing);
-      missing -= Math.min(missing, piece.length);
+      const chunk = await this.next();
+      if (chunk === undefined) throw new Error("unexpected EOF");
+      parts.push(chunk.subarray(0, missing));
+      if (chunk.length > missing) this.#left = chunk.subarray(missing);
+      missing -= Math.min(missing, chunk.length);
     }
     return Buffer.concat(parts);
   }
@@ -200,12 +200,12 @@ class BodyReader {
       return left;
     }
     const { clock, limits } = this.#context;
-    const idleMs = limits.snapshotSilenceMs;
+    const idleMs = limits.snapshotIdleTimeoutMs;
     const timer = new IdleTimer(clock, idleMs, () =>
       this.#request.destroy(new Error(`no data received for ${idleMs} ms`)),
     );
     try {
-      const { done, value } = await this.#pieces.next();
+      const { done, value } = await this.#chunks.next();
       if (!done) return value;
       if (!this.#request.complete) throw new Error("unexpected EOF");
       return undefined;
@@ -219,7 +219,7 @@ class BodyReader {
    * reading the error reply.
    */
   async end(): Promise<void> {
-    await this.#pieces.return?.();
+    await this.#chunks.return?.();
     this.#request.resume();
   }
 }

@@ -16,7 +16,7 @@ import { formatId, identityHeaders, paths } from "./peer-protocol.ts";
 import type { PeerAddress } from "./peer-url.ts";
 import type { SnapshotFile } from "./types.ts";
 
-const pieceBytes = 128 << 10;
+const chunkBytes = 128 << 10;
 const progressIntervalMs = 5000;
 
 export class SnapshotSender {
@@ -122,11 +122,11 @@ export class SnapshotSender {
       await exchange.write(head);
       let reportedMs = this.#link.context.clock.now();
       for (let at = 0; at < file.sizeBytes && exchange.isOpen; ) {
-        const piece = Buffer.allocUnsafeSlow(Math.min(pieceBytes, file.sizeBytes - at));
-        const count = await source.read(piece, at);
-        if (count < piece.length)
+        const chunk = Buffer.allocUnsafeSlow(Math.min(chunkBytes, file.sizeBytes - at));
+        const count = await source.read(chunk, at);
+        if (count < chunk.length)
           throw new Error("the snapshot file was truncated during the transfer");
-        await exchange.write(piece);
+        await exchange.write(chunk);
         at += count;
         this.#link.counters.sentBytes.value += count;
         this.#link.counters.snapshotSendDoneBytes = at;
@@ -175,7 +175,7 @@ class SnapshotExchange {
       },
     });
     this.request = request;
-    this.#timer = this.#limit(context.limits.snapshotSilenceMs);
+    this.#timer = this.#limit(context.limits.snapshotIdleTimeoutMs);
     this.#reply = new Promise((resolve, reject) => {
       request.once("response", (response) => {
         this.#isAnswered = true;
@@ -201,8 +201,8 @@ class SnapshotExchange {
   }
 
   /** Writes a chunk. Resolves when the socket can take more data or the exchange has ended. */
-  async write(piece: Buffer): Promise<void> {
-    if (!this.isOpen || this.request.write(piece)) return this.#timer.touch();
+  async write(chunk: Buffer): Promise<void> {
+    if (!this.isOpen || this.request.write(chunk)) return this.#timer.touch();
     await this.#wakeup.wait();
   }
 

@@ -18,12 +18,12 @@ import { startMember, startMembers, type TestMember, until } from "./testing/rig
 
 ignoreStalls();
 
-const hasty = {
-  silenceMs: 300,
-  snapshotSilenceMs: 300,
+const fastLimits = {
+  idleTimeoutMs: 300,
+  snapshotIdleTimeoutMs: 300,
   dialTimeoutMs: 200,
-  redialMinMs: 10,
-  redialMaxMs: 40,
+  minRedialMs: 10,
+  maxRedialMs: 40,
 };
 let folder: string;
 const closers: (() => Promise<unknown> | unknown)[] = [];
@@ -37,7 +37,7 @@ afterEach(async () => {
 });
 
 async function startTwo(options = {}): Promise<[TestMember, TestMember]> {
-  const members = await startMembers(2, { limits: hasty, ...options });
+  const members = await startMembers(2, { limits: fastLimits, ...options });
   for (const member of members) {
     member.handler.snapshotFolder = join(folder, `${member.id}`);
     closers.push(() => member.close());
@@ -156,7 +156,7 @@ test("removes the temporary file when the disk fails", async () => {
 });
 
 test("rejects a file above the size limit", async () => {
-  const [one, two] = await startTwo({ limits: { ...hasty, snapshotBytesMax: 100_000 } });
+  const [one, two] = await startTwo({ limits: { ...fastLimits, maxSnapshotBytes: 100_000 } });
   one.transport.sendSnapshot(snapshotMessage(), await databaseFile(3 << 20));
   await until(() => one.handler.snapshotsSent.length === 1);
   expect(one.handler.snapshotsSent).toEqual([[2n, false]]);
@@ -225,7 +225,7 @@ test("times out when the receiver stops reading", async () => {
 });
 
 test("rejects a message that is not a MsgSnap, too long, truncated or misaddressed", async () => {
-  const two = await startMember(2n, { limits: hasty });
+  const two = await startMember(2n, { limits: fastLimits });
   closers.push(() => two.close());
   two.handler.snapshotFolder = folder;
   const post = (body: Buffer): Promise<[number, string]> =>

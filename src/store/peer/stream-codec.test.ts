@@ -13,7 +13,7 @@ import { capturedAppStream, capturedMessageStream } from "./testing/captured-str
 const maxMessageBytes = 1 << 20;
 
 function decoder(kind: StreamKind): StreamDecoder {
-  return new StreamDecoder({ kind, localId: 2n, peerId: 1n, messageBytesMax: maxMessageBytes });
+  return new StreamDecoder({ kind, localId: 2n, peerId: 1n, maxMessageBytes });
 }
 
 /** Decodes `bytes` in chunks, cycling through `sizes`. */

@@ -73,7 +73,7 @@ export interface StreamDecoderOptions {
   readonly localId: bigint;
   readonly peerId: bigint;
   /** Maximum size of one message. */
-  readonly messageBytesMax: number;
+  readonly maxMessageBytes: number;
 }
 
 /** Decodes the data of one connection. After the decoder throws, the connection must be closed. */
@@ -142,7 +142,7 @@ export class StreamDecoder {
 
   #onEntryCount(count: number): void {
     // Each entry takes at least the 8 bytes of its length prefix.
-    if (count > this.#options.messageBytesMax / 8)
+    if (count > this.#options.maxMessageBytes / 8)
       throw malformed(`a frame with ${count} entries exceeds the size limit`);
     this.#entriesLeft = count;
     this.#entries = [];
@@ -163,7 +163,7 @@ export class StreamDecoder {
   /** Adds to the size of the current frame, and throws if it exceeds the limit. */
   #bound(more: number): void {
     this.#frameBytes += more;
-    if (this.#frameBytes <= this.#options.messageBytesMax) return;
+    if (this.#frameBytes <= this.#options.maxMessageBytes) return;
     throw malformed(`a message of ${this.#frameBytes} bytes exceeds the limit`);
   }
 

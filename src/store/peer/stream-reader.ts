@@ -53,7 +53,7 @@ export class StreamReader {
     this.#first = first;
     if (first !== undefined) first.#next = this;
     const { limits, random } = link.context;
-    const rule = { initialMs: limits.redialMinMs, maxMs: limits.redialMaxMs, jitter: 0.2 };
+    const rule = { initialMs: limits.minRedialMs, maxMs: limits.maxRedialMs, jitter: 0.2 };
     this.#backoff = new Backoff(rule, () => random.float());
   }
 
@@ -112,11 +112,11 @@ export class StreamReader {
    * per second.
    */
   tick(nowMs: number): void {
-    const { silenceMs } = this.#link.context.limits;
+    const { idleTimeoutMs } = this.#link.context.limits;
     const request = this.#request;
-    if (request === undefined || nowMs - this.#heardMs < silenceMs) return;
+    if (request === undefined || nowMs - this.#heardMs < idleTimeoutMs) return;
     const action = this.#isReading ? "read" : "dial";
-    this.#ended(request, action, `no data received for ${silenceMs} ms`);
+    this.#ended(request, action, `no data received for ${idleTimeoutMs} ms`);
     request.destroy();
   }
 
@@ -153,7 +153,7 @@ export class StreamReader {
       kind: this.#kind,
       localId: this.#link.context.identity.memberId,
       peerId: this.#link.peerId,
-      messageBytesMax: this.#link.context.limits.messageBytesMax,
+      maxMessageBytes: this.#link.context.limits.maxMessageBytes,
     });
     response.on("data", (chunk: Buffer) => this.#onData(request, decoder, chunk));
     response.on("error", (error) => this.#ended(request, "read", error.message));

@@ -77,10 +77,13 @@ export class StreamWriter {
   tick(nowMs: number): void {
     const connection = this.#connection;
     if (connection === undefined) return;
-    const { silenceMs } = this.#link.context.limits;
-    if (connection.queuedBytes > 0 && nowMs - connection.progressMs >= silenceMs) {
-      this.#lost(`no write completed for ${silenceMs} ms`);
-    } else if (nowMs - connection.heartbeatMs >= silenceMs / 3 && connection.queuedBytes === 0) {
+    const { idleTimeoutMs } = this.#link.context.limits;
+    if (connection.queuedBytes > 0 && nowMs - connection.progressMs >= idleTimeoutMs) {
+      this.#lost(`no write completed for ${idleTimeoutMs} ms`);
+    } else if (
+      nowMs - connection.heartbeatMs >= idleTimeoutMs / 3 &&
+      connection.queuedBytes === 0
+    ) {
       connection.heartbeatMs = nowMs;
       this.#write(connection, connection.encoder.heartbeat, 0);
     }
@@ -96,9 +99,9 @@ export class StreamWriter {
   }
 
   #isFull(connection: WriterConnection): boolean {
-    const { queuedMessagesMax, queuedBytesMax } = this.#link.context.limits;
+    const { maxQueuedMessages, maxQueuedBytes } = this.#link.context.limits;
     return (
-      connection.queuedMessages >= queuedMessagesMax || connection.queuedBytes >= queuedBytesMax
+      connection.queuedMessages >= maxQueuedMessages || connection.queuedBytes >= maxQueuedBytes
     );
   }
 

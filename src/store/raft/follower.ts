@@ -111,7 +111,7 @@ export function handleSnapshot(core: RaftCore, message: Message): void {
   const outcome = restoreSnapshot(core, message.snapshot);
   // Send no response. The leader then retries after its next heartbeat, whereas a response would
   // make it resend the snapshot immediately, in a loop.
-  if (outcome === "later") return;
+  if (outcome === "deferred") return;
   const answer = makeMessage(MessageType.appResp, message.from);
   answer.index = outcome === "restored" ? core.log.lastIndex() : core.log.committed;
   core.send(answer);

@@ -60,22 +60,22 @@ function adapt(core: RaftCore): void {
 export function restoreSnapshot(
   core: RaftCore,
   snapshot: Snapshot,
-): "restored" | "needless" | "later" {
+): "restored" | "ignored" | "deferred" {
   const { index, term, confState } = snapshot.metadata;
-  if (index <= core.log.committed) return "needless";
+  if (index <= core.log.committed) return "ignored";
   const { voters, learners, votersOutgoing } = confState;
   if (![voters, learners, votersOutgoing].some((ids) => ids.includes(core.id))) {
     core.config.trace?.(`ignoring snapshot ${index}: this member is not in its configuration`);
-    return "needless";
+    return "ignored";
   }
   if (core.log.matches(index, term)) {
     core.log.commitTo(index);
-    return "needless";
+    return "ignored";
   }
   if (core.log.isApplyingConfChange()) {
     // The pending change would otherwise be applied on top of the snapshot's newer configuration.
     core.config.trace?.(`ignoring snapshot ${index}: a configuration change is being applied`);
-    return "later";
+    return "deferred";
   }
   core.log.restore(snapshot);
   restoreConfig(core, confState);
