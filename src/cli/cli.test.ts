@@ -57,7 +57,7 @@ test.each([
   [["member", "add", "m2", "http://a:1"], 128, "did you mean --peer-urls=http://a:1"],
   [["completion", "fish"], 128, "known are bash and zsh"],
   [["get", "a", "--limit", "x"], 128, "not a whole number"],
-  [["get", "a", "--cert", "x"], 128, "--cert and --key go together"],
+  [["get", "a", "--cert", "x"], 128, "--cert and --key must be given together"],
 ])("%j ends with %d", async (argv, exitCode, message) => {
   const result = await run(argv);
   expect(result.err).toContain(message);

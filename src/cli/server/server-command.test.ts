@@ -177,7 +177,7 @@ test("explains system errors and suggests a remedy", () => {
     system("EADDRNOTAVAIL", { syscall: "listen", address: "10.9.9.9", port: 1 }).message,
   ).toContain("not an address of this machine");
   expect(system("EMFILE", { syscall: "listen" }).hint).toContain("ulimit");
-  expect(system("EISDIR").message).toContain("/data is a folder");
+  expect(system("EISDIR").message).toContain("/data is a directory");
   const full = writeError(Object.assign(new Error("write"), { code: "ENOSPC" }), "/data/member/db");
   expect(explainServerFailure(full, "/data").hint).toContain("Free some space");
   const bug = explainServerFailure(new TypeError("x is not a function"), "/data");
