@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { expect, test, vi } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Program } from "../../store/config/server-config.ts";
+import { BootstrapError } from "../../store/member/membership/bootstrap-error.ts";
 import { MemberRemovedError } from "../../store/server/member-removed-error.ts";
 import { writeError } from "../../store/storage/errors.ts";
 import { runServer, type ServerIo, type StartServer } from "./server-command.ts";
@@ -180,6 +181,7 @@ test("explains system errors and suggests a remedy", () => {
   expect(system("EISDIR").message).toContain("/data is a directory");
   const full = writeError(Object.assign(new Error("write"), { code: "ENOSPC" }), "/data/member/db");
   expect(explainServerFailure(full, "/data").hint).toContain("Free some space");
+  expect(explainServerFailure(new BootstrapError("no", "Do this."), "/data").hint).toBe("Do this.");
   const bug = explainServerFailure(new TypeError("x is not a function"), "/data");
   expect(bug.hint).toContain("bug in Portal");
   expect(bug.stack).toContain("TypeError");

@@ -113,7 +113,9 @@ export async function runServer(
     return stop(server, ended, config, log, io).finally(() => told);
   }
   if (ended.failure instanceof MemberRemovedError) {
-    await server.close().catch(() => undefined);
+    await server.close().catch((error: unknown) => {
+      log.named("cli/server").warn("failed to shut down cleanly", { error });
+    });
     return reportRemoval(ended.failure, config, log, io);
   }
   return await reportFailure("stopping after a fatal error", ended.failure, config, log, io);

@@ -4,6 +4,7 @@ import { AssertionError } from "../../base/assert.ts";
 import { StatusError } from "../../base/status.ts";
 import { isNoSpace } from "../../io/disk/no-space.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
+import { BootstrapError } from "../../store/member/membership/bootstrap-error.ts";
 
 export interface Explanation {
   readonly message: string;
@@ -23,11 +24,12 @@ interface SystemError extends Error {
 
 /** Explains an error. Messages about disk errors mention `dataDir` if the error has no path. */
 export function explainServerFailure(error: unknown, dataDir: string): Explanation {
-  if (error instanceof ConfigError) return { message: error.message, hint: error.hint };
+  if (error instanceof ConfigError || error instanceof BootstrapError)
+    return { message: error.message, hint: error.hint };
   if (error instanceof StatusError) {
     return {
       message: error.message,
-      hint: clusterHint(error.message) || diskHint(error, dataDir),
+      hint: diskHint(error, dataDir),
     };
   }
   if (!(error instanceof Error)) return { message: String(error), hint: "" };
@@ -46,39 +48,6 @@ function diskHint({ cause }: StatusError, dataDir: string): string {
   const isOfFile = cause instanceof Error && (cause as SystemError).syscall !== "listen";
   return (isOfFile && explainSystemError(cause, dataDir)?.hint) || "";
 }
-
-/** What to do about a cluster that can not be founded or joined. */
-function clusterHint(message: string): string {
-  return clusterHints.find(([pattern]) => pattern.test(message))?.[1] ?? "";
-}
-
-const clusterHints: readonly (readonly [RegExp, string])[] = [
-  [
-    /^couldn't find local name/,
-    "Give the member one of the names in --initial-cluster with --name.",
-  ],
-  [
-    /but missing from --initial/,
-    "What --initial-cluster says of this member and --initial-advertise-peer-urls must be the same.",
-  ],
-  [/has duplicate url/, "Each member needs peer URLs of its own."],
-  [
-    /has already been bootstrapped/,
-    "Its data are gone, but the cluster remembers it: `portal member remove` it, `portal member add` it again, and start it with --initial-cluster-state=existing.",
-  ],
-  [
-    /could not retrieve cluster information/,
-    "Check that the other members run, and that their URLs in --initial-cluster lead to them.",
-  ],
-  [
-    /member count is unequal|no match found for existing member/,
-    "`portal member add` this member first; --initial-cluster must then name all members as `portal member list` shows them.",
-  ],
-  [
-    /^incompatible with current running cluster/,
-    "The others run another version, or can not be asked: see their /version pages.",
-  ],
-];
 
 function explainSystemError(error: SystemError, dataDir: string): Explanation | undefined {
   const lacksDescriptors = error.code === "EMFILE" || error.code === "ENFILE";

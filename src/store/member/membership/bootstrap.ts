@@ -3,10 +3,11 @@
 // match etcd's, so that Portal and etcd members can form one cluster.
 
 import { firstMatch } from "../../../base/async/first-match.ts";
-import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
+import { Status } from "../../../base/status.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import { memberJson } from "../../../wire/member-json.ts";
 import { firstAnswer, type PeerClient, type RemoteCluster } from "../../peer/peer-client.ts";
+import { BootstrapError } from "./bootstrap-error.ts";
 import { compareVersions } from "./cluster-version.ts";
 import { clusterIdOf, memberIdOf } from "./identity.ts";
 import { sameUrls, sameUrlTexts, whyDifferent } from "./same-urls.ts";
@@ -70,6 +71,21 @@ const lowestClusterVersion = "3.0.0";
 const foundingTimeoutMs = 1000;
 const joiningTimeoutMs = 10_000;
 
+/** Remedies for the failures below. */
+const hints = {
+  unknownName: "Set --name to one of the names in --initial-cluster.",
+  urlMismatch: "This member's URLs in --initial-cluster must equal --initial-advertise-peer-urls.",
+  duplicateUrl: "Each member needs peer URLs of its own.",
+  alreadyBootstrapped:
+    "This member has no data, but the cluster still lists it. Run `portal member remove` and `portal member add` for it, then start it with --initial-cluster-state=existing.",
+  unreachable:
+    "Check that the other members are running and reachable at their URLs in --initial-cluster.",
+  notAdded:
+    "Run `portal member add` for this member first. --initial-cluster must then list all members as `portal member list` shows them.",
+  incompatible:
+    "The other members run a different version or cannot be reached. Check their /version endpoints.",
+};
+
 /**
  * Founds or joins a cluster. Rejects with a StatusError that has etcd's message if the flags are
  * invalid or conflict with the running cluster.
@@ -130,7 +146,10 @@ async function found(
   );
   const before = seen?.members.find((member) => member.ID === memberId);
   if (before && before.clientURLs.length > 0) {
-    throw refusal(`member ${memberId.toString(16)} has already been bootstrapped`);
+    throw new BootstrapError(
+      `member ${memberId.toString(16)} has already been bootstrapped`,
+      hints.alreadyBootstrapped,
+    );
   }
   return beginning;
 }
@@ -151,11 +170,11 @@ async function join(
   const local = known ?? (members.find((member) => member.name === options.name) as Member);
   const remotes = members.filter((member) => member !== local);
   if (!(await isCompatible(remotes, options, peerClient))) {
-    throw refusal("incompatible with current running cluster");
+    throw new BootstrapError("incompatible with current running cluster", hints.incompatible);
   }
   const learners = existing.members.filter((member) => member.isLearner).length;
   if (learners > options.maxLearners) {
-    throw refusal("membership: too many learner members in cluster");
+    throw new BootstrapError("membership: too many learner members in cluster");
   }
   return {
     memberId: local.ID,
@@ -172,14 +191,15 @@ async function fetchCluster(
   const prefix = "cannot fetch cluster info from peer urls:";
   const cluster = await firstAnswer(urls, (url) => peerClient.members(url, joiningTimeoutMs)).catch(
     () => {
-      throw refusal(
+      throw new BootstrapError(
         `${prefix} could not retrieve cluster information from the given URLs`,
+        hints.unreachable,
         Status.UNAVAILABLE,
       );
     },
   );
   if (cluster.members.length === 0) {
-    throw refusal(`${prefix} failed to get raft cluster member(s) from the given URLs`);
+    throw new BootstrapError(`${prefix} failed to get raft cluster member(s) from the given URLs`);
   }
   return cluster;
 }
@@ -195,7 +215,7 @@ async function assignIds(
 ): Promise<Member[]> {
   const what = `error validating peerURLs ${describe(existing)}:`;
   if (named.length !== existing.members.length) {
-    throw refusal(`${what} member count is unequal`);
+    throw new BootstrapError(`${what} member count is unequal`, hints.notAdded);
   }
   const assigned: Member[] = [];
   for (const { ID, peerURLs } of existing.members) {
@@ -205,8 +225,9 @@ async function assignIds(
       named.find((candidate) => sameUrlTexts(peerURLs, candidate.peerURLs)) ??
       (await firstMatch(named, (candidate) => sameUrls(peerURLs, candidate.peerURLs, lookUpHost)));
     if (!match) {
-      throw refusal(
+      throw new BootstrapError(
         `${what} PeerURLs: no match found for existing member (${ID.toString(16)}, [${peerURLs.join(" ")}])`,
+        hints.notAdded,
       );
     }
     assigned.push({ ...match, ID });
@@ -263,8 +284,9 @@ async function asksForDowngrade(
 function ownMember({ name, initialCluster }: FoundingOptions): NamedMember {
   const own = initialCluster.find((member) => member.name === name);
   if (own) return own;
-  throw refusal(
+  throw new BootstrapError(
     `couldn't find local name ${JSON.stringify(name)} in the initial cluster configuration`,
+    hints.unknownName,
   );
 }
 
@@ -283,15 +305,17 @@ async function refuseOtherUrls(
   const missing = own.peerUrls.filter((url) => !advertised.includes(url));
   if (missing.length > 0) {
     const urls = missing.map((url) => `${name}=${url}`).join(",");
-    throw refusal(
+    throw new BootstrapError(
       `--initial-cluster has ${urls} but missing from --initial-advertise-peer-urls=${advertised.join(",")} (${reason})`,
+      hints.urlMismatch,
     );
   }
   const extra = advertised.filter((url) => !own.peerUrls.includes(url));
   // etcd's message repeats the advertised URLs here instead of the value of --initial-cluster.
   const given = advertised.map((url) => `${name}=${url}`).join(",");
-  throw refusal(
+  throw new BootstrapError(
     `--initial-advertise-peer-urls has ${extra.join(",")} but missing from --initial-cluster=${given}`,
+    hints.urlMismatch,
   );
 }
 
@@ -299,7 +323,10 @@ function refuseRepeatedUrls(members: readonly NamedMember[]): void {
   const urls = members.flatMap((member) => member.peerUrls);
   if (new Set(urls).size === urls.length) return;
   const pairs = members.flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`));
-  throw refusal(`initial cluster ${pairs.sort().join(",")} has duplicate url`);
+  throw new BootstrapError(
+    `initial cluster ${pairs.sort().join(",")} has duplicate url`,
+    hints.duplicateUrl,
+  );
 }
 
 /** Returns the members of --initial-cluster with their ids, sorted by id. */
@@ -328,8 +355,4 @@ function describe({ clusterId, members }: RemoteCluster): string {
       `${ID.toString(16)} ${name || "(unstarted)"} [${peerURLs.join(" ")}]`,
   );
   return `{ClusterID:${clusterId.toString(16)} Members:[${list.join(", ")}]}`;
-}
-
-function refusal(message: string, code: StatusCode = Status.FAILED_PRECONDITION): StatusError {
-  return new StatusError(code, message);
 }
