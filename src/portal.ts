@@ -7,7 +7,6 @@ import { Kind } from "./base/options/option-rules.ts";
 import { Client } from "./client/client.ts";
 import { ConfigError } from "./store/config/config-error.ts";
 import type { FlagName } from "./store/config/flags/flag-table.ts";
-import type { FlagTexts } from "./store/config/sources/arguments.ts";
 import type { RunningServer } from "./store/server/start-server.ts";
 
 export interface PortalOptions {
@@ -49,6 +48,8 @@ const rules = new LenientRules<PortalOptions>(
 );
 
 /**
+ * A Portal server that runs inside this process.
+ *
  * ```ts
  * await using portal = await Portal.start({ memory: true });
  * await portal.client.put("greeting", "hello");
@@ -92,20 +93,24 @@ export class Portal implements AsyncDisposable {
       ["data-dir", options.dataDir ?? "./portal-data"],
     ]);
     if (options.name !== undefined) texts.set("name", options.name);
-    // Import the server lazily, so that programs that use only the client do not pay for loading
-    // it.
-    const [{ buildServerConfig }, { startServer }, { unknownFlag }, { isFlagName }] =
-      await Promise.all([
-        import("./store/config/server-config.ts"),
-        import("./store/server/start-server.ts"),
-        import("./store/config/sources/arguments.ts"),
-        import("./store/config/flags/flag-table.ts"),
-      ]);
+    // Import the server lazily, so that programs that use only the client never load it.
+    const [
+      { buildServerConfig },
+      { startServer },
+      { checked, unknownFlag },
+      { flags, isFlagName },
+    ] = await Promise.all([
+      import("./store/config/server-config.ts"),
+      import("./store/server/start-server.ts"),
+      import("./store/config/sources/arguments.ts"),
+      import("./store/config/flags/flag-table.ts"),
+    ]);
     for (const [flag, text] of Object.entries(options.flags ?? {})) {
       if (!isFlagName(flag)) process.emitWarning(unknownFlag(flag).message);
       else if (text !== undefined && text !== null) texts.set(flag, String(text));
     }
-    const { config } = buildServerConfig("portal", texts satisfies FlagTexts);
+    for (const [flag, text] of texts) checked(flags[flag], text, `--${flag}`, 2);
+    const { config } = buildServerConfig("portal", texts);
     const server = await startServer(config, options.log ?? silentLogger, {
       memory: options.memory === true,
       embedded: true,

@@ -1,9 +1,11 @@
 // The error for invalid settings, and helpers for its messages and hints.
 
+/** Thrown when a flag, variable, configuration file or option is invalid. */
 export class ConfigError extends Error {
   override readonly name = "ConfigError";
   /** A suggested remedy, or "" if there is none beyond the message. */
   readonly hint: string;
+  /** The exit status that etcd uses: 2 for a flag that cannot be parsed, and 1 for other problems. */
   readonly exitCode: 1 | 2;
 
   constructor(
