@@ -47,7 +47,7 @@ const tuning = {
   blockBytes: 512,
   segmentRows: 200,
   smallBytes: 1000,
-  guideCacheBytes: 128 * 1024,
+  indexCacheBytes: 128 * 1024,
 };
 
 export class Machine {

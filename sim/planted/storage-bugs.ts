@@ -30,7 +30,7 @@ export const storageBugs: Readonly<Record<string, () => () => void>> = {
         },
     ),
   "a merge keeps a segment that another run reaches into": () =>
-    replaceMethod(MergedRows, "isSegmentAlone", () => () => true),
+    replaceMethod(MergedRows, "isSSTableDisjoint", () => () => true),
   "a merge removes files that a snapshot reads": () =>
     replaceMethod(VersionSet, "hold", () => () => () => {}),
   "the manifest lists runs from the oldest on": () =>

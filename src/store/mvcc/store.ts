@@ -280,7 +280,7 @@ export class Store {
   }
 
   /** Resolves after the open transaction has ended. Another one may have begun by then. */
-  whenWritten(): Promise<void> {
+  whenTxnEnded(): Promise<void> {
     return new Promise((resolve) => this.#writeWaiters.push(resolve));
   }
 

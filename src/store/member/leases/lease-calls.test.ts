@@ -12,7 +12,7 @@ function open(clock: ManualClock, parts: Partial<LeaseCallsDependencies> = {}): 
   return new LeaseCalls({
     clock,
     lessor: { renew: () => 10 } as unknown as Lessor,
-    store: { openTxn: undefined, whenWritten: async () => {} },
+    store: { openTxn: undefined, whenTxnEnded: async () => {} },
     membership: new Membership(undefined),
     leadership: { role: "leader", leader: 1n } as KnownLeader,
     metrics: new MemberMetrics(),

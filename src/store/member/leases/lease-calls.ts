@@ -18,7 +18,7 @@ import { CommandField, type Replica } from "../replica-types.ts";
 export interface LeaseCallsDependencies {
   readonly clock: Clock;
   readonly lessor: Lessor;
-  readonly store: Pick<Store, "openTxn" | "whenWritten">;
+  readonly store: Pick<Store, "openTxn" | "whenTxnEnded">;
   readonly membership: Membership;
   readonly leadership: KnownLeader;
   readonly metrics: MemberMetrics;
@@ -66,7 +66,7 @@ export class LeaseCalls {
     const { lessor, store, clock, replica } = this.#parts;
     await this.#confirmedBy(replica.readIndexAsync());
     // A paused transaction may have attached or detached only some of the lease's keys.
-    while (withKeys && store.openTxn) await store.whenWritten();
+    while (withKeys && store.openTxn) await store.whenTxnEnded();
     if (!lessor.isPrimary) throw toStatusError(EtcdErrors.leaderChanged);
     const times = lessor.timeToLive(id, clock.now());
     if (!times || !withKeys) return times;

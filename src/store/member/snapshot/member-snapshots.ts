@@ -81,7 +81,7 @@ export class MemberSnapshots implements SnapshotFiles {
     await this.#takeTurn(signal);
     try {
       const { store, appliedIndex } = this.#parts;
-      while (store.openTxn) await orAborted(store.whenWritten(), this.#closed.signal);
+      while (store.openTxn) await orAborted(store.whenTxnEnded(), this.#closed.signal);
       await store.flush(appliedIndex());
       return await this.#write(path, signal, format, await this.#diskFor(format));
     } finally {

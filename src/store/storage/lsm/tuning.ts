@@ -26,12 +26,12 @@ export interface Tuning {
    */
   readonly wastedRows: number;
   /** Size of the block cache for indexes and Bloom filters, which take about 3 bytes per key. */
-  readonly guideCacheBytes: number;
+  readonly indexCacheBytes: number;
   /**
    * Size of the block cache for data blocks. It is small because a miss usually hits the kernel's
    * page cache, which takes only microseconds.
    */
-  readonly rowCacheBytes: number;
+  readonly dataCacheBytes: number;
 }
 
 const mebibyte = 1024 * 1024;
@@ -43,6 +43,6 @@ export const defaultTuning: Tuning = {
   freshFiles: 8,
   smallBytes: 256 * 1024,
   wastedRows: 100_000,
-  guideCacheBytes: 64 * mebibyte,
-  rowCacheBytes: 32 * mebibyte,
+  indexCacheBytes: 64 * mebibyte,
+  dataCacheBytes: 32 * mebibyte,
 };

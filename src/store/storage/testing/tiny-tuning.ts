@@ -10,6 +10,6 @@ export const tinyTuning: Tuning = {
   freshFiles: 3,
   smallBytes: 200,
   wastedRows: 500,
-  guideCacheBytes: 32 * 1024,
-  rowCacheBytes: 16 * 1024,
+  indexCacheBytes: 32 * 1024,
+  dataCacheBytes: 16 * 1024,
 };

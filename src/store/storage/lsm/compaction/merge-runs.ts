@@ -51,7 +51,7 @@ const maxDeadShare = 1 / 32;
 /** Disk space that a compaction leaves free, enough for the next WAL segment and a few flushes. */
 const maxSpareBytes = 128 * 1024 * 1024;
 const sliceBytes = 128 * 1024;
-const guideCacheBytes = 1024 * 1024;
+const indexCacheBytes = 1024 * 1024;
 /** The fixed CPU cost of a row, expressed as the number of bytes that take as long to copy. */
 const rowWeightBytes = 100;
 
@@ -114,7 +114,7 @@ export class Merge {
     this.#job = job;
     this.#rest = rest;
     this.#freeBytes = freeBytes;
-    this.#files = new OpenFiles({ folder, guideCacheBytes, rowCacheBytes: 0 }, disk);
+    this.#files = new OpenFiles({ folder, indexCacheBytes, dataCacheBytes: 0 }, disk);
     this.#file = new FileWriter(folder, disk);
     this.#writer = new SegmentWriter(this.#file, tuning.blockBytes);
     this.#file.begin(`${job.number}-0`);
@@ -133,7 +133,7 @@ export class Merge {
       if (
         row.isAtSegmentEdge &&
         isWorthKeeping(row.segment, input, this.#job.tuning) &&
-        rows.isSegmentAlone()
+        rows.isSSTableDisjoint()
       ) {
         await this.#endFile(output);
         output.push(row.segment);

@@ -42,7 +42,7 @@ export class MergedRows {
    * Returns whether no other run has a row between here and the end of the current SSTable. Valid
    * only for forward iteration.
    */
-  isSegmentAlone(): boolean {
+  isSSTableDisjoint(): boolean {
     const [first, second] = this.#cursors;
     const { lastKey } = (first as RunCursor).segment;
     return (

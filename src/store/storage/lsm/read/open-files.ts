@@ -11,7 +11,7 @@ import { BlockCache } from "./block-cache.ts";
 import { SortedFile } from "./sstable-file.ts";
 import { SegmentFilter } from "./sstable-filter.ts";
 
-export type OpenFilesOptions = Pick<Tuning, "guideCacheBytes" | "rowCacheBytes"> & {
+export type OpenFilesOptions = Pick<Tuning, "indexCacheBytes" | "dataCacheBytes"> & {
   readonly folder: string;
 };
 
@@ -32,12 +32,12 @@ export class OpenFiles {
   readonly #filters = new Map<SortedFile, Map<number, SegmentFilter>>();
 
   constructor(
-    { folder, guideCacheBytes, rowCacheBytes }: OpenFilesOptions,
+    { folder, indexCacheBytes, dataCacheBytes }: OpenFilesOptions,
     disk: Pick<Disk, "open">,
   ) {
-    this.guides = new BlockCache(guideCacheBytes);
-    this.#smallRows = new BlockCache(rowCacheBytes * (15 / 16));
-    this.#largeRows = new BlockCache(rowCacheBytes / 16);
+    this.guides = new BlockCache(indexCacheBytes);
+    this.#smallRows = new BlockCache(dataCacheBytes * (15 / 16));
+    this.#largeRows = new BlockCache(dataCacheBytes / 16);
     this.#folder = folder;
     this.#disk = disk;
   }
