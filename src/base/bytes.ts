@@ -1,10 +1,11 @@
-// Bytes as values: order, equality, joining, the latin1 strings that key Maps, and big-endian numbers.
-// Nothing here keeps a reference to its input except where it says so.
+// Helpers for byte arrays: comparison, copying, big-endian integers, and the latin1 strings that
+// serve as Map keys. A function retains its input only if its comment says so.
 
 import { assert } from "./assert.ts";
 
 declare global {
-  // Node has these on every Buffer (they are what toString("latin1") and write end in); its types lack them.
+  // Every Node Buffer has these methods, but Node's type declarations omit them. `toString` and
+  // `write` call them internally.
   interface Buffer {
     latin1Slice(start: number, end: number): string;
     utf8Slice(start: number, end: number): string;
@@ -16,12 +17,15 @@ const two32 = 0x1_0000_0000;
 
 export const emptyBytes: Buffer = Buffer.alloc(0);
 
-/** Byte order, shorter first when one is a prefix of the other: negative, 0 or positive. */
+/**
+ * Compares lexicographically by byte, and returns a negative number, 0 or a positive number. A
+ * prefix sorts first.
+ */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return Buffer.compare(a, b);
 }
 
-/** `compareBytes` of a[aStart, aEnd) and b[bStart, bEnd), without making views. */
+/** Compares a[aStart, aEnd) with b[bStart, bEnd) like `compareBytes`, without allocating views. */
 export function compareRanges(
   a: Uint8Array,
   aStart: number,
@@ -42,28 +46,31 @@ export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   return a.length === b.length && Buffer.compare(a, b) === 0;
 }
 
-/** One new buffer that holds all parts. */
+/** Copies all parts into one new buffer. */
 export function concatBytes(parts: readonly Uint8Array[]): Buffer {
   return Buffer.concat(parts);
 }
 
-/** A Buffer over the same memory (no copy), for its methods. */
+/** Returns a Buffer that shares memory with `bytes`. */
 export function asBuffer(bytes: Uint8Array): Buffer {
   if (bytes instanceof Buffer) return bytes;
   return Buffer.from(bytes.buffer as ArrayBuffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** source[start, end) as a string with one char per byte, 0 to 255: the form in which keys key Maps. */
+/** Returns source[start, end) as a string with one character per byte, for use as a Map key. */
 export function latin1Key(source: Buffer, start: number, end: number): string {
   return source.latin1Slice(start, end);
 }
 
-/** The bytes of a string made by `latin1Key`. */
+/** Converts a string from `latin1Key` back to bytes. */
 export function latin1Bytes(key: string): Buffer {
   return Buffer.from(key, "latin1");
 }
 
-/** Writes a uint64, big-endian, at `at`; returns the offset after it. `value` is a safe integer from 0. */
+/**
+ * Writes a big-endian uint64 at `at` and returns the offset after it. `value` must be a
+ * non-negative safe integer.
+ */
 export function writeUint64(target: Uint8Array, at: number, value: number): number {
   assert(value >= 0 && Number.isSafeInteger(value), "uint64 out of the safe range");
   const high = Math.floor(value / two32);
@@ -72,18 +79,21 @@ export function writeUint64(target: Uint8Array, at: number, value: number): numb
   return writeUint32(target, at + 4, low);
 }
 
-/** Reads a uint64, big-endian. The caller vouches that it is at most 2^53 - 1; asserted. */
+/** Reads a big-endian uint64. Asserts that it is at most 2^53 - 1. */
 export function readUint64(source: Uint8Array, at: number): number {
   const high = readUint32(source, at);
   const low = readUint32(source, at + 4);
-  // A product would be a boxed number however small, and so would every field that it ever came into.
+  // V8 would box the result of the multiplication even when it is small, and then box every field
+  // that it is stored in.
   if (high === 0) return low;
   const value = high * two32 + low;
   assert(Number.isSafeInteger(value), "uint64 out of the safe range");
   return value;
 }
 
-/** As `writeUint64` for all 64 bits; negative values are written as two's complement. */
+/**
+ * Like `writeUint64`, but for the full 64 bits. Negative values are written in two's complement.
+ */
 export function writeUint64Big(target: Uint8Array, at: number, value: bigint): number {
   const bits = BigInt.asUintN(64, value);
   writeUint32(target, at, Number(bits >> 32n));
@@ -94,7 +104,7 @@ export function readUint64Big(source: Uint8Array, at: number): bigint {
   return (BigInt(readUint32(source, at)) << 32n) | BigInt(readUint32(source, at + 4));
 }
 
-/** Writes the low 32 bits of `value`, big-endian; returns the offset after them. */
+/** Writes the low 32 bits of `value` in big-endian order and returns the offset after them. */
 export function writeUint32(target: Uint8Array, at: number, value: number): number {
   target[at] = value >>> 24;
   target[at + 1] = value >>> 16;
@@ -114,8 +124,8 @@ export function readUint32(source: Uint8Array, at: number): number {
 }
 
 /**
- * The smallest key after all keys that start with `prefix`; undefined when there is none (all 0xff or empty):
- * the range is then open.
+ * Returns the smallest key that is greater than all keys with this prefix. Returns undefined if the
+ * prefix is empty or all 0xff, in which case the range has no upper bound.
  */
 export function prefixEnd(prefix: Uint8Array): Buffer | undefined {
   let length = prefix.length;
@@ -126,7 +136,7 @@ export function prefixEnd(prefix: Uint8Array): Buffer | undefined {
   return end;
 }
 
-/** All of `bytes` as a key of a Map. */
+/** Returns `bytes` as a string with one character per byte, for use as a Map key. */
 export function latin1(bytes: Uint8Array): string {
   return asBuffer(bytes).toString("latin1");
 }
@@ -135,7 +145,7 @@ export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-/** Copies source[start, end) to target at `at`; returns the offset after it. */
+/** Copies source[start, end) to `target` at `at` and returns the offset after the copy. */
 export function copyRange(
   source: Uint8Array,
   start: number,
@@ -149,12 +159,16 @@ export function copyRange(
     return at;
   }
   if (length === source.length) target.set(source, at);
-  // Half the time of subarray or of Buffer's copy, which make a Buffer.
+  // A plain Uint8Array view takes half the time of `subarray` or `Buffer.copy`, which both create a
+  // Buffer.
   else target.set(new Uint8Array(source.buffer, source.byteOffset + start, length), at);
   return at + length;
 }
 
-/** How many bytes are the same from these two places on, up to `maxLength`. */
+/**
+ * Returns the length of the common prefix of `a` from `aStart` and `b` from `bStart`, up to
+ * `maxLength`.
+ */
 export function sharedBytes(
   a: Uint8Array,
   aStart: number,
@@ -167,9 +181,9 @@ export function sharedBytes(
   return shared;
 }
 
-/** One byte a char; returns the offset after them. */
+/** Writes one byte per character and returns the offset after the text. */
 export function writeLatin1(target: Buffer, at: number, text: string): number {
-  // For short texts a loop is quicker than the call.
+  // For short strings, a loop is faster than the native call.
   if (text.length > 24) return at + target.latin1Write(text, at, text.length);
   for (let i = 0; i < text.length; i++) target[at++] = text.charCodeAt(i);
   return at;

@@ -1,4 +1,4 @@
-// Anything may be thrown, not only errors.
+// Extracts a message from a thrown value, which need not be an Error.
 
 export function errorText(error: unknown): string {
   return error instanceof Error ? error.message : String(error);

@@ -1,19 +1,19 @@
-// Places in the code where a test may stop, delay or end the process from outside, under the names of etcd's
-// failpoints where the meaning fits. The one piece of state that belongs to the whole process: a test names a
-// point, not an object. Off, a point costs one property read.
+// Failpoints are places where an external test can crash, delay or fail the process. They use the
+// names of etcd's failpoints where the meaning matches. The table is process-wide state, because a
+// test addresses a failpoint by name only. A disabled failpoint costs one property read:
 //
-//   if (failpoints.raftBeforeSave !== undefined) await failpoints.raftBeforeSave.reach();
+//     if (failpoints.raftBeforeSave !== undefined) await failpoints.raftBeforeSave.reach();
 
 export const failpointNames = [
-  // Entries, hard state and snapshots on their way to the log.
+  // Writing entries, hard state and snapshots to the WAL.
   "raftBeforeSave",
   "raftAfterSave",
   "walBeforeSync",
   "walAfterSync",
-  // Messages on their way to other members.
+  // Sending messages to other members.
   "raftBeforeLeaderSend",
   "raftBeforeFollowerSend",
-  // A snapshot from another member is taken over.
+  // Installing a snapshot from another member, and applying entries.
   "raftBeforeSaveSnap",
   "raftAfterSaveSnap",
   "raftBeforeApplySnap",
@@ -23,7 +23,7 @@ export const failpointNames = [
   "applyAfterOpenSnapshot",
   "beforeApplyOneConfChange",
   "beforeApplyOneEntryNormal",
-  // A flush to the database.
+  // Flushing to the database.
   "beforeStartDBTxn",
   "afterStartDBTxn",
   "commitBeforePreCommitHook",
@@ -48,19 +48,25 @@ export const failpointNames = [
 
 export type FailpointName = (typeof failpointNames)[number];
 
-/** A point that is on. */
+/** An enabled failpoint. */
 export interface ArmedFailpoint {
-  /** What it does, as it was asked for: panic, sleep("3s"), return("text"). */
+  /** The action in gofail's syntax, such as panic, sleep("3s") or return("text"). */
   readonly term: string;
-  /** Resolves when the code may go on; never, when the process ends here. The text of a `return`, else undefined. */
+  /**
+   * Runs the action, and resolves with the text of a `return` or with undefined. Never resolves if
+   * the action ends the process.
+   */
   reach(): Promise<string | undefined>;
-  /** For code that can not wait: a sleep stands the whole process still. */
+  /** Like `reach`, for synchronous code. A sleep blocks the whole process. */
   reachSync(): string | undefined;
 }
 
 export type Failpoints = { [Name in FailpointName]: ArmedFailpoint | undefined };
 
-/** Read by the code that has points; written by who serves `GOFAIL_HTTP`. */
+/**
+ * The enabled failpoints. The `GOFAIL_HTTP` endpoint writes this table, and the instrumented code
+ * reads it.
+ */
 export const failpoints: Failpoints = Object.fromEntries(
   failpointNames.map((name) => [name, undefined]),
 ) as Failpoints;

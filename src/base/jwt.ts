@@ -1,6 +1,9 @@
-// JSON web tokens (RFC 7519), signed with one method and key. Any other method in a token's header is refused, whatever key
-// it would want. What the claims mean, apart from the times, is up to whoever makes them.
-// A token is only ever looked at as text of bounded length; no error tells what was wrong with it.
+// Signs and verifies JSON Web Tokens (RFC 7519) with one fixed algorithm and key. A token whose
+// header names any other algorithm is rejected. Only the time claims are checked here, and the
+// caller interprets the rest.
+//
+// The length of a token is limited before it is parsed. A rejection never reveals what was wrong
+// with the token.
 
 import {
   constants,
@@ -14,18 +17,18 @@ import {
 import { Status, StatusError } from "./status.ts";
 
 export interface JwtKeys {
-  /** "RS256", "ES512", "HS384", "PS256", "EdDSA" ... */
+  /** The signing algorithm, such as "RS256", "ES512", "HS384", "PS256" or "EdDSA". */
   readonly method: string;
-  /** Undefined: tokens are only verified. */
+  /** The signing key, or undefined if tokens can only be verified. */
   readonly signKey: KeyObject | undefined;
-  /** For HMAC the same as `signKey`. */
+  /** The verification key. For HMAC it is the same as `signKey`. */
   readonly verifyKey: KeyObject;
 }
 
-/** A token that may hold: its signature is not verified yet. */
+/** A well-formed, unexpired token whose signature has not been verified yet. */
 export interface UnverifiedJwt {
   readonly claims: Readonly<Record<string, unknown>>;
-  /** In the clock's wall time; Infinity when the token names no end. */
+  /** Expiry in wall-clock milliseconds, or Infinity if the token does not expire. */
   readonly expiresWallMs: number;
   readonly signed: string;
   readonly signature: Buffer;
@@ -33,7 +36,7 @@ export interface UnverifiedJwt {
 
 type SignedPart = Pick<UnverifiedJwt, "signed" | "signature">;
 
-/** Header lists are bounded anyway; this bounds the work. */
+/** Limits the cost of parsing a token. The size of request headers is limited elsewhere. */
 const maxTokenLength = 16_384;
 
 export class Jwt {
@@ -47,14 +50,20 @@ export class Jwt {
     this.#hash = `sha${keys.method.slice(2)}`;
   }
 
-  /** Rejects with a StatusError without a key to sign with. The signature is made off the main loop. */
+  /**
+   * Returns a signed token. Asymmetric signatures are computed on the thread pool. Rejects with a
+   * StatusError if there is no signing key.
+   */
   async sign(claims: object): Promise<string> {
     const signed = `${this.#header}.${encodeJson(claims)}`;
     const signature = await this.#sign(Buffer.from(signed));
     return `${signed}.${signature.toString("base64url")}`;
   }
 
-  /** What the token claims, when all but the signature is right at this time. */
+  /**
+   * Parses a token and checks everything except its signature. Returns undefined if it is malformed
+   * or not valid at `nowWallMs`.
+   */
   read(token: string, nowWallMs: number): UnverifiedJwt | undefined {
     if (token.length > maxTokenLength) return undefined;
     const parts = token.split(".");
@@ -69,7 +78,7 @@ export class Jwt {
     return { claims, expiresWallMs, signed: `${parts[0]}.${parts[1]}`, signature };
   }
 
-  /** Verifies off the main loop. */
+  /** Verifies the signature. Asymmetric signatures are verified on the thread pool. */
   hasValidSignature({ signed, signature }: SignedPart): Promise<boolean> {
     const { method, verifyKey } = this.#keys;
     if (method.startsWith("HS")) return Promise.resolve(this.#isHmac(signed, signature));
@@ -84,7 +93,7 @@ export class Jwt {
     });
   }
 
-  /** As `hasValidSignature`, at once. */
+  /** Verifies the signature synchronously. */
   hasValidSignatureSync({ signed, signature }: SignedPart): boolean {
     const { method, verifyKey } = this.#keys;
     if (method.startsWith("HS")) return this.#isHmac(signed, signature);
@@ -139,7 +148,10 @@ export class Jwt {
   }
 }
 
-/** When it ends; undefined when it does not hold now. */
+/**
+ * Returns the expiry in wall-clock milliseconds, or undefined if the token is not valid at
+ * `nowWallMs`.
+ */
 function readExpiry(claims: Record<string, unknown>, nowWallMs: number): number | undefined {
   const expires = readTime(claims, "exp");
   const begins = readTime(claims, "nbf");
@@ -148,7 +160,10 @@ function readExpiry(claims: Record<string, unknown>, nowWallMs: number): number 
   return nowWallMs >= expiresWallMs || nowWallMs < begins * 1000 ? undefined : expiresWallMs;
 }
 
-/** Seconds since 1970; 0 when there is none, undefined when it is no time. */
+/**
+ * Returns a time claim in seconds since 1970. Returns 0 if the claim is absent, and undefined if it
+ * is not a number.
+ */
 function readTime(claims: Record<string, unknown>, name: string): number | undefined {
   if (!Object.hasOwn(claims, name)) return 0;
   const value = claims[name];

@@ -1,5 +1,6 @@
-// Chance from a seed: xoshiro128** filled by splitmix32. The same seed gives the same sequence on every
-// machine, which is what simulations and replays need. Not for secrets.
+// A seeded pseudorandom generator: xoshiro128**, initialized by splitmix32. A seed produces the
+// same sequence on every machine, which simulations and replays depend on. It is not
+// cryptographically secure.
 
 import { assert } from "./assert.ts";
 
@@ -11,7 +12,7 @@ export class Random {
   #c: number;
   #d: number;
 
-  /** `seed`: any number or bigint; its low 64 bits count. */
+  /** Only the low 64 bits of `seed` are used. */
   constructor(seed: number | bigint) {
     const bits = BigInt.asUintN(64, typeof seed === "bigint" ? seed : BigInt(Math.trunc(seed)));
     let state = Number(bits & 0xffff_ffffn) ^ Math.imul(Number(bits >> 32n), 0x85eb_ca6b);
@@ -26,10 +27,10 @@ export class Random {
     this.#a = splitmix();
     this.#b = splitmix();
     this.#c = splitmix();
-    this.#d = splitmix() | 1; // the all-zero state would stay zero
+    this.#d = splitmix() | 1; // An all-zero state would stay zero.
   }
 
-  /** 0 to 2^32 - 1. */
+  /** Returns an integer from 0 to 2^32 - 1. */
   uint32(): number {
     const result = Math.imul(rotateLeft(Math.imul(this.#b, 5), 7), 9) >>> 0;
     const shifted = this.#b << 9;
@@ -46,23 +47,23 @@ export class Random {
     return (BigInt(this.uint32()) << 32n) | BigInt(this.uint32());
   }
 
-  /** From 0 up to, not including, 1, in steps of 2^-53. */
+  /** Returns a number in [0, 1), in steps of 2^-53. */
   float(): number {
     return ((this.uint32() >>> 5) * 0x400_0000 + (this.uint32() >>> 6)) / 2 ** 53;
   }
 
-  /** An integer from 0 up to, not including, `limit`. */
+  /** Returns an integer in [0, limit). */
   below(limit: number): number {
     assert(limit >= 1 && Number.isSafeInteger(limit), "the limit is an integer from 1");
     return Math.floor(this.float() * limit);
   }
 
-  /** An integer from `low` to `high`, both included. */
+  /** Returns an integer in [low, high]. */
   between(low: number, high: number): number {
     return low + this.below(high - low + 1);
   }
 
-  /** True with this probability, 0 to 1. */
+  /** Returns true with the given probability, from 0 to 1. */
   chance(probability: number): boolean {
     return this.float() < probability;
   }
@@ -89,7 +90,7 @@ export class Random {
     return result;
   }
 
-  /** An independent sequence, decided by this one's state. */
+  /** Returns an independent generator that is seeded from this one. */
   fork(): Random {
     return new Random(this.uint64());
   }

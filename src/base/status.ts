@@ -1,7 +1,7 @@
-// The sixteen gRPC status codes and the one error class that carries one. Everything that fails
-// because of the world or the caller (not because of a bug) ends as a StatusError.
+// The gRPC status codes and the error class that carries one. Every failure that is caused by the
+// environment or the caller, rather than by a bug, is reported as a StatusError.
 
-/** gRPC status codes, by the names of the specification. */
+/** The gRPC status codes, named as in the specification. */
 export const Status = {
   OK: 0,
   CANCELLED: 1,
@@ -24,7 +24,7 @@ export const Status = {
 
 export type StatusCode = (typeof Status)[keyof typeof Status];
 
-/** "NOT_FOUND" for 5. */
+/** Returns the name of a status code, such as "NOT_FOUND" for 5. */
 export function statusName(code: StatusCode): keyof typeof Status {
   return statusNames[code] as keyof typeof Status;
 }
@@ -35,13 +35,17 @@ export interface StatusErrorOptions extends ErrorOptions {
   readonly notExecuted?: boolean;
 }
 
-/** An expected failure with its gRPC code. The message is interface: clients compare it. */
+/**
+ * An expected failure with a gRPC status code. The message is part of the API, because clients
+ * compare it.
+ */
 export class StatusError extends Error {
   override readonly name: string = "StatusError";
   readonly code: StatusCode;
   /**
-   * True when it is certain that no server began the call, so that making it again does nothing twice. It speaks of that
-   * one call: a handler that passes the error on has been executed, and its caller is not told otherwise.
+   * True if no server can have started to execute the call, so that a retry cannot apply it twice.
+   * The flag describes only this call. If a handler rethrows the error, the flag is not passed on
+   * to the handler's own caller, because the handler has run.
    */
   readonly notExecuted: boolean;
 

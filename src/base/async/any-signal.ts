@@ -1,9 +1,12 @@
-// One signal of several. Unlike `AbortSignal.any` it is let go of at a known moment, so that a signal which lives as long
-// as the process keeps nothing of the calls that it was given to.
+// Combines several abort signals into one. Unlike `AbortSignal.any`, it is disposed of explicitly,
+// so a long-lived source signal does not retain the calls that it was passed to.
 
 import { listenForAbort } from "./listen-for-abort.ts";
 
-/** Aborts with the reason of the first of them that does, until it is disposed of. */
+/**
+ * Returns a signal that aborts with the reason of the first source to abort. `dispose` detaches it
+ * from the sources.
+ */
 export function anySignal(signals: readonly (AbortSignal | undefined)[]): {
   readonly signal: AbortSignal;
   dispose(): void;

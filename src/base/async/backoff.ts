@@ -1,25 +1,31 @@
-// How long to wait after a failure: a first delay that grows up to a most, and a share of it by chance, so that many
-// who failed together do not come back together.
+// Exponential backoff. Optional jitter keeps callers that failed at the same time from retrying at
+// the same time.
 
 export interface BackoffRule {
   readonly initialMs: number;
   readonly maxMs: number;
-  /** Default 2. */
+  /** Multiplier applied to the delay after each failure. Default: 2. */
   readonly factor?: number;
-  /** Up to this share is added or taken away by chance. "half" takes away up to half and adds nothing. Default 0. */
+  /**
+   * Largest fraction of the delay that is randomly added or subtracted. "half" subtracts up to half
+   * and never adds. Default: 0.
+   */
   readonly jitter?: number | "half";
 }
 
-/** `failures` counts those before this one. `random` gives numbers from 0 to 1, and is not asked without jitter. */
+/**
+ * Returns the delay after a failure. `failures` is the number of earlier failures. `random` returns
+ * numbers from 0 to 1, and is called only if the rule has jitter.
+ */
 export function backoffDelayMs(rule: BackoffRule, failures: number, random = Math.random): number {
   const { initialMs, maxMs, factor = 2, jitter = 0 } = rule;
-  // The power becomes Infinity in the end, and 0 times that is NaN.
+  // The power eventually overflows to Infinity, and 0 * Infinity is NaN.
   const fullMs = initialMs === 0 ? 0 : Math.min(maxMs, initialMs * factor ** failures);
   if (jitter === 0) return fullMs;
   return fullMs * (jitter === "half" ? (1 + random()) / 2 : 1 + jitter * (2 * random() - 1));
 }
 
-/** The delays of failures in a row. */
+/** Counts consecutive failures and returns the delay for each. */
 export class Backoff {
   readonly #rule: BackoffRule;
   readonly #random: () => number;
@@ -30,7 +36,7 @@ export class Backoff {
     this.#random = random;
   }
 
-  /** How many delays were handed out since the last reset. */
+  /** Number of delays returned since the last reset. */
   get failures(): number {
     return this.#failures;
   }

@@ -1,13 +1,15 @@
-// Asynchronous contexts (AsyncLocalStorage) for code that users give. Called straight from a socket, timer or queue, a
-// handler that enters a context would leave it behind there, for the requests of others that come the same way.
+// Isolates the asynchronous context (AsyncLocalStorage) of user code. If a handler were called
+// directly from a socket, timer or queue, a context that it entered would stay attached there and
+// leak into later requests.
 
 import { AsyncResource } from "node:async_hooks";
 
 const options = { requireManualDestroy: true };
 
 /**
- * Calls `run` with `self` as its `this`, in a context of its own that begins as the current one. What `run` enters is
- * there for all that it starts, and for nobody else. Takes 50 ns; needs no closure.
+ * Calls `run` with `self` as `this`, in a new context that starts as a copy of the current one. A
+ * context that `run` enters is visible only to the work that `run` starts. Takes 50 ns and needs no
+ * closure.
  */
 export function inOwnContext<Self, Args extends unknown[], Result>(
   run: (this: Self, ...args: Args) => Result,
@@ -20,8 +22,8 @@ export function inOwnContext<Self, Args extends unknown[], Result>(
 const rootContext = new AsyncResource("Portal", options);
 
 /**
- * Calls `run` in a context of its own that begins as the one in which this module was loaded: for what outlives the call
- * that happens to begin it, such as a connection that many share.
+ * Calls `run` in a copy of the context in which this module was loaded. Use it for resources that
+ * outlive the call that creates them, such as a shared connection.
  */
 export function inRootContext<Result>(run: () => Result): Result {
   return rootContext.runInAsyncScope(() => inOwnContext(run, undefined));

@@ -1,18 +1,22 @@
-// How a handler hears that nobody waits for its answer any more. The end comes from a socket or timer that many calls share,
-// while what listens for it belongs to one of them.
+// Abort signals that notify a handler that its call has been cancelled. The abort comes from a
+// socket or timer that many calls share, so each listener is bound to the asynchronous context of
+// its own call.
 
 import { AsyncResource } from "node:async_hooks";
 
 type Listener = (event: Event) => void;
 
-/** An AbortController for one call: see `bindListeners`. */
+/** Creates an AbortController for one call, with `bindListeners` applied to its signal. */
 export function callAbortController(): AbortController {
   const controller = new AbortController();
   bindListeners(controller.signal);
   return controller;
 }
 
-/** Each listener of the signal runs in the asynchronous context in which it was added. Returns the signal. */
+/**
+ * Patches `signal` so that each listener runs in the asynchronous context in which it was added.
+ * Returns the same signal.
+ */
 export function bindListeners(signal: AbortSignal): AbortSignal {
   const add = signal.addEventListener;
   const remove = signal.removeEventListener;

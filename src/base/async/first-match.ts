@@ -1,6 +1,9 @@
 // A search whose tests run concurrently, so that a slow test does not delay a match that is already known.
 
-/** The item whose test is the first to resolve to true, or undefined if none does. A test that rejects is no match. */
+/**
+ * Resolves to the item whose test is the first to return true, or to undefined if none does. A test
+ * that rejects counts as false.
+ */
 export function firstMatch<Item>(
   items: readonly Item[],
   matches: (item: Item) => Promise<boolean>,

@@ -1,5 +1,6 @@
-// Calls what a user has given to be told of something. It is called from the middle of work that others share: when it
-// fails, now or later, that is a warning of the process and nobody else's harm.
+// Invokes a user callback. If it throws or rejects, a process warning is emitted instead of
+// propagating the error. Callbacks run in the middle of work that other callers share, and must not
+// be able to break it.
 
 export function invokeCallback<Args extends unknown[]>(
   callback: ((...args: Args) => unknown) | undefined,
@@ -14,7 +15,7 @@ export function invokeCallback<Args extends unknown[]>(
   }
 }
 
-/** For who has to do more about it. */
+/** Emits `error` as a process warning, for callers that catch a callback's error themselves. */
 export function emitAsWarning(error: unknown): void {
   process.emitWarning(error instanceof Error ? error : String(error));
 }

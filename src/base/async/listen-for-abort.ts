@@ -1,8 +1,12 @@
-// One signal may end very many calls at once. Node takes more than ten listeners for a leak and says so.
+// Adds abort listeners without triggering Node's leak warning. Node warns at more than ten
+// listeners, but one signal may legitimately cancel many calls.
 
 import { setMaxListeners } from "node:events";
 
-/** Calls `listener` once, when `signal` aborts. Whoever needs it no longer takes it off with `removeEventListener`. */
+/**
+ * Calls `listener` once when `signal` aborts. The caller removes it with `removeEventListener` when
+ * it is no longer needed.
+ */
 export function listenForAbort(signal: AbortSignal, listener: () => void): void {
   setMaxListeners(0, signal);
   signal.addEventListener("abort", listener, { once: true });

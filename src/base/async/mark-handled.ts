@@ -1,6 +1,10 @@
-// Promises that people seldom wait for: of a write on a stream, or of giving something back.
+// Suppresses unhandled rejections for promises that callers often do not await, such as a stream
+// write or the release of a resource.
 
-/** The same promise. Its failure is told to who waits for it; if nobody does, it is no unhandled rejection, which ends the process. */
+/**
+ * Returns the same promise, marked as handled. A caller that awaits it still sees a rejection, but
+ * an ignored rejection does not crash the process.
+ */
 export function markHandled<Result>(promise: Promise<Result>): Promise<Result> {
   promise.catch(() => undefined);
   return promise;

@@ -1,10 +1,10 @@
-// Waiting that can be given up.
+// Makes the wait for a promise abortable.
 
 import { listenForAbort } from "./listen-for-abort.ts";
 
 /**
- * Settles as `work` does, or rejects with the signal's reason when that comes first. What then becomes of `work` is
- * ignored, its failure too.
+ * Settles as `work` does, or rejects with the signal's reason if the signal aborts first. After an
+ * abort, the outcome of `work` is ignored, even if it rejects.
  */
 export function orAborted<Value>(work: Promise<Value>, signal: AbortSignal): Promise<Value> {
   return new Promise((resolve, reject) => {

@@ -1,8 +1,11 @@
-// Something done again and again, by whatever clock.
+// A repeating timer, like setInterval, on an injected clock.
 
 import type { Cancellable, Timers } from "./timers.ts";
 
-/** Calls `callback` every `ms`, from one call to the next, until cancelled. Does not keep the process alive. */
+/**
+ * Calls `callback` every `ms` milliseconds until it is cancelled. The timer does not keep the
+ * process alive.
+ */
 export function repeat(timers: Timers, ms: number, callback: () => void): Cancellable {
   let timer: Cancellable;
   const schedule = () => {

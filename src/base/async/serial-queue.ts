@@ -1,17 +1,18 @@
-// Work that must not overlap, done in the order of asking. It is for an owner to bound how much may wait.
+// Runs asynchronous tasks one at a time, in the order of submission. The queue is unbounded, so its
+// owner must limit how many tasks wait.
 
 export class SerialQueue {
   #last: Promise<unknown> = Promise.resolve();
 
-  /** Begins `work` when all that was asked for before has ended, well or not. */
+  /** Starts `work` after all earlier tasks have settled. */
   run<Result>(work: () => Result | Promise<Result>): Promise<Result> {
     const done = this.#last.then(work);
-    // A failure is told to who asked for that work, not to the next in line.
+    // A failure goes to the task's own caller and must not affect the next task.
     this.#last = done.catch(() => undefined);
     return done;
   }
 
-  /** Resolves when all that was asked for so far has ended, well or not. */
+  /** Resolves when all tasks submitted so far have settled. */
   async whenIdle(): Promise<void> {
     await this.#last;
   }

@@ -1,9 +1,10 @@
-// Long work, written as a generator that yields after each fraction of a millisecond. It knows no clock and no event
-// loop: whoever runs it decides at each yield whether others get a turn.
+// Long computations written as generators that yield after each fraction of a millisecond. They
+// know nothing of clocks or the event loop. At each yield, the code that drives the generator
+// decides whether to let other work run.
 
 export type Steps<Result = void> = Generator<undefined, Result, undefined>;
 
-/** Runs all steps now. */
+/** Runs all steps synchronously and returns the result. */
 export function runSteps<Result>(steps: Steps<Result>): Result {
   for (;;) {
     const step = steps.next();
@@ -11,7 +12,10 @@ export function runSteps<Result>(steps: Steps<Result>): Result {
   }
 }
 
-/** For work that is spread over several loops or functions. */
+/**
+ * Counts the items that several loops or functions process, so that they yield at a common
+ * interval.
+ */
 export class StepCounter {
   readonly #perStep: number;
   #count = 0;
@@ -20,7 +24,7 @@ export class StepCounter {
     this.#perStep = perStep;
   }
 
-  /** Counts items; true when it is time to yield. */
+  /** Adds `items` to the count. Returns true if it is time to yield. */
   endsStep(items = 1): boolean {
     this.#count += items;
     if (this.#count < this.#perStep) return false;
@@ -32,7 +36,7 @@ export class StepCounter {
 const sortedPerStep = 1024;
 const mergedPerStep = 8192;
 
-/** The items in order; equal ones keep theirs. `items` is used up. */
+/** Sorts stably, in steps. The caller must not use `items` afterwards. */
 export function* sortInSteps<Item>(
   items: Item[],
   compare: (a: Item, b: Item) => number,
@@ -55,7 +59,10 @@ export function* sortInSteps<Item>(
   return runs[0] as Item[];
 }
 
-/** As `sortInSteps`, for lists that may be too long for the V8 heap. It is a bottom-up merge sort between two typed arrays. */
+/**
+ * Like `sortInSteps`, for lists that may be too long for the V8 heap. It is a bottom-up merge sort
+ * between two typed arrays.
+ */
 export function* sortNumbersInSteps(
   items: Int32Array,
   compare: (a: number, b: number) => number,

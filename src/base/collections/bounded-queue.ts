@@ -1,5 +1,5 @@
-// A first-in first-out ring with a hard bound. It grows by doubling up to the bound and never
-// shrinks; taken places are cleared so that nothing is kept alive.
+// A bounded FIFO queue in a ring buffer. The buffer doubles as needed and never shrinks. A slot is
+// cleared when its item is removed, so that the item can be garbage-collected.
 
 import { assert } from "../assert.ts";
 
@@ -22,7 +22,7 @@ export class BoundedQueue<T> {
     return this.#length === this.#maxItems;
   }
 
-  /** Appends; false, and nothing happens, when the bound is reached. */
+  /** Appends an item. Returns false, and changes nothing, if the queue is full. */
   push(item: T): boolean {
     if (this.#length === this.#maxItems) return false;
     if (this.#length === this.#slots.length) this.#grow();
@@ -31,7 +31,7 @@ export class BoundedQueue<T> {
     return true;
   }
 
-  /** Removes and returns the oldest item; undefined when empty. */
+  /** Removes and returns the oldest item, or returns undefined if the queue is empty. */
   shift(): T | undefined {
     if (this.#length === 0) return undefined;
     const item = this.#slots[this.#head];
@@ -41,7 +41,10 @@ export class BoundedQueue<T> {
     return item;
   }
 
-  /** The item `offset` places after the oldest, left in place; undefined past the end. */
+  /**
+   * Returns the item `offset` positions after the oldest without removing it, or undefined if there
+   * is none.
+   */
   peek(offset = 0): T | undefined {
     if (offset < 0 || offset >= this.#length) return undefined;
     return this.#slots[(this.#head + offset) & (this.#slots.length - 1)];

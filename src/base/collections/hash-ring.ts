@@ -1,21 +1,27 @@
-// A ring of hashes on which every owner has many places, as many as its weight asks for. A key belongs to
-// the next place on the ring, so an owner that comes or goes moves only the keys next to its places.
+// A consistent hash ring. Each owner has a number of points on the ring that is proportional to its
+// weight. A key belongs to the next point, so adding or removing an owner moves only the keys next
+// to that owner's points.
 
 import { hashText } from "../text/hash-text.ts";
 
 export interface RingOwner {
-  /** Where its places are; the same name gives the same places everywhere. */
+  /**
+   * Determines the positions of the owner's points. A name has the same positions in every process.
+   */
   readonly name: string;
   readonly weight: number;
 }
 
-/** Places of an owner with average weight, as long as the whole ring may be that large. */
+/**
+ * Number of points for an owner of average weight. It is reduced if the ring would exceed
+ * `maxPoints`.
+ */
 const pointsPerOwner = 160;
 
 const maxPoints = 65_536;
 
 export class HashRing {
-  /** Sorted. `#owners` has whose place it is, at the same index. */
+  /** The positions of the points, sorted. `#owners` holds each point's owner at the same index. */
   readonly #hashes: Uint32Array;
   readonly #owners: Uint32Array;
 
@@ -36,7 +42,7 @@ export class HashRing {
     return this.#hashes.length;
   }
 
-  /** The index of the place that `hash` belongs to. The ring must not be empty. */
+  /** Returns the index of the point that `hash` belongs to. The ring must not be empty. */
   find(hash: number): number {
     const hashes = this.#hashes;
     let low = 0;
@@ -49,7 +55,7 @@ export class HashRing {
     return low === hashes.length ? 0 : low;
   }
 
-  /** The index of the owner, in the list that was given. */
+  /** Returns the index of the point's owner in the list passed to the constructor. */
   ownerAt(point: number): number {
     return this.#owners[point] as number;
   }

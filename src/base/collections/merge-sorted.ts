@@ -1,11 +1,14 @@
-// Many sorted sequences as one: a binary heap of what each has next.
+// A k-way merge of sorted sequences, using a binary heap of their next items.
 
 interface Source<Item> {
   readonly rest: Iterator<Item>;
   head: Item;
 }
 
-/** A source is asked for its next item only when the caller has finished with its last. */
+/**
+ * Yields the items of all sources in order. A source is advanced only after the caller has finished
+ * with its previous item.
+ */
 export function* mergeSorted<Item>(
   sources: readonly Iterable<Item>[],
   compare: (a: Item, b: Item) => number,

@@ -1,21 +1,22 @@
-// An ordered set of strings for keys that arrive in any order and are read in order now and then. Adding is
-// a push; the first ordered read after it places what is new into blocks, so its cost follows the number
-// of new keys, never the size of the set. Order is by UTF-16 unit: byte order for latin1 keys.
+// An ordered set of strings, for keys that arrive in any order and are only occasionally read in
+// order. `add` just appends to a pending list. The next ordered read merges the pending keys into
+// sorted blocks, so its cost depends on the number of new keys and not on the size of the set. Keys
+// are ordered by UTF-16 code unit, which is byte order for latin1 keys.
 
 const maxBlockKeys = 256;
 
 export class SortedKeys {
-  /** Sorted, none empty; every key of a block is below those of the next. */
+  /** Non-empty sorted blocks. Every key in a block is less than every key in the next block. */
   #blocks: string[][] = [];
   #pending: string[] = [];
   #size = 0;
 
-  /** Keys added and not deleted; a key must be added once only. */
+  /** Number of keys in the set, including the pending ones. */
   get size(): number {
     return this.#size;
   }
 
-  /** The caller vouches that `key` is not in the set. */
+  /** Adds a key. The caller must ensure that it is not already in the set. */
   add(key: string): void {
     this.#pending.push(key);
     this.#size++;
@@ -39,7 +40,10 @@ export class SortedKeys {
     this.#size = 0;
   }
 
-  /** Up to `limit` keys from `start` (inclusive) to below `end` (undefined: to the last), ascending. */
+  /**
+   * Returns up to `limit` keys in [start, end), in ascending order. An undefined `end` means no
+   * upper bound.
+   */
   slice(start: string, end: string | undefined, limit: number): string[] {
     this.sortPending();
     const found: string[] = [];
@@ -56,7 +60,10 @@ export class SortedKeys {
     return found;
   }
 
-  /** Up to `limit` keys below `end` (undefined: from the last) down to `start` (inclusive), descending. */
+  /**
+   * Returns up to `limit` keys in [start, end), in descending order. An undefined `end` means no
+   * upper bound.
+   */
   sliceDescending(start: string, end: string | undefined, limit: number): string[] {
     this.sortPending();
     const found: string[] = [];
@@ -74,7 +81,7 @@ export class SortedKeys {
     return found;
   }
 
-  /** The first block whose last key is at or above `key`. */
+  /** Returns the index of the first block whose last key is at least `key`. */
   #blockOf(key: string): number {
     let low = 0;
     let high = this.#blocks.length;
@@ -87,18 +94,24 @@ export class SortedKeys {
     return low;
   }
 
-  /** Places what is new now: who adds very many keys spares the next reader a long wait. */
+  /**
+   * Merges the pending keys into the blocks now. Call it while adding very many keys, so that the
+   * next read does not stall.
+   */
   sortPending(): void {
     const pending = this.#pending;
     if (pending.length === 0) return;
     this.#pending = [];
     if (pending.length >= maxBlockKeys / 2 && this.#insertRun(pending)) return;
-    // Many at once are cheaper to merge as a whole than to insert one by one.
+    // For a large batch, sorting everything again is cheaper than inserting each key.
     if (pending.length > 64 && pending.length * 4 > this.#size) this.#rebuild(pending);
     else for (const key of pending) this.#insert(key);
   }
 
-  /** Keys that came in order, with no other key between them, become blocks as they are. False for any others. */
+  /**
+   * Inserts `run` as whole blocks if it is already sorted and no existing key falls within it.
+   * Otherwise returns false.
+   */
   #insertRun(run: string[]): boolean {
     for (let i = 1; i < run.length; i++) {
       if ((run[i - 1] as string) > (run[i] as string)) return false;
@@ -142,7 +155,7 @@ export class SortedKeys {
   }
 }
 
-/** The first position whose key is at or above `key`. */
+/** Returns the index of the first key that is at least `key`. */
 export function lowerBound(keys: readonly string[], key: string): number {
   let low = 0;
   let high = keys.length;
@@ -154,7 +167,10 @@ export function lowerBound(keys: readonly string[], key: string): number {
   return low;
 }
 
-/** The position of the first item for which `isBefore` is false. It must be false for all later items too. */
+/**
+ * Returns the index of the first item for which `isBefore` is false. It must be false for all later
+ * items too.
+ */
 export function partitionPoint<Item>(
   items: readonly Item[],
   isBefore: (item: Item) => boolean,
@@ -169,7 +185,7 @@ export function partitionPoint<Item>(
   return low;
 }
 
-/** Order of latin1 keys for Array.sort: byte order. */
+/** A comparator for Array.sort that puts latin1 keys in byte order. */
 export function ascending(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }

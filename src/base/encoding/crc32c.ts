@@ -1,16 +1,21 @@
-// CRC-32C (Castagnoli), rolling: the checksum of a joined b is updateCrc32c(updateCrc32c(0, a), b).
+// Incremental CRC-32C (Castagnoli). The checksum of `a` followed by `b` is
+// updateCrc32c(updateCrc32c(0, a), b).
 //
-// Measured (Node 20, one busy 2-core machine, ns per call, for 50 B / 300 B / 4 KB):
-//   slicing-by-8 on bytes 66 / 208 / 2538; slicing-by-16 on bytes 41 / 191 / 2377;
-//   slicing-by-16 on a DataView made once 36 / 155 / 1598; @node-rs/crc32 with its subarray 169 / 189 / 559.
-// Hence: slicing-by-16 for short input (DataView where the caller keeps one), native for long input.
+// Short inputs use slicing-by-16 in JavaScript, and long inputs use the native library. These are
+// the measured times per call, in ns, on Node 20 on a busy 2-core machine:
+//
+//                                          50 B   300 B   4 KB
+//     slicing-by-8 on bytes                  66     208   2538
+//     slicing-by-16 on bytes                 41     191   2377
+//     slicing-by-16 on a reused DataView     36     155   1598
+//     @node-rs/crc32, with its subarray     169     189    559
 
 import { crc32c as nativeCrc32c } from "@node-rs/crc32";
 
 const nativeFromBytes = 400;
 const table = makeTable();
 
-/** The CRC of what `crc` covers followed by source[start, end). Start with 0. */
+/** Extends the checksum `crc` with source[start, end). Pass 0 to start a new checksum. */
 export function updateCrc32c(
   crc: number,
   source: Uint8Array,
@@ -43,7 +48,7 @@ export function updateCrc32c(
   return ~c >>> 0;
 }
 
-/** As `updateCrc32c`, for a caller that keeps a DataView over a buffer it uses again and again. */
+/** Like `updateCrc32c`, but faster for a caller that keeps a DataView over a reused buffer. */
 export function updateCrc32cView(crc: number, view: DataView, start: number, end: number): number {
   if (end - start >= 2 * nativeFromBytes) {
     return nativeCrc32c(new Uint8Array(view.buffer, view.byteOffset + start, end - start), crc);
@@ -68,7 +73,7 @@ export function updateCrc32cView(crc: number, view: DataView, start: number, end
   return ~c >>> 0;
 }
 
-/** Table `offset / 256`, at the low byte of `index`. */
+/** Looks up the low byte of `index` in the table that starts at `offset`. */
 function t(offset: number, index: number): number {
   return table[offset + (index & 255)] as number;
 }
@@ -77,7 +82,9 @@ function byte(source: Uint8Array, at: number): number {
   return source[at] as number;
 }
 
-/** Sixteen tables of 256: table k advances a byte over k further zero bytes. */
+/**
+ * Builds sixteen tables of 256 entries. Table k holds the CRC of a byte followed by k zero bytes.
+ */
 function makeTable(): Int32Array {
   const made = new Int32Array(16 * 256);
   for (let i = 0; i < 256; i++) {

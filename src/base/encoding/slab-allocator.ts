@@ -1,5 +1,6 @@
-// Memory for many small buffers that live about equally long: cut from blocks, each let go of when the last buffer in
-// it is. Node's own pool has blocks of 8 KiB, and making a block costs as much as filling it.
+// Allocates many small buffers of similar lifetime from shared slabs. A slab is freed when its last
+// buffer is garbage-collected. Node's own pool uses 8 KiB slabs, which cost as much to allocate as
+// to fill.
 
 const slabBytes = 64 * 1024;
 
@@ -7,7 +8,7 @@ export class SlabAllocator {
   #slab = new ArrayBuffer(0);
   #at = 0;
 
-  /** A buffer whose bytes are all still to be written. Large ones get memory of their own. */
+  /** Returns an uninitialized buffer. A large buffer gets its own allocation. */
   allocate(bytes: number): Buffer {
     if (bytes > slabBytes / 8) return Buffer.allocUnsafeSlow(bytes);
     if (this.#at + bytes > this.#slab.byteLength) {
@@ -15,7 +16,7 @@ export class SlabAllocator {
       this.#at = 0;
     }
     const buffer = Buffer.from(this.#slab, this.#at, bytes);
-    // Typed arrays begin at multiples of eight, which copying likes.
+    // Keep buffers aligned to eight bytes, which makes copying faster.
     this.#at += (bytes + 7) & ~7;
     return buffer;
   }

@@ -1,6 +1,8 @@
-// Values of programs as JSON. What JSON has no form for gets the usual one: bytes are base64, bigints are strings of
-// digits, dates are ISO 8601, other typed arrays are arrays, an error has its message beside its fields.
-// What JSON.stringify would lose without a word is refused.
+// Serializes user values as JSON, and rejects values that JSON.stringify would silently lose.
+//
+// Types that JSON lacks get their usual encoding. Bytes become base64, bigints become decimal
+// strings, dates become ISO 8601 strings and other typed arrays become arrays. An error becomes its
+// own fields plus its message.
 
 import { types } from "node:util";
 import { asBuffer } from "../bytes.ts";
@@ -15,12 +17,13 @@ const serializableTags: ReadonlySet<string> = new Set([
   "Boolean",
 ]);
 
-/** Deeper values are taken for ones that contain themselves. */
+/** A value that is nested deeper than this is assumed to be circular. */
 const maxDepth = 200;
 
 /**
- * As JSON.stringify, but loses nothing. Throws a StatusError INVALID_ARGUMENT for a promise, Map, Set, iterator or bare Error,
- * for NaN, Infinity and an invalid date, and for a value inside itself.
+ * Like JSON.stringify, but never loses data. Throws a StatusError with INVALID_ARGUMENT for a
+ * promise, Map, Set, iterator, Error without own fields, NaN, Infinity, invalid date or circular
+ * value.
  */
 export function toJson(value: unknown): string {
   const text = needsReplacer(value, "", 0)
@@ -30,12 +33,17 @@ export function toJson(value: unknown): string {
   return text;
 }
 
-/** Promises, and the queries of database libraries that run when they are awaited. */
+/**
+ * Returns true for promises and other thenables, such as the lazy queries of database libraries.
+ */
 export function isThenable(value: unknown): boolean {
   return typeof (value as PromiseLike<unknown> | undefined)?.then === "function";
 }
 
-/** True when the value holds something that JSON.stringify alone would get wrong. Copies nothing. */
+/**
+ * Returns true if the value contains something that plain JSON.stringify would encode wrongly.
+ * Throws if it contains something that cannot be encoded. Makes no copy.
+ */
 function needsReplacer(value: unknown, field: string, depth: number): boolean {
   if (typeof value !== "object" || value === null) {
     if (typeof value !== "number" || Number.isFinite(value)) return typeof value === "bigint";
@@ -62,7 +70,7 @@ function needsReplacer(value: unknown, field: string, depth: number): boolean {
       `it contains itself, or is more than ${maxDepth} levels deep`,
     );
   }
-  // That form may hold anything.
+  // The result of toJSON could contain anything, so the replacer has to check it.
   if (hasToJson(value)) return true;
   let found = value instanceof Error;
   if (Array.isArray(value)) {
@@ -84,7 +92,10 @@ function hasToJson(value: object): boolean {
   return typeof (value as { readonly toJSON?: unknown }).toJSON === "function";
 }
 
-/** Classes of programs are written by their fields, be it none. Those of the language keep their content elsewhere. */
+/**
+ * Returns true for built-in types that keep their content in internal slots. Instances of user
+ * classes are written as their fields, even if they have none.
+ */
 function wouldBeLost(value: object): boolean {
   if (hasToJson(value)) return false;
   if (types.isMap(value) || types.isSet(value)) return true;
@@ -93,11 +104,14 @@ function wouldBeLost(value: object): boolean {
   return Object.keys(value).length === 0 && !serializableTags.has(tag);
 }
 
-/** `this` has the value as it was before its own toJSON, which Buffers have. */
+/**
+ * The replacer for JSON.stringify. It reads the original from `this`, because `value` has already
+ * been through toJSON, which Buffer defines.
+ */
 function replacer(this: unknown, key: string, value: unknown): unknown {
   const original = (this as Record<string, unknown>)[key];
   if (isBytes(original)) return asBuffer(viewAsBytes(original) as Uint8Array).toString("base64");
-  // What a toJSON gives has not been looked at yet.
+  // The result of toJSON has not been validated yet.
   if (value !== original) needsReplacer(value, key, 0);
   if (types.isTypedArray(value)) return [...value];
   if (value instanceof Error) return { ...value, message: value.message };

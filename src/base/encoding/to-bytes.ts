@@ -1,5 +1,6 @@
-// Bytes as programs hand them over. `new Uint8Array(value)` and the like make something of everything: zeros of a text of
-// digits, nothing of another one.
+// Converts values from user code to bytes, and rejects other types. `new Uint8Array(value)` would
+// accept anything: it turns a string of digits into zeros, and any other string into an empty
+// array.
 
 import { types } from "node:util";
 import { Status, StatusError } from "../status.ts";
@@ -7,10 +8,13 @@ import { Status, StatusError } from "../status.ts";
 /** A key or a value. Strings are sent as UTF-8. */
 export type Bytes = string | Uint8Array;
 
-/** Text stands for its UTF-8. */
+/** Bytes in any of JavaScript's binary types, or a string, which is encoded as UTF-8. */
 export type GivenBytes = string | ArrayBufferView | ArrayBuffer;
 
-/** The memory of an ArrayBuffer, or of any view of one, as bytes; undefined for all else. Copies nothing. */
+/**
+ * Returns a Uint8Array over the memory of an ArrayBuffer or a view, without copying. Returns
+ * undefined for any other value.
+ */
 export function viewAsBytes(value: unknown): Uint8Array | undefined {
   if (value instanceof Uint8Array) return value;
   if (ArrayBuffer.isView(value)) {
@@ -19,14 +23,18 @@ export function viewAsBytes(value: unknown): Uint8Array | undefined {
   return types.isAnyArrayBuffer(value) ? new Uint8Array(value) : undefined;
 }
 
-/** Whether a value is bytes and nothing else; arrays of larger numbers are numbers first. */
+/**
+ * Returns true if `value` is raw bytes. Typed arrays other than Uint8Array count as arrays of
+ * numbers.
+ */
 export function isBytes(value: unknown): boolean {
   return value instanceof Uint8Array || value instanceof DataView || types.isAnyArrayBuffer(value);
 }
 
 /**
- * The bytes of what was given, which may still be the giver's own. Throws INVALID_ARGUMENT for what is neither text nor
- * bytes; `errorPrefix` says what for, as in "Cannot write ann".
+ * Converts a string or binary value to bytes, which may share memory with `value`. Throws
+ * INVALID_ARGUMENT for any other type, with a message that starts with `errorPrefix`, such as
+ * "Cannot write ann".
  */
 export function toBytes(value: unknown, errorPrefix: string): Uint8Array {
   const bytes = typeof value === "string" ? Buffer.from(value) : viewAsBytes(value);
@@ -35,7 +43,7 @@ export function toBytes(value: unknown, errorPrefix: string): Uint8Array {
   throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
 }
 
-/** For error texts: "a number", "null", "a Promise". */
+/** Describes the type of a value for an error message: "a number", "null", "a Promise". */
 export function typeName(value: unknown): string {
   if (value === null || value === undefined) return String(value);
   const name = typeof value === "object" ? (value.constructor?.name ?? "object") : typeof value;

@@ -1,6 +1,6 @@
-// Protobuf's wire format on bytes and offsets: varints, and a reader that walks the fields of one message
-// without allocating. Malformed input (truncated, overlong, bad tag) throws a StatusError with
-// INVALID_ARGUMENT; reads never leave [start, end).
+// Low-level access to protobuf's wire format: varints, and a reader that iterates over the fields
+// of a message without allocating. Malformed input (truncated, overlong or with a bad tag) throws a
+// StatusError with INVALID_ARGUMENT. Reads never leave [start, end).
 
 import { Status, StatusError } from "../status.ts";
 
@@ -16,7 +16,10 @@ export const WireType = {
   fixed32: 5,
 } as const;
 
-/** Bytes that `value`, a safe integer, takes as a varint; a negative one takes 10 (as int64 and int32 do). */
+/**
+ * Returns the size of a safe integer as a varint, in bytes. A negative value takes 10 bytes, as in
+ * int64 and int32 fields.
+ */
 export function varintSize(value: number): number {
   if (value < 0) return 10;
   if (value < 0x80) return 1;
@@ -29,7 +32,7 @@ export function varintSize(value: number): number {
   return 8;
 }
 
-/** Bytes that the low 64 bits of `value` take as a varint. */
+/** Returns the size of the low 64 bits of `value` as a varint, in bytes. */
 export function varintSizeBig(value: bigint): number {
   const bits = BigInt.asUintN(64, value);
   if (bits <= 0x1f_ffff_ffff_ffffn) return varintSize(Number(bits));
@@ -38,7 +41,10 @@ export function varintSizeBig(value: bigint): number {
   return size;
 }
 
-/** Writes a safe integer at `at`; negative ones as 10 bytes of two's complement. Returns the offset after it. */
+/**
+ * Writes a safe integer at `at` and returns the offset after it. A negative value is written as 10
+ * bytes of two's complement.
+ */
 export function writeVarint(target: Uint8Array, at: number, value: number): number {
   if (value < 0) return writeVarintBig(target, at, BigInt(value));
   let rest = value;
@@ -73,9 +79,10 @@ export function writeVarintBig(target: Uint8Array, at: number, value: bigint): n
 }
 
 /**
- * Walks the fields of one message, forward only. After `next()` is true: `field` and `wireType` say what stands
- * there; for varints and fixed numbers the value is read by one of the accessors; for bytes it is
- * source[valueStart, valueEnd). Groups are skipped. One reader may be reset and used again for ever.
+ * Iterates forward over the fields of one message, and skips groups. After `next()` returns true,
+ * `field` and `wireType` describe the current field. Read a numeric value with one of the
+ * accessors. A length-delimited value is source[valueStart, valueEnd). A reader can be reused with
+ * `reset`.
  */
 export class FieldReader {
   source: Uint8Array;
@@ -83,7 +90,7 @@ export class FieldReader {
   wireType = 0;
   valueStart = 0;
   valueEnd = 0;
-  /** The number just read, as two unsigned halves. */
+  /** The current numeric value, as two unsigned 32-bit halves. */
   low = 0;
   high = 0;
   #at: number;
@@ -107,7 +114,7 @@ export class FieldReader {
     return this.#at;
   }
 
-  /** Goes to the next field; false at the end of the message. */
+  /** Advances to the next field. Returns false at the end of the message. */
   next(): boolean {
     while (this.#at < this.#end) {
       this.#readTag();
@@ -134,20 +141,24 @@ export class FieldReader {
     return false;
   }
 
-  /** uint64, int64 or bool as a number, signed. Beyond 2^53 it is rounded (order is kept, it never wraps). */
+  /**
+   * Returns the value as a signed number. Beyond 2^53 it is rounded, which preserves order and
+   * never wraps.
+   */
   int64(): number {
-    // `low` is a double to V8: without `| 0`, here and for lengths, all that is computed from it would be boxed.
+    // V8 stores `low` as a double. Without `| 0`, here and for lengths, every value computed from
+    // it would be boxed.
     if (this.high === 0 && this.low < 0x8000_0000) return this.low | 0;
     if (this.high < 0x8000_0000) return this.high * two32 + this.low;
     return (this.high - two32) * two32 + this.low;
   }
 
-  /** uint64 as a number; beyond 2^53 it is rounded. */
+  /** Returns the value as an unsigned number. Beyond 2^53 it is rounded. */
   uint64(): number {
     return this.high * two32 + this.low;
   }
 
-  /** int32 and enums: the low 32 bits, signed. */
+  /** Returns the low 32 bits as a signed number, for int32 and enum fields. */
   int32(): number {
     return this.low | 0;
   }
@@ -164,12 +175,12 @@ export class FieldReader {
     return BigInt.asIntN(64, this.uint64Big());
   }
 
-  /** A copy of the current bytes field. */
+  /** Returns a copy of the current length-delimited value. */
   copyBytes(): Buffer {
     return Buffer.from(this.source.subarray(this.valueStart, this.valueEnd));
   }
 
-  /** The current bytes field without a copy. */
+  /** Returns the current length-delimited value without copying it. */
   viewBytes(): Uint8Array {
     return this.source.subarray(this.valueStart, this.valueEnd);
   }

@@ -1,4 +1,5 @@
-// Bytes that many may hold together: what is taken of it is refused to all others until it is given back.
+// A memory budget that several consumers share. Bytes that one consumer acquires are unavailable to
+// the others until it releases them.
 
 import { assert } from "../assert.ts";
 
@@ -14,7 +15,7 @@ export class ByteBudget {
     return this.#usedBytes;
   }
 
-  /** Takes all of `bytes` or nothing. */
+  /** Acquires `bytes`. Returns false, and acquires nothing, if that would exceed the limit. */
   tryAcquire(bytes: number): boolean {
     if (this.#usedBytes + bytes > this.limitBytes) return false;
     this.#usedBytes += bytes;

@@ -1,27 +1,28 @@
-// What the limits file says, as plain data: rates and quotas of users, client addresses and key prefixes.
+// The contents of the limits file as plain data: rate limits and quotas for users, client addresses
+// and key prefixes.
 
-/** Which calls a rule is about: those that all of these fit. */
+/** Selects the calls that a rule applies to. A call must match all three fields. */
 export interface LimitScope {
-  /** Keys that begin with it; "": all keys. */
+  /** Matches keys with this prefix. "" matches all keys. */
   readonly prefix: string;
-  /** A user's name; "*": each user by itself; "": whoever calls. */
+  /** A user name. "*" limits each user separately, and "" limits all users together. */
   readonly user: string;
-  /** A client's address; "*": each by itself; "": wherever the call comes from. */
+  /** A client address. "*" limits each address separately, and "" limits all addresses together. */
   readonly client: string;
 }
 
 export interface RateRule extends LimitScope {
-  /** Keys that may be written, or ranges read, per second; Infinity: as many as you like. */
+  /** Maximum number of keys written, and of ranges read, per second. Infinity means no limit. */
   readonly writesPerSecond: number;
   readonly readsPerSecond: number;
-  /** What may come at once after a quiet time. */
+  /** Number of writes, and of reads, that are allowed at once after an idle period. */
   readonly writeBurst: number;
   readonly readBurst: number;
 }
 
 export interface QuotaRule {
   readonly prefix: string;
-  /** That may lie under the prefix. */
+  /** Maximum number of keys under the prefix. */
   readonly keys: number;
 }
 

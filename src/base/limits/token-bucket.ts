@@ -1,4 +1,5 @@
-// A token bucket: fills at a steady rate up to a bound, and each piece of work takes some out. Time comes as an argument.
+// A token bucket rate limiter. Tokens accrue at a steady rate up to the burst size. The caller
+// passes in the current time.
 
 export class TokenBucket {
   readonly #perMs: number;
@@ -6,7 +7,7 @@ export class TokenBucket {
   #tokens: number;
   #atMs: number;
 
-  /** Full at first. */
+  /** The bucket starts full. */
   constructor(perSecond: number, burst: number, nowMs: number) {
     this.#perMs = perSecond / 1000;
     this.#burst = burst;
@@ -14,25 +15,28 @@ export class TokenBucket {
     this.#atMs = nowMs;
   }
 
-  /** Whether `count` may be taken now. More than the bound at once may be taken when it is full, and is owed afterwards. */
+  /**
+   * Returns true if `count` tokens may be taken now. A count above the burst size is allowed when
+   * the bucket is full, and leaves it in debt.
+   */
   has(count: number, nowMs: number): boolean {
     this.#fill(nowMs);
     return this.#tokens >= Math.min(count, this.#burst);
   }
 
-  /** To be asked only after `has`. */
+  /** Takes `count` tokens. Call it only after `has` has returned true. */
   take(count: number): void {
     this.#tokens -= count;
   }
 
-  /** Nothing was taken for so long that a new one would be the same. */
+  /** Returns true if the bucket has refilled completely, so that it is equivalent to a new one. */
   isFull(nowMs: number): boolean {
     this.#fill(nowMs);
     return this.#tokens >= this.#burst;
   }
 
   #fill(nowMs: number): void {
-    // A clock that goes back gives nothing.
+    // If the clock went backwards, no tokens are added.
     const passedMs = Math.max(0, nowMs - this.#atMs);
     this.#atMs = nowMs;
     this.#tokens = Math.min(this.#burst, this.#tokens + passedMs * this.#perMs);

@@ -1,11 +1,14 @@
-// Structured log lines in the form of etcd's (zap): level, ts, caller, msg, then fields. Where the
-// lines go and what time it is are given; this file decides only what a line looks like.
+// Structured logging in the format of etcd's logger (zap): level, ts, caller, msg, and then the
+// fields. This file only formats lines. The caller supplies the output and the clock.
 
 export const logLevels = ["debug", "info", "warn", "error", "dpanic", "panic", "fatal"] as const;
 
 export type LogLevel = (typeof logLevels)[number];
 
-/** What is logged, and can be changed while a member runs: all loggers of one log share it. */
+/**
+ * The minimum level that is logged. All loggers derived from one root share it, and it can be
+ * changed at run time.
+ */
 export class LogThreshold {
   #level: LogLevel;
   #minRank: number;
@@ -41,22 +44,33 @@ export interface Logger {
   warn(message: string, fields?: LogFields): void;
   error(message: string, fields?: LogFields): void;
   fatal(message: string, fields?: LogFields): void;
-  /** Whether a line of this level would be written; ask before gathering costly fields. */
+  /**
+   * Returns true if lines of this level are written. Check it before computing expensive fields.
+   */
   isEnabled(level: LogLevel): boolean;
-  /** Where there is one level for all of the log, it can be changed here. */
+  /**
+   * The level shared by all related loggers, if the implementation has one. Set it to change the
+   * level at run time.
+   */
   readonly threshold?: LogThreshold;
-  /** The same log under another caller ("node/replica"), with fields that every line gets. */
+  /**
+   * Returns a logger that writes to the same output under another caller name, such as
+   * "node/replica". `fields` are added to every line.
+   */
   named(caller: string, fields?: LogFields): Logger;
 }
 
 export interface LogOptions {
-  /** At first; see LogThreshold. */
+  /** The initial level. Use `Logger.threshold` to change it later. */
   readonly level: LogLevel;
-  /** `short` is for somebody who looks on: the time of day and the message. */
+  /**
+   * The line format. "short" is meant for a person at a terminal, and prints little more than the
+   * time of day and the message.
+   */
   readonly format: "json" | "console" | "short";
-  /** Receives one line, with its line feed. */
+  /** Writes one line, which includes its trailing newline. */
   readonly write: (line: string) => void;
-  /** Milliseconds since 1970, with a fraction. */
+  /** Returns the milliseconds since 1970, with a fraction. */
   readonly now: () => number;
 }
 
@@ -122,7 +136,7 @@ class LineLogger implements Logger {
   }
 }
 
-/** "2026-01-02T03:04:05.678901Z". */
+/** Formats a time as "2026-01-02T03:04:05.678901Z". */
 function timestamp(nowMs: number): string {
   const micros = Math.floor((nowMs - Math.floor(nowMs)) * 1_000);
   const iso = new Date(Math.floor(nowMs)).toISOString();
@@ -145,14 +159,14 @@ function toConsole(columns: readonly string[], fields: LogFields): string {
   return [...columns, ...rest].join("\t").replaceAll("\n", "\\n");
 }
 
-/** Values that JSON has no form for. */
+/** Converts bigints and errors, which JSON cannot represent, to strings. */
 function jsonReplacer(_key: string, value: unknown): unknown {
   if (typeof value === "bigint") return value.toString();
   if (value instanceof Error) return value.message;
   return value;
 }
 
-/** Writes nothing; for tests and embedded members. */
+/** A logger that discards everything, for tests and embedded members. */
 export const silentLogger: Logger = createLogger({
   level: "fatal",
   format: "json",

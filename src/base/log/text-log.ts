@@ -1,20 +1,24 @@
-// Logs for programs that have made none of ours: into the logger that they have, or as process warnings. A line is one
-// text, since loggers do not agree on where fields go.
+// Logger adapters for programs that do not create a Portal logger. They write to the program's own
+// logger or emit process warnings. Each line is a single string, because loggers disagree on how
+// fields are passed.
 
 import { inspect } from "node:util";
 import type { LogFields, Logger } from "./logger.ts";
 import { RateLimitedLogger } from "./rate-limited-logger.ts";
 
-/** What `console` and the usual loggers have in common. */
+/** The methods that `console` and the common logging libraries share. */
 export interface PlainLogger {
   info?(line: string): void;
-  /** For loggers that have no `info`, such as that of NestJS. */
+  /** Used instead of `info` by loggers that lack it, such as the one in NestJS. */
   log?(...line: never[]): unknown;
   warn(line: string): void;
   error(line: string): void;
 }
 
-/** A log that writes to `console`, or to a logger of the program. Debug lines are left out. */
+/**
+ * Returns a Logger that writes to `console` or to the program's own logger. Debug lines are
+ * dropped.
+ */
 export function logTo(target: PlainLogger): Logger {
   return textLog((level, message, fields) => {
     const write = target[level] ?? target.log;
@@ -22,16 +26,25 @@ export function logTo(target: PlainLogger): Logger {
   }, {});
 }
 
-/** Programs without types give `console` as it is. */
+/**
+ * Wraps `logger` with `logTo` unless it is already a Logger. JavaScript programs often pass
+ * `console` directly.
+ */
 export function asLogger(logger: Logger): Logger {
   return typeof logger.named === "function" ? logger : logTo(logger);
 }
 
 const repeatIntervalMs = 60_000;
-/** With more, some are told again early. */
+/**
+ * Maximum number of kinds of line to track. Beyond it, the history is cleared, so some lines are
+ * repeated early.
+ */
 const maxKinds = 1_000;
 
-/** For what must not pass without a word where there is no log: lines from `minLevel` on, each kind once a minute at most. */
+/**
+ * Returns a fallback Logger for problems that must be reported even if no logger is configured. It
+ * emits lines of `minLevel` and above as process warnings, each kind at most once a minute.
+ */
 export function warningLog(clock: { now(): number }, minLevel: "warn" | "error" = "error"): Logger {
   const byKind = new Map<string, RateLimitedLogger>();
   return textLog((level, message, fields) => {

@@ -1,11 +1,15 @@
-// Process warnings about what a program hands over: one for each subject, and few in all, since subjects may be data.
+// Emits process warnings about a program's input, at most one per subject. The total is limited
+// too, because the subjects may come from data.
 
 const maxSubjects = 20;
 
 export class Warnings {
   readonly #warned = new Set<string>();
 
-  /** `describe` is called only when there is to be a warning; without a text there is none. */
+  /**
+   * Emits the text that `describe` returns, unless it is undefined. `describe` is not called if the
+   * warning would be suppressed.
+   */
   once(subject: string, describe: () => string | undefined): void {
     if (this.#warned.has(subject) || this.#warned.size >= maxSubjects) return;
     const text = describe();

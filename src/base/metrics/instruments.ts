@@ -1,15 +1,18 @@
-// What the parts of a member count about themselves. An instrument is plain numbers: cheap to change
-// on a hot path, without a name; whoever publishes metrics reads them and gives them names.
+// Counters and histograms for a member's metrics. They are plain, unnamed numbers, so they are
+// cheap to update on a hot path. The code that publishes the metrics reads and names them.
 
-/** Counts up. On hot paths add a whole batch at once: `counter.value += n`. */
+/** A counter that only increases. On hot paths, add a whole batch at once: `counter.value += n`. */
 export class Counter {
   value = 0;
 }
 
-/** How measured values are spread. Bounds ascend; a value falls into the first bucket it does not exceed. */
+/**
+ * A histogram with ascending bucket bounds. A value is counted in the first bucket whose bound it
+ * does not exceed.
+ */
 export class Histogram {
   readonly bounds: readonly number[];
-  /** By bucket, not cumulative; the last one takes what exceeds all bounds. */
+  /** The count per bucket, not cumulative. The last bucket counts values that exceed all bounds. */
   readonly counts: Float64Array;
   sum = 0;
   count = 0;
@@ -19,7 +22,7 @@ export class Histogram {
     this.counts = new Float64Array(bounds.length + 1);
   }
 
-  /** `times`: so often the same value. */
+  /** Records `times` observations of `value`. */
   observe(value: number, times = 1): void {
     const { bounds, counts } = this;
     let bucket = 0;
@@ -30,7 +33,7 @@ export class Histogram {
   }
 }
 
-/** `count` bounds: start, start x factor, start x factor², ... */
+/** Returns `count` bucket bounds: start, start * factor, start * factor², and so on. */
 export function exponentialBounds(start: number, factor: number, count: number): readonly number[] {
   return Array.from({ length: count }, (_, at) => Number((start * factor ** at).toPrecision(12)));
 }

@@ -1,7 +1,10 @@
-// Reads the figures that are plotted out of a member's /metrics page, by the names that etcd and Portal share, and
-// makes rates and quantiles of two readings.
+// Parses the plotted metrics from a member's /metrics endpoint, and computes rates and quantiles
+// from two readings. It uses only metric names that etcd and Portal share.
 
-/** What one member did between two readings, by its metrics. Rates are per second; null where it did not tell. */
+/**
+ * A member's activity between two readings. Rates are per second. A field is null if the member did
+ * not report the metric.
+ */
 export interface MetricSample {
   readonly reads: number | null;
   readonly writes: number | null;
@@ -14,13 +17,13 @@ export interface MetricSample {
   readonly sentBytes: number | null;
   readonly dbBytes: number | null;
   readonly memoryBytes: number | null;
-  /** Cores. */
+  /** CPU usage, in cores. */
   readonly cpu: number | null;
   readonly keys: number | null;
   readonly watchers: number | null;
 }
 
-/** Of a member's /metrics/history: the minute that ended at `at`. */
+/** An entry of a member's /metrics/history. It covers the minute that ended at `at`. */
 export interface HistorySample extends MetricSample {
   readonly at: number;
 }
@@ -28,12 +31,15 @@ export interface HistorySample extends MetricSample {
 export const historyStepMs = 60_000;
 export const historySteps = 24 * 60;
 
-/** Upper bound in seconds -> how many were at most that long. */
+/**
+ * A cumulative histogram. It maps each upper bound, in seconds, to the number of observations at or
+ * below that bound.
+ */
 export type Buckets = ReadonlyMap<number, number>;
 
 export interface Reading {
   readonly atMs: number;
-  /** Sums over all labels. */
+  /** The value of each metric, summed over all labels. */
   readonly values: ReadonlyMap<string, number>;
   readonly reads: Buckets;
   readonly writes: Buckets;
@@ -56,7 +62,7 @@ const readTypes = new Set(["Range", "ReadonlyTxn"]);
 const writeTypes = new Set(["Put", "DeleteRange", "Txn"]);
 const sampleLine = /^([a-z_]+)(?:\{([^}]*)\})? (\S+)/;
 
-/** All that `readMetrics` looks at. */
+/** The metric families that `readMetrics` uses. */
 export const sampledFamilies = [...scalarMetrics, requestBuckets, fsyncBuckets].map((name) =>
   name.replace(/_bucket$/, ""),
 );
@@ -85,8 +91,8 @@ export function readMetrics(text: string, atMs: number): Reading {
 }
 
 /**
- * What happened between two readings of one member; after the first one, only what it has. A counter that went back is
- * of another process: null.
+ * Computes a sample from two readings of one member. Without `before`, only the gauges are set. The
+ * rate of a counter that decreased is null, because the process has restarted.
  */
 export function sampleBetween(before: Reading | undefined, now: Reading): MetricSample {
   const seconds = before ? (now.atMs - before.atMs) / 1000 : 0;
@@ -121,7 +127,10 @@ export function sampleBetween(before: Reading | undefined, now: Reading): Metric
   };
 }
 
-/** In seconds, by straight lines within buckets, as Prometheus does it; undefined when nothing happened. */
+/**
+ * Estimates a quantile, in seconds, by linear interpolation within a bucket, as Prometheus does.
+ * Returns undefined if there are no observations.
+ */
 export function quantile(buckets: Buckets, share: number): number | undefined {
   const total = buckets.get(Number.POSITIVE_INFINITY) ?? 0;
   if (total <= 0) return undefined;
@@ -157,7 +166,7 @@ function milliseconds(seconds: number | undefined): number | null {
   return seconds === undefined ? null : rounded(seconds * 1000);
 }
 
-/** Three digits are all that a plot shows. */
+/** Rounds to three significant digits, which is all that a plot shows. */
 function rounded(value: number): number {
   return Number(value.toPrecision(3));
 }

@@ -1,5 +1,6 @@
-// Rules for options that programs share between several takers, or read from their environment. What can not work is
-// refused as by OptionRules; a name that is merely unknown is a warning, once, and digits stand for their number.
+// Lenient validation for options that programs share between several libraries or read from
+// environment variables. Unusable values are rejected, as by OptionRules. An unknown name only
+// causes one warning, and a numeric string is converted to a number.
 
 import { Warnings } from "../log/warnings.ts";
 import { Status, StatusError } from "../status.ts";
@@ -13,18 +14,24 @@ import {
 
 type RawOptions = Readonly<Record<string, unknown>>;
 
-/** For a name that people know from elsewhere. A trap is refused: the program relies on something that would not happen. */
+/**
+ * Advice for an option name that users know from another library. If it is fatal, the options are
+ * rejected, because the program relies on behaviour that it would not get.
+ */
 export interface Advice {
   readonly text: string;
   isFatal(options: RawOptions): boolean;
 }
 
-/** Goes with the warning: the name may well be meant for another taker. */
+/**
+ * Returns advice that only adds text to the warning, because the option may be intended for another
+ * library.
+ */
 export function hint(text: string): Advice {
   return { text, isFatal: () => false };
 }
 
-/** A trap unless the option that does the job is there, too. */
+/** Returns advice that is fatal unless the equivalent option `name` is also set. */
 export function insteadOf(name: string, text = `give ${name}`): Advice {
   return { text, isFatal: (options) => options[name] === undefined };
 }
@@ -36,7 +43,10 @@ export interface LenientPolicy {
   readonly rejectsMisspellings?: boolean;
 }
 
-/** As a kind, they stand for options within options. */
+/**
+ * Validates and normalizes one type of options. An instance can also serve as the OptionKind of a
+ * nested options object.
+ */
 export class LenientRules<Options extends object> implements OptionKind {
   readonly wanted = "an object";
   readonly #rules: OptionRules<Options>;
@@ -58,10 +68,14 @@ export class LenientRules<Options extends object> implements OptionKind {
     this.#rules = new OptionRules(owner, kinds, Object.fromEntries(texts));
   }
 
-  /** The options to go by: the same object where nothing is amiss. Throws what `createError` makes. */
+  /**
+   * Returns the normalized options, which are the same object if they are already valid. Throws the
+   * result of `createError` if they are unusable.
+   */
   read<Read extends object = Options>(options: Read): Read {
     if (this.#rules.accepts(options)) return options;
-    // `ids.map(client.get)` gives the index, `isUrgent && { timeoutMs }` gives false.
+    // A number or a falsy value means no options. `ids.map(client.get)` passes an index, and
+    // `isUrgent && { timeoutMs }` may be false.
     if (typeof options === "number" || !options) return {} as Read;
     const isList = Symbol.iterator in Object(options);
     if (isList || !Kind.object.accepts(options) || Object.keys(options).length === 0)
@@ -82,7 +96,7 @@ export class LenientRules<Options extends object> implements OptionKind {
     return read as Read;
   }
 
-  /** Whether they can be used as they are. */
+  /** Returns true if the options are valid without normalization. */
   accepts(options: unknown): boolean {
     return this.#rules.accepts(options);
   }
@@ -108,7 +122,7 @@ export class LenientRules<Options extends object> implements OptionKind {
 
 const truthyValues: ReadonlySet<unknown> = new Set([1, "1", "true", "yes", "on"]);
 
-/** What JavaScript makes of `value` where `kind` is wanted, if its giver can have meant nothing else. */
+/** Converts `value` to the type that `kind` expects, if the caller's intent is unambiguous. */
 function coerce(value: unknown, kind: OptionKind): unknown {
   if (value === undefined || value === null || kind.isExact || kind.accepts(value)) return value;
   if (kind instanceof LenientRules && typeof value === "object") return kind.read(value);
@@ -116,6 +130,6 @@ function coerce(value: unknown, kind: OptionKind): unknown {
   const isNumeric = typeof value === "string" || typeof value === "bigint";
   const number = isNumeric ? Number(value) : Number.NaN;
   if (!Number.isNaN(number) && kind.accepts(number)) return number;
-  // `log: isVerbose && log` says that there is none.
+  // A falsy value, as from `log: isVerbose && log`, means that the option is not set.
   return value === false || value === "" || value === 0 ? undefined : value;
 }

@@ -1,29 +1,45 @@
-// Options as programs hand them over: each is known and of its kind, or it is refused by name. An option that is passed
-// over in silence is a time limit that never ends, or a delete of other keys than were meant.
+// Strict validation of the options that user code passes in. An option that is unknown or has the
+// wrong type is rejected by name. Ignoring it silently could disable a timeout or delete the wrong
+// keys.
 
 import { typeName, viewAsBytes } from "../encoding/to-bytes.ts";
 import { Status, StatusError } from "../status.ts";
 
 export interface OptionKind {
-  /** Goes on from "must be": "a number of milliseconds". */
+  /** Completes the phrase "must be" in an error message, for example "a number of milliseconds". */
   readonly wanted: string;
-  /** Lenient rules, too, take no other value for it, and none for its absence. */
+  /**
+   * If true, LenientRules does not coerce values of this kind and does not treat a falsy value as
+   * absent.
+   */
   readonly isExact?: boolean;
-  /** Not asked about undefined and null, which stand for an option that is not given. */
+  /**
+   * Returns true if the value is valid. It is not called for undefined or null, which mean that the
+   * option is absent.
+   */
   accepts(value: unknown): boolean;
 }
 
-/** A kind for every option of the type, so that the compiler keeps the two alike. Rules stand for options within options. */
+/**
+ * Maps every option of a type to its kind, so that the compiler keeps the type and its rules in
+ * sync. The kind of a nested options object is another set of rules.
+ */
 export type OptionKinds<Options> = { readonly [Name in keyof Options]-?: OptionKind };
 
-/** Made once for a type of options. A check costs one look-up for each option that is given, and makes no garbage. */
+/**
+ * Validates one type of options. Create it once per type. A check costs one lookup per option that
+ * is present, and allocates nothing.
+ */
 export class OptionRules<Options> implements OptionKind {
   readonly wanted = "an object";
   readonly #owner: string;
   readonly #kinds: ReadonlyMap<string, OptionKind>;
   readonly #advice: ReadonlyMap<string, string>;
 
-  /** `owner` goes on from "an option of". `advice` is for names that people know from elsewhere: "give timeoutMs". */
+  /**
+   * `owner` completes the phrase "an option of" in error messages. `advice` maps option names from
+   * other libraries to a remedy, such as "give timeoutMs".
+   */
   constructor(
     owner: string,
     kinds: OptionKinds<Options>,
@@ -34,14 +50,17 @@ export class OptionRules<Options> implements OptionKind {
     this.#advice = new Map(Object.entries(advice));
   }
 
-  /** Throws a StatusError INVALID_ARGUMENT. */
+  /** Throws a StatusError with INVALID_ARGUMENT if the options are invalid. */
   check(options: Options | undefined): void {
     const error = this.findError(options);
     if (error !== undefined)
       throw new StatusError(Status.INVALID_ARGUMENT, error, { notExecuted: true });
   }
 
-  /** What is wrong, if anything: for who throws errors of another class. */
+  /**
+   * Returns the message for the first problem, or undefined if the options are valid. Use it to
+   * throw another class of error.
+   */
   findError(options: unknown): string | undefined {
     if (options === undefined || options === null) return undefined;
     if (!isObject(options) || (!isPlain(options) && !this.#hasKnownOption(options))) {
@@ -51,7 +70,8 @@ export class OptionRules<Options> implements OptionKind {
       const value = options[name];
       if (value === undefined || value === null) continue;
       const kind = this.#kinds.get(name);
-      // An instance of a class, such as a call that is handed on for its signal, has fields of its own.
+      // Unknown fields are allowed on a class instance, such as a call object that is passed on for
+      // its signal.
       if (kind === undefined ? isPlain(options) : !kind.accepts(value))
         return this.#describe(name, value);
     }
@@ -85,13 +105,16 @@ export class OptionRules<Options> implements OptionKind {
   }
 }
 
-/** Without those that are null or undefined, so that defaults take their place. The same object where there are none. */
+/**
+ * Removes the options that are null or undefined, so that defaults apply. Returns the same object
+ * if there are none.
+ */
 export function withoutNullish<Options extends object>(
   options: Options | null | undefined,
 ): Options {
   for (const name in options) {
     if ((options[name as keyof Options] ?? undefined) !== undefined) continue;
-    // An instance would lose what its class gives it.
+    // Copying a class instance would lose its inherited members.
     if (!isPlain(options)) break;
     const given = { ...options };
     for (const one in given) if ((given[one] ?? undefined) === undefined) delete given[one];
@@ -100,22 +123,28 @@ export function withoutNullish<Options extends object>(
   return options ?? ({} as Options);
 }
 
-/** The usual kinds. Any other is written in place: `{ wanted, accepts }`. */
+/** The common kinds of option. Write any other kind inline as `{ wanted, accepts }`. */
 export const Kind = {
   boolean: kind("true or false", (value) => typeof value === "boolean"),
   text: kind("a string", (value) => typeof value === "string"),
-  /** A `false` that was passed over would make a call as somebody else. */
+  /**
+   * A credential. It is exact because ignoring a `false` would make the call under another
+   * identity.
+   */
   secret: { ...kind("a string", (value) => typeof value === "string"), isExact: true },
   number: kind("a number", isNumber),
   bigint: kind("a bigint", (value) => typeof value === "bigint"),
-  /** Infinity is one. */
+  /** A non-negative integer, or Infinity. */
   count: kind(
     "a whole number from 0",
     (value) => isNumber(value) && value >= 0 && Math.floor(value) === value,
   ),
-  /** Infinity is one. */
+  /** A non-negative number of milliseconds, or Infinity. */
   duration: kind("a number of milliseconds from 0", (value) => isNumber(value) && value >= 0),
-  /** What is left of a time may be less than nothing. */
+  /**
+   * A number of milliseconds. It may be negative, because callers pass the time that remains until
+   * a deadline.
+   */
   timeout: kind("a number of milliseconds", isNumber),
   bytes: kind(
     "a string or bytes",
@@ -123,12 +152,12 @@ export const Kind = {
   ),
   function: kind("a function", (value) => typeof value === "function"),
   object: kind("an object", isObject),
-  /** By its shape: test runners bring classes of their own. */
+  /** An AbortSignal, recognized by its shape because test runners substitute their own classes. */
   signal: kind(
     "an AbortSignal",
     (value) => isObject(value) && "aborted" in value && "addEventListener" in value,
   ),
-  /** For what is checked where it is used. */
+  /** Accepts anything, for options that are validated where they are used. */
   any: kind("anything", () => true),
   oneOf: (...choices: readonly unknown[]) =>
     kind(`one of ${choices.map((choice) => JSON.stringify(choice)).join(", ")}`, (value) =>
@@ -162,7 +191,7 @@ function isObject(value: unknown): value is Record<string, unknown> {
   );
 }
 
-/** Also when it was made in another realm. */
+/** Returns true for a plain object, including one from another realm. */
 function isPlain(value: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(value);
   return (
@@ -172,7 +201,10 @@ function isPlain(value: object): boolean {
   );
 }
 
-/** The one of `known` that differs from `name` only in letter case, dashes, unit or plural. */
+/**
+ * Returns the name in `known` that differs from `name` only in case, dashes, underscores, a unit
+ * suffix or a plural.
+ */
 export function suggestName(name: string, known: Iterable<string>): string | undefined {
   const stem = stemOf(name);
   return [...known].find((one) => stemOf(one) === stem);
@@ -182,7 +214,9 @@ function stemOf(name: string): string {
   return name.toLowerCase().replace(/[-_]|(ms|millis|seconds|bytes|s)$/g, "");
 }
 
-/** Never the text itself, which may be a password. */
+/**
+ * Describes a value for an error message. A string is never quoted, because it may be a password.
+ */
 function describeValue(value: unknown): string {
   if (value instanceof Promise) return "a Promise: is an await missing?";
   return typeof value === "number" ? String(value) : typeName(value);

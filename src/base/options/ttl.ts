@@ -1,6 +1,10 @@
-// Programs give every time in milliseconds; a lease lives whole seconds.
+// Converts TTL options. The API takes milliseconds, but the TTL of a lease is a whole number of
+// seconds.
 
-/** What to ask for as a lease's time to live: never less than was given. `ttlMs` counts before the deprecated name. */
+/**
+ * Returns the lease TTL to request, rounded up to whole seconds. `ttlMs` takes precedence over the
+ * deprecated `ttlSeconds`.
+ */
 export function leaseSecondsOf(
   options: { readonly ttlMs?: number | undefined; readonly ttlSeconds?: number | undefined },
   defaultSeconds: number,
@@ -10,8 +14,9 @@ export function leaseSecondsOf(
 }
 
 /**
- * A bare number in the place of `{ ttlMs }` is seconds to some libraries and milliseconds to others, so it is neither here. As an
- * option by a name that nobody knows it gets its warning.
+ * Turns a bare number that was passed instead of `{ ttlMs }` into an unknown option, so that it
+ * causes a warning. The number is not used as a TTL, because it means seconds in some libraries and
+ * milliseconds in others.
  */
 export function ttlOptions<Options extends object>(given: Options): Options {
   return typeof given === "number" ? ({ "a bare number": given } as Options) : given;

@@ -1,9 +1,13 @@
-// Names and keys as programs hand them over. An array or a Buffer has a length, too, and ends up among the texts of others.
+// Validates names and keys from user code. A length check alone would also pass an array or a
+// Buffer, which could then collide with another caller's string.
 
 import { typeName } from "../encoding/to-bytes.ts";
 import { Status, StatusError } from "../status.ts";
 
-/** Throws INVALID_ARGUMENT unless `text` is Unicode text of 1 to `maxCharacters`; `what` says what it is, as in "A key". */
+/**
+ * Throws INVALID_ARGUMENT unless `text` is a well-formed string of 1 to `maxCharacters` characters.
+ * `what` is the subject of the error message, such as "A key".
+ */
 export function validateText(what: string, text: unknown, maxCharacters: number): void {
   const isText = typeof text === "string";
   const length = isText ? text.length : 0;

@@ -1,7 +1,7 @@
-// How long a test waits for what must happen. Only a test that fails waits this long, so it is chosen for the busiest
-// machine, and is the same everywhere.
+// The common timeout for events that a test expects. Only a failing test waits this long, so it is
+// sized for the busiest machine.
 
 export const patienceMs = 120_000;
 
-/** For `vi.waitFor`; `expect.poll` has it already. */
+/** Options for `vi.waitFor`. `expect.poll` is already configured with the same timeout. */
 export const patience = { timeout: patienceMs, interval: 10 };

@@ -1,15 +1,18 @@
-// "host:port" as people and sockets write it, with IPv6 addresses in brackets. Which schemes may stand before it, which
-// port is meant when there is none, and the words of a refusal are the affair of who reads it.
+// Parses and formats "host:port" addresses, with IPv6 addresses in brackets. The caller decides
+// which schemes are allowed, what the default port is and how to word an error.
 
 export interface HostPort {
-  /** Without brackets; empty in ":2379". */
+  /** The host without brackets. It is empty in ":2379". */
   readonly host: string;
   readonly port: number;
 }
 
 const addressPattern = /^(?:\[([^[\]/\s]+)\]|([^:/?#@[\]\s]*))(?::(\d+))?$/;
 
-/** A text as the result says why it is no address. Without `defaultPort` the port must be there. Port 0 is one. */
+/**
+ * Returns the address, or a string that says why `text` is invalid. The port is required unless
+ * `defaultPort` is given. Port 0 is valid.
+ */
 export function parseAddress(text: string, defaultPort?: number): HostPort | string {
   const match = addressPattern.exec(text);
   const port = Number(match?.[3] ?? defaultPort);
@@ -18,7 +21,10 @@ export function parseAddress(text: string, defaultPort?: number): HostPort | str
   return { host: match[1] ?? match[2] ?? "", port };
 }
 
-/** The same for an address to connect to, which has a host and a port other than 0. */
+/**
+ * Like `parseAddress`, but for an address to connect to: the host must not be empty and the port
+ * must not be 0.
+ */
 export function parseRemoteAddress(text: string, defaultPort?: number): HostPort | string {
   const address = parseAddress(text, defaultPort);
   if (typeof address === "string") return address;
@@ -30,23 +36,32 @@ export function formatAddress(host: string, port: number): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** The host of "host", "host:port", "[host]" or "[host]:port". Any other text, such as a bare IPv6 address, as it is. */
+/**
+ * Returns the host of "host", "host:port", "[host]" or "[host]:port". Other text, such as a bare
+ * IPv6 address, is returned unchanged.
+ */
 export function hostOf(text: string): string {
   const match = addressPattern.exec(text);
   return match?.[1] ?? match?.[2] ?? text;
 }
 
-/** Not an IP address. Only a name may be asked for in a TLS handshake. */
+/**
+ * Returns true if `host` is a name rather than an IP address. Only names may be sent as the TLS
+ * server name (SNI).
+ */
 export function isHostName(host: string): boolean {
   return !/^[0-9.]*$|:/.test(host);
 }
 
-/** Whether to listen on `host` is to listen on every address of the machine. */
+/** Returns true if listening on `host` means listening on every address of the machine. */
 export function isWildcardHost(host: string): boolean {
   return host === "" || host === "0.0.0.0" || host === "::";
 }
 
-/** "http" and "a:1" of "HTTP://a:1"; the scheme is "" where there is none. After "unix:" the slashes may be left out. */
+/**
+ * Splits "HTTP://a:1" into "http" and "a:1". The scheme is "" if there is none. The slashes are
+ * optional after "unix:" and "unixs:".
+ */
 export function splitScheme(text: string): { readonly scheme: string; readonly rest: string } {
   const match = /^(?:([a-z][a-z0-9+.-]*):\/\/|(unixs?):)/i.exec(text);
   const scheme = (match?.[1] ?? match?.[2] ?? "").toLowerCase();

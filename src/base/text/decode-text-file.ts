@@ -1,11 +1,14 @@
-// Text files as editors and shells save them: UTF-8, UTF-16 or UTF-32, with a byte-order mark or without, with any line
-// ends. An old code page is never guessed: byte 0xE9 is é in Paris and й in Moscow, and a path with the wrong one is
-// another path.
+// Decodes text files as editors and shells save them: UTF-8, UTF-16 or UTF-32, with or without a
+// byte-order mark, and with any line endings. A legacy code page is never guessed. Byte 0xE9 is é
+// in Windows-1252 and й in Windows-1251, so a wrong guess could silently change a path.
 
 import { isUtf8 } from "node:buffer";
 import { Status, StatusError } from "../status.ts";
 
-/** Names the file, the line if one is to blame, and what to do. */
+/**
+ * A file that cannot be decoded. The message names the file, the line if it is known, and the
+ * remedy.
+ */
 export class EncodingError extends StatusError {
   override readonly name = "EncodingError";
 
@@ -14,14 +17,18 @@ export class EncodingError extends StatusError {
   }
 }
 
-/** The text without byte-order marks, its lines ended by "\n". `file` is for messages. Throws EncodingError. */
+/**
+ * Returns the text without byte-order marks and with "\n" line endings. `file` is used in error
+ * messages. Throws an EncodingError.
+ */
 export function decodeTextFile(bytes: Uint8Array, file: string): string {
   return parseTextFile(bytes, file, (text) => text);
 }
 
 /**
- * What `parse` makes of the text. Bytes of an old code page are let pass where `parse` drops them, as in comments; if one
- * is in a string of the result (arrays, objects, Maps), this throws EncodingError. `parse` is synchronous.
+ * Decodes the text and passes it to `parse`, which must be synchronous. Bytes that are not UTF-8
+ * are tolerated where `parse` discards them, as in comments. Throws an EncodingError if any of them
+ * ends up in a string of the result, which is searched through arrays, objects and Maps.
  */
 export function parseTextFile<T>(bytes: Uint8Array, file: string, parse: (text: string) => T): T {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
@@ -34,7 +41,8 @@ export function parseTextFile<T>(bytes: Uint8Array, file: string, parse: (text: 
   }
   if (wide !== undefined || isUtf8(buffer)) return parse(text);
 
-  // Each unreadable place carries its line through the parser.
+  // Replace each undecodable sequence with a marker that carries its line number through the
+  // parser.
   const marked = text
     .split("\n")
     .map((line, index) => line.replace(/\uFFFD+/g, `\uFFFD${index + 1}\uFFFD`))
@@ -52,7 +60,11 @@ export function parseTextFile<T>(bytes: Uint8Array, file: string, parse: (text: 
   return result;
 }
 
-/** Undefined unless it is UTF-16 or UTF-32. Without a mark the zeros of a first character in ASCII tell, as in YAML. */
+/**
+ * Decodes UTF-16 or UTF-32, and returns undefined for other encodings. Without a byte-order mark,
+ * the encoding is detected as in YAML, from the zero bytes of a first character that is assumed to
+ * be ASCII.
+ */
 function decodeWide(bytes: Buffer, file: string): string | undefined {
   const start = bytes.toString("hex", 0, 4);
   const width = /^(0000feff|fffe0000|000000..|..000000)/.test(start) ? 4 : 2;
@@ -74,7 +86,8 @@ function decodeWide(bytes: Buffer, file: string): string | undefined {
 }
 
 function markedLine(parsed: unknown): string | undefined {
-  // A Set visits what is added meanwhile, and once only: YAML's aliases can form circles.
+  // Iterating over a Set also visits the items that are added meanwhile, each only once. That
+  // matters because YAML aliases can form cycles.
   const values = new Set([parsed]);
   for (const value of values) {
     if (typeof value === "string") {

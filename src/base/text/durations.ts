@@ -1,5 +1,5 @@
-// Durations as Go writes them ("1h30m", "300ms", "1.5s"), which is how etcd's flags take them.
-// In memory a duration is a number of milliseconds, with a fraction where needed.
+// Parses and formats durations in Go's notation ("1h30m", "300ms", "1.5s"), which etcd's flags use.
+// In memory, a duration is a number of milliseconds and may be fractional.
 
 const unitMs: Readonly<Record<string, number>> = {
   ns: 1e-6,
@@ -12,7 +12,7 @@ const unitMs: Readonly<Record<string, number>> = {
   h: 3_600_000,
 };
 
-/** Milliseconds, or undefined when `text` is no duration. */
+/** Returns the duration in milliseconds, or undefined if `text` is not a duration. */
 export function parseDuration(text: string): number | undefined {
   const body = text.replace(/^[+-]/, "");
   if (body === "0") return 0;
@@ -23,7 +23,7 @@ export function parseDuration(text: string): number | undefined {
   return text.startsWith("-") ? -total : total;
 }
 
-/** As Go prints it: 90000 -> "1m30s", 0.25 -> "250µs". */
+/** Formats a duration as Go does: 90000 becomes "1m30s", and 0.25 becomes "250µs". */
 export function formatDuration(durationMs: number): string {
   const nanoseconds = Math.round(durationMs * 1e6);
   if (nanoseconds === 0) return "0s";

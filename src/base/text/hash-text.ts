@@ -1,6 +1,10 @@
-// A hash of texts that is the same in every process and on every machine: for sharing keys out, never for secrets.
+// A string hash that is the same in every process and on every machine. It is meant for
+// distributing keys and is not cryptographic.
 
-/** 32 bits: FNV-1a over UTF-16 units, mixed once more, as alone it puts similar texts next to each other. */
+/**
+ * Returns a 32-bit FNV-1a hash of the UTF-16 code units. A final mixing step is needed because
+ * FNV-1a alone gives similar strings nearby hashes.
+ */
 export function hashText(text: string): number {
   let hash = 0x811c_9dc5;
   for (let i = 0; i < text.length; i++) {
@@ -9,7 +13,7 @@ export function hashText(text: string): number {
   return mixBits(hash);
 }
 
-/** Each bit of the result depends on all of `bits` (the end of MurmurHash3). */
+/** Applies the finalizer of MurmurHash3, so that each output bit depends on all input bits. */
 export function mixBits(bits: number): number {
   let mixed = Math.imul(bits ^ (bits >>> 16), 0x85eb_ca6b);
   mixed = Math.imul(mixed ^ (mixed >>> 13), 0xc2b2_ae35);

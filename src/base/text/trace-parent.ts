@@ -1,4 +1,5 @@
-// The `traceparent` header of W3C Trace Context: which trace a call belongs to, and which span it comes from.
+// Parses and formats the `traceparent` header of W3C Trace Context, which identifies a call's trace
+// and parent span.
 
 export interface TraceParent {
   /** 32 hexadecimal digits. */
@@ -10,7 +11,7 @@ export interface TraceParent {
 
 const headerPattern = /^([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/;
 
-/** Undefined when the header is missing or can not be read. */
+/** Returns undefined if the header is missing or invalid. */
 export function parseTraceParent(text: string | undefined): TraceParent | undefined {
   const parts = text === undefined ? null : headerPattern.exec(text);
   if (parts === null) return undefined;
