@@ -1,4 +1,4 @@
-// What one member says of a disk that is full or fails, and that it takes it back without anybody's help.
+// Tests how a member reports a full or failing disk, and that the report clears automatically.
 
 import { constants } from "node:os";
 import { expect, onTestFinished, test } from "vitest";

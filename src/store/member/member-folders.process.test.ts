@@ -1,4 +1,5 @@
-// A member of format 1 in another container, stood in for by a program that holds the lock that LMDB holds.
+// Tests the detection of a format 1 member in another container. A helper process stands in for it
+// by holding LMDB's lock.
 import { execFile, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
@@ -12,7 +13,7 @@ import { Portal } from "../../portal.ts";
 const portal = fileURLToPath(new URL("../../../bin/portal", import.meta.url));
 const container = ["-rnpf", "--kill-child", "--mount-proc"];
 const canRun = spawnSync("unshare", [...container, "perl", "-e", "1"]).status === 0;
-/** F_SETLK, a read lock. */
+/** Perl program that takes a read lock with fcntl(F_SETLK). */
 const holdLock = `$| = 1; open(F, "+>", $ARGV[0]); $lock = pack("x32"); fcntl(F, 6, $lock) or die; print "held"; <STDIN>`;
 
 test.runIf(canRun)("the data of an older member that still runs are left alone", async () => {

@@ -1,5 +1,5 @@
-// What a member is opened with: its settings, and the world that it lives in. Whoever opens one (the
-// server, a test, the simulator) decides what disk, clock and network it sees.
+// The options and dependencies of `openMember`. The caller (the server, a test or the simulator)
+// supplies the member's disk, clock and network.
 
 import type { Logger } from "../../base/log/logger.ts";
 import type { Random } from "../../base/random.ts";
@@ -16,30 +16,41 @@ import type { ReplicaOptions } from "./replica-options.ts";
 export interface MemberOptions
   extends Omit<ReplicaOptions, "clusterId" | "memberId">,
     Omit<BootstrapOptions, "version"> {
-  /** undefined keeps everything in memory. */
+  /** The data directory, or undefined to keep everything in memory. */
   readonly dataDir: string | undefined;
-  /** What is left of a lost cluster goes on as one member. */
+  /** Restarts a surviving member as a single-member cluster. */
   readonly forceNewCluster: boolean;
-  /** Ask whether an election could be won before beginning a new term. */
+  /**
+   * Runs a pre-vote before each election, so that a member that cannot win does not raise the term.
+   */
   readonly preVote: boolean;
-  /** Linearizable reads trust the leader's clock instead of asking a quorum; absent: they ask. */
+  /**
+   * Serves linearizable reads under a leader lease, which relies on clocks, instead of asking a
+   * quorum. Defaults to false.
+   */
   readonly readsByLease?: boolean;
   readonly leaseCheckpointIntervalMs: number;
-  /** As in StoreOptions. */
+  /** Number of keys that a long command processes in one step. See StoreOptions. */
   readonly stepKeys?: number | undefined;
-  /** As in StoreOptions. The default is the size of this process's heap. */
+  /**
+   * The heap size from which the store derives its memory limits. Defaults to this process's heap
+   * limit.
+   */
   readonly heapBytes?: number | undefined;
-  /** Give free space back at the start when it is at least this; 0 or absent: never. */
+  /** Defragments at startup if at least this many bytes can be freed. Disabled if 0 or absent. */
   readonly bootstrapDefragBytes?: number;
-  /** Where the log lies; in the data directory when absent. */
+  /** The WAL directory. Defaults to <dataDir>/member/wal. */
   readonly walDir?: string | undefined;
-  /** Bytes of one log file; the log's own default when absent. */
+  /** Size of one WAL segment in bytes. Defaults to the WAL's own default. */
   readonly walSegmentBytes?: number;
-  /** Log files that stay although nothing needs them; the log's own default when absent, 0: all. */
+  /**
+   * Number of WAL segments to retain even if they are no longer needed, or 0 to retain all.
+   * Defaults to the WAL's own default.
+   */
   readonly maxWals?: number;
 }
 
-/** What a transport is told of the member that it works for. */
+/** The ids that a transport needs to identify its member to peers. */
 export interface TransportFacts {
   readonly memberId: bigint;
   readonly clusterId: bigint;
@@ -47,29 +58,41 @@ export interface TransportFacts {
 
 export interface MemberDependencies {
   readonly clock: Clock;
-  /** Time since the machine was started, by which leases go on over a restart; that of `clock` when absent. */
+  /**
+   * Returns the time since the machine booted, which preserves lease deadlines across a restart.
+   * Defaults to `clock.now`.
+   */
   readonly uptimeMs?: () => number;
-  /** Where the log lies. */
+  /** The file system for the WAL and the snapshot files. */
   readonly disk: Disk;
-  /** Databases, by path; sorted files on the system's disk when absent. */
+  /** Opens databases by path. Defaults to the LSM tree on the real file system. */
   readonly databases?: DatabaseFiles;
-  /** Keeps other members out of a data directory; a lock among the machine's processes when absent. */
+  /** Locks a directory against other members. Defaults to an inter-process lock on this machine. */
   readonly lockFolder?: (dataDir: string, memberFolder: string) => Promise<DirectoryLock>;
-  /** Called when the folders are locked and nothing in them is read yet; the member does not open when it rejects. */
+  /**
+   * Called after the directories are locked and before anything in them is read. If it rejects, the
+   * member does not open.
+   */
   readonly beforeOpening?: () => Promise<void>;
-  /** How it reaches other members; absent for a member that has none. */
+  /** Creates the transport to the other members. Omit it for a member without peers. */
   readonly createTransport?: (facts: TransportFacts) => Transport;
   readonly peerClient?: PeerClient;
-  /** An address of the host with this name; rejects when there is none. */
+  /** Resolves a host name to one address. Rejects if the name cannot be resolved. */
   readonly lookUpHost?: (name: string) => Promise<string>;
-  /** Asks elsewhere who founds the cluster together with this member; absent: `initialCluster` names them. */
+  /** Gets the initial members from a discovery service. Without it, `initialCluster` lists them. */
   readonly discover?: Discover;
-  /** Draws election timeouts; seeded by the member's id and the time when absent. */
+  /**
+   * The source of randomness for election timeouts. By default it is seeded from the member id and
+   * the time.
+   */
   readonly random?: Random;
-  /** Gets a line for what the member does by itself: compaction, letting go of the log. */
+  /** Logs the member's background work, such as compactions and WAL releases. */
   readonly logger?: Logger;
-  /** Looks at what a member that goes on has on its disk, before it takes part; it does not when this rejects. */
+  /**
+   * Checks a restarted member's data before it takes part in Raft. If it rejects, the member does
+   * not start.
+   */
   readonly checkData?: (replica: MemberReplica) => Promise<void>;
-  /** Gets a line for elections and other rare turns of the core. */
+  /** Receives a log line for each election and other rare event in the Raft core. */
   readonly trace?: (line: string) => void;
 }

@@ -1,6 +1,9 @@
-// Opens a member's data directory, or makes a new one, and puts the parts of a running member together.
-// Layout: <dataDir>/member/wal (the log, etcd's format), <dataDir>/member/db and tables (the database),
-// <dataDir>/member/snap (snapshots in transit, and the placeholder for etcd's database).
+// Opens or creates a member's data directory and wires up the components of a running member. The
+// layout under <dataDir>/member is:
+//
+// - `wal/` holds the WAL, in etcd's format.
+// - `db` and `tables/` hold the database's manifest and SSTables.
+// - `snap/` holds snapshots in transit and the placeholder for etcd's database.
 
 import { join } from "node:path";
 import { silentLogger } from "../../base/log/logger.ts";
@@ -29,18 +32,18 @@ import type { SnapshotFiles } from "./snapshot/snapshot-files.ts";
 
 export type { MemberDependencies, MemberOptions, TransportFacts } from "./member-options.ts";
 
-/** A running member and what must be let go of after it is closed. */
+/** A running member, together with the store and the lock that `close` releases. */
 export interface OpenedMember {
   readonly replica: MemberReplica;
   /**
-   * To be called when the member serves: data that it found as an etcd's are its own from now on. When it is closed
-   * without, etcd can go on with them.
+   * Completes the takeover of an etcd data directory. Call it once the member serves. If the member
+   * closes before that, etcd can still use the directory.
    */
   keepData(): Promise<void>;
   close(): Promise<void>;
 }
 
-/** Entries that wait for a quorum may take this much beside what was just appended. */
+/** Maximum size of the entries in one append message, and of the committed entries in one Ready. */
 const maxMessageBytes = 1024 * 1024;
 const maxInflightMessages = 128;
 /**
@@ -49,7 +52,10 @@ const maxInflightMessages = 128;
  */
 const maxInflightBytes = 32 * 1024 * 1024;
 
-/** Opens the member and replays its log; it takes requests then, and is ready once it is published. */
+/**
+ * Opens and starts a member. It accepts requests once this resolves, and reports ready after
+ * `publish`.
+ */
 export async function openMember(
   options: MemberOptions,
   dependencies: MemberDependencies,
@@ -102,7 +108,10 @@ async function openLocked(
   return { replica: opened, keepData: async () => state.takeover?.finish(), close };
 }
 
-/** Never rejects, because a member must be able to start on a full disk. The next start tries again. */
+/**
+ * Writes the placeholder at member/snap/db. Never rejects, because a member must be able to start
+ * on a full disk. The next start tries again.
+ */
 async function markAsHavingData(
   { dataDir }: MemberOptions,
   { disk, logger }: MemberDependencies,
@@ -180,7 +189,8 @@ function buildReplica(
       logger: dependencies.logger ?? silentLogger,
     },
   );
-  // Only a promise: the file is written when it is asked for, and may then be of a later entry.
+  // The core gets only metadata. The file is written when the snapshot is sent, and may then be at
+  // a later index.
   storage.snapshotSource = () => {
     const { appliedTerm: term, confState } = stateMachine;
     const metadata = { index: replica.appliedIndex, term, confState };
@@ -215,7 +225,7 @@ function openCatchUps(
   return catchUps;
 }
 
-/** How this member's state goes out and another's comes in. */
+/** Creates the object that writes and installs this member's snapshot files. */
 function snapshotFiles(
   { dataDir }: MemberOptions,
   { clock, disk }: MemberDependencies,

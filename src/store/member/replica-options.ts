@@ -1,4 +1,4 @@
-// What a replica is made of: its limits, the opened parts that it drives, and what it says of itself.
+// The options and dependencies of a MemberReplica.
 
 import type { Logger } from "../../base/log/logger.ts";
 import type { Clock } from "../../io/time/clock.ts";
@@ -23,44 +23,62 @@ import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
 export interface ReplicaOptions extends ApplierOptions {
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** Bytes of one encoded request, beyond which it is refused. */
+  /** Maximum size of one encoded request, in bytes. */
   readonly maxRequestBytes: number;
-  /** Proposals under way, in items and bytes; beyond them new ones are refused. */
+  /**
+   * Maximum number of pending proposals. `maxPendingBytes` limits their total size. Further
+   * proposals are rejected.
+   */
   readonly maxPendingProposals: number;
   readonly maxPendingBytes: number;
-  /** A proposal without an outcome for this long is answered with a timeout (it may still be applied). */
+  /**
+   * A request without a result after this long fails with a timeout. A proposal that timed out may
+   * still be applied.
+   */
   readonly requestTimeoutMs: number;
   readonly quotaBytes: number;
-  /** How often it is looked whether a flush is due; from how many changes on it is due at once. */
+  /**
+   * Interval between checks for a due flush. Reaching `flushChanges` or `flushBytes` makes a flush
+   * due immediately.
+   */
   readonly flushIntervalMs: number;
   readonly flushChanges: number;
-  /** How long a few changes may wait for more. */
+  /** Minimum time between flushes while the unflushed changes are below those thresholds. */
   readonly flushDelayMs: number;
   readonly flushBytes: number;
-  /** Entries between two notes in the log that the store holds what came before. */
+  /** Number of applied entries between two snapshot records in the WAL. */
   readonly snapshotCount: number;
-  /** Between steps of a compaction, and the versions that one takes out (a bound of the store's own when absent). */
+  /**
+   * Pause between compaction batches. `compactionBatchLimit` is the number of versions that one
+   * batch removes, and defaults to the store's own limit.
+   */
   readonly compactionSleepMs: number;
   readonly compactionBatchLimit?: number;
-  /** The core's clock: one tick, and the least time without a leader before an election. */
+  /** Interval between Raft ticks. A leader sends a heartbeat on every tick. */
   readonly heartbeatMs: number;
-  /** Begin the first election sooner when others are connected. */
+  /** Starts the first election early once peers are connected. */
   readonly initialElectionTickAdvance?: boolean;
   readonly electionTimeoutMs: number;
-  /** Refuse changes of members that would lose the quorum. */
+  /** Rejects membership changes that could cost the cluster its quorum. */
   readonly strictReconfigCheck: boolean;
   readonly maxLearners: number;
-  /** How much of the applied log stays in memory for members that are behind. */
+  /**
+   * Number of applied entries that stay in memory for lagging followers. `keptBytes` limits their
+   * size.
+   */
   readonly snapshotCatchupEntries: number;
   readonly keptBytes: number;
 }
 
-/** The opened parts that a replica drives. It owns them from then on and closes them. */
+/**
+ * The opened components that a replica runs. The replica closes the transport, the snapshot
+ * exchange and the log.
+ */
 export interface ReplicaDependencies {
   readonly clock: Clock;
   readonly raw: RawNode;
   readonly storage: LogStorage;
-  /** As the log has it. */
+  /** The hard state that was recovered from the WAL. */
   readonly hardState: HardState;
   readonly transport: Transport;
   readonly calls: PeerCalls;
@@ -75,11 +93,11 @@ export interface ReplicaDependencies {
   readonly membership: Membership;
   readonly stateMachine: StateMachine;
   readonly metrics: MemberMetrics;
-  /** Gets a line for what the member does by itself. */
+  /** Logs the member's background work. */
   readonly logger: Logger;
 }
 
-/** What a member says of itself. */
+/** The attributes that a member publishes to the cluster. */
 export interface MemberAttributes {
   readonly name: string;
   readonly clientUrls: readonly string[];

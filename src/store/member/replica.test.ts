@@ -1,4 +1,5 @@
-// One member on a disk that misbehaves on request: what is durable, what is answered, what survives.
+// Tests a single member on a disk with injected faults: what is durable, what is acknowledged and
+// what survives a crash.
 
 import { afterEach, describe, expect, it } from "vitest";
 import { Status } from "../../base/status.ts";
@@ -32,7 +33,7 @@ async function openWorld(options: Partial<MemberOptions> = {}): Promise<MemberWo
   return world;
 }
 
-/** Counts the durable writes of the log, and can hold them back. */
+/** Counts the writes to the WAL. */
 function watchLog(world: MemberWorld) {
   const seen = { writes: 0 };
   world.disk.fault = (operation, path) => {
@@ -88,7 +89,7 @@ describe("the log", () => {
       proposeAll(world, outcomes, [putCommand(`k${round}`, "x".repeat(round * 40))]);
       await turns(round % 4);
     }
-    // Not one turn more: whatever is acknowledged now must be there.
+    // Crash immediately. Everything that is acknowledged by now must survive.
     await world.reopen();
     for (const ticket of acknowledged) expect(world.get(`k${ticket}`)).toBeDefined();
     expect(acknowledged.size).toBeGreaterThan(5);
@@ -162,7 +163,8 @@ describe("a restart", () => {
     for (let i = 0; i < 20; i++) await world.put(`k${i}`, "x".repeat(500));
     await world.crash();
     world.database.commitError = undefined;
-    // The power goes as soon as the flush of what was replayed is noted in the log.
+    // Cut the power at each successive write, including just after the WAL records the replay's
+    // flush.
     for (let life = 0; life < 8; life++) {
       world.disk.writesUntilCrash = life;
       await world.open().catch(() => undefined);
@@ -191,7 +193,7 @@ describe("a full disk", () => {
     const world = await openWorld();
     await world.put("before", "1");
     const outcomes = new Outcomes();
-    // What is laid ahead of the log may still be written; a batch beyond it finds no room.
+    // The WAL's preallocated space is still writable, but a larger batch does not fit.
     world.disk.capacityBytes = usedBytes(world);
     proposeAll(world, outcomes, [
       putCommand("lost1", "1"),
@@ -297,7 +299,7 @@ describe("a failed disk", () => {
     expect([...waiting.byTicket.values()]).toEqual([timeout]);
     world.resume();
     await turns(20);
-    // The one under way came through after all; the one that had not begun never does.
+    // The write that was in flight is applied after all. The queued one is never applied.
     expect(world.get("a")).toBe("1");
     expect(world.get("b")).toBeUndefined();
     expect(world.replica.pendingProposals).toBe(0);

@@ -1,5 +1,5 @@
-// What users may do is decided when a command is applied: by the user that its header names, at that entry of the
-// log. And the commands that change users and roles, with etcd's answers.
+// Tests that permissions are checked at apply time, for the user in the command's header. Also
+// tests that the user and role commands answer as etcd does.
 
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { StatusError } from "../../../base/status.ts";
@@ -88,7 +88,7 @@ const commands = {
   txn: (request: object) => command(CommandField.txn, rpc.TxnRequest, request),
 };
 
-/** A user with the revision of now. */
+/** Returns a principal for `user` at the current auth revision. */
 function as(user: string): AuthInfo {
   return new AuthInfo(user, world.replica.auth.revision);
 }
@@ -97,7 +97,7 @@ function run(command: Command, asker?: AuthInfo): Promise<Uint8Array> {
   return world.replica.proposeAsync(...command, asker);
 }
 
-/** "ok", or the name of the error that it was refused with. */
+/** Runs a command and returns "ok" or the name of its error. */
 async function outcome(command: Command, asker?: AuthInfo): Promise<string> {
   try {
     await run(command, asker);
@@ -113,7 +113,10 @@ async function outcome(command: Command, asker?: AuthInfo): Promise<string> {
 
 const denied: EtcdErrorName = "permissionDenied";
 
-/** root may do everything; ada reads [a, c), writes w, reads and writes from x on. */
+/**
+ * Enables auth with two users. root may do everything. ada may read [a, c), write w, and read and
+ * write all keys from x on.
+ */
 async function enable(): Promise<void> {
   await run(commands.userAdd("root"));
   await run(commands.grantRole("root", "root"));
@@ -289,7 +292,7 @@ describe("users and roles", () => {
       expect(await outcome(one, as("eve"))).toBe("userNotFound");
       expect(await outcome(one, as("ada"))).toBe(denied);
     }
-    // Old revisions do not matter here.
+    // Admin commands do not check the auth revision.
     const outcomes = [];
     for (const one of admin) outcomes.push(await outcome(one, new AuthInfo("root", 1)));
     expect(outcomes).toEqual([
@@ -365,7 +368,7 @@ describe("authenticate", () => {
     const reply = rpc.AuthenticateResponse.decode(await run(commands.authenticate("ada", "abc")));
     const token = `abc.${world.replica.appliedIndex - 1}`;
     expect(reply).toEqual({ header: world.replica.header(), token });
-    // Other kinds of tokens are none of the log's concern.
+    // Other token types, such as JWT, are not created through the log.
     const other = rpc.AuthenticateResponse.decode(await run(commands.authenticate("ada", "")));
     expect(other.token).toBe("");
     expect(told).toEqual([`ada ${token}`]);
@@ -390,7 +393,7 @@ describe("durability", () => {
     await run(commands.userDelete("ada"), as("root"));
     await run(commands.disable(), as("root"));
     before = state();
-    // Flushed this time: nothing of it is replayed.
+    // Let the store flush this time, so that nothing is replayed.
     await world.pass(3000);
     await world.reopen();
     expect(state()).toEqual(before);
@@ -400,7 +403,7 @@ describe("durability", () => {
 test("headers of etcd's, in whatever form, name the user", async () => {
   await enable();
   const { headerBytes } = as("ada");
-  // The fields the other way round, as no etcd writes them.
+  // Swap the two header fields, an order that etcd never writes.
   const swapped = Buffer.concat([headerBytes.subarray(5), headerBytes.subarray(0, 5)]);
   const asker = { ...as("ada"), headerBytes: swapped } as AuthInfo;
   expect(await outcome(putCommand("w", "1"), asker)).toBe("ok");

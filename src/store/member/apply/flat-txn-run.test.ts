@@ -7,7 +7,7 @@ import { CommandField } from "../replica-types.ts";
 import { MemberWorld } from "../testing/member-world.ts";
 import { TxnRun } from "./txn.ts";
 
-/** As the API lets them into the log. */
+/** Returns a random transaction that passes the API's validation. */
 function checkedTxn(random: Random): Buffer {
   const bytes = anyTxn(random);
   try {
@@ -17,7 +17,7 @@ function checkedTxn(random: Random): Buffer {
   }
 }
 
-/** What a member says to 1,500 transactions, and holds after them. */
+/** Applies 1,500 random transactions and returns the replies and the final state. */
 async function play(seed: number, stepKeys: number) {
   const world = new MemberWorld(1, { stepKeys });
   await world.open();
@@ -39,7 +39,7 @@ async function play(seed: number, stepKeys: number) {
 }
 
 test.each([1, 2, 3])("flat transactions do what decoded ones do (seed %d)", async (seed) => {
-  // With steps of one key, only an empty transaction is run at once.
+  // With a step size of one key, only empty transactions take the fast path.
   const [slow, quick] = [await play(seed, 1), await play(seed, 512)];
   expect(quick.state).toEqual(slow.state);
   expect(slow.decoded - quick.decoded).toBeGreaterThan(400);

@@ -15,7 +15,7 @@ const putOf = (key: string) => ({
 });
 const rangeOf = (value: object) => ({ request: { $case: "requestRange" as const, value } });
 
-/** Lets time pass until `work` has settled. */
+/** Advances the clock until `work` has settled. */
 async function passUntil<Result>(world: MemberWorld, work: Promise<Result>): Promise<Result> {
   let isSettled = false;
   const settle = () => {
@@ -26,7 +26,7 @@ async function passUntil<Result>(world: MemberWorld, work: Promise<Result>): Pro
   return work;
 }
 
-/** A member with 50 keys under each of the prefixes "0/" to "39/", all of them flushed. */
+/** Opens a member with 50 flushed keys under each of the prefixes "0/" to "39/". */
 async function filled(heapBytes: number): Promise<MemberWorld> {
   const world = new MemberWorld(1, {
     heapBytes,
@@ -52,7 +52,9 @@ function deleteOf(prefix: number): Command {
   return [CommandField.deleteRange, DeleteRangeRequest.encode(request).finish()];
 }
 
-/** Returns a function that reports the most unflushed bytes that any command found when it began. */
+/**
+ * Returns a function that reports the largest unflushed size that any command saw when it began.
+ */
 function trackBacklog(): () => number {
   let mostBytes = 0;
   const { begin } = Store.prototype;

@@ -1,5 +1,5 @@
-// What commands do once they are applied: transactions, leases, alarms, compaction, and requests that no
-// client should send.
+// Tests the effects of applied commands: transactions, leases, alarms, compaction and malformed
+// requests.
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { runSteps } from "../../../base/async/steps.ts";
@@ -86,9 +86,9 @@ it("an operation of no kind in the log is refused, and the member goes on", asyn
 describe("compares", () => {
   beforeEach(async () => {
     await world.grant(9n, 60);
-    await world.put("a", "1"); // revision 2
-    await world.put("b", "2", { lease: 9n }); // 3
-    await world.put("b", "3", { lease: 9n }); // 4
+    await world.put("a", "1"); // Revision 2.
+    await world.put("b", "2", { lease: 9n }); // Revision 3.
+    await world.put("b", "3", { lease: 9n }); // Revision 4.
   });
 
   it("know every target and result", async () => {

@@ -1,4 +1,4 @@
-// The leader's process has ended: who campaigns when, and who does not.
+// Tests which members campaign, and when, after the leader's process has exited.
 
 import { expect, it } from "vitest";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";

@@ -1,4 +1,4 @@
-// Members in the middle of entry 11, which is committed: when may a read be served without it?
+// Tests when a read may be served while the members are still applying committed entry 11.
 
 import { expect, test } from "vitest";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";

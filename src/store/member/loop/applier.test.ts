@@ -1,4 +1,5 @@
-// A member in the middle of a long command: what others see, and what a crash, a stop or a full disk does to it.
+// Tests a member in the middle of a long command: what readers see, and the effects of a crash, a
+// shutdown or a full disk.
 
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { bytes, MemberWorld, turns } from "../testing/member-world.ts";

@@ -7,7 +7,10 @@ import { CatchUps } from "./catch-ups.ts";
 const gibibyte = 2 ** 30;
 const none = Number.POSITIVE_INFINITY;
 
-/** Follower 3 is being sent a snapshot of entry 100 and of 1 GiB. The leader has committed 1,000 entries. */
+/**
+ * Sets up a leader with 1,000 committed entries that is sending follower 3 a 1 GiB snapshot at
+ * index 100.
+ */
 function createWorld() {
   const clock = new ManualClock();
   const follower = { id: 3n, match: 0, state: "snapshot", recentActive: true };
@@ -38,7 +41,7 @@ function createWorld() {
     freeBytes: async () => wal.freeBytes,
   });
   catchUps.begin(3n, 100);
-  /** Returns the retained index after this time. */
+  /** Advances the clock, ticks once and returns the retained index. */
   const after = async (seconds: number) => {
     clock.advance(seconds * 1000);
     catchUps.tick();

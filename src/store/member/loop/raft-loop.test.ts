@@ -1,4 +1,5 @@
-// What the core or a handler finds impossible ends the member and is told once; it never reaches the process.
+// Tests the Raft loop's error handling and backpressure. An exception from the core fails the
+// member once and does not crash the process.
 
 import { afterEach, expect, it, vi } from "vitest";
 import { Random } from "../../../base/random.ts";

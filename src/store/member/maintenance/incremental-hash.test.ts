@@ -1,4 +1,5 @@
-// A hash that is taken in steps is the one that would have been taken at once, whatever happens between the steps.
+// Tests that an incremental hash equals the hash computed in one step, regardless of what happens
+// between the steps.
 
 import fc from "fast-check";
 import { expect, test } from "vitest";

@@ -1,4 +1,5 @@
-// The WAL is bounded in bytes although far fewer entries are written than --snapshot-count.
+// Tests that the WAL is bounded in bytes even when far fewer entries than --snapshot-count are
+// written.
 
 import { expect, onTestFinished, test } from "vitest";
 import { silentLogger } from "../../../base/log/logger.ts";
@@ -13,7 +14,7 @@ import { LogTakenOver } from "../snapshot/adopt-etcd-data.ts";
 import { bytes, MemberWorld } from "../testing/member-world.ts";
 import { LogRelease } from "./log-release.ts";
 
-/** Two of them fill a segment. */
+/** Two of these values fill a WAL segment. */
 const value = "v".repeat(40_000);
 
 async function openWorld(options: Partial<MemberOptions>): Promise<MemberWorld> {

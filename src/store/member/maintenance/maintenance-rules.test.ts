@@ -1,4 +1,4 @@
-// The rules of upkeep: when to compact, who is corrupt, when to take an alarm back. Time and numbers are given.
+// Tests the pure maintenance rules for auto-compaction, corruption checks and auto-disarm.
 
 import { expect, test } from "vitest";
 import { silentLogger } from "../../../base/log/logger.ts";
@@ -11,7 +11,10 @@ import { judgeCompaction, judgePeriodic, type PeerHash } from "./corruption-rule
 const minute = 60_000;
 const hour = 60 * minute;
 
-/** Revisions grow by one a minute; what was compacted, and at which minute. */
+/**
+ * Runs a policy while the revision grows by one per minute. Returns the minute and revision of each
+ * compaction.
+ */
 function compactions(mode: "periodic" | "revision", retention: number, minutes: number) {
   let nowMs = 0;
   const rule = autoCompaction({ mode, retention }, nowMs);
@@ -121,7 +124,7 @@ test("comparing everything reports the first who can not be right", () => {
     2n,
     3n,
   ]);
-  // Another state is not comparable.
+  // Hashes at different compact revisions are not comparable.
   expect(judge([peer(2n, { hash: 2, compactRevision: 4 })])).toEqual([]);
   expect(judge([], { ...own, hash: 2 })).toEqual([1n]);
   expect(judge([], { ...own, hash: 2, revision: 10 })).toEqual([]);
@@ -140,7 +143,7 @@ test("of a compaction, what a majority noted is right; without one nobody can sa
     hasQuorum: false,
   });
   expect(judge(peer(2n, { hash: 2 }))).toMatchObject({ corrupt: [0n] });
-  // One of five differs and one does not answer: three are a majority.
+  // One of five members differs and one does not answer. The other three are a majority.
   expect(judge(peer(2n, {}), peer(3n, {}), peer(4n, { hash: 2 }), peer(5n))).toMatchObject({
     corrupt: [4n],
     hasQuorum: true,

@@ -34,7 +34,7 @@ async function underLoad(windowBytes: number, valueBytes: number, writers: numbe
     void (async () => {
       for (let round = 0; round < 12; round++) {
         await world.put(`k${writer}`, value);
-        // The round trip to the client.
+        // Simulate the round trip to the client.
         await turns(2);
       }
       running--;
@@ -44,7 +44,7 @@ async function underLoad(windowBytes: number, valueBytes: number, writers: numbe
     await turns(1);
     unsentBytes = Math.max(0, unsentBytes - windowBytes);
     if (unsentBytes < windowBytes) watcher.resume();
-    // Housekeeping's pause between live deliveries needs time to pass.
+    // The pause between live deliveries ends only if the clock advances.
     world.clock.advance(0.05);
   }
   return { turns: elapsed, roundsBehind: (store.currentRevision - seen) / writers };
@@ -65,7 +65,7 @@ test("a stalled watcher costs the writers no turns", async () => {
   expect((await underLoad(0, 3000, 50)).turns).toBeLessThanOrEqual(unlimited.turns + 2);
 });
 
-/** A watcher that starts 500 steps of history behind. Each step takes 0.1 ms. */
+/** Creates a watcher that is 500 steps of history behind. Each step takes 0.1 ms. */
 function farBehind() {
   const [history, clock, sink] = [new ArrayHistory(), new ManualClock(), new RecordingSink()];
   for (let i = 0; i < 500; i++) history.put("k", "v".repeat(1000));

@@ -183,7 +183,7 @@ test("what is left of a cluster goes on alone: the tail is dropped, the others a
     hardState: { term: 5, vote: 1n, commit: 9 },
     entries: [entry(11, { type: ConfChangeKind.addNode, nodeId: 4n }), entry(12)],
   });
-  // The commit was not written, but what was applied had one.
+  // The persisted commit index is behind, but the applied entries count as committed.
   expect([forced.dropped, forced.entries.length, forced.hardState.commit]).toEqual([2, 2, 12]);
   expect(forced.added.map((one) => [one.index, one.term])).toEqual([
     [11, 5],

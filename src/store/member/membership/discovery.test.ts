@@ -1,4 +1,5 @@
-// Members that find each other at a registry: everybody gets the same list, and nobody too many.
+// Tests discovery against a fake registry. Every member gets the same list, and the list never
+// exceeds the cluster size.
 
 import { expect, test } from "vitest";
 import { silentLogger } from "../../../base/log/logger.ts";
@@ -41,7 +42,7 @@ function world(size: string | undefined) {
     const own = { name, peerUrls: [`http://${name}:1`, `http://${name}:2`] };
     return discoverMembers(own, id, parts);
   };
-  /** Lets what waits go on. */
+  /** Advances the clock and lets pending promises settle. */
   const settle = async (ms = 0) => {
     for (let i = 0; i < 30; i++) await Promise.resolve();
     clock.advance(ms);

@@ -141,7 +141,7 @@ test("JSON and ConfChange have the bytes that Go writes", () => {
   const list = parseMembers(`[${memberJson({ ...member, clientURLs: ["c"], isLearner: true })}]\n`);
   expect(list).toEqual([{ ...member, clientURLs: ["c"], isLearner: true }]);
   expect(parseMembers("null\n")).toEqual([]);
-  // A name that looks like a field of its own.
+  // This name looks like a JSON field, and must not be parsed as one.
   const tricky = { ...member, name: '","id":1,"x":"', clientURLs: [], isLearner: false };
   expect(parseMembers(`[${memberJson(tricky)}]`)).toEqual([tricky]);
   const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex");

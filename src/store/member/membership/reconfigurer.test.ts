@@ -19,7 +19,7 @@ const emptyState = {
   autoLeave: false,
 };
 
-/** Member 1 of a cluster; its clock stands at 100 s. */
+/** A Reconfigurer on member 1 of a fake cluster. The clock starts at 100 s. */
 class World {
   readonly clock = new ManualClock();
   readonly metrics = new MemberMetrics();
@@ -142,7 +142,7 @@ test("an addition counts the new member as one that does not run", async () => {
   expect(await refusal(three.reconfigurer.addMember(url, false))).toEqual(EtcdErrors.unhealthy);
   three.connect(2n, 3n);
   expect(await refusal(three.reconfigurer.addMember(url, false))).toBeUndefined();
-  // Connected for 5 s, not less.
+  // A peer must have been connected for at least 5 s.
   three.health = [health(2n, 0), health(3n, 95_500)];
   expect(await refusal(three.reconfigurer.addMember(url, false))).toEqual(EtcdErrors.unhealthy);
   const loose = new World([{ ID: 1n }, { ID: 2n, name: "" }, { ID: 3n, name: "" }], false);
@@ -152,7 +152,7 @@ test("an addition counts the new member as one that does not run", async () => {
 test("a removal must leave a quorum that runs and is connected", async () => {
   const world = new World([{ ID: 1n }, { ID: 2n }, { ID: 3n }]);
   world.connect(2n);
-  // Member 3 is gone: taking it out costs nothing. Member 2 is needed.
+  // Member 3 is disconnected, so removing it is safe. Member 2 is needed for the quorum.
   expect(await refusal(world.reconfigurer.removeMember(3n))).toBeUndefined();
   expect(await refusal(world.reconfigurer.removeMember(2n))).toEqual(EtcdErrors.unhealthy);
   expect(await refusal(world.reconfigurer.removeMember(1n))).toEqual(EtcdErrors.unhealthy);

@@ -1,5 +1,6 @@
-// A member on the data directory of an etcd 3.4, which notes less than later ones do; and what is left to etcd when the
-// member does not come to serve. The directory is made here, as etcd makes it.
+// Tests the takeover of a data directory from etcd 3.4, which stores less metadata than later
+// versions. Also tests that etcd's data stays usable if the member never serves. The tests build
+// the directory in etcd's format themselves.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import {
@@ -54,7 +55,7 @@ beforeEach(async () => {
 });
 afterEach(() => rm(dataDir, { recursive: true, force: true }));
 
-/** etcd's, with what it held when it had applied this entry, but without keys. */
+/** Writes an etcd database without keys that has applied the log up to `index`. */
 async function writeDatabase(index: number): Promise<void> {
   const path = join(memberFolder, "snap/db");
   await rm(path, { force: true });
@@ -73,7 +74,7 @@ async function writeLog(): Promise<void> {
     PutRequest.fromPartial({ key: Buffer.from("a"), value: Buffer.from("b") }),
   ).finish();
   const entries = [
-    // Of the form that is a configuration change.
+    // Entry type 1 is a configuration change.
     { type: 1, data: encodeConfChange({ type: ConfChangeKind.addNode, nodeId: 7n, context }) },
     { type: 0, data: Buffer.alloc(0) },
     { type: 0, data: v2Request("PUT", "/0/version", "3.4.0") },
@@ -89,7 +90,7 @@ async function writeLog(): Promise<void> {
   await noteSnapshot(3);
 }
 
-/** { ID: 5, Method, Path, Val, Dir: false }, as etcd 3.4 logs it: bare. */
+/** Encodes { ID: 5, Method, Path, Val, Dir: false } as etcd 3.4 logs it, without a wrapper. */
 function v2Request(method: string, path: string, value: string): Buffer {
   const field = (number: number, text: string) =>
     Buffer.concat([Buffer.from([number * 8 + 2, text.length]), Buffer.from(text)]);
@@ -98,13 +99,16 @@ function v2Request(method: string, path: string, value: string): Buffer {
   return Buffer.concat([head, ...texts, Buffer.from([0x28, 0])]);
 }
 
-/** Adds the record { index, term } to the log, without the configuration that etcd has in it since 3.5. */
+/**
+ * Appends a snapshot record { index, term } to the WAL, without the ConfState that etcd 3.5 and
+ * later include.
+ */
 async function noteSnapshot(index: number): Promise<void> {
   const log = await readFile(segment);
   let end = 0;
   let crc = 0;
   for (let size = log.readUInt32LE(0); size > 0; size = log.readUInt32LE(end)) {
-    // Type (2 bytes), then the checksum.
+    // The checksum follows the two bytes of the record type and its own tag.
     crc = readVarint(log, end + 8 + 3);
     end += 8 + Math.ceil(size / 8) * 8;
   }
@@ -136,7 +140,7 @@ function varint(value: number): number[] {
 async function expectServing(): Promise<void> {
   for (let start = 0; start < 2; start++) {
     await using portal = await Portal.start({ dataDir });
-    // What was asked of the API v2 is no key.
+    // The v2 requests in the log must not have created keys.
     const { kvs } = await portal.client.getAll(prefix(""));
     expect(kvs.map((kv) => `${kv.keyText} ${kv.text}`)).toEqual(["a b"]);
     await portal.client.put("again", "x");
@@ -187,7 +191,7 @@ test("a member that does not come to serve leaves etcd's data as they were", asy
 
 test("a member that can not put etcd's database aside leaves all as it was", async () => {
   const aside = join(memberFolder, "snap/db.adopted");
-  await mkdir(aside); // A file can not get its name.
+  await mkdir(aside); // A directory at this path makes the rename fail.
   const names = await readdir(memberFolder, { recursive: true });
   await expect(Portal.start({ dataDir })).rejects.toThrow(aside);
   expect(await readdir(memberFolder, { recursive: true })).toEqual(names);
@@ -250,7 +254,7 @@ function adopt(on: Disk = disk) {
 }
 
 test.runIf(process.platform === "linux")("what an etcd is using is not taken over", async () => {
-  // Another program locks a file, which gets the names of what etcd locks.
+  // Another process locks a file, which is then hard-linked to each path that etcd locks.
   const other = spawn("flock", [join(dataDir, "other-lock"), "sh", "-c", "echo locked; cat"]);
   await once(other.stdout, "data");
   for (const path of [join(memberFolder, "snap/db"), segment]) {
@@ -272,11 +276,12 @@ test("after a start that was killed, the newer of both databases counts", async 
   const own = databasePath(memberFolder);
   await adopt();
   expect(await indexOf(new SortedDatabases(), own)).toBe(3);
-  await writeDatabase(5); // etcd went on
+  await writeDatabase(5); // etcd ran again and applied more entries.
   await adopt();
   expect(await indexOf(new SortedDatabases(), own)).toBe(5);
   await writeDatabase(4);
-  await (await adopt())?.undo(); // not made by this start: the log may rely on it
+  // Undo keeps a database from an earlier start, because the WAL may depend on it.
+  await (await adopt())?.undo();
   expect(await indexOf(new SortedDatabases(), own)).toBe(5);
   await expectServing();
 });

@@ -1,4 +1,4 @@
-// The placeholder at member/snap/db: when it exists, and what the readers of etcd's format make of it.
+// Tests when the placeholder at member/snap/db exists, and how readers of etcd's format treat it.
 
 import { expect, test } from "vitest";
 import { MemoryDisk } from "../../../io/testing/memory-disk.ts";

@@ -1,4 +1,5 @@
-// A member refuses a snapshot, in either format, that would take the space that its log needs.
+// Tests that a member rejects a snapshot, in either format, that would use the space that its WAL
+// needs.
 
 import { expect, onTestFinished, test, vi } from "vitest";
 import { MemoryDisk } from "../../../io/testing/memory-disk.ts";

@@ -1,5 +1,5 @@
-// A member's state goes into a database file and comes back as a database; databases take each other's place
-// whatever crashes in between.
+// Tests that a member's state round-trips through a database file, and that installing a snapshot
+// is crash-safe.
 
 import { mkdtemp, readdir, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -54,7 +54,7 @@ async function makeFolder(): Promise<string> {
   return folder;
 }
 
-/** A state with something in every bucket. */
+/** Returns a store with data in every bucket. */
 async function filledStore(backend: Backend, puts = 50): Promise<Store> {
   const store = Store.open({}, { backend });
   const lessor = new Lessor({ minTtlSeconds: 1 }, { rows: store, backend, readClocks });
@@ -130,7 +130,7 @@ function rootUser(): Uint8Array {
   });
 }
 
-/** Without the ends of leases: etcd's file has no place for them. */
+/** Returns a table's rows without the lease deadlines, which etcd's format omits. */
 function rowsOf(backend: Backend, table: Parameters<Backend["scan"]>[0]): [string, string][] {
   const rows: [string, string][] = [];
   backend.scan(table, {}, (key, value) => {
@@ -147,7 +147,7 @@ function leasesOf(backend: Backend): unknown {
   return lessor.leases().map((id) => [id, lessor.timeToLive(id, 0), [...lessor.keysOf(id)]]);
 }
 
-/** Tables that must come out as they went in; where history lies in its chunks may differ. */
+/** Tables that must round-trip exactly. History may be split into different chunks. */
 const equalTables = ["lease", "auth", "authUsers", "authRoles", "meta"] as const;
 
 function expectEqualStates(actual: Backend, expected: Backend): void {
@@ -295,17 +295,17 @@ test("a member goes over to another state while it is read, on sorted files", as
     const source = new MemoryBackend();
     const leader = await filledStore(source, 30 * round);
     const path = await copyThroughFile(leader, folder, `received${round}`);
-    // Someone still reads the old state.
+    // A snapshot of the old state is still being written.
     const writing = snapshots.write(join(folder, `sent${round}`));
     let noted = false;
     const before = index;
     if (round === 2) {
-      // Built beforehand, twice, and another one in between that the member does not go over to.
+      // Prepare the snapshot twice, and in between another one that is never installed.
       const point = { index: 160, term: 7, confState };
       const other = snapshots.prepare(path, { ...point, index: 161 });
       await Promise.all([snapshots.prepare(path, point), other, snapshots.prepare(path, point)]);
       await expect(snapshots.prepare(path, { ...point, index: 159 })).rejects.toThrow(/at index/);
-      // Too late to be wanted.
+      // This snapshot is already obsolete, so its file is not read.
       await snapshots.prepare("/nowhere", { ...point, index: before });
       await snapshots.prepare(path, point);
     }
@@ -318,7 +318,7 @@ test("a member goes over to another state while it is read, on sorted files", as
     expect(adopted).toHaveLength(round);
     expectEqualStates(store.backend, source);
     await writing;
-    // And it goes on: with writes, sizes and snapshots of its own.
+    // The member can still write, report sizes and take its own snapshots.
     const txn = store.begin();
     txn.put(bytes("new"), bytes("x"), 0n, false);
     txn.end();
@@ -388,7 +388,7 @@ test("a crash at any step of an installation leaves the old state or the new one
     );
     databases.crash();
     databases.onStep = () => {};
-    // Also the start that mends it may crash, at each of its steps.
+    // The recovery at startup may also crash at each of its steps.
     for (let again = 0; ; again++) {
       let startStep = 0;
       databases.onStep = () => {
@@ -466,7 +466,7 @@ test("writes are few at a time, can be cancelled, and end when the member closes
 
 test("a reader has its file for itself, unsynced, and leaves nothing", async () => {
   const { disk, databases, snapshots } = await snapshotsInMemory();
-  // The log's writes would wait behind a sync of a whole database.
+  // WAL writes would have to wait behind a sync of a whole database.
   disk.fault = (operation) => (operation === "datasync" ? new Error("it was synced") : undefined);
   const { signal } = new AbortController();
   const readers = await Promise.all([1, 2, 3, 4].map(() => snapshots.open(signal)));
@@ -484,11 +484,11 @@ test("a reader has its file for itself, unsynced, and leaves nothing", async () 
   expect(await disk.list("/m/snap")).toHaveLength(3);
   databases.free = 1024 * 1024;
   await expect(snapshots.open(signal)).rejects.toMatchObject({ code: 8 });
-  databases.free = 16 * 1024 * 1024; // A small store needs no large disk.
+  databases.free = 16 * 1024 * 1024; // A small store needs little free space.
   await (await snapshots.open(signal)).close();
   await expect(snapshots.open(AbortSignal.abort())).rejects.toThrow(/cancelled/);
   expect(await disk.list("/m/snap")).toHaveLength(3);
-  // The other readers' process dies; a received file was not taken over either.
+  // Simulate a crash that leaves the readers' files and uninstalled snapshots behind.
   for (const name of ["0000000000000010.snap.db", "0000000000000011.snap.db.1e1c.part", "kept"]) {
     await (await disk.open(`/m/snap/${name}`, "create-exclusive")).close();
   }
