@@ -28,7 +28,7 @@ async function openWorld(options: Partial<MemberOptions> = {}) {
 }
 
 test.each([systemError("ENOSPC", "file"), unnamedQuota])(
-  "a full log ($code) is told until there is room",
+  "reports a full WAL disk ($code) until space is available",
   async (error) => {
     const { world, lines } = await openWorld();
     world.disk.fault = (operation, path) =>
@@ -48,7 +48,7 @@ test.each([
   [new StatusError(Status.RESOURCE_EXHAUSTED, "full"), databaseFull],
   [unnamedQuota, databaseFull],
   [systemError("EIO", "db"), undefined],
-])("a flush that fails (%s) is told once, and so is its end", async (error, fullDisk) => {
+])("logs a failing flush (%s) once, and logs the recovery", async (error, fullDisk) => {
   const { world, lines } = await openWorld();
   world.database.commitError = error;
   await world.put("a", "1");
@@ -64,7 +64,7 @@ test.each([
   ]);
 });
 
-test("without a descriptor for the log writes wait, and nobody speaks of a full disk", async () => {
+test("delays writes without reporting a full disk when file descriptors run out", async () => {
   const { world, lines } = await openWorld();
   world.disk.fault = (operation, path) =>
     operation === "open" ? systemError("EMFILE", path) : undefined;
@@ -84,7 +84,7 @@ test("without a descriptor for the log writes wait, and nobody speaks of a full 
   expect(world.all()).toHaveLength(3);
 });
 
-test("no room for a snapshot is told until one is saved, or none comes any more", async () => {
+test("reports a lack of space for snapshots until one is saved or none has failed for a minute", async () => {
   const clock = new ManualClock();
   const logger = createLogger({ level: "warn", format: "json", write() {}, now: () => 0 });
   const troubles = new DiskTroubles({ clock, logger });

@@ -21,7 +21,7 @@ async function keepsKeys(data: string, log: string): Promise<void> {
   expect((await (await start(data, log)).client.get("a"))?.text).toBe("1");
 }
 
-test("a --wal-dir that is there keeps its files, and a link is followed", async () => {
+test("keeps unrelated files in an existing --wal-dir and follows a symbolic link", async () => {
   const disk = join(folder, "disk");
   mkdirSync(disk);
   symlinkSync(disk, join(folder, "link"));
@@ -33,11 +33,11 @@ test("a --wal-dir that is there keeps its files, and a link is followed", async 
   );
 });
 
-test("it may end with a slash", () => keepsKeys("slash", "slash-log/"));
+test("accepts a --wal-dir with a trailing slash", () => keepsKeys("slash", "slash-log/"));
 
-test("it may be the data directory", () => keepsKeys("both", "both"));
+test("accepts the data directory as --wal-dir", () => keepsKeys("both", "both"));
 
-test("what an interrupted restore has left is not taken for a new member", async () => {
+test("does not mistake an interrupted restore for a new member", async () => {
   const tables = join(folder, "half/member/tables/1");
   mkdirSync(tables, { recursive: true });
   writeFileSync(join(tables, "1-0"), "rows");
@@ -51,13 +51,13 @@ test("what an interrupted restore has left is not taken for a new member", async
   expect(readdirSync(tables)).toEqual(["1-0"]);
 });
 
-test("two members do not share one", async () => {
+test("rejects a --wal-dir that another member is using", async () => {
   await start("one", "shared");
   await expect(start("two", "shared")).rejects.toThrow("--wal-dir of its own");
   await start("two", "own");
 });
 
-test("a member whose log is removed says so, and takes no more writes", async () => {
+test("a member whose WAL is removed reports the failure and accepts no more writes", async () => {
   const portal = await start("robbed", "gone");
   rmSync(join(folder, "gone"), { recursive: true, maxRetries: 3 });
   await expect(portal.failure).rejects.toThrow("was removed");

@@ -16,22 +16,28 @@ const canRun = spawnSync("unshare", [...container, "perl", "-e", "1"]).status ==
 /** Perl program that takes a read lock with fcntl(F_SETLK). */
 const holdLock = `$| = 1; open(F, "+>", $ARGV[0]); $lock = pack("x32"); fcntl(F, 6, $lock) or die; print "held"; <STDIN>`;
 
-test.runIf(canRun)("the data of an older member that still runs are left alone", async () => {
-  const dataDir = mkdtempSync(join(tmpdir(), "portal-older-"));
-  onTestFinished(() => rmSync(dataDir, { recursive: true }));
-  const memberFolder = join(dataDir, "member");
-  mkdirSync(memberFolder);
-  const older = spawn("perl", ["-e", holdLock, join(memberFolder, "db-lock")]);
-  onTestFinished(() => void older.kill());
-  await once(older.stdout, "data");
+test.runIf(canRun)(
+  "does not touch the data directory of an older member that is still running",
+  async () => {
+    const dataDir = mkdtempSync(join(tmpdir(), "portal-older-"));
+    onTestFinished(() => rmSync(dataDir, { recursive: true }));
+    const memberFolder = join(dataDir, "member");
+    mkdirSync(memberFolder);
+    const older = spawn("perl", ["-e", holdLock, join(memberFolder, "db-lock")]);
+    onTestFinished(() => void older.kill());
+    await once(older.stdout, "data");
 
-  await expect(Portal.start({ dataDir })).rejects.toThrow("an older Portal is using it");
-  const words = [...container, portal, "server", "--data-dir", dataDir];
-  const started = promisify(execFile)("unshare", words, { timeout: 60_000, killSignal: "SIGKILL" });
-  await expect(started).rejects.toThrow("an older Portal is using it");
-  expect(readdirSync(memberFolder)).toEqual(["db-lock"]);
+    await expect(Portal.start({ dataDir })).rejects.toThrow("an older Portal is using it");
+    const words = [...container, portal, "server", "--data-dir", dataDir];
+    const started = promisify(execFile)("unshare", words, {
+      timeout: 60_000,
+      killSignal: "SIGKILL",
+    });
+    await expect(started).rejects.toThrow("an older Portal is using it");
+    expect(readdirSync(memberFolder)).toEqual(["db-lock"]);
 
-  older.stdin.end();
-  await once(older, "exit");
-  await (await Portal.start({ dataDir })).close();
-});
+    older.stdin.end();
+    await once(older, "exit");
+    await (await Portal.start({ dataDir })).close();
+  },
+);

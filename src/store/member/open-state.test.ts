@@ -4,7 +4,7 @@ import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import { MemoryDatabaseFiles } from "../storage/memory-database-files.ts";
 import { openState } from "./open-state.ts";
 
-test("a member that joined and got no entry starts again with its vote, whoever has left meanwhile", async () => {
+test("a joined member without entries restarts with its vote, even if the membership has changed", async () => {
   const initialCluster = [1, 2, 3].map((n) => ({
     name: `m${n}`,
     peerUrls: [`http://127.0.0.${n}:2380`],

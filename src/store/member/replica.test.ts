@@ -47,7 +47,7 @@ const noSpace = { ok: false, code: EtcdErrors.noSpace.code, message: EtcdErrors.
 const stopped = { ok: false, code: EtcdErrors.stopped.code, message: EtcdErrors.stopped.message };
 
 describe("the log", () => {
-  it("takes everything proposed in one turn as one write", async () => {
+  it("batches all proposals of one event loop turn into one write", async () => {
     const world = await openWorld();
     const log = watchLog(world);
     const outcomes = new Outcomes();
@@ -62,7 +62,7 @@ describe("the log", () => {
     expect(log.writes).toBe(1);
   });
 
-  it("takes what comes during a write with the next one", async () => {
+  it("batches the proposals that arrive during a write into the next write", async () => {
     const world = await openWorld();
     const outcomes = new Outcomes();
     let during = 0;
@@ -80,7 +80,7 @@ describe("the log", () => {
     expect(log.writes).toBe(2);
   });
 
-  it("answers no put whose bytes would not survive a power loss at that moment", async () => {
+  it("acknowledges no put before it would survive a power loss", async () => {
     const world = await openWorld();
     const outcomes = new Outcomes();
     const acknowledged = new Set<number>();
@@ -97,7 +97,7 @@ describe("the log", () => {
 });
 
 describe("a restart", () => {
-  it("applies the tail of the log once, whatever the database holds of it", async () => {
+  it("applies the tail of the log exactly once, regardless of how much was flushed", async () => {
     const world = await openWorld();
     for (let i = 0; i < 20; i++) await world.put(`k${i % 5}`, `v${i}`);
     await world.pass(100);
@@ -114,7 +114,7 @@ describe("a restart", () => {
     }
   });
 
-  it("begins a new term each time and keeps its ids", async () => {
+  it("starts a new term each time and keeps the member's ids", async () => {
     const world = await openWorld();
     const { clusterId, memberId, raftTerm } = world.replica;
     for (let life = 1; life <= 4; life++) {
@@ -129,7 +129,7 @@ describe("a restart", () => {
     }
   });
 
-  it("keeps its ids when it is started with other peer URLs", async () => {
+  it("keeps the member's ids when the peer URLs have changed", async () => {
     const world = await openWorld();
     const { clusterId, memberId } = world.replica;
     await world.crash();
@@ -140,7 +140,7 @@ describe("a restart", () => {
     expect([moved.replica.clusterId, moved.replica.memberId]).toEqual([clusterId, memberId]);
   });
 
-  it("refuses to start without its log when the database holds data", async () => {
+  it("fails if the log is missing and the database holds data", async () => {
     const world = await openWorld();
     await world.put("a", "1");
     await world.close();
@@ -149,7 +149,7 @@ describe("a restart", () => {
     await expect(world.open()).rejects.toMatchObject({ code: Status.DATA_LOSS });
   });
 
-  it("lets go of the log behind the database also when nothing but no-ops came", async () => {
+  it("has little to replay even when all commands were no-ops", async () => {
     const world = await openWorld();
     await world.pass(200);
     for (let i = 0; i < 120; i++) await world.delete("missing");
@@ -157,7 +157,7 @@ describe("a restart", () => {
     expect(world.replica.appliedIndex - world.replica.store.consistentIndex).toBeLessThan(60);
   });
 
-  it("may flush while it replays: the log keeps the terms of its entries", async () => {
+  it("survives a crash after a flush during replay", async () => {
     const world = await openWorld({ snapshotCount: 5, flushBytes: 2000 });
     world.database.commitError = systemError("EIO", "/data/member/db");
     for (let i = 0; i < 20; i++) await world.put(`k${i}`, "x".repeat(500));
@@ -175,7 +175,7 @@ describe("a restart", () => {
     expect(world.all()).toHaveLength(20);
   });
 
-  it("is refused with an error when the disk is full from the start", async () => {
+  it("fails with an error when the disk is already full", async () => {
     const world = await openWorld();
     await world.put("a", "1");
     await world.crash();
@@ -189,7 +189,7 @@ describe("a restart", () => {
 });
 
 describe("a full disk", () => {
-  it("refuses puts, loses nothing acknowledged, and goes on when there is space again", async () => {
+  it("rejects puts, loses no acknowledged write, and recovers when space is available", async () => {
     const world = await openWorld();
     await world.put("before", "1");
     const outcomes = new Outcomes();
@@ -211,7 +211,7 @@ describe("a full disk", () => {
     expect(world.replica.store.currentRevision).toBe(revision);
   });
 
-  it("also when writes fit partly: no failed put ever appears", async () => {
+  it("never exposes a failed put, even if its write partly succeeded", async () => {
     const world = await openWorld();
     const acknowledged = new Map<string, string>();
     const refused = new Set<string>();
@@ -250,7 +250,7 @@ describe("a full disk", () => {
 });
 
 describe("a failed disk", () => {
-  it("ends the member once and answers everything that waits", async () => {
+  it("fails the member once and answers all pending proposals", async () => {
     const world = await openWorld();
     await world.put("kept", "1");
     const fatal: Error[] = [];
@@ -280,7 +280,7 @@ describe("a failed disk", () => {
     expect(world.get("kept")).toBe("1");
   });
 
-  it("tells waiting clients when it does not answer in time", async () => {
+  it("times out waiting clients when it hangs", async () => {
     const world = await openWorld();
     await world.put("kept", "1");
     world.stall();
@@ -306,8 +306,8 @@ describe("a failed disk", () => {
   });
 });
 
-describe("a database that fails", () => {
-  it("does not keep the member from serving, and is tried again", async () => {
+describe("a failing database", () => {
+  it("does not stop the member from serving, and the flush is retried", async () => {
     const world = await openWorld();
     world.database.commitError = systemError("ENOSPC", "/data/member/db");
     for (let i = 0; i < 10; i++) {
@@ -334,8 +334,8 @@ describe("a database that fails", () => {
   });
 });
 
-describe("bounds", () => {
-  it("refuse proposals past the number and the bytes that may wait", async () => {
+describe("limits", () => {
+  it("reject proposals beyond the maximum pending count and size", async () => {
     const tooMany = {
       ok: false,
       code: EtcdErrors.tooManyRequests.code,
@@ -365,7 +365,7 @@ describe("bounds", () => {
     expect(world.replica.pendingProposals).toBe(0);
   });
 
-  it("refuse writes while too much waits for a slow database", async () => {
+  it("reject writes while too many changes are waiting to be flushed", async () => {
     const world = await openWorld({ flushBytes: 4096 });
     world.database.commitError = systemError("ENOSPC", "/data/member/db");
     const outcomes = new Outcomes();
@@ -382,7 +382,7 @@ describe("bounds", () => {
     await world.put("again", "1");
   });
 
-  it("refuse a command that is too large", async () => {
+  it("reject a command that is too large", async () => {
     const world = await openWorld({ maxRequestBytes: 1000 });
     const refusal = { code: EtcdErrors.requestTooLarge.code };
     await expect(world.put("k", "x".repeat(1001))).rejects.toMatchObject(refusal);
@@ -391,7 +391,7 @@ describe("bounds", () => {
 });
 
 describe("close", () => {
-  it("lets go of the database and the lock also when the log can not be closed", async () => {
+  it("releases the database and the lock even if the log cannot be closed", async () => {
     const world = await openWorld();
     for (let i = 0; i < 30; i++) await world.put(`k${i}`, "x".repeat(1500));
     world.disk.fault = (_operation, path) => systemError("EIO", path);
@@ -399,7 +399,7 @@ describe("close", () => {
     expect(world.isUnlocked).toBe(true);
   });
 
-  it("answers everything under way exactly once, and keeps what it acknowledged", async () => {
+  it("answers every pending proposal exactly once and keeps the acknowledged writes", async () => {
     for (let pause = 0; pause < 8; pause++) {
       const world = await openWorld();
       const outcomes = new Outcomes();

@@ -4,7 +4,7 @@ import { MemberWorld, turns } from "./testing/member-world.ts";
 test.each([
   ["for a database that falls behind", { flushBytes: 2000 }],
   ["against the quota", { quotaBytes: 80_000, flushBytes: 10_000 }],
-])("the memory of one long delete does not count %s", async (_, options) => {
+])("does not count the memory of one long delete %s", async (_, options) => {
   const world = new MemberWorld(1, { stepKeys: 50, applyPauseMs: 50, ...options });
   const { store } = await world.open();
   for (let i = 0; i < 500; i++) {

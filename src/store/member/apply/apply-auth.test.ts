@@ -135,7 +135,7 @@ describe("keys", () => {
     await enable();
   });
 
-  test("a put needs its key, and to be shown what was there", async () => {
+  test("a put needs write permission, and read permission for prevKv", async () => {
     expect(await outcome(putCommand("w", "1"))).toBe("userEmpty");
     expect(await outcome(putCommand("w", "1"), as("eve"))).toBe(denied);
     expect(await outcome(putCommand("a", "1"), as("ada"))).toBe(denied);
@@ -146,7 +146,7 @@ describe("keys", () => {
     expect(world.all().map(({ key, value }) => `${key}=${value}`)).toEqual(["a=1", "w=1", "x=1"]);
   });
 
-  test("a delete needs its range", async () => {
+  test("a delete needs permission for its whole range", async () => {
     expect(await outcome(commands.delete("w", "\0"), as("ada"))).toBe(denied);
     expect(await outcome(commands.delete("w", "", true), as("ada"))).toBe(denied);
     expect(await outcome(commands.delete("w"), as("ada"))).toBe("ok");
@@ -155,7 +155,7 @@ describe("keys", () => {
     expect(world.all()).toEqual([]);
   });
 
-  test("a transaction needs all that it might do", async () => {
+  test("a transaction needs permission for every compare and every branch", async () => {
     const put = (key: string) => ({
       request: { $case: "requestPut", value: { key: bytes(key), value: bytes("t") } },
     });
@@ -183,7 +183,7 @@ describe("keys", () => {
     expect(world.get("a")).toBe("old");
   });
 
-  test("what was permitted before may not be so any more when it is applied", async () => {
+  test("checks a command against the permissions in effect when it is applied", async () => {
     const before = as("ada");
     await run(commands.roleAdd("another"), as("root"));
     expect(await outcome(putCommand("w", "1"), before)).toBe("authOldRevision");
@@ -200,7 +200,7 @@ describe("keys", () => {
 describe("leases", () => {
   beforeEach(enable);
 
-  test("who may not write all keys of a lease can neither end it nor hang a key on it", async () => {
+  test("revoking a lease or attaching a key needs write permission on all its keys", async () => {
     await run([
       CommandField.leaseGrant,
       rpc.LeaseGrantRequest.encode({ ID: 7n, TTL: 60 }).finish(),
@@ -227,7 +227,7 @@ describe("leases", () => {
     expect(world.all()).toEqual([]);
   });
 
-  test("its many keys are checked in steps, unless one permission covers them all", async () => {
+  test("checks the keys of a large lease in steps, unless one permission covers them all", async () => {
     await world.grant(7n, 60);
     const putAll = (keys: string[]) =>
       commands.txn({
@@ -250,7 +250,7 @@ describe("leases", () => {
     expect(world.all()).toEqual([]);
   });
 
-  test("a lease without keys is anybody's; one that does not exist is told after the key", async () => {
+  test("any user may revoke an empty lease, and a denied key is reported before a missing lease", async () => {
     await run([
       CommandField.leaseGrant,
       rpc.LeaseGrantRequest.encode({ ID: 7n, TTL: 60 }).finish(),
@@ -260,7 +260,7 @@ describe("leases", () => {
     expect(await outcome(revokeCommand(7n), as("eve"))).toBe("ok");
   });
 
-  test("one that ends takes its keys along, whosever they are", async () => {
+  test("an expired lease deletes its keys regardless of permissions", async () => {
     await run([CommandField.leaseGrant, rpc.LeaseGrantRequest.encode({ ID: 7n, TTL: 2 }).finish()]);
     await run(putCommand("a", "1", { lease: 7n }), as("root"));
     expect(world.get("a")).toBe("1");
@@ -270,7 +270,7 @@ describe("leases", () => {
 });
 
 describe("users and roles", () => {
-  test("only root changes and lists them, whatever its revision", async () => {
+  test("only root may change and list them, even with an old auth revision", async () => {
     await enable();
     const admin = [
       commands.enable(),
@@ -313,7 +313,7 @@ describe("users and roles", () => {
     expect(world.replica.auth.enabled).toBe(false);
   });
 
-  test("users see themselves and the roles that they have", async () => {
+  test("users may read their own record and their own roles", async () => {
     await enable();
     expect(await outcome(commands.userGet("root"))).toBe("userEmpty");
     expect(await outcome(commands.userGet("root"), as("ada"))).toBe(denied);
@@ -338,7 +338,7 @@ describe("users and roles", () => {
     ]);
   });
 
-  test("replies carry the header, lists are in byte order", async () => {
+  test("replies carry the header and list names in byte order", async () => {
     await enable();
     for (const name of ["b", "B", "\u{1f511}", "\uffee"]) {
       await run(commands.userAdd(name), as("root"));
@@ -357,7 +357,7 @@ describe("users and roles", () => {
 });
 
 describe("authenticate", () => {
-  test("every member learns of the token, which names the entry before", async () => {
+  test("assigns a simple token that ends with the previous entry's index", async () => {
     const told: string[] = [];
     world.replica.auth.onTokenAssigned = (user, token) => told.push(`${user} ${token}`);
     expect(await outcome(commands.authenticate("root", "abc"))).toBe("authNotEnabled");
@@ -381,7 +381,7 @@ describe("durability", () => {
     return [auth.enabled, auth.revision, auth.users(), auth.roles()];
   };
 
-  test("a crash leaves what was applied, replayed from the log or read from the database", async () => {
+  test("keeps the auth state after a crash, whether it is replayed or read from the database", async () => {
     await enable();
     expect(await outcome(putCommand("w", "1"), as("ada"))).toBe("ok");
     expect(await outcome(putCommand("a", "1"), as("ada"))).toBe(denied);
@@ -400,7 +400,7 @@ describe("durability", () => {
   });
 });
 
-test("headers of etcd's, in whatever form, name the user", async () => {
+test("reads the principal from a header with any field order or length", async () => {
   await enable();
   const { headerBytes } = as("ada");
   // Swap the two header fields, an order that etcd never writes.

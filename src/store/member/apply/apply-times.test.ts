@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { ApplyTimes } from "./apply-times.ts";
 
-test("a run of one kind counts with its mean, refusals apart", () => {
+test("records a run of one command type with its mean duration, and counts failures separately", () => {
   const times = new ApplyTimes();
   let nowMs = 0;
   const now = () => nowMs;

@@ -27,7 +27,7 @@ test.each([
   expect(message.equals(TxnRequest.encode(runSteps(stepsOf(message))).finish())).toBe(true);
 });
 
-test("what the decoder refuses as a whole is refused in steps", () => {
+test("rejects in steps the same requests that the decoder rejects in one piece", () => {
   expect(() => runSteps(stepsOf(encode(deep(160))))).toThrow("recursion limit");
   expect(() => runSteps(stepsOf(encode(deep(2)).subarray(0, -100)))).toThrow("malformed");
 });

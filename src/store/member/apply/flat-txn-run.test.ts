@@ -38,9 +38,12 @@ async function play(seed: number, stepKeys: number) {
   return { state, decoded: decoded.mock.calls.length };
 }
 
-test.each([1, 2, 3])("flat transactions do what decoded ones do (seed %d)", async (seed) => {
-  // With a step size of one key, only empty transactions take the fast path.
-  const [slow, quick] = [await play(seed, 1), await play(seed, 512)];
-  expect(quick.state).toEqual(slow.state);
-  expect(slow.decoded - quick.decoded).toBeGreaterThan(400);
-});
+test.each([1, 2, 3])(
+  "the flat fast path gives the same results as the decoded path (seed %d)",
+  async (seed) => {
+    // With a step size of one key, only empty transactions take the fast path.
+    const [slow, quick] = [await play(seed, 1), await play(seed, 512)];
+    expect(quick.state).toEqual(slow.state);
+    expect(slow.decoded - quick.decoded).toBeGreaterThan(400);
+  },
+);

@@ -92,7 +92,7 @@ test("a replay flushes as it goes, so it fits into a smaller heap than the one t
   expect(mostBytes()).toBeLessThanOrEqual(50_000);
 });
 
-test("a transaction whose range is too large to sort makes its writes and reports the limit", async () => {
+test("a transaction whose range is too large to sort applies its writes and reports the limit", async () => {
   const world = await filled(400_000);
   const sorted = { ...everything, sortOrder: 2, sortTarget: 3 };
   await expect(
@@ -160,7 +160,7 @@ test("a new key is refused before it is logged if too many long keys share its f
   await world.put(`${stem}new`, "");
 });
 
-test("a member stops building a reply when the request times out, and still makes the writes", async () => {
+test("a member stops building a reply when the request times out, and still applies the writes", async () => {
   const world = new MemberWorld(1, { stepKeys: 4, applyPauseMs: 1000 });
   onTestFinished(() => {
     vi.restoreAllMocks();

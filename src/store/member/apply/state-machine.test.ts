@@ -76,7 +76,7 @@ async function holds(...compare: Compare[]): Promise<boolean> {
   return (await world.txn({ compare, success: [], failure: [] })).succeeded;
 }
 
-it("an operation of no kind in the log is refused, and the member goes on", async () => {
+it("rejects an empty operation in a logged transaction and keeps running", async () => {
   const refused = world.txn({ success: [put("a", "1"), {}] });
   await expect(refused).rejects.toThrow(EtcdErrors.keyNotFound.message);
   await world.put("b", "2");
@@ -91,7 +91,7 @@ describe("compares", () => {
     await world.put("b", "3", { lease: 9n }); // Revision 4.
   });
 
-  it("know every target and result", async () => {
+  it("support every target and operator", async () => {
     const actual = { version: 2, createRevision: 3, modRevision: 4, lease: 9 } as const;
     for (const target of ["version", "createRevision", "modRevision", "lease"] as const) {
       for (const wanted of [actual[target] - 1, actual[target], actual[target] + 1]) {
@@ -108,7 +108,7 @@ describe("compares", () => {
     expect(await holds(compareValue("b", "!=", "3"))).toBe(false);
   });
 
-  it("take a missing key for zeros, but for one without any value", async () => {
+  it("treat a missing key's numbers as zero and fail on its value", async () => {
     for (const target of ["version", "createRevision", "modRevision", "lease"] as const) {
       expect(await holds(compareNumber("zz", target, "=", 0))).toBe(true);
       expect(await holds(compareNumber("zz", target, ">", 0))).toBe(false);
@@ -118,7 +118,7 @@ describe("compares", () => {
     expect(await holds(compareValue("zz", "!=", "x"))).toBe(false);
   });
 
-  it("hold for a range when they hold for each of its keys", async () => {
+  it("hold for a range only if they hold for each of its keys", async () => {
     expect(await holds(compareNumber("a", "modRevision", ">", 1, "c"))).toBe(true);
     expect(await holds(compareNumber("a", "modRevision", ">", 2, "c"))).toBe(false);
     expect(await holds(compareNumber("a", "version", "<", 3, "\0"))).toBe(true);
@@ -126,13 +126,13 @@ describe("compares", () => {
     expect(await holds(compareNumber("x", "version", "=", 0, "z"))).toBe(true);
   });
 
-  it("count a number that was given for another target as zero", async () => {
+  it("use zero when the expected number was set for a different target", async () => {
     const odd = { ...compareNumber("b", "version", "=", 2), target: 2 } as Compare;
     expect(await holds(odd)).toBe(false);
     expect(await holds({ ...odd, result: 1 })).toBe(true);
   });
 
-  it("must all hold; of none, all do", async () => {
+  it("succeed only if all hold, or if there are none", async () => {
     const yes = compareValue("a", "=", "1");
     const no = compareValue("a", "=", "2");
     expect(await holds()).toBe(true);
@@ -142,7 +142,7 @@ describe("compares", () => {
 });
 
 describe("transactions", () => {
-  it("give all changes one revision, and later operations see earlier ones", async () => {
+  it("use one revision for all changes, and let later operations see earlier ones", async () => {
     await world.put("a", "old");
     const reply = await world.txn({
       success: [
@@ -168,7 +168,7 @@ describe("transactions", () => {
     expect(world.all()).toMatchObject([{ key: "b", modRevision: 3 }]);
   });
 
-  it("compare at every depth with the state before the whole transaction", async () => {
+  it("evaluate nested compares against the state before the whole transaction", async () => {
     await world.put("a", "before");
     const reply = await world.txn({
       success: [
@@ -185,7 +185,7 @@ describe("transactions", () => {
     expect(inner?.$case === "responseTxn" && inner.value.succeeded).toBe(true);
   });
 
-  it("run only the branch that was chosen, also for what would be refused", async () => {
+  it("ignore an invalid operation in the branch that is not taken", async () => {
     await world.txn({
       compare: [compareValue("a", "=", "1")],
       success: [put("x", "1", { lease: 404n })],
@@ -194,7 +194,7 @@ describe("transactions", () => {
     expect(world.all().map((kv) => kv.key)).toEqual(["y"]);
   });
 
-  it("are refused as a whole, with nothing changed", async () => {
+  it("change nothing when one operation is invalid", async () => {
     await world.put("a", "1");
     const revision = world.replica.store.currentRevision;
     const cases: [Operation, { code: number; message: string }][] = [
@@ -212,7 +212,7 @@ describe("transactions", () => {
     expect(world.all().map((kv) => kv.key)).toEqual(["a"]);
   });
 
-  it("keep value or lease when asked to", async () => {
+  it("keep the value or the lease with ignoreValue or ignoreLease", async () => {
     await world.grant(9n, 60);
     await world.put("a", "1", { lease: 9n });
     await world.txn({ success: [put("a", "2", { ignoreLease: true })] });
@@ -227,14 +227,14 @@ describe("transactions", () => {
     expect(world.all()).toEqual([]);
   });
 
-  it("that change nothing take no revision", async () => {
+  it("do not raise the revision when they change nothing", async () => {
     await world.put("a", "1");
     const reply = await world.txn({ success: [remove("none"), range("a")] });
     expect(reply.header?.revision).toBe(2);
     expect(world.replica.store.currentRevision).toBe(2);
   });
 
-  it("that only read are served without the log, with the same checks", async () => {
+  it("run without the log when they only read, with the same checks", async () => {
     await world.put("a", "1");
     const index = world.replica.appliedIndex;
     const { store, lessor } = world.replica;
@@ -251,7 +251,7 @@ describe("transactions", () => {
     expect(world.replica.appliedIndex).toBe(index + 2);
   });
 
-  it("take a limit below zero for none", async () => {
+  it("treat a negative limit as no limit", async () => {
     for (const key of ["a", "b", "c"]) await world.put(key, "1");
     const all = { rangeEnd: bytes("z"), limit: -1 };
     const reply = await world.txn({ success: [put("d", "1"), range("a", all)] });
@@ -261,7 +261,7 @@ describe("transactions", () => {
 });
 
 describe("leases", () => {
-  it("end through the log, and their keys in one revision", async () => {
+  it("expire through the log and delete their keys in one revision", async () => {
     await world.grant(9n, 5);
     for (const key of ["a", "b", "c"]) await world.put(key, "1", { lease: 9n });
     await world.put("stays", "1");
@@ -277,7 +277,7 @@ describe("leases", () => {
     expect(world.replica.lessor.size).toBe(0);
   });
 
-  it("keep their remaining time over a restart by checkpoints", async () => {
+  it("keep their remaining TTL across a restart through checkpoints", async () => {
     await world.grant(9n, 1000);
     await world.grant(10n, 1000);
     await world.pass(301_000, 1000);
@@ -290,15 +290,15 @@ describe("leases", () => {
     expect(left(10n)).toBe(700);
   });
 
-  it("by the thousand end without a stall", async () => {
+  it("expire by the thousands without stalling", async () => {
     for (let id = 1n; id <= 1500n; id++) await world.grant(id, 2);
     for (let seconds = 0; seconds < 6; seconds++) await world.pass(1000);
     expect(world.replica.lessor.size).toBe(0);
   });
 });
 
-describe("the corruption alarm", () => {
-  it("stops every change until it is taken back", async () => {
+describe("the CORRUPT alarm", () => {
+  it("rejects every write until it is disarmed", async () => {
     const alarm = (action: 1 | 2) => {
       const request = AlarmRequest.fromPartial({ action, memberID: 7n, alarm: 2 });
       return world.replica.proposeAsync(CommandField.alarm, AlarmRequest.encode(request).finish());
@@ -317,14 +317,14 @@ describe("the corruption alarm", () => {
   });
 });
 
-describe("the space alarm", () => {
+describe("the NOSPACE alarm", () => {
   beforeEach(async () => {
     await world.close();
     world = new MemberWorld(1, { quotaBytes: 150_000 });
     await world.open();
   });
 
-  it("refuses nested transactions whose many small puts together exceed the quota", async () => {
+  it("rejects nested transactions whose many small puts together exceed the quota", async () => {
     const nested = Array.from({ length: 30 }, (_, outer) => {
       const success = Array.from({ length: 30 }, (_, inner) => put(`${outer}/${inner}`, ""));
       return { request: { $case: "requestTxn" as const, value: { success } } };
@@ -332,7 +332,7 @@ describe("the space alarm", () => {
     await expect(world.txn({ success: nested })).rejects.toThrow(EtcdErrors.noSpace.message);
   });
 
-  it("stands when the quota is used up; what frees space still goes through", async () => {
+  it("is raised when the quota is exceeded, and still allows deletes and compaction", async () => {
     const noSpace = { code: Status.RESOURCE_EXHAUSTED, message: EtcdErrors.noSpace.message };
     let written = 0;
     const fill = async () => {
@@ -368,7 +368,7 @@ describe("the space alarm", () => {
 });
 
 describe("a physical compaction", () => {
-  it("is done when its revisions are gone from the database", async () => {
+  it("completes only when its revisions are removed from the database", async () => {
     for (let i = 0; i < 200; i++) await world.put("a", `v${i}`);
     await world.compact(201);
     let isDone = false;
@@ -384,7 +384,7 @@ describe("a physical compaction", () => {
   });
 });
 
-describe("requests that no client should send", () => {
+describe("invalid requests in the log", () => {
   const malformed = [
     [CommandField.leaseGrant, [0x0b]],
     [CommandField.leaseGrant, [0x08, ...Array(10).fill(0xff)]],
@@ -395,7 +395,7 @@ describe("requests that no client should send", () => {
     [CommandField.alarm, [0x08, 0x80]],
   ] as const;
 
-  it("are refused when they are applied, and again when they are replayed", async () => {
+  it("are rejected when they are applied and again when they are replayed", async () => {
     for (const [field, message] of malformed) {
       const refused = world.replica.proposeAsync(field, Buffer.from(message));
       await expect(refused).rejects.toMatchObject({ code: Status.INTERNAL });
@@ -405,7 +405,7 @@ describe("requests that no client should send", () => {
     expect(world.get("a")).toBe("1");
   });
 
-  it("may hold numbers beyond the safe ones", async () => {
+  it("are rejected when their numbers exceed the safe integer range", async () => {
     const grant = Buffer.from([0x08, ...Array(8).fill(0xff), 0x7f, 0x10, 0x07]);
     await expect(world.replica.proposeAsync(CommandField.leaseGrant, grant)).rejects.toMatchObject({
       message: EtcdErrors.leaseTTLTooLarge.message,
@@ -416,8 +416,8 @@ describe("requests that no client should send", () => {
   });
 });
 
-describe("a command that can not be applied at all", () => {
-  it("ends the member and answers everyone, instead of ending the process", async () => {
+describe("an unknown command", () => {
+  it("fails the member and all pending proposals without crashing the process", async () => {
     const fatal: Error[] = [];
     world.replica.onFatal = (error) => fatal.push(error);
     const outcomes = new Outcomes();

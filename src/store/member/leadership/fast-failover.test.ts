@@ -25,7 +25,7 @@ function follower(memberId: bigint, voters: readonly bigint[], leader: bigint) {
   return { clock, core, succession };
 }
 
-it("lets the others campaign one after the other, in the order of their ids", () => {
+it("staggers the campaigns of the remaining voters in the order of their ids", () => {
   const times = [1n, 3n, 5n].map((id) => {
     const { clock, core, succession } = follower(id, [1n, 2n, 3n, 5n], 2n);
     succession.onGone(2n);
@@ -36,7 +36,7 @@ it("lets the others campaign one after the other, in the order of their ids", ()
   expect(times).toEqual([[30], [90], [150]]);
 });
 
-it("does nothing when another member than the leader is gone, or for a leader", () => {
+it("does nothing if the exited member is not the leader, or if this member leads", () => {
   const { clock, core, succession } = follower(1n, [1n, 2n, 3n], 2n);
   succession.onGone(3n);
   core.role = "leader";
@@ -45,7 +45,7 @@ it("does nothing when another member than the leader is gone, or for a leader", 
   expect(core).toMatchObject({ leader: 2n, campaigns: [] });
 });
 
-it("leaves the campaign when there is a leader again, or a new term", () => {
+it("skips the campaign if a leader or a new term has appeared", () => {
   const again = follower(1n, [1n, 2n, 3n], 2n);
   again.succession.onGone(2n);
   again.core.leader = 2n;
@@ -58,7 +58,7 @@ it("leaves the campaign when there is a leader again, or a new term", () => {
   }
 });
 
-it("lets a learner forget the leader, but not campaign", () => {
+it("makes a learner forget the leader without campaigning", () => {
   const { clock, core, succession } = follower(9n, [1n, 2n, 3n], 2n);
   succession.onGone(2n);
   clock.advance(1000);

@@ -31,7 +31,7 @@ function world(initialElectionTickAdvance = true) {
   return { clock, state, timer };
 }
 
-test("the clock is put forward once, when others are connected", () => {
+test("advances the election timer once when two peers are connected", () => {
   const { clock, state } = world();
   clock.advance(200);
   state.active = 1;
@@ -44,7 +44,7 @@ test("the clock is put forward once, when others are connected", () => {
   expect(state.ticks).toBe(8);
 });
 
-test("it is left alone when there is a leader, after a while, and at the end", () => {
+test("leaves the election timer alone if there is a leader, after 5 s, when cancelled or when disabled", () => {
   const led = world();
   led.state.isLeaderless = false;
   led.state.active = 2;

@@ -7,7 +7,7 @@ test.each([
   ["after the last", {}, true],
   ["meanwhile when memory is short", { flushBytes: 80_000 }, false],
   ["meanwhile when the quota is near", { quotaBytes: 1_900_000 }, false],
-])("thousands of leases end in one tick, and are flushed %s", async (_, options, waits) => {
+])("expires thousands of leases in one tick and flushes them %s", async (_, options, waits) => {
   const world = new MemberWorld(1, { maxPendingProposals: 10_000, ...options });
   const { store, lessor } = await world.open();
   await Promise.all(ids.map((id) => world.grant(id, 5)));

@@ -30,7 +30,7 @@ function open(clock: ManualClock, parts: Partial<LeaseCallsDependencies> = {}): 
   });
 }
 
-test("a leader that nobody confirms sends its clients away long before a request times out", async () => {
+test("a leader without a quorum fails lease calls long before the request timeout", async () => {
   const clock = new ManualClock();
   const calls = open(clock);
   const outcomes: string[] = [];
@@ -45,7 +45,7 @@ test("a leader that nobody confirms sends its clients away long before a request
   expect(outcomes).toEqual([EtcdErrors.timeout.message, EtcdErrors.timeout.message]);
 });
 
-test("a renewal that a hanging leader keeps goes to its successor", async () => {
+test("retries a renewal on the new leader when the old one hangs", async () => {
   const clock = new ManualClock();
   const leadership = new KnownLeader({
     clock,

@@ -54,7 +54,7 @@ function openCluster({ learnersLogAtStart = 5, etcd = 0n } = {}) {
   return { clock, sent, asker, learner, served, read, deliver, roundTrip };
 }
 
-test("a read passes what nobody has applied, by answers to a question that came after it", () => {
+test("serves a read ahead of an unapplied entry, using only a poll sent after the read began", () => {
   const { read, roundTrip } = openCluster();
   read("first");
   read("second");
@@ -62,7 +62,7 @@ test("a read passes what nobody has applied, by answers to a question that came 
   expect(roundTrip()).toEqual(["first", "second"]);
 });
 
-test("the others are asked at the same time as the leader, whose word is still needed", () => {
+test("polls in parallel with ReadIndex, but still waits for the leader's confirmation", () => {
   const { asker, served, roundTrip } = openCluster();
   asker.reads.add({ onReadable: () => served.push("read"), fail() {} }, 0);
   const question = asker.reads.nextQuestion(0) as Uint8Array;
@@ -73,7 +73,7 @@ test("the others are asked at the same time as the leader, whose word is still n
   expect(served).toEqual(["read"]);
 });
 
-test("it waits for as much as the furthest has applied, be that a learner", () => {
+test("waits for the highest applied index, even if a learner reported it", () => {
   const { asker, read, roundTrip, learner } = openCluster();
   learner.applier.index = 11;
   read();
@@ -82,13 +82,13 @@ test("it waits for as much as the furthest has applied, be that a learner", () =
   expect(roundTrip()).toEqual(["read"]);
 });
 
-test("a member may have answered all of its log before it started again", () => {
+test("assumes that a restarted member had applied its whole log", () => {
   const { read, roundTrip } = openCluster({ learnersLogAtStart: 11 });
   read();
   expect(roundTrip()).toEqual([]);
 });
 
-test("everybody must answer, and a late answer counts for no later question", () => {
+test("requires an answer from every member and ignores late answers to an earlier poll", () => {
   const { clock, sent, read, deliver, served } = openCluster();
   read();
   deliver();
@@ -104,7 +104,7 @@ test("everybody must answer, and a late answer counts for no later question", ()
   expect(served).toEqual(["read"]);
 });
 
-test("a change of members voids the answers, and a removed one may know what was in the log then", () => {
+test("after a configuration change, discards the answers and waits for the whole log", () => {
   const { asker, read, roundTrip } = openCluster();
   read();
   asker.poll.onMembers(10);
@@ -112,7 +112,7 @@ test("a change of members voids the answers, and a removed one may know what was
   expect(roundTrip()).toEqual([]);
 });
 
-test("or what is in the log of a member that has not removed it yet", () => {
+test("waits for the whole log of a member that has not applied the configuration change", () => {
   const { asker, learner, read, roundTrip } = openCluster();
   asker.raw.lastIndex = 10;
   asker.poll.onMembers(10);
@@ -121,7 +121,7 @@ test("or what is in the log of a member that has not removed it yet", () => {
   expect(roundTrip()).toEqual([]);
 });
 
-test("nobody is asked in a cluster with an etcd, or by a member that applies nothing", () => {
+test("sends no poll if a peer is etcd or the applier is idle", () => {
   const [mixed, idle] = [openCluster({ etcd: 2n }), openCluster()];
   idle.asker.applier.isIdle = true;
   for (const { read, sent, served } of [mixed, idle]) {
@@ -131,7 +131,7 @@ test("nobody is asked in a cluster with an etcd, or by a member that applies not
 });
 
 test.each(["is ready", "falls silent"])(
-  "the others wait with an entry's end until the asker %s",
+  "other members hold back an entry until the poller %s",
   (how) => {
     const { clock, asker, learner, read, roundTrip } = openCluster();
     read();

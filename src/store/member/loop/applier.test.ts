@@ -47,7 +47,7 @@ describe.each(commands)("%s of many keys", (_, command) => {
     return { done };
   }
 
-  test("is seen all at once, and before the writes that follow it", async () => {
+  test("becomes visible atomically and before later writes", async () => {
     const before = world.all();
     const { revision } = world.replica.header();
     const { done } = await begin();
@@ -61,7 +61,7 @@ describe.each(commands)("%s of many keys", (_, command) => {
     expect(world.all()).toMatchObject([{ key: "k/39", value: "later" }]);
   });
 
-  test("waits with its end for a slower member that has readers, but not for long", async () => {
+  test("holds back its last step for a limited time while a slower member has readers", async () => {
     const slower = vi.spyOn(AppliedPoll.prototype, "isReadBefore").mockReturnValue(true);
     onTestFinished(() => slower.mockRestore());
     const { done } = await begin();
@@ -73,14 +73,14 @@ describe.each(commands)("%s of many keys", (_, command) => {
     await done;
   });
 
-  test("is done once after a crash in its middle", async () => {
+  test("is applied exactly once after a crash in the middle", async () => {
     const { revision } = world.replica.header();
     await begin();
     await world.reopen();
     expect([world.all(), world.replica.header().revision]).toEqual([[], revision + 1]);
   });
 
-  test("is whole in a snapshot that is asked for in its middle", async () => {
+  test("is fully included in a snapshot that is requested in the middle", async () => {
     const { revision } = world.replica.header();
     await begin();
     const opening = world.replica.openSnapshot(new AbortController().signal);
@@ -90,7 +90,7 @@ describe.each(commands)("%s of many keys", (_, command) => {
     await snapshot.close();
   });
 
-  test("is not refused with a later write that finds the disk full", async () => {
+  test("succeeds although a later write finds the disk full", async () => {
     const { done } = await begin();
     world.disk.capacityBytes = 0;
     const refused = expect(world.put("later", "v".repeat(900_000))).rejects.toThrow(
@@ -102,7 +102,7 @@ describe.each(commands)("%s of many keys", (_, command) => {
     world.disk.capacityBytes = Number.POSITIVE_INFINITY;
   });
 
-  test("is answered before the member stops", async () => {
+  test("is answered before the member closes", async () => {
     const { done } = await begin();
     const closed = world.replica.close();
     await whilePaused();

@@ -51,7 +51,7 @@ function createWorld() {
   return { catchUps, follower, status, wal, after };
 }
 
-test("the log is retained through a long transfer and a long replay, until the follower is level", async () => {
+test("retains the log through a long transfer and a long replay, until the follower has caught up", async () => {
   const { follower, wal, after } = createWorld();
   expect(await after(3600)).toBe(100);
   follower.state = "replicate";
@@ -62,7 +62,7 @@ test("the log is retained through a long transfer and a long replay, until the f
   expect(wal.isOpen).toBe(false);
 });
 
-test("a follower may be silent for a while, but not indefinitely", async () => {
+test("abandons a follower that has been silent for 30 s", async () => {
   const { follower, after } = createWorld();
   follower.recentActive = false;
   expect(await after(29)).toBe(100);
@@ -87,7 +87,7 @@ test("the disk budget grows with the snapshot", async () => {
   expect(await after(1)).toBe(none);
 });
 
-test("a backlog does not fill the disk", async () => {
+test("abandons a backlog that is larger than the free disk space", async () => {
   const { wal, after } = createWorld();
   wal.backlogBytes = wal.freeBytes = gibibyte;
   expect(await after(1)).toBe(100);
@@ -95,7 +95,7 @@ test("a backlog does not fill the disk", async () => {
   expect(await after(1)).toBe(none);
 });
 
-test("nothing is retained after the loss of the leadership", async () => {
+test("retains nothing after losing the leadership", async () => {
   const { status, after } = createWorld();
   status.progress = [];
   expect(await after(1)).toBe(none);

@@ -16,7 +16,7 @@ function snapshotMessage(index: number): Message {
   } as unknown as Message;
 }
 
-test("of snapshots that a full disk has held up only the last one is installed, once", async () => {
+test("installs only the last of the snapshots that a full disk delayed, and only once", async () => {
   const clock = new ManualClock();
   const installed: (number | undefined)[] = [];
   const written: (number | undefined)[] = [];

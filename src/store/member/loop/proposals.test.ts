@@ -19,7 +19,7 @@ function setUp(wallMs = 0) {
   return { ids, clock, proposals, add, waiting };
 }
 
-it("a leader's duties are forgotten, what somebody waits for is not", () => {
+it("drops a leader's internal proposals but keeps those with a proposer", () => {
   const { proposals, add, waiting } = setUp();
   for (const proposer of [somebody(), undefined, somebody()]) add(proposer);
   proposals.forgetDuties();
@@ -27,7 +27,7 @@ it("a leader's duties are forgotten, what somebody waits for is not", () => {
   expect(proposals.pending).toBe(2);
 });
 
-it("offers as much as fits, one at least, and nothing whose time is over", () => {
+it("offers the proposals that fit, at least one, and none that has timed out", () => {
   const { proposals, clock, add, waiting } = setUp();
   for (; clock.nowMs < 4; clock.nowMs++) add(somebody());
   expect([waiting(1), waiting(200), waiting(1000)]).toEqual([[1], [1, 2], [1, 2, 3, 4]]);
@@ -36,7 +36,7 @@ it("offers as much as fits, one at least, and nothing whose time is over", () =>
   expect(waiting()).toEqual([3, 4]);
 });
 
-it("tells each proposer once, in whatever order outcomes come, also when the ids begin anew", () => {
+it("notifies each proposer once for any order of results, even when the ids wrap around", () => {
   const step = fc.tuple(fc.constantFrom("add", "add", "first", "any", "old"), fc.nat(40));
   const steps = fc.array(step, { minLength: 50, maxLength: 200 });
   const property = fc.property(fc.constantFrom(0, 2 ** 40 - 1), steps, (wallMs, all) => {

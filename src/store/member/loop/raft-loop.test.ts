@@ -30,7 +30,7 @@ const put = PutRequest.encode(
   PutRequest.fromPartial({ key: Buffer.from("a"), value: Buffer.from("1") }),
 ).finish();
 
-it("a core that throws when it hears of a write ends the member, and whoever waits is told", async () => {
+it("fails the member and its pending proposals if the core throws after a WAL write", async () => {
   const { world, replica, failures } = await openWorld();
   vi.spyOn(RawNode.prototype, "step").mockImplementation(() => {
     throw new Error("impossible");
@@ -41,7 +41,7 @@ it("a core that throws when it hears of a write ends the member, and whoever wai
   await world.close();
 });
 
-it("so does one that throws at a tick", async () => {
+it("fails the member if the core throws on a tick", async () => {
   const { world, failures } = await openWorld();
   vi.spyOn(RawNode.prototype, "tick").mockImplementation(() => {
     throw new Error("impossible");
@@ -51,7 +51,7 @@ it("so does one that throws at a tick", async () => {
   await world.close();
 });
 
-it("or at what a peer sends", async () => {
+it("fails the member if the core throws on a peer's message", async () => {
   let loop: RaftLoop | undefined;
   const { run } = RaftLoop.prototype;
   vi.spyOn(RaftLoop.prototype, "run").mockImplementation(function (this: RaftLoop) {
@@ -69,7 +69,7 @@ it("or at what a peer sends", async () => {
   await world.close();
 });
 
-it("a follower delays its acknowledgements while too much waits to be applied", async () => {
+it("a follower delays its acknowledgements while its apply backlog is too large", async () => {
   const hardState = { term: 1, vote: 0n, commit: 0 };
   const confState = { ...new LogStorage().initialState().confState, voters: [1n, 2n] };
   const storage = new LogStorage({

@@ -25,7 +25,7 @@ async function compacting(versions: number, compactionSleepMs = 1) {
   return { store, clock, pacer };
 }
 
-test("steps that a late timer has missed are made up for", async () => {
+test("makes up for the steps that a late timer missed", async () => {
   const { store, clock } = await compacting(3000);
   const step = vi.spyOn(store, "compactionStep");
   clock.advance(3);
@@ -35,7 +35,7 @@ test("steps that a late timer has missed are made up for", async () => {
   expect(step).toHaveBeenCalledTimes(13);
 });
 
-test("beside writes it takes one step at a time, unless another compaction waits", async () => {
+test("runs one step at a time while writes arrive, unless another compaction is waiting", async () => {
   const { store, clock } = await compacting(3000, 0.25);
   const step = vi.spyOn(store, "compactionStep");
   const stepsInOneMs = () => {
@@ -52,7 +52,7 @@ test("beside writes it takes one step at a time, unless another compaction waits
   expect(stepsInOneMs()).toBe(4);
 });
 
-test("a disk that fails is tried ever more rarely, until it works", async () => {
+test("retries a failing disk with backoff until it recovers", async () => {
   const { store, clock, pacer } = await compacting(10);
   const commit = vi.spyOn(store.backend, "commit").mockRejectedValue(new Error("EIO"));
   await clock.pass(2000);

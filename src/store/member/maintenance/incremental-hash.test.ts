@@ -21,7 +21,7 @@ function put(store: Store, key: string, value: string): void {
   txn.end();
 }
 
-test("writes, flushes and compactions between the steps do not show", async () => {
+test("writes, flushes and compactions between the steps do not change the hash", async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.array(fc.constantFrom("put", "many", "flush", "compact", "step"), { maxLength: 40 }),
@@ -49,7 +49,7 @@ test("writes, flushes and compactions between the steps do not show", async () =
   );
 });
 
-test("those who ask for the same hash share the work, and a signal ends the waiting", async () => {
+test("concurrent callers get the same hash, and a signal aborts the wait", async () => {
   const { store } = await filled(5000);
   const [a, b] = await Promise.all([hashKvInTurns(store, 4500), hashKvInTurns(store, 4500)]);
   expect(a).toEqual(b);
@@ -60,7 +60,7 @@ test("those who ask for the same hash share the work, and a signal ends the wait
   await expect(given).rejects.toThrow("gone");
 });
 
-test("a hash comes to its end, and in steps, while one compaction follows another", async () => {
+test("finishes in steps while compactions keep arriving", async () => {
   const { store, index } = await filled(5000);
   const hashes = [];
   let isDone = false;

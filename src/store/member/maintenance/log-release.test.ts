@@ -69,7 +69,7 @@ function createRelease(log: Log, applied: number) {
 
 const snapshot = { index: 100, term: 1, confState: Buffer.alloc(0) };
 
-test("the release waits for followers that catch up", async () => {
+test("delays the release for followers that are catching up", async () => {
   const released: number[] = [];
   const log = Object.assign(new MemoryLog(), {
     release: async (index: number) => void released.push(index),

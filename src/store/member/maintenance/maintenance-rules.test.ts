@@ -34,7 +34,7 @@ function compactions(mode: "periodic" | "revision", retention: number, minutes: 
   return done;
 }
 
-test("an hour is kept: the first compaction after an hour, then one every hour", () => {
+test("with one hour of retention, compacts after an hour and then hourly", () => {
   expect(compactions("periodic", hour, 260)).toEqual([
     [60, 1],
     [120, 55],
@@ -43,7 +43,7 @@ test("an hour is kept: the first compaction after an hour, then one every hour",
   ]);
 });
 
-test("a day is kept: the first compaction after a day, then one every hour", () => {
+test("with one day of retention, compacts after a day and then hourly", () => {
   const done = compactions("periodic", 24 * hour, 28 * 60);
   expect(done.map(([at]) => at / 60)).toEqual([24, 25, 26, 27, 28]);
   for (const [at, revision] of done) {
@@ -52,7 +52,7 @@ test("a day is kept: the first compaction after a day, then one every hour", () 
   }
 });
 
-test("five minutes are kept: every five minutes what is five minutes old goes", () => {
+test("with five minutes of retention, compacts the revisions that are five minutes old", () => {
   const done = compactions("periodic", 5 * minute, 30);
   expect(done.length).toBeGreaterThan(3);
   for (const [at, revision] of done) {
@@ -61,7 +61,7 @@ test("five minutes are kept: every five minutes what is five minutes old goes", 
   }
 });
 
-test("so many revisions are kept, looked at every five minutes", () => {
+test("revision mode retains a fixed number of revisions and runs every five minutes", () => {
   expect(compactions("revision", 12, 24)).toEqual([
     [15, 4],
     [20, 9],
@@ -69,7 +69,7 @@ test("so many revisions are kept, looked at every five minutes", () => {
   ]);
 });
 
-test("only the leader compacts; what fails is tried again in the next round", async () => {
+test("only the leader compacts, and it retries a failure in the next round", async () => {
   const clock = new ManualClock();
   let isLeader = false;
   let revision = 100;
@@ -115,7 +115,7 @@ const peer = (id: bigint, answer?: Partial<NonNullable<PeerHash["answer"]>>): Pe
   answer: answer && { hash: 1, compactRevision: 5, currentRevision: 9, ...answer },
 });
 
-test("comparing everything reports the first who can not be right", () => {
+test("the periodic check reports the members whose hash or revisions are inconsistent", () => {
   const judge = (peers: readonly PeerHash[], after = own) =>
     judgePeriodic({ id: 1n, before: own, after, currentRevision: 9 }, peers).map(({ id }) => id);
   expect(judge([peer(2n, {}), peer(3n)])).toEqual([]);
@@ -130,7 +130,7 @@ test("comparing everything reports the first who can not be right", () => {
   expect(judge([], { ...own, hash: 2, revision: 10 })).toEqual([]);
 });
 
-test("of a compaction, what a majority noted is right; without one nobody can say", () => {
+test("the compaction check trusts the majority's hash, and reports id 0 without a majority", () => {
   const judge = (...peers: PeerHash[]) => judgeCompaction(1n, own, peers).verdict;
   expect(judge(peer(2n, {}), peer(3n, {}))).toEqual({ kind: "same", checked: 2 });
   expect(judge(peer(2n, {}), peer(3n))).toEqual({ kind: "incomplete", checked: 1 });
@@ -150,7 +150,7 @@ test("of a compaction, what a majority noted is right; without one nobody can sa
   });
 });
 
-test("an alarm for space is taken back by its own member, with a tenth of the quota free", () => {
+test("a member disarms only its own NOSPACE alarm, once a tenth of the quota is free", () => {
   const alarms = [{ memberId: 1n, type: 1 }];
   const should = (id: bigint, used: number, raised = alarms) =>
     shouldDisarm(id, raised, { dbSizeInUseBytes: used, quotaBytes: 1000 });

@@ -60,7 +60,7 @@ test.each([
   },
 );
 
-test("a stalled watcher costs the writers no turns", async () => {
+test("a stalled watcher does not slow down the writers", async () => {
   const unlimited = await underLoad(Number.MAX_SAFE_INTEGER, 3000, 50);
   expect((await underLoad(0, 3000, 50)).turns).toBeLessThanOrEqual(unlimited.turns + 2);
 });

@@ -56,7 +56,7 @@ function remote(members: readonly Member[], versions: RemoteVersions): Partial<P
   };
 }
 
-test("a lone member has the ids that etcd gives it", async () => {
+test("a single member gets the same ids as in etcd", async () => {
   const lone = { name: "default", peerUrls: ["http://localhost:2380"] };
   const beginning = await begin({ ...lone, initialCluster: [lone] });
   expect(beginning.memberId).toBe(10276657743932975437n);
@@ -66,7 +66,7 @@ test("a lone member has the ids that etcd gives it", async () => {
   );
 });
 
-test("founders are the same at every member, in the order of their ids", async () => {
+test("every initial member computes the same member list, sorted by id", async () => {
   const [one, two] = await Promise.all([
     begin(),
     begin({
@@ -82,7 +82,7 @@ test("founders are the same at every member, in the order of their ids", async (
   expect(ids).toEqual([...ids].sort((a, b) => (a < b ? -1 : 1)));
 });
 
-test("settings that do not fit together are refused in etcd's words", async () => {
+test("rejects inconsistent flags with etcd's messages", async () => {
   await expect(begin({ name: "m9" })).rejects.toThrow(
     `couldn't find local name "m9" in the initial cluster configuration`,
   );
@@ -96,7 +96,7 @@ test("settings that do not fit together are refused in etcd's words", async () =
   await expect(begin({ initialCluster: twice })).rejects.toThrow("has duplicate url");
 });
 
-test("names and addresses that lead to the same place are equal", async () => {
+test("treats URLs as equal if they resolve to the same address", async () => {
   const lookUp = async (name: string) => {
     if (name === "host") return "10.0.0.1";
     if (name === "six") return "fd00::1";
@@ -112,7 +112,7 @@ test("names and addresses that lead to the same place are equal", async () => {
   expect(await sameUrls(["http://a:1"], [], lookUp)).toBe(false);
 });
 
-test("a member whose data are lost does not found its cluster again", async () => {
+test("a member that lost its data cannot bootstrap its cluster again", async () => {
   const { memberId } = await begin();
   const known = member(memberId, "http://10.0.0.1:2380", { clientURLs: ["http://c:1"] });
   const versions = { server: "3.7.3", cluster: "3.7.0" };
@@ -135,14 +135,14 @@ const running = [
 ];
 const names = { "ten-three": "10.0.0.3" };
 
-test("who joins takes its id and the cluster's from the others", async () => {
+test("a joining member gets its id and the cluster id from the running members", async () => {
   const client = remote(running, { server: "3.7.3", cluster: "3.7.0" });
   const beginning = await begin(joining, client, names);
   expect(beginning).toMatchObject({ memberId: 33n, clusterId: 0xabcn, founders: [] });
   expect(beginning.members).toEqual(running);
 });
 
-test("a member joins although the name of a dead member gets no answer", async () => {
+test("a member joins even if the DNS lookup for a dead member hangs", async () => {
   const members = [member(11n, "http://dead:2380"), ...running.slice(1)];
   const initialCluster = [{ name: "m1", peerUrls: ["http://dead:2380"] }, ...three.slice(1)];
   const client = remote(members, { server: "3.7.3", cluster: "3.7.0" });
@@ -150,7 +150,7 @@ test("a member joins although the name of a dead member gets no answer", async (
   expect((await begin({ ...joining, initialCluster }, client, silent)).memberId).toBe(33n);
 });
 
-test("who can not join is told why", async () => {
+test("reports why a member cannot join", async () => {
   const join = (members: readonly Member[], cluster = "3.7.0") =>
     begin(joining, remote(members, { server: "3.7.3", cluster }), names);
   await expect(begin(joining)).rejects.toThrow(
@@ -175,7 +175,7 @@ function entry(index: number, change?: { type: ConfChangeKind; nodeId: bigint })
     : { term: 2, index, type: EntryType.normal, data: new Uint8Array() };
 }
 
-test("what is left of a cluster goes on alone: the tail is dropped, the others are removed", () => {
+test("forceNewCluster drops uncommitted entries and removes the other members", () => {
   const forced = forceNewCluster({
     memberId: 2n,
     applied: { index: 10, term: 2 },
@@ -196,7 +196,7 @@ test("what is left of a cluster goes on alone: the tail is dropped, the others a
   ]);
 });
 
-test("changes in the kept part of the log count, and the member itself is never missing", () => {
+test("forceNewCluster honors committed configuration changes and re-adds this member if necessary", () => {
   const forced = forceNewCluster({
     memberId: 2n,
     applied: { index: 10, term: 2 },

@@ -6,7 +6,7 @@ import { Membership } from "./membership.ts";
 
 const none = { enabled: false, targetVersion: "" };
 
-test("the lowest version of all members is agreed on, and never goes back by itself", () => {
+test("picks the lowest member version and never lowers the cluster version automatically", () => {
   const cases: [string, (string | undefined)[], string | undefined][] = [
     ["", ["3.7.3"], "3.7.0"],
     ["", ["3.7.3", undefined], "3.0.0"],
@@ -26,7 +26,7 @@ test("the lowest version of all members is agreed on, and never goes back by its
   expect(clusterVersionOf("3.x")).toBeUndefined();
 });
 
-test("a downgrade goes one minor version down", () => {
+test("a downgrade lowers the cluster version by exactly one minor version", () => {
   const to = (targetVersion: string) => ({ enabled: true, targetVersion });
   expect(nextClusterVersion("3.7.0", ["3.7.3"], to("3.6.0"))).toBe("3.6.0");
   expect(nextClusterVersion("3.6.0", ["3.7.3"], to("3.6.0"))).toBeUndefined();
@@ -61,7 +61,7 @@ function watched(versions: Map<bigint, string>) {
   return { monitor, membership, state };
 }
 
-test("the leader asks the others and proposes; a follower leaves it", async () => {
+test("only the leader queries the members and proposes a version", async () => {
   const versions = new Map<bigint, string>();
   const { monitor, membership, state } = watched(versions);
   await monitor.check();

@@ -51,7 +51,7 @@ function world(size: string | undefined) {
   return { registry, join, settle };
 }
 
-test("each gets all members, in the order in which they came", async () => {
+test("gives every member the full list in registration order", async () => {
   const { registry, join, settle } = world("3");
   const all = [join("b", 2n), join("a", 1n)];
   await settle(500);
@@ -64,19 +64,19 @@ test("each gets all members, in the order in which they came", async () => {
   expect(registry.rows.get("/_etcd/registry/t/members/2")?.value).toBe("b=http://b:1,b=http://b:2");
 });
 
-test("who comes too late is refused, who came before may ask again", async () => {
+test("rejects a new member when the cluster is full, but lets a registered one ask again", async () => {
   const { join } = world("1");
   await join("a", 1n);
   await expect(join("b", 2n)).rejects.toThrow("discovery: cluster is full");
   expect((await join("a", 1n)).length).toBe(1);
 });
 
-test("a size that is missing or wrong is refused in etcd's words", async () => {
+test("rejects a missing or invalid size with etcd's messages", async () => {
   await expect(world(undefined).join("a", 1n)).rejects.toThrow("discovery: size key not found");
   await expect(world("many").join("a", 1n)).rejects.toThrow("discovery: size key is bad");
 });
 
-test("a registry that can not be reached is asked again", async () => {
+test("retries while the registry is unreachable", async () => {
   const { registry, join, settle } = world("1");
   registry.failures = 2;
   const joined = join("a", 1n);

@@ -30,7 +30,7 @@ function threeMembers(): Membership {
   return membership;
 }
 
-test("members come and go, and what happened is told", () => {
+test("adds, promotes, updates and removes members, and reports each effect", () => {
   const membership = threeMembers();
   expect(membership.list().map((one) => one.ID)).toEqual([1n, 2n, 3n]);
   const learner = change(addLearnerNode, 4n, { urls: ["http://m4:1"], learner: true });
@@ -60,7 +60,7 @@ test("members come and go, and what happened is told", () => {
   expect([membership.isRemoved(4n), membership.get(4n)]).toEqual([true, undefined]);
 });
 
-test("what does not hold is refused with etcd's words and names nobody to the core", () => {
+test("rejects an invalid change with etcd's error and passes node id 0 to the core", () => {
   const membership = threeMembers();
   membership.applyConfChange(change(removeNode, 2n));
   membership.applyConfChange(change(addLearnerNode, 5n, { urls: ["http://m5:1"], learner: true }));
@@ -89,7 +89,7 @@ test("what does not hold is refused with etcd's words and names nobody to the co
   expect(membership.validate(change(updateNode, 1n, { urls: ["http://m1:1"] }))).toBeUndefined();
 });
 
-test("the last one with a vote stays, whatever is asked for", () => {
+test("never removes the last voter", () => {
   const membership = threeMembers();
   const learner = change(addLearnerNode, 4n, { urls: ["http://m4:1"], learner: true });
   membership.applyConfChange(learner);
@@ -102,7 +102,7 @@ test("the last one with a vote stays, whatever is asked for", () => {
   expect(membership.applyConfChange(change(removeNode, 4n)).refusal).toBeUndefined();
 });
 
-test("more learners are let in where the settings say so", () => {
+test("allows up to maxLearners learners", () => {
   const membership = new Membership(undefined, { maxLearners: 2 });
   for (const id of [1n, 2n]) {
     const learner = change(addLearnerNode, id, { urls: [`http://m${id}:1`], learner: true });
@@ -112,7 +112,7 @@ test("more learners are let in where the settings say so", () => {
   expect(membership.refuseLearners(1)).toEqual(EtcdErrors.tooManyLearners);
 });
 
-test("all of it is stored, and rows of before there were clusters are read", () => {
+test("round-trips through its stored row, and reads rows in the older format", () => {
   const membership = threeMembers();
   membership.setAttributes(1n, 'na"me', ["http://c:1"]);
   membership.setClusterVersion("3.7.0");
@@ -129,7 +129,7 @@ test("all of it is stored, and rows of before there were clusters are read", () 
   expect(new Membership(Buffer.from(JSON.stringify(old))).removed()).toEqual([]);
 });
 
-test("JSON and ConfChange have the bytes that Go writes", () => {
+test("encodes member JSON and ConfChange byte for byte as Go does", () => {
   const member = { ID: 0xffff_ffff_ffff_fff1n, name: "a<b>&\u2028", peerURLs: ["http://a:1"] };
   expect(memberJson(member)).toBe(
     '{"id":18446744073709551601,"peerURLs":["http://a:1"],"name":"a\\u003cb\\u003e\\u0026\\u2028"}',
@@ -150,7 +150,7 @@ test("JSON and ConfChange have the bytes that Go writes", () => {
   expect(hex(encodeConfChange({ id: 300n, type: 1, nodeId: 2n }))).toBe("08ac0210011802");
 });
 
-test("who votes is kept in order", () => {
+test("builds a ConfState with sorted ids that round-trips through its encoding", () => {
   const state = confStateOf([
     { ID: 9n, name: "", peerURLs: [], clientURLs: [], isLearner: false },
     { ID: 3n, name: "", peerURLs: [], clientURLs: [], isLearner: true },

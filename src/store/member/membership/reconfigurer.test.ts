@@ -118,7 +118,7 @@ async function refusal(call: Promise<unknown>): Promise<EtcdError | undefined> {
 
 const url = ["http://new:1"];
 
-test("an addition has etcd's id and bytes", async () => {
+test("adds a member with the same id and context bytes as etcd", async () => {
   const world = new World([{ ID: 1n }]);
   const member = await world.reconfigurer.addMember(url, false);
   const seconds = Math.floor(world.clock.wallNow() / 1000);
@@ -131,7 +131,7 @@ test("an addition has etcd's id and bytes", async () => {
   expect(String(world.proposed[1]?.context)).toContain('"isLearner":true');
 });
 
-test("an addition counts the new member as one that does not run", async () => {
+test("counts a new member as not started when checking the quorum", async () => {
   const two = new World([{ ID: 1n }, { ID: 2n, name: "" }]);
   two.connect(2n);
   expect(await refusal(two.reconfigurer.addMember(url, false))).toEqual(
@@ -149,7 +149,7 @@ test("an addition counts the new member as one that does not run", async () => {
   expect(await refusal(loose.reconfigurer.addMember(url, false))).toBeUndefined();
 });
 
-test("a removal must leave a quorum that runs and is connected", async () => {
+test("rejects a removal unless a started and connected quorum remains", async () => {
   const world = new World([{ ID: 1n }, { ID: 2n }, { ID: 3n }]);
   world.connect(2n);
   // Member 3 is disconnected, so removing it is safe. Member 2 is needed for the quorum.
@@ -170,7 +170,7 @@ test("a removal must leave a quorum that runs and is connected", async () => {
   ]);
 });
 
-test("the last voter stays, also without strict checks", async () => {
+test("never removes the last voter, even without strict checks", async () => {
   const world = new World([{ ID: 1n }, { ID: 2n, isLearner: true }], false);
   expect(await refusal(world.reconfigurer.removeMember(1n))).toEqual(
     EtcdErrors.notEnoughStartedMembers,
@@ -178,13 +178,13 @@ test("the last voter stays, also without strict checks", async () => {
   expect(await refusal(world.reconfigurer.removeMember(2n))).toBeUndefined();
 });
 
-test("new URLs are proposed as they are", async () => {
+test("proposes updated peer URLs unchanged", async () => {
   const world = new World([{ ID: 1n }]);
   await world.reconfigurer.updateMember(1n, ["b", "a"]);
   expect(String(world.proposed[0]?.context)).toBe('{"id":1,"peerURLs":["b","a"]}');
 });
 
-test("a learner gets its vote when it has nine tenths of the log", async () => {
+test("promotes a learner once it has 90% of the leader's log", async () => {
   const world = new World([{ ID: 1n }, { ID: 2n, isLearner: true }]);
   const promote = () => refusal(world.reconfigurer.promoteMember(2n));
   world.matches = new Map([[1n, 100]]);
@@ -209,7 +209,7 @@ test("a learner gets its vote when it has nine tenths of the log", async () => {
   );
 });
 
-test("a follower has the leader promote, and asks again while there is none", async () => {
+test("a follower forwards a promotion to the leader and retries while there is none", async () => {
   const world = new World([{ ID: 1n }, { ID: 2n }, { ID: 3n, isLearner: true }]);
   world.role = "follower";
   world.leader = 0n;
@@ -235,7 +235,7 @@ test("a follower has the leader promote, and asks again while there is none", as
   expect(await late).toEqual(EtcdErrors.timeout);
 });
 
-test("leadership moves to a member with a vote, in time or not", async () => {
+test("transfers leadership only to a voter, and times out if the transfer stalls", async () => {
   const world = new World([{ ID: 1n }, { ID: 2n }, { ID: 3n, isLearner: true }]);
   const move = (to: bigint) => refusal(world.reconfigurer.moveLeader(to));
   expect(await move(3n)).toEqual(EtcdErrors.badLeaderTransferee);

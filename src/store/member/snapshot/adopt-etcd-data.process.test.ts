@@ -149,9 +149,9 @@ async function expectServing(): Promise<void> {
   expect(await readdir(join(memberFolder, "snap"))).toEqual(["db", "db.adopted"]);
 }
 
-test("the data of an etcd 3.4 are taken over", expectServing);
+test("takes over the data directory of etcd 3.4", expectServing);
 
-test("the term that its database lacks is taken from the log", async () => {
+test("reads the applied term from the WAL when the database lacks it", async () => {
   const options = { dataDir } as MemberOptions;
   const state = await openState(options, { disk, clock: systemClock });
   expect(state.applied).toEqual({ index: 3, term });
@@ -166,7 +166,7 @@ async function listen(): Promise<{ server: Server; address: string }> {
   return { server, address: `127.0.0.1:${port}` };
 }
 
-test("a member that does not come to serve leaves etcd's data as they were", async () => {
+test("leaves etcd's data unchanged if the member fails before it serves", async () => {
   const names = await readdir(memberFolder, { recursive: true });
   const database = await readFile(join(memberFolder, "snap/db"));
   const expectUntouched = async () => {
@@ -189,7 +189,7 @@ test("a member that does not come to serve leaves etcd's data as they were", asy
   await expectServing();
 });
 
-test("a member that can not put etcd's database aside leaves all as it was", async () => {
+test("leaves everything unchanged if etcd's database cannot be moved aside", async () => {
   const aside = join(memberFolder, "snap/db.adopted");
   await mkdir(aside); // A directory at this path makes the rename fail.
   const names = await readdir(memberFolder, { recursive: true });
@@ -199,7 +199,7 @@ test("a member that can not put etcd's database aside leaves all as it was", asy
   await expectServing();
 });
 
-test("a member begins where an etcd's first start has failed", async () => {
+test("starts in a directory where etcd's first start failed", async () => {
   await rm(dirname(segment), { recursive: true });
   await expect(Portal.start({ dataDir })).rejects.toThrow("but no log");
   await writeDatabase(0);
@@ -233,7 +233,7 @@ test("the placeholder replaces etcd's database without a moment in which the fil
   await expectServing();
 });
 
-test("a damaged database is named", async () => {
+test("names the file when etcd's database is damaged", async () => {
   const path = join(memberFolder, "snap/db");
   await truncate(path, 5000);
   await expect(Portal.start({ dataDir })).rejects.toThrow(`${path}: not an intact database file`);
@@ -253,26 +253,29 @@ function adopt(on: Disk = disk) {
   });
 }
 
-test.runIf(process.platform === "linux")("what an etcd is using is not taken over", async () => {
-  // Another process locks a file, which is then hard-linked to each path that etcd locks.
-  const other = spawn("flock", [join(dataDir, "other-lock"), "sh", "-c", "echo locked; cat"]);
-  await once(other.stdout, "data");
-  for (const path of [join(memberFolder, "snap/db"), segment]) {
-    await rename(path, join(dataDir, "aside"));
-    await link(join(dataDir, "other-lock"), path);
-    await expect(adopt()).rejects.toThrow("an etcd is using it");
-    await rename(join(dataDir, "aside"), path);
-  }
-  other.stdin.end();
-  await expectServing();
-});
+test.runIf(process.platform === "linux")(
+  "does not take over a directory that etcd is using",
+  async () => {
+    // Another process locks a file, which is then hard-linked to each path that etcd locks.
+    const other = spawn("flock", [join(dataDir, "other-lock"), "sh", "-c", "echo locked; cat"]);
+    await once(other.stdout, "data");
+    for (const path of [join(memberFolder, "snap/db"), segment]) {
+      await rename(path, join(dataDir, "aside"));
+      await link(join(dataDir, "other-lock"), path);
+      await expect(adopt()).rejects.toThrow("an etcd is using it");
+      await rename(join(dataDir, "aside"), path);
+    }
+    other.stdin.end();
+    await expectServing();
+  },
+);
 
-test("a member that was refused when etcd's database was aside already opens", async () => {
+test("starts after an earlier start moved etcd's database aside and then failed", async () => {
   await (await adopt())?.finish();
   await expectServing();
 });
 
-test("after a start that was killed, the newer of both databases counts", async () => {
+test("uses the newer of the two databases after a killed takeover", async () => {
   const own = databasePath(memberFolder);
   await adopt();
   expect(await indexOf(new SortedDatabases(), own)).toBe(3);

@@ -34,59 +34,62 @@ test("a received file that is never installed is removed once the member has pas
   expect(await disk.list("/snap")).toEqual([]);
 });
 
-test.each(["ENOSPC", "EMFILE"])("%s at any step of an installation is waited out", async (code) => {
-  const leader = Store.open({}, { backend: new MemoryBackend() });
-  const txn = leader.begin();
-  txn.put(Buffer.from("key"), Buffer.from("value"), 0n, false);
-  txn.end();
-  await leader.flush(150);
-  const snapshot = leader.snapshot();
-  const metadata = { index: 150, term: 7, confState };
-  let refusals = 0;
-  for (let failAt = 0, steps = 1; steps >= failAt; failAt++) {
-    const disk = new MemoryDisk(failAt);
-    await disk.makeFolder("/m");
-    await writeDatabaseFile({ snapshot, disk, path: "/m/received", clock });
-    const databases = new SortedDatabases({}, { disk });
-    const store = Store.open({}, { backend: await databases.open("/m/db") });
-    await store.flush(40);
-    const folders = { memberFolder: "/m", tempFolder: "/m/snap" };
-    const files = new MemberSnapshots({
-      clock,
-      disk,
-      databases,
-      ...folders,
-      store,
-      appliedIndex: () => store.consistentIndex,
-    });
-    const exchange = new SnapshotExchange({
-      disk,
-      files,
-      log: new MemoryLog(),
-      metrics: new MemberMetrics(),
-    } as never);
-    await exchange.received({ snapshot: { metadata } } as never, "/m/received");
-    steps = 0;
-    disk.fault = (_, path) => (steps++ === failAt ? systemError(code, path) : undefined);
-    const install = () =>
-      exchange.install({ metadata } as never, { term: 7, vote: 0n, commit: 150 });
-    await install().catch((error) => {
-      expect(error).toBeInstanceOf(WalRefusedError);
-      refusals++;
-      return install();
-    });
-    disk.fault = () => undefined;
-    await store.flush(151);
-    await files.close();
-    await store.close();
-    disk.crash();
-    const found = Store.open(
-      {},
-      { backend: await new SortedDatabases({}, { disk }).open("/m/db") },
-    );
-    expect(found.consistentIndex).toBe(151);
-    expect(found.hash()).toEqual(leader.hash());
-    await found.close();
-  }
-  expect(refusals).toBeGreaterThan(5);
-});
+test.each(["ENOSPC", "EMFILE"])(
+  "an installation can be retried after %s at any step",
+  async (code) => {
+    const leader = Store.open({}, { backend: new MemoryBackend() });
+    const txn = leader.begin();
+    txn.put(Buffer.from("key"), Buffer.from("value"), 0n, false);
+    txn.end();
+    await leader.flush(150);
+    const snapshot = leader.snapshot();
+    const metadata = { index: 150, term: 7, confState };
+    let refusals = 0;
+    for (let failAt = 0, steps = 1; steps >= failAt; failAt++) {
+      const disk = new MemoryDisk(failAt);
+      await disk.makeFolder("/m");
+      await writeDatabaseFile({ snapshot, disk, path: "/m/received", clock });
+      const databases = new SortedDatabases({}, { disk });
+      const store = Store.open({}, { backend: await databases.open("/m/db") });
+      await store.flush(40);
+      const folders = { memberFolder: "/m", tempFolder: "/m/snap" };
+      const files = new MemberSnapshots({
+        clock,
+        disk,
+        databases,
+        ...folders,
+        store,
+        appliedIndex: () => store.consistentIndex,
+      });
+      const exchange = new SnapshotExchange({
+        disk,
+        files,
+        log: new MemoryLog(),
+        metrics: new MemberMetrics(),
+      } as never);
+      await exchange.received({ snapshot: { metadata } } as never, "/m/received");
+      steps = 0;
+      disk.fault = (_, path) => (steps++ === failAt ? systemError(code, path) : undefined);
+      const install = () =>
+        exchange.install({ metadata } as never, { term: 7, vote: 0n, commit: 150 });
+      await install().catch((error) => {
+        expect(error).toBeInstanceOf(WalRefusedError);
+        refusals++;
+        return install();
+      });
+      disk.fault = () => undefined;
+      await store.flush(151);
+      await files.close();
+      await store.close();
+      disk.crash();
+      const found = Store.open(
+        {},
+        { backend: await new SortedDatabases({}, { disk }).open("/m/db") },
+      );
+      expect(found.consistentIndex).toBe(151);
+      expect(found.hash()).toEqual(leader.hash());
+      await found.close();
+    }
+    expect(refusals).toBeGreaterThan(5);
+  },
+);

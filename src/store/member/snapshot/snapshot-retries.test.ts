@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { SnapshotRetries } from "./snapshot-retries.ts";
 
-test("failures in a row are told later and later, for that member alone and until one works", () => {
+test("backs off on consecutive failures per follower, and resets after a success", () => {
   const clock = new ManualClock();
   const told: boolean[] = [];
   const retries = new SnapshotRetries(clock, (_, ok) => told.push(ok));

@@ -172,7 +172,7 @@ async function copyThroughFile(store: Store, folder: string, name: string): Prom
   return path;
 }
 
-test("a state goes into a file and comes back", async () => {
+test("round-trips a state through a database file", async () => {
   const folder = await makeFolder();
   const source = new MemoryBackend();
   const store = await filledStore(source);
@@ -213,7 +213,7 @@ test("a state goes into a file and comes back", async () => {
   expectEqualStates(target, source);
 });
 
-test("conf states keep all digits of their ids", () => {
+test("encodes 64-bit ids in a ConfState without losing precision", () => {
   for (const state of [
     confState,
     { ...confState, votersOutgoing: [5n], learnersNext: [2n ** 63n], autoLeave: true },
@@ -224,7 +224,7 @@ test("conf states keep all digits of their ids", () => {
   expect(() => parseConfState('{"voters":[-1]}')).toThrow(/confState/);
 });
 
-test("the place that a snapshot was sent for counts, and a file must not be ahead of it", async () => {
+test("uses the log position that a snapshot was sent for, and rejects a file that is ahead", async () => {
   const folder = await makeFolder();
   const store = await filledStore(new MemoryBackend());
   const path = await copyThroughFile(store, folder, "file");
@@ -243,7 +243,7 @@ test("the place that a snapshot was sent for counts, and a file must not be ahea
   await expect(early).rejects.toThrow(/at index 150/);
 });
 
-test("a damaged file is refused, whichever bucket is wrong", async () => {
+test("rejects a file with a damaged row in any bucket", async () => {
   const folder = await makeFolder();
   const bad: [bucket: string, key: Buffer, value: Buffer][] = [
     ["key", bytes("short"), bytes("")],
@@ -271,7 +271,7 @@ test("a damaged file is refused, whichever bucket is wrong", async () => {
   }
 });
 
-test("a member goes over to another state while it is read, on sorted files", async () => {
+test("installs a snapshot into the LSM tree while the old state is being read", async () => {
   const folder = await makeFolder();
   const databases = new SortedDatabases();
   const store = Store.open({}, { backend: await databases.open(join(folder, "db")) });
@@ -417,7 +417,7 @@ test("a crash at any step of an installation leaves the old state or the new one
   expect(new Set(outcomes)).toEqual(new Set(["old", "new"]));
 });
 
-test("a log that relies on a database that is gone refuses to start", async () => {
+test("fails to start if the WAL records a snapshot that no database holds", async () => {
   const databases = new MemoryDatabaseFiles();
   await filledStore(await databases.open("/m/db"));
   await expect(finishInstall(databases, "/m", 151)).rejects.toMatchObject({ code: 15 });
@@ -441,7 +441,7 @@ async function snapshotsInMemory() {
   return { disk, databases, snapshots };
 }
 
-test("writes are few at a time, can be cancelled, and end when the member closes", async () => {
+test("limits concurrent writes, allows cancelling them, and aborts them on close", async () => {
   const { disk, snapshots } = await snapshotsInMemory();
   const cancel = new AbortController();
   const write = (name: string, signal?: AbortSignal) =>
@@ -464,7 +464,7 @@ test("writes are few at a time, can be cancelled, and end when the member closes
   expect(left).toHaveLength(16);
 });
 
-test("a reader has its file for itself, unsynced, and leaves nothing", async () => {
+test("gives each reader its own unsynced file and removes it afterwards", async () => {
   const { disk, databases, snapshots } = await snapshotsInMemory();
   // WAL writes would have to wait behind a sync of a whole database.
   disk.fault = (operation) => (operation === "datasync" ? new Error("it was synced") : undefined);
