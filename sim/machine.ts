@@ -11,7 +11,7 @@ import {
   openMember,
 } from "../src/store/member/open-member.ts";
 import type { MemberReplica } from "../src/store/member/replica.ts";
-import { SortedDatabases } from "../src/store/storage/lsm/lsm-database-files.ts";
+import { LsmDatabaseFiles } from "../src/store/storage/lsm/lsm-database-files.ts";
 import { tinyTuning } from "../src/store/storage/testing/tiny-tuning.ts";
 import type { Story } from "./story.ts";
 import type { EventQueue } from "./world/event-queue.ts";
@@ -121,7 +121,7 @@ export class Machine {
     const world = { clock: new MemberClock(queue, life, this.time), disk: memberDisk(diskParts) };
     const dependencies: MemberDependencies = {
       ...world,
-      databases: new SortedDatabases(tuning, world),
+      databases: new LsmDatabaseFiles(tuning, world),
       lockFolder: async () => ({ release: async () => {} }),
       createTransport: ({ memberId }) => peers.transport(this, memberId),
       peerClient: peers.client(this),

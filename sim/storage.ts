@@ -10,8 +10,8 @@ import { MemoryDisk, systemError } from "../src/io/testing/memory-disk.ts";
 import type { Clock } from "../src/io/time/clock.ts";
 import { type BackendSnapshot, type ScanRange, WriteBatch } from "../src/store/storage/backend.ts";
 import { allRuns, filesOf } from "../src/store/storage/lsm/format/version.ts";
-import type { SortedBackend } from "../src/store/storage/lsm/lsm-backend.ts";
-import { SortedDatabases } from "../src/store/storage/lsm/lsm-database-files.ts";
+import type { LsmBackend } from "../src/store/storage/lsm/lsm-backend.ts";
+import { LsmDatabaseFiles } from "../src/store/storage/lsm/lsm-database-files.ts";
 import { tinyTuning } from "../src/store/storage/testing/tiny-tuning.ts";
 
 const tables = ["current", "history", "meta"] as const;
@@ -42,7 +42,7 @@ export async function runStorageSeed(seed: number): Promise<void> {
 export class StorageWorld {
   readonly random: Random;
   readonly disk: MemoryDisk;
-  #backend!: SortedBackend;
+  #backend!: LsmBackend;
   #rows: Rows = { current: new Map(), history: new Map(), meta: new Map() };
   /** What refused commits would have made, since the last that was acknowledged. */
   #possible: Rows[] = [];
@@ -66,7 +66,7 @@ export class StorageWorld {
   }
 
   async open(): Promise<void> {
-    const databases = new SortedDatabases(tinyTuning, { disk: this.disk, clock: this.#clock });
+    const databases = new LsmDatabaseFiles(tinyTuning, { disk: this.disk, clock: this.#clock });
     this.#backend = await databases.open(path);
     await databases.removeOthers(path);
   }

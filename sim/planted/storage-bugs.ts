@@ -5,8 +5,8 @@ import { Merge } from "../../src/store/storage/lsm/compaction/merge-runs.ts";
 import { ManifestEncoder } from "../../src/store/storage/lsm/format/manifest.ts";
 import { versionOf } from "../../src/store/storage/lsm/format/version.ts";
 import { BlockCache } from "../../src/store/storage/lsm/read/block-cache.ts";
-import { MergedRows } from "../../src/store/storage/lsm/read/merging-iterator.ts";
-import { SegmentFilter } from "../../src/store/storage/lsm/read/sstable-filter.ts";
+import { MergingIterator } from "../../src/store/storage/lsm/read/merging-iterator.ts";
+import { SSTableFilter } from "../../src/store/storage/lsm/read/sstable-filter.ts";
 import { VersionSet } from "../../src/store/storage/lsm/version-set.ts";
 import { replaceMethod } from "./patch.ts";
 
@@ -30,7 +30,7 @@ export const storageBugs: Readonly<Record<string, () => () => void>> = {
         },
     ),
   "a merge keeps a segment that another run reaches into": () =>
-    replaceMethod(MergedRows, "isSSTableDisjoint", () => () => true),
+    replaceMethod(MergingIterator, "isSSTableDisjoint", () => () => true),
   "a merge removes files that a snapshot reads": () =>
     replaceMethod(VersionSet, "hold", () => () => () => {}),
   "the manifest lists runs from the oldest on": () =>
@@ -70,7 +70,7 @@ export const storageBugs: Readonly<Record<string, () => () => void>> = {
     );
   },
   "a filter goes on reading a slot that the cache has taken from it": () =>
-    replaceMethod(SegmentFilter, "delete", () => () => {}),
+    replaceMethod(SSTableFilter, "delete", () => () => {}),
   "the cache takes a block of another file": () => {
     const known = new Map<string, Buffer>();
     return replaceMethod(

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterEach, expect, test } from "vitest";
 import { patienceMs } from "../../src/base/testing/patience.ts";
 import { WriteBatch } from "../../src/store/storage/backend.ts";
-import { SortedDatabases } from "../../src/store/storage/lsm/lsm-database-files.ts";
+import { LsmDatabaseFiles } from "../../src/store/storage/lsm/lsm-database-files.ts";
 import { type Cluster, type Member, startCluster } from "../support/cluster.mjs";
 import { electionFlags } from "../support/stretch.ts";
 
@@ -40,7 +40,7 @@ function put(member: Member, key: string, value: string) {
 /** Stops the member, changes one byte of a value in its database, and starts it again. */
 async function damage(victim: Member, options: Parameters<Member["start"]>[0] = {}) {
   await victim.terminate();
-  const backend = await new SortedDatabases().open(join(victim.dataDir, "member", "db"));
+  const backend = await new LsmDatabaseFiles().open(join(victim.dataDir, "member", "db"));
   const batch = new WriteBatch();
   backend.scan("history", {}, (key, chunk) => {
     const at = chunk.indexOf("value-7");

@@ -7,7 +7,7 @@ import fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { MemoryDisk } from "../../src/io/testing/memory-disk.ts";
 import { type Backend, maxBackendKeyBytes, WriteBatch } from "../../src/store/storage/backend.ts";
-import { SortedDatabases } from "../../src/store/storage/lsm/lsm-database-files.ts";
+import { LsmDatabaseFiles } from "../../src/store/storage/lsm/lsm-database-files.ts";
 import { MemoryBackend } from "../../src/store/storage/memory-backend.ts";
 import { tinyTuning } from "../../src/store/storage/testing/tiny-tuning.ts";
 import { byLength } from "../support/length.ts";
@@ -36,7 +36,7 @@ describe.each(["files", "tiny files", "memory"])("backend contract: %s", (kind) 
   const open = async (): Promise<Backend> => {
     if (kind === "memory") return new MemoryBackend();
     const databases =
-      kind === "files" ? new SortedDatabases() : new SortedDatabases(tinyTuning, { disk });
+      kind === "files" ? new LsmDatabaseFiles() : new LsmDatabaseFiles(tinyTuning, { disk });
     return databases.open(join(folder, "db", "data"));
   };
 

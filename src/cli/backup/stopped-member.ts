@@ -44,7 +44,7 @@ import { appendHash } from "../../store/member/snapshot/file-hash.ts";
 import type { SnapshotFormat } from "../../store/member/snapshot/snapshot-reader.ts";
 import { snapshotWriters } from "../../store/member/snapshot/write-database-file.ts";
 import { Store } from "../../store/mvcc/store.ts";
-import { SortedDatabases } from "../../store/storage/lsm/lsm-database-files.ts";
+import { LsmDatabaseFiles } from "../../store/storage/lsm/lsm-database-files.ts";
 import { tablesFolderOf } from "../../store/storage/lsm/version-set.ts";
 import { WalCorruptError } from "../../store/wal/errors.ts";
 import { recover, type WalRecovered } from "../../store/wal/recover.ts";
@@ -177,7 +177,7 @@ async function openCopy(
   copy: string,
   logFolder: string | undefined,
 ): Promise<{ readonly store: Store; readonly log: WalRecovered | undefined }> {
-  const databases = new SortedDatabases();
+  const databases = new LsmDatabaseFiles();
   const path = databasePath(copy);
   // The copy has no log of its own. Any name tells the adoption that the missing log is not an error.
   await adoptEtcdData(copy, join(copy, "wal"), { disk, databases, clock, logger: undefined });

@@ -12,7 +12,7 @@ import { MemberSnapshots } from "../../store/member/snapshot/member-snapshots.ts
 import { metaKeys, uint64 } from "../../store/mvcc/memtable/flush.ts";
 import { WriteBatch } from "../../store/storage/backend.ts";
 import { BboltWriter } from "../../store/storage/bbolt/bbolt-writer.ts";
-import { SortedDatabases } from "../../store/storage/lsm/lsm-database-files.ts";
+import { LsmDatabaseFiles } from "../../store/storage/lsm/lsm-database-files.ts";
 import { runCommandLine } from "../cli.ts";
 import { testIo } from "../test-io.ts";
 
@@ -65,7 +65,7 @@ test("verify and status say the same of both", async () => {
 async function restored(file: string, flags: string[]) {
   const dataDir = await mkdtemp(join(folder, "restored-"));
   await snapshot("restore", file, `--data-dir=${dataDir}`, "--initial-cluster-token=new", ...flags);
-  const backend = await new SortedDatabases().open(join(dataDir, "member/db"));
+  const backend = await new LsmDatabaseFiles().open(join(dataDir, "member/db"));
   const stored: string[] = [];
   for (const table of ["meta", "lease", "leaseKeys", "authUsers", "authRoles"] as const) {
     backend.scan(table, {}, (key, value) => {
@@ -144,7 +144,7 @@ test("after the largest bump a store keeps counting, and its backups restore", a
 
 test("a backup whose revision is close to 2^53 is refused in both formats", async () => {
   const files = ["high.portal", "high.db", "higher.db"].map((name) => join(folder, name));
-  const backend = await new SortedDatabases().open(join(folder, "high"));
+  const backend = await new LsmDatabaseFiles().open(join(folder, "high"));
   const batch = new WriteBatch();
   batch.put("meta", metaKeys.revision, uint64(2 ** 53 - 5));
   await backend.commit(batch);

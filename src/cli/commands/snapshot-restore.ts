@@ -15,7 +15,7 @@ import {
   restoreMember,
 } from "../../store/member/snapshot/restore-member.ts";
 import { DatabaseDamagedError } from "../../store/storage/errors.ts";
-import { SortedDatabases } from "../../store/storage/lsm/lsm-database-files.ts";
+import { LsmDatabaseFiles } from "../../store/storage/lsm/lsm-database-files.ts";
 import { parseMemberUrls } from "../../wire/peer-urls.ts";
 import { snapshotDirectory, stoppedMemberAt } from "../backup/directory-source.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
@@ -109,7 +109,7 @@ async function restore(options: RestoreOptions, source: RestoreSource) {
   try {
     const restored = await restoreMember(source, options, {
       disk: systemDisk,
-      databases: new SortedDatabases(),
+      databases: new LsmDatabaseFiles(),
       clock: systemClock,
       lookUpHost: async (name) => (await systemHostNames.addressesOf(name))[0] as string,
     });

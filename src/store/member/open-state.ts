@@ -13,7 +13,7 @@ import { Store, type StoreOptions } from "../mvcc/store.ts";
 import type { Entry, HardState } from "../raft/types.ts";
 import type { Backend } from "../storage/backend.ts";
 import type { DatabaseFiles } from "../storage/database-files.ts";
-import { SortedDatabases } from "../storage/lsm/lsm-database-files.ts";
+import { LsmDatabaseFiles } from "../storage/lsm/lsm-database-files.ts";
 import { tablesFolderOf } from "../storage/lsm/version-set.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
 import { Wal } from "../wal/wal.ts";
@@ -69,7 +69,7 @@ export async function openState(
     return newState(
       options,
       beginning,
-      new SortedDatabases(),
+      new LsmDatabaseFiles(),
       new MemoryBackend(),
       new MemoryLog(),
     );
@@ -80,7 +80,7 @@ export async function openState(
     disk,
     clock,
     logger,
-    databases = new SortedDatabases({}, { clock, logger }),
+    databases = new LsmDatabaseFiles({}, { clock, logger }),
   } = dependencies;
   const lastSegment = await lastSegmentIn(disk, folder);
   const hasLog = lastSegment !== undefined;

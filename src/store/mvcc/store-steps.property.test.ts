@@ -10,7 +10,7 @@ import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import { KeyValue } from "../../wire/generated/kv.ts";
 import { WatchResponse } from "../../wire/generated/rpc.ts";
 import type { Backend } from "../storage/backend.ts";
-import { SortedDatabases } from "../storage/lsm/lsm-database-files.ts";
+import { LsmDatabaseFiles } from "../storage/lsm/lsm-database-files.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
 import { tinyTuning } from "../storage/testing/tiny-tuning.ts";
 import { copyInto } from "./reader.ts";
@@ -229,7 +229,7 @@ const length = Number(process.env.STORE_RUNS ?? byLength({ short: 8, full: 30 })
 test.each(Array.from({ length }, (_, seed) => seed))(
   "steps in any order give what the model gives, seed %i",
   async (seed) => {
-    const databases = new SortedDatabases(tinyTuning, { disk: new MemoryDisk(seed) });
+    const databases = new LsmDatabaseFiles(tinyTuning, { disk: new MemoryDisk(seed) });
     await new World(seed, seed % 2 ? new MemoryBackend() : await databases.open("/data/db")).run();
   },
 );

@@ -15,7 +15,7 @@ import {
   writeKeyValueStart,
 } from "../../wire/key-value.ts";
 import type { Backend } from "../storage/backend.ts";
-import { SortedDatabases } from "../storage/lsm/lsm-database-files.ts";
+import { LsmDatabaseFiles } from "../storage/lsm/lsm-database-files.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
 import { tinyTuning } from "../storage/testing/tiny-tuning.ts";
 import { HistoryHasher } from "./history-hash.ts";
@@ -353,8 +353,8 @@ describe.each(["memory", "files", "tiny files"])("store against its model: %s", 
         const memory = new MemoryBackend();
         const databases =
           kind === "files"
-            ? new SortedDatabases()
-            : new SortedDatabases(tinyTuning, { disk: new MemoryDisk(1) });
+            ? new LsmDatabaseFiles()
+            : new LsmDatabaseFiles(tinyTuning, { disk: new MemoryDisk(1) });
         const open = async () =>
           kind === "memory" ? memory : databases.open(join(folder, "data"));
         // Range deletes are packed always, after the first few changes of a transaction, or never.

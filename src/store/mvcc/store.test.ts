@@ -6,7 +6,7 @@ import { describe, expect, it } from "vitest";
 import { Status, StatusError } from "../../base/status.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import type { WriteBatch } from "../storage/backend.ts";
-import { SortedDatabases } from "../storage/lsm/lsm-database-files.ts";
+import { LsmDatabaseFiles } from "../storage/lsm/lsm-database-files.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
 import type { EventBatch } from "./memtable/change.ts";
 import { Store } from "./store.ts";
@@ -179,7 +179,7 @@ describe("Store", () => {
 
   it("keeps keys far longer than the database takes, in order", async () => {
     const folder = await mkdtemp(join(tmpdir(), "store-"));
-    const open = () => new SortedDatabases().open(join(folder, "data"));
+    const open = () => new LsmDatabaseFiles().open(join(folder, "data"));
     let store = Store.open({}, { backend: await open() });
     const long = "l".repeat(1_500_000);
     const keys = ["a", long, `${long}\0`, `${long}a`, `${"l".repeat(949)}z`, "m"];

@@ -21,7 +21,7 @@ const maxCopiedValueBytes = 256;
 const maxSlabBytes = 64 * 1024;
 /** Number of key bytes in a row's sort rank. Six bytes fit in a double exactly. */
 const rankBytes = 6;
-const looksPerStep = 4096;
+const rowsPerStep = 4096;
 
 export class BatchRows {
   count = 0;
@@ -29,7 +29,7 @@ export class BatchRows {
   readonly #sources: Uint8Array[] = [emptyBytes];
   #slab = 0;
   #used = 0;
-  #isInOrder = true;
+  #isSorted = true;
   /** Length of the prefix that all keys share. */
   #commonBytes = 0;
 
@@ -52,9 +52,9 @@ export class BatchRows {
     numbers[at + Column.replaced] = replacedBytes;
     this.#used = copyRange(key, 0, key.length, slab, this.#used);
     this.#used = copyRange(copied, 0, copied.length, slab, this.#used);
-    this.#isInOrder &&= row === 0 || this.#compare(row - 1, row) < 0;
-    const most = row === 0 ? key.length : Math.min(key.length, this.#commonBytes);
-    this.#commonBytes = sharedBytes(this.#slabOf(0), 0, key, 0, most);
+    this.#isSorted &&= row === 0 || this.#compare(row - 1, row) < 0;
+    const maxShared = row === 0 ? key.length : Math.min(key.length, this.#commonBytes);
+    this.#commonBytes = sharedBytes(this.#slabOf(0), 0, key, 0, maxShared);
   }
 
   /** Reads a row into `slot`. Rows are numbered in insertion order. */
@@ -78,11 +78,11 @@ export class BatchRows {
   *inKeyOrder(): Steps<ArrayLike<number>> {
     const rows = new Int32Array(this.count);
     for (let row = 0; row < this.count; row++) rows[row] = row;
-    if (this.#isInOrder) return rows;
+    if (this.#isSorted) return rows;
     const ranks = new Float64Array(this.count);
     for (let row = 0; row < this.count; row++) {
       ranks[row] = this.#rankOf(row);
-      if ((row + 1) % looksPerStep === 0) yield;
+      if ((row + 1) % rowsPerStep === 0) yield;
     }
     const compare = (a: number, b: number): number => {
       if (ranks[a] === ranks[b]) return this.#compare(a, b);
@@ -93,7 +93,7 @@ export class BatchRows {
     for (let next = 1; next <= order.length; next++) {
       const row = order[next - 1] as number;
       if (next === order.length || compare(row, order[next] as number) !== 0) order[kept++] = row;
-      if (next % looksPerStep === 0) yield;
+      if (next % rowsPerStep === 0) yield;
     }
     return order.subarray(0, kept);
   }

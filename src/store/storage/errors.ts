@@ -8,15 +8,15 @@ import { isNoSpace } from "../../io/disk/no-space.ts";
 export class DatabaseDamagedError extends StatusError {
   readonly file: string;
   readonly offsetBytes: number;
-  readonly what: string;
+  readonly problem: string;
   /**
    * The file, offset and problem as one sentence. It omits the recovery advice, which applies only
    * to a member's own database.
    */
   readonly finding: string;
 
-  constructor(file: string, offsetBytes: number, what: string) {
-    const finding = `${file} is damaged at byte ${offsetBytes}: ${what}`;
+  constructor(file: string, offsetBytes: number, problem: string) {
+    const finding = `${file} is damaged at byte ${offsetBytes}: ${problem}`;
     super(
       Status.DATA_LOSS,
       `Cannot read the database: ${finding}. Restore this member's data ` +
@@ -24,7 +24,7 @@ export class DatabaseDamagedError extends StatusError {
     );
     this.file = file;
     this.offsetBytes = offsetBytes;
-    this.what = what;
+    this.problem = problem;
     this.finding = finding;
   }
 }

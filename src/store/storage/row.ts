@@ -14,10 +14,10 @@ export interface Row<Bytes extends Uint8Array = Uint8Array> {
   isTombstone: boolean;
 }
 
-export function keyOf({ key, keyLength }: Row<Buffer>): Buffer {
+export function rowKey({ key, keyLength }: Row<Buffer>): Buffer {
   return key.subarray(0, keyLength);
 }
 
-export function valueIn({ source, valueStart, valueEnd }: Row<Buffer>): Buffer {
+export function rowValue({ source, valueStart, valueEnd }: Row<Buffer>): Buffer {
   return source.subarray(valueStart, valueEnd);
 }

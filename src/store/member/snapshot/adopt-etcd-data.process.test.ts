@@ -29,7 +29,7 @@ import { ConfChangeKind, encodeConfChange } from "../../../wire/conf-change.ts";
 import { PutRequest } from "../../../wire/generated/rpc.ts";
 import { memberJson } from "../../../wire/member-json.ts";
 import { BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
-import { SortedDatabases } from "../../storage/lsm/lsm-database-files.ts";
+import { LsmDatabaseFiles } from "../../storage/lsm/lsm-database-files.ts";
 import { Wal } from "../../wal/wal.ts";
 import { encodeCommand } from "../apply/command.ts";
 import type { MemberOptions } from "../member-options.ts";
@@ -244,7 +244,7 @@ test("names the file when etcd's database is damaged", async () => {
 });
 
 function adopt(on: Disk = disk) {
-  const databases = new SortedDatabases();
+  const databases = new LsmDatabaseFiles();
   return adoptEtcdData(memberFolder, segment, {
     disk: on,
     databases,
@@ -278,13 +278,13 @@ test("starts after an earlier start moved etcd's database aside and then failed"
 test("uses the newer of the two databases after a killed takeover", async () => {
   const own = databasePath(memberFolder);
   await adopt();
-  expect(await indexOf(new SortedDatabases(), own)).toBe(3);
+  expect(await indexOf(new LsmDatabaseFiles(), own)).toBe(3);
   await writeDatabase(5); // etcd ran again and applied more entries.
   await adopt();
-  expect(await indexOf(new SortedDatabases(), own)).toBe(5);
+  expect(await indexOf(new LsmDatabaseFiles(), own)).toBe(5);
   await writeDatabase(4);
   // Undo keeps a database from an earlier start, because the WAL may depend on it.
   await (await adopt())?.undo();
-  expect(await indexOf(new SortedDatabases(), own)).toBe(5);
+  expect(await indexOf(new LsmDatabaseFiles(), own)).toBe(5);
   await expectServing();
 });

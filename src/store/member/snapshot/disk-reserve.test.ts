@@ -5,7 +5,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
 import { systemClock as clock } from "../../../io/time/clock.ts";
 import { Store } from "../../mvcc/store.ts";
-import { SortedDatabases } from "../../storage/lsm/lsm-database-files.ts";
+import { LsmDatabaseFiles } from "../../storage/lsm/lsm-database-files.ts";
 import { MemberSnapshots } from "./member-snapshots.ts";
 
 const mebibyte = 1024 * 1024;
@@ -14,7 +14,7 @@ const { signal } = new AbortController();
 async function openMember() {
   const disk = new MemoryDisk(1);
   await disk.makeFolder("/m");
-  const databases = new SortedDatabases({}, { disk });
+  const databases = new LsmDatabaseFiles({}, { disk });
   const store = Store.open({}, { backend: await databases.open("/m/db") });
   onTestFinished(() => store.close());
   const txn = store.begin();

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { MemoryDisk, systemError } from "../../../io/testing/memory-disk.ts";
 import { systemClock as clock } from "../../../io/time/clock.ts";
 import { Store } from "../../mvcc/store.ts";
-import { SortedDatabases } from "../../storage/lsm/lsm-database-files.ts";
+import { LsmDatabaseFiles } from "../../storage/lsm/lsm-database-files.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
 import { WalRefusedError } from "../../wal/errors.ts";
 import { MemoryLog } from "../loop/log.ts";
@@ -49,7 +49,7 @@ test.each(["ENOSPC", "EMFILE"])(
       const disk = new MemoryDisk(failAt);
       await disk.makeFolder("/m");
       await writeDatabaseFile({ snapshot, disk, path: "/m/received", clock });
-      const databases = new SortedDatabases({}, { disk });
+      const databases = new LsmDatabaseFiles({}, { disk });
       const store = Store.open({}, { backend: await databases.open("/m/db") });
       await store.flush(40);
       const folders = { memberFolder: "/m", tempFolder: "/m/snap" };
@@ -84,7 +84,7 @@ test.each(["ENOSPC", "EMFILE"])(
       disk.crash();
       const found = Store.open(
         {},
-        { backend: await new SortedDatabases({}, { disk }).open("/m/db") },
+        { backend: await new LsmDatabaseFiles({}, { disk }).open("/m/db") },
       );
       expect(found.consistentIndex).toBe(151);
       expect(found.hash()).toEqual(leader.hash());

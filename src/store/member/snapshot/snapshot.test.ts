@@ -17,7 +17,7 @@ import { Store } from "../../mvcc/store.ts";
 import type { Backend } from "../../storage/backend.ts";
 import { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
 import { BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
-import { SortedDatabases } from "../../storage/lsm/lsm-database-files.ts";
+import { LsmDatabaseFiles } from "../../storage/lsm/lsm-database-files.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
 import { MemoryDatabaseFiles } from "../../storage/memory-database-files.ts";
 import { AlarmSet } from "../apply/alarm-set.ts";
@@ -273,7 +273,7 @@ test("rejects a file with a damaged row in any bucket", async () => {
 
 test("installs a snapshot into the LSM tree while the old state is being read", async () => {
   const folder = await makeFolder();
-  const databases = new SortedDatabases();
+  const databases = new LsmDatabaseFiles();
   const store = Store.open({}, { backend: await databases.open(join(folder, "db")) });
   let index = 0;
   const snapshots = new MemberSnapshots({

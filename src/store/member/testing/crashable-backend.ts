@@ -43,7 +43,7 @@ class CrashableBackend extends CommittedBackend {
     this.#isDead = true;
   }
 
-  protected override async land(
+  protected override async applyBatch(
     batch: WriteBatch,
     onVisible: (() => void) | undefined,
   ): Promise<void> {

@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
-import { SortedDatabases } from "../../storage/lsm/lsm-database-files.ts";
+import { LsmDatabaseFiles } from "../../storage/lsm/lsm-database-files.ts";
 import { ChunkWriter } from "../import-export/chunk-writer.ts";
 import { Generation } from "../memtable/memtable.ts";
 import { Store } from "../store.ts";
@@ -74,7 +74,7 @@ test("an imported KeyValue with its fields in another order keeps its bytes", ()
 });
 
 test("random keys of 12 bytes with random values of 100 take less than 1.3 times that on disk", async () => {
-  const backend = await new SortedDatabases({}, { disk: new MemoryDisk(1) }).open("/m/db");
+  const backend = await new LsmDatabaseFiles({}, { disk: new MemoryDisk(1) }).open("/m/db");
   const store = Store.open({}, { backend });
   for (let at = 0; at < 10_000; at++) {
     const bytes = createHash("shake128", { outputLength: 112 }).update(`${at}`).digest();

@@ -23,7 +23,7 @@ import {
 } from "./format.ts";
 import { TreeBuilder } from "./tree-builder.ts";
 
-const chunkBytesDefault = 1024 * 1024;
+const defaultChunkBytes = 1024 * 1024;
 
 export interface BboltWriterOptions {
   readonly disk: Disk;
@@ -72,7 +72,7 @@ export class BboltWriter {
 
   /** Creates the file. Rejects with the operating system's error. */
   static async create(options: BboltWriterOptions): Promise<BboltWriter> {
-    const chunkBytes = options.chunkBytes ?? chunkBytesDefault;
+    const chunkBytes = options.chunkBytes ?? defaultChunkBytes;
     assert(
       chunkBytes > 0 && chunkBytes % pageSizeBytes === 0,
       "chunkBytes must be a multiple of the page size",

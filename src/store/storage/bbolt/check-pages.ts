@@ -73,13 +73,13 @@ async function readFreelist(source: PageSource, pageId: number, used: PageSet): 
   const isList = readUint64Le(head, 0) === pageId && head.readUInt16LE(8) === PageKind.freelist;
   if (!isList) throw damaged(pageId, "it is not a freelist page");
   const overflow = head.readUInt32LE(12);
-  const roomBytes = source.checkOverflow({ pageId, isLeaf: false, count: 0, overflow });
+  const capacityBytes = source.checkOverflow({ pageId, isLeaf: false, count: 0, overflow });
   used.add(pageId, overflow + 1);
   const shortCount = head.readUInt16LE(10);
   const isLong = shortCount === countInList;
   const count = isLong ? readUint64Le(head, pageHeaderBytes) : shortCount;
   const start = pageHeaderBytes + (isLong ? idBytes : 0);
-  if (start + count * idBytes > roomBytes)
+  if (start + count * idBytes > capacityBytes)
     throw damaged(pageId, `it is too small for ${count} page ids`);
   const end = start + count * idBytes;
   for (let at = 0; at < end; at += maxReadBytes) {

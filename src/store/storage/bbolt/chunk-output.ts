@@ -6,11 +6,11 @@ import { assert } from "../../../base/assert.ts";
 import type { DiskFile } from "../../../io/disk/disk.ts";
 
 /**
- * Number of queued chunks at which `isBehind` becomes true. Reaching `maxQueued` means that the
+ * Number of queued chunks at which `isBehind` becomes true. Reaching `maxQueuedChunks` means that the
  * owner ignored the backpressure, which is a bug.
  */
-const behindFrom = 2;
-const maxQueued = 256;
+const highWaterChunks = 2;
+const maxQueuedChunks = 256;
 
 export class ChunkOutput {
   readonly #file: DiskFile;
@@ -43,13 +43,13 @@ export class ChunkOutput {
    * failed.
    */
   get isBehind(): boolean {
-    return this.#queue.length >= behindFrom || this.#failure !== undefined;
+    return this.#queue.length >= highWaterChunks || this.#failure !== undefined;
   }
 
   append(source: Buffer, start: number, end: number): void {
     let from = start;
     while (from < end) {
-      if (this.#filled === this.#chunkBytes) this.#turn();
+      if (this.#filled === this.#chunkBytes) this.#enqueueChunk();
       const count = Math.min(end - from, this.#chunkBytes - this.#filled);
       source.copy(this.#chunk, this.#filled, from, from + count);
       this.#filled += count;
@@ -60,7 +60,7 @@ export class ChunkOutput {
   appendZeros(count: number): void {
     let left = count;
     while (left > 0) {
-      if (this.#filled === this.#chunkBytes) this.#turn();
+      if (this.#filled === this.#chunkBytes) this.#enqueueChunk();
       const step = Math.min(left, this.#chunkBytes - this.#filled);
       this.#chunk.fill(0, this.#filled, this.#filled + step);
       this.#filled += step;
@@ -73,13 +73,13 @@ export class ChunkOutput {
    * write.
    */
   async drained(): Promise<void> {
-    while (this.#failure === undefined && this.#queue.length >= behindFrom) await this.#step();
+    while (this.#failure === undefined && this.#queue.length >= highWaterChunks) await this.#step();
     this.#throwFailure();
   }
 
   /** Writes everything that has been appended. */
   async flush(): Promise<void> {
-    if (this.#filled > 0) this.#turn();
+    if (this.#filled > 0) this.#enqueueChunk();
     await this.settled();
     this.#throwFailure();
   }
@@ -98,10 +98,13 @@ export class ChunkOutput {
   }
 
   /** Queues the current chunk for writing and starts a new one. */
-  #turn(): void {
+  #enqueueChunk(): void {
     const position = this.#chunkPosition;
     if (this.#failure === undefined) {
-      assert(this.#queue.length < maxQueued, "the writer ignored backpressure from its output");
+      assert(
+        this.#queue.length < maxQueuedChunks,
+        "the writer ignored backpressure from its output",
+      );
       this.#queue.push({ chunk: this.#chunk, end: this.#filled, position });
       this.#chunk = this.#spare.pop() ?? Buffer.allocUnsafe(this.#chunkBytes);
       if (!this.#isWriting) void this.#writeQueue();
@@ -116,8 +119,8 @@ export class ChunkOutput {
       for (let next = this.#queue[0]; next !== undefined; next = this.#queue[0]) {
         await this.#file.write(next.chunk, 0, next.end, next.position);
         this.#queue.shift();
-        if (this.#spare.length < behindFrom) this.#spare.push(next.chunk);
-        if (this.#queue.length < behindFrom) this.#wake();
+        if (this.#spare.length < highWaterChunks) this.#spare.push(next.chunk);
+        if (this.#queue.length < highWaterChunks) this.#wake();
       }
     } catch (error) {
       this.#failure = { error };

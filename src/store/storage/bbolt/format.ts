@@ -58,13 +58,13 @@ export interface Meta {
 }
 
 /** Returns the error for a corrupt page. */
-export function damaged(page: number, what: string): StatusError {
-  return new StatusError(Status.DATA_LOSS, `database file is damaged at page ${page}: ${what}`);
+export function damaged(page: number, problem: string): StatusError {
+  return new StatusError(Status.DATA_LOSS, `database file is damaged at page ${page}: ${problem}`);
 }
 
 /** Returns the error for corruption that is not specific to one page. */
-export function damagedFile(what: string): StatusError {
-  return new StatusError(Status.DATA_LOSS, `not an intact database file: ${what}`);
+export function damagedFile(problem: string): StatusError {
+  return new StatusError(Status.DATA_LOSS, `not an intact database file: ${problem}`);
 }
 
 /**

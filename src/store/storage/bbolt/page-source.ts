@@ -38,15 +38,15 @@ export class PageSource {
     this.checkId(pageId, pageId);
     let bytes = await this.readBytes(pageId, this.pageSizeBytes);
     const header = parseHeader(bytes, 0, pageId);
-    const roomBytes = this.checkOverflow(header);
-    if (tableBytes(header) > bytes.length) bytes = await this.#readMore(header, roomBytes);
+    const capacityBytes = this.checkOverflow(header);
+    if (tableBytes(header) > bytes.length) bytes = await this.#readMore(header, capacityBytes);
     const claimed = claimedBytes(bytes, 0, header);
     if (claimed > bytes.length) {
-      if (claimed > roomBytes) throw damaged(pageId, "an entry extends beyond the page");
+      if (claimed > capacityBytes) throw damaged(pageId, "an entry extends beyond the page");
       bytes = await this.readBytes(pageId, claimed);
     }
     const entries = new Entries(bytes);
-    entries.append(0, Math.min(bytes.length, roomBytes), header);
+    entries.append(0, Math.min(bytes.length, capacityBytes), header);
     return { header, entries };
   }
 
@@ -84,9 +84,9 @@ export class PageSource {
     await readExactly(this.#file, target, pageId * this.pageSizeBytes, pageId);
   }
 
-  async #readMore(header: PageHeader, roomBytes: number): Promise<Buffer> {
+  async #readMore(header: PageHeader, capacityBytes: number): Promise<Buffer> {
     const needed = tableBytes(header);
-    if (needed > roomBytes)
+    if (needed > capacityBytes)
       throw damaged(header.pageId, "its element table extends beyond the page");
     return this.readBytes(header.pageId, needed);
   }

@@ -18,7 +18,7 @@ const maxRunBytes = 1024 * 1024;
  */
 const runGapBytes = 128 * 1024;
 
-interface Step {
+interface BranchPosition {
   readonly page: LoadedPage;
   /** Index of the next child to visit. */
   index: number;
@@ -30,7 +30,7 @@ export class TreeScan {
   readonly #source: PageSource;
   readonly #onPage: PageListener | undefined;
   /** The branch pages from the root down to the current position. */
-  readonly #stack: Step[] = [];
+  readonly #stack: BranchPosition[] = [];
   #start: Uint8Array | undefined;
   #lastKey: Buffer | undefined;
   #buffer: Buffer | undefined;
@@ -70,7 +70,7 @@ export class TreeScan {
    * Returns the entries of the next leaves under `step`. If the next child is a branch, descends
    * into it and returns undefined.
    */
-  async #nextRun(step: Step): Promise<Entries | undefined> {
+  async #nextRun(step: BranchPosition): Promise<Entries | undefined> {
     const first = step.index;
     const last = this.#runEnd(step);
     const pages = step.page.entries.children;
@@ -85,7 +85,7 @@ export class TreeScan {
       const end = at + this.#source.checkOverflow(header);
       if (!header.isLeaf || end > bytes.length) {
         // A branch, or a leaf that extends beyond the bytes read, needs its own read.
-        return entries.count > 0 ? entries : this.#single(step);
+        return entries.count > 0 ? entries : this.#readChild(step);
       }
       this.#onPage?.(pageId, header.overflow + 1);
       const before = entries.count;
@@ -96,7 +96,7 @@ export class TreeScan {
     return entries;
   }
 
-  async #single(step: Step): Promise<Entries | undefined> {
+  async #readChild(step: BranchPosition): Promise<Entries | undefined> {
     const { index } = step;
     const pageId = step.page.entries.children[index] as number;
     const page = await this.#read(pageId);
@@ -112,7 +112,7 @@ export class TreeScan {
   }
 
   /** Returns the index of the last child that can be fetched in the same read as the next child. */
-  #runEnd(step: Step): number {
+  #runEnd(step: BranchPosition): number {
     const pages = step.page.entries.children;
     const pageSize = this.#source.pageSizeBytes;
     const parent = step.page.header.pageId;
@@ -149,7 +149,7 @@ export class TreeScan {
   /**
    * Descends into a branch page and positions the scan at the child that contains the start key.
    */
-  #push(page: LoadedPage, parent: Step | undefined, limit: Buffer | undefined): void {
+  #push(page: LoadedPage, parent: BranchPosition | undefined, limit: Buffer | undefined): void {
     const { header, entries } = page;
     if (entries.count === 0) throw damaged(header.pageId, "a branch page has no children");
     if (this.#stack.length >= maxDepth) throw damaged(header.pageId, "the tree is too deep");
@@ -167,7 +167,7 @@ export class TreeScan {
     entries: Entries,
     first: number,
     pageId: number,
-    parent: Step | undefined,
+    parent: BranchPosition | undefined,
     limit: Buffer | undefined,
   ): void {
     if (entries.count === first) throw damaged(pageId, "a leaf page has no entries");
@@ -195,7 +195,7 @@ export function childFor(entries: Entries, key: Uint8Array): number {
   return Math.max(index - 1, 0);
 }
 
-function limitOf(step: Step, index: number): Buffer | undefined {
+function limitOf(step: BranchPosition, index: number): Buffer | undefined {
   const { entries } = step.page;
   return index + 1 < entries.count ? entries.key(index + 1) : step.limit;
 }
@@ -205,7 +205,7 @@ function checkBounds(
   entries: Entries,
   first: number,
   pageId: number,
-  parent: Step | undefined,
+  parent: BranchPosition | undefined,
   limit: Buffer | undefined,
 ): void {
   if (parent !== undefined) {

@@ -8,7 +8,7 @@ import { Random } from "../../../base/random.ts";
 import { MemoryDisk, systemError } from "../../../io/testing/memory-disk.ts";
 import { type Backend, tableNames, WriteBatch } from "../backend.ts";
 import { DatabaseDamagedError } from "../errors.ts";
-import { SortedDatabases } from "../lsm/lsm-database-files.ts";
+import { LsmDatabaseFiles } from "../lsm/lsm-database-files.ts";
 
 const packed = new URL("../../../../test/released/1/data/users/member/db.br", import.meta.url);
 const released = brotliDecompressSync(readFileSync(packed));
@@ -23,7 +23,7 @@ async function diskWith(bytes: Buffer, seed = 1) {
   return disk;
 }
 
-const open = (disk: MemoryDisk) => new SortedDatabases({}, { disk }).open("/m/db");
+const open = (disk: MemoryDisk) => new LsmDatabaseFiles({}, { disk }).open("/m/db");
 
 function hashOf(backend: Backend): string {
   const hash = createHash("sha256");

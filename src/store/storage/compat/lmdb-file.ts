@@ -23,7 +23,7 @@ const treeAt = { depth: 6, rows: 32, root: 40, end: 48 };
 const nodeAt = { valueBytes: 0, flags: 4, keyBytes: 6, end: 8 };
 const PageKind = { branch: 1, leaf: 2, overflow: 4 } as const;
 const kindMask = 0x6f;
-const valueIsElsewhere = 1;
+const overflowValueFlag = 1;
 const maxDepth = 32;
 
 export type LmdbRow = readonly [key: Buffer, value: Buffer];
@@ -121,15 +121,15 @@ export class LmdbFile {
   #rowOf(node: Buffer, offset: number): LmdbRow {
     const keyEnd = nodeAt.end + node.readUInt16LE(nodeAt.keyBytes);
     const valueBytes = node.readUInt32LE(nodeAt.valueBytes);
-    const isElsewhere = (node.readUInt16LE(nodeAt.flags) & valueIsElsewhere) !== 0;
-    const end = keyEnd + (isElsewhere ? 8 : valueBytes);
+    const isOverflow = (node.readUInt16LE(nodeAt.flags) & overflowValueFlag) !== 0;
+    const end = keyEnd + (isOverflow ? 8 : valueBytes);
     const key = node.subarray(nodeAt.end, keyEnd);
     this.#require(
       end <= node.length && key.length <= maxBackendKeyBytes,
       offset,
       "a row is too long",
     );
-    if (!isElsewhere) return [key, node.subarray(keyEnd, end)];
+    if (!isOverflow) return [key, node.subarray(keyEnd, end)];
     const pages = this.#page(
       numberAt(node, keyEnd) * this.#pageBytes,
       PageKind.overflow,
@@ -166,8 +166,8 @@ export class LmdbFile {
     return bytes;
   }
 
-  #require(holds: boolean, offset: number, what: string): void {
-    if (!holds) throw new DatabaseDamagedError(this.#path, offset, what);
+  #require(condition: boolean, offset: number, problem: string): void {
+    if (!condition) throw new DatabaseDamagedError(this.#path, offset, problem);
   }
 }
 

@@ -10,15 +10,15 @@ import type { Disk, DiskFile } from "../../../io/disk/disk.ts";
 import { readAt, withFile } from "../../../io/disk/with-file.ts";
 import type { Tables } from "../backend.ts";
 import { DatabaseDamagedError } from "../errors.ts";
-import { keyOf, valueIn } from "../row.ts";
-import { blockHeadBytes, isSoundBlock, seedOf } from "./format/block.ts";
+import { rowKey, rowValue } from "../row.ts";
+import { blockHeaderBytes, isValidBlock, seedOf } from "./format/block.ts";
 import { decodeManifest, ManifestEncoder, maxManifestBytes } from "./format/manifest.ts";
 import { allRuns, filesOf, type Version } from "./format/version.ts";
 import { OpenFiles } from "./read/open-files.ts";
 import { TableReader } from "./read/table-reader.ts";
 import { defaultTuning } from "./tuning.ts";
 
-export interface ArchivePlace {
+export interface ArchiveLocation {
   readonly disk: Disk;
   readonly path: string;
   readonly signal?: AbortSignal | undefined;
@@ -28,7 +28,7 @@ export interface ArchivePlace {
  * The bytes of one database file. They begin at offset `start` of the file at `path`, which is
  * either an archive or the database file itself.
  */
-interface Span {
+interface FileExtent {
   readonly name: string;
   readonly bytes: number;
   readonly path: string;
@@ -36,9 +36,9 @@ interface Span {
   readonly start: number;
 }
 
-const title = "Portal archive\n";
-const headBytes = title.length + 4;
-const pieceBytes = 2 * 1024 * 1024;
+const magicLine = "Portal archive\n";
+const headerBytes = magicLine.length + 4;
+const copyBufferBytes = 2 * 1024 * 1024;
 /**
  * An archive is padded to a multiple of this size, like an etcd snapshot. A client detects an
  * appended SHA-256 from the remainder.
@@ -50,8 +50,8 @@ const sectorBytes = 512;
  * caller's attempt to open it reports the cause.
  */
 export function isArchive(disk: Disk, path: string): Promise<boolean> {
-  return withFile(disk, path, "read", (file) => readAt(file, 0, title.length)).then(
-    (head) => String(head) === title,
+  return withFile(disk, path, "read", (file) => readAt(file, 0, magicLine.length)).then(
+    (head) => String(head) === magicLine,
     () => false,
   );
 }
@@ -60,12 +60,12 @@ export function isArchive(disk: Disk, path: string): Promise<boolean> {
 export function writeArchive(
   version: Version,
   files: OpenFiles,
-  { disk, path, signal }: ArchivePlace,
+  { disk, path, signal }: ArchiveLocation,
 ): Promise<number> {
   return withFile(disk, path, "create-exclusive", async (archive) => {
     const manifest = new ManifestEncoder().encode({ id: 0, version });
-    const head = Buffer.concat([Buffer.from(title), Buffer.alloc(4), manifest]);
-    writeUint32(head, title.length, manifest.length);
+    const head = Buffer.concat([Buffer.from(magicLine), Buffer.alloc(4), manifest]);
+    writeUint32(head, magicLine.length, manifest.length);
     await archive.write(head, 0, head.length, 0);
     let end = head.length;
     for (const [name, bytes] of filesOf(allRuns(version))) {
@@ -86,7 +86,7 @@ export function writeArchive(
  */
 export function readArchive(
   folder: string,
-  { disk, path, signal }: ArchivePlace,
+  { disk, path, signal }: ArchiveLocation,
 ): Promise<Version> {
   return withFile(disk, path, "read", async (archive) => {
     const { version, spans } = await contentsOf(archive, path);
@@ -105,8 +105,8 @@ export function readArchive(
  * a DatabaseDamagedError if the archive is corrupt.
  */
 export function inspectArchive<Result>(
-  { disk, path, signal }: ArchivePlace,
-  look: (tables: Tables) => Result,
+  { disk, path, signal }: ArchiveLocation,
+  inspect: (tables: Tables) => Result,
 ): Promise<Result> {
   return withFile(disk, path, "read", async (archive) => {
     const { version, spans } = await contentsOf(archive, path);
@@ -116,24 +116,24 @@ export function inspectArchive<Result>(
       files.add(span.name, span.bytes, archive, span.start);
     }
     const reader = new TableReader(files);
-    return look({
+    return inspect({
       get(table, key) {
         const view = reader.view(version[table], key);
         return view && Buffer.from(view);
       },
       scan: (table, range, visit) =>
-        reader.scan(version[table], range, (row) => visit(keyOf(row), valueIn(row))),
+        reader.scan(version[table], range, (row) => visit(rowKey(row), rowValue(row))),
     });
   });
 }
 
 async function contentsOf(handle: DiskFile, path: string) {
   const size = await handle.size();
-  const length = readUint32(await readAt(handle, title.length, 4), 0);
-  const manifest = await readAt(handle, headBytes, Math.min(length, size, maxManifestBytes));
+  const length = readUint32(await readAt(handle, magicLine.length, 4), 0);
+  const manifest = await readAt(handle, headerBytes, Math.min(length, size, maxManifestBytes));
   const { version } = decodeManifest(manifest, path);
-  const spans: Span[] = [];
-  let start = headBytes + length;
+  const spans: FileExtent[] = [];
+  let start = headerBytes + length;
   for (const [name, bytes] of filesOf(allRuns(version))) {
     spans.push({ name, bytes, path, handle, start });
     start += bytes;
@@ -147,14 +147,14 @@ async function contentsOf(handle: DiskFile, path: string) {
  * given.
  */
 async function checkBlocks(
-  from: Span,
+  from: FileExtent,
   signal: AbortSignal | undefined,
-  copy?: Pick<Span, "handle" | "start">,
+  copy?: Pick<FileExtent, "handle" | "start">,
 ): Promise<void> {
   const seed = seedOf(from.name);
   const damaged = (offset: number) =>
     new DatabaseDamagedError(from.path, from.start + offset, "a block's checksum is wrong");
-  let buffer = Buffer.allocUnsafe(Math.min(pieceBytes, from.bytes));
+  let buffer = Buffer.allocUnsafe(Math.min(copyBufferBytes, from.bytes));
   for (let offset = 0; offset < from.bytes; ) {
     signal?.throwIfAborted();
     const count = await from.handle.read(
@@ -163,10 +163,10 @@ async function checkBlocks(
     );
     let at = 0;
     let length = 0;
-    for (; at + blockHeadBytes <= count; at += length) {
+    for (; at + blockHeaderBytes <= count; at += length) {
       length = readUint32(buffer, at);
       if (at + length > count) break;
-      if (!isSoundBlock(buffer, at, at + length, seed, offset + at)) throw damaged(offset + at);
+      if (!isValidBlock(buffer, at, at + length, seed, offset + at)) throw damaged(offset + at);
     }
     if (at > 0) await copy?.handle.write(buffer, 0, at, copy.start + offset);
     else if (length > buffer.length && offset + length <= from.bytes)

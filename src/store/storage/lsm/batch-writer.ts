@@ -16,8 +16,8 @@ import { TimeSlicer } from "../../../io/time/time-slicer.ts";
 import { newRowSlot, type TableName, type WriteBatch } from "../backend.ts";
 import type { BatchRows, RowSlot } from "../batch-rows.ts";
 import { FileWriter } from "./format/file-writer.ts";
-import { SegmentWriter } from "./format/sstable-writer.ts";
-import { type Run, type Segment, segmentOf, sumOf, versionOf } from "./format/version.ts";
+import { SSTableWriter } from "./format/sstable-writer.ts";
+import { type SortedRun, type SSTable, sstableOf, sumOf, versionOf } from "./format/version.ts";
 import type { Tuning } from "./tuning.ts";
 import type { Edit, VersionSet } from "./version-set.ts";
 
@@ -31,9 +31,9 @@ const rowsPerStep = 128;
 const bytesPerStep = 128 * 1024;
 
 /** A sorted run that is being written. */
-interface DraftRun {
+interface PendingRun {
   readonly table: TableName;
-  readonly segments: Omit<Segment, "fileBytes">[];
+  readonly segments: Omit<SSTable, "fileBytes">[];
   /** The average size of the table's existing rows. */
   readonly averageBytes: number;
   garbageBytes: number;
@@ -47,9 +47,9 @@ export class BatchWriter {
   /** The row that was written last. */
   readonly #row = newRowSlot();
   readonly #firstRow = newRowSlot();
-  #segments: SegmentWriter;
+  #sstables: SSTableWriter;
   /** The runs of the current commit, oldest first. Rows are added to the last one. */
-  #runs: DraftRun[] = [];
+  #runs: PendingRun[] = [];
   /** The sizes of the current commit's finished files. */
   #fileBytes = new Map<string, number>();
 
@@ -61,7 +61,7 @@ export class BatchWriter {
     this.#tuning = tuning;
     this.#versions = versions;
     this.#file = new FileWriter(versions.folder, disk);
-    this.#segments = new SegmentWriter(this.#file, tuning.blockBytes);
+    this.#sstables = new SSTableWriter(this.#file, tuning.blockBytes);
   }
 
   /**
@@ -80,13 +80,13 @@ export class BatchWriter {
       }
       await this.#endFile(number);
     } catch (error) {
-      this.#segments = new SegmentWriter(this.#file, this.#tuning.blockBytes);
+      this.#sstables = new SSTableWriter(this.#file, this.#tuning.blockBytes);
       await this.#file.abandon();
       throw error;
     }
     const written = this.#runs
       .reverse()
-      .map((draft) => ({ table: draft.table, run: this.#runOf(draft) }));
+      .map((pending) => ({ table: pending.table, run: this.#runOf(pending) }));
     if (written.length === 0) return (version) => version;
     return (version) =>
       versionOf((table) => {
@@ -105,8 +105,8 @@ export class BatchWriter {
     const order = await pace.run(rows.inKeyOrder());
     rows.read(order[0] as number, this.#firstRow);
     const run = this.#runFor(table, this.#firstRow);
-    for (let at = 0; at < order.length; at = this.#addSome(rows, order, at, run)) {
-      if (this.#isFileDone) await this.#endFile(number);
+    for (let at = 0; at < order.length; at = this.#writeStep(rows, order, at, run)) {
+      if (this.#isFileFull) await this.#endFile(number);
       // Each write costs a turn of the event loop. Turns are long on a busy member, so the writer
       // fills its slice first and issues fewer, larger writes.
       else if (file.isOverfull || (file.isFull && pace.isSliceOver)) await file.drain();
@@ -115,7 +115,7 @@ export class BatchWriter {
   }
 
   /** The run for ascending rows that begin with `first`: the open run if they continue it, otherwise a new one. */
-  #runFor(table: TableName, first: RowSlot): DraftRun {
+  #runFor(table: TableName, first: RowSlot): PendingRun {
     const open = this.#runs.at(-1);
     const last = this.#row;
     if (
@@ -124,7 +124,7 @@ export class BatchWriter {
     ) {
       return open;
     }
-    this.#endSegment();
+    this.#endSSTable();
     const existing = this.#versions.current[table];
     const averageBytes = sumOf(existing, "bytes") / Math.max(1, sumOf(existing, "rows"));
     const run = { table, segments: [], averageBytes, garbageBytes: 0 };
@@ -133,41 +133,41 @@ export class BatchWriter {
   }
 
   /** Writes one step's worth of rows and returns the next position in `order`. */
-  #addSome(rows: BatchRows, order: ArrayLike<number>, from: number, run: DraftRun): number {
+  #writeStep(rows: BatchRows, order: ArrayLike<number>, from: number, run: PendingRun): number {
     const row = this.#row;
     let at = from;
     const end = Math.min(order.length, from + rowsPerStep);
     const endOffset = this.#file.offset + bytesPerStep;
     while (at < end && this.#file.offset < endOffset) {
       rows.read(order[at++] as number, row);
-      this.#segments.add(row);
+      this.#sstables.add(row);
       run.garbageBytes += garbageOf(row, run.averageBytes);
     }
     return at;
   }
 
-  get #isFileDone(): boolean {
-    const { segmentBytes, segmentRows } = this.#tuning;
-    return this.#segments.rows >= segmentRows || this.#file.offset >= segmentBytes;
+  get #isFileFull(): boolean {
+    const { targetFileBytes: segmentBytes, maxSSTableRows: segmentRows } = this.#tuning;
+    return this.#sstables.rows >= segmentRows || this.#file.offset >= segmentBytes;
   }
 
-  #endSegment(): void {
-    if (this.#segments.rows > 0) this.#runs.at(-1)?.segments.push(this.#segments.finish());
+  #endSSTable(): void {
+    if (this.#sstables.rows > 0) this.#runs.at(-1)?.segments.push(this.#sstables.finish());
   }
 
   async #endFile(number: number): Promise<void> {
     const file = this.#file;
-    this.#endSegment();
+    this.#endSSTable();
     if (file.offset === 0) return;
     this.#versions.files.add(file.name, file.offset, await file.finish());
     this.#fileBytes.set(file.name, file.offset);
     file.begin(`${number}-${this.#fileBytes.size}`);
   }
 
-  #runOf({ segments, garbageBytes }: DraftRun): Run {
+  #runOf({ segments, garbageBytes }: PendingRun): SortedRun {
     return {
-      segments: segments.map((facts) =>
-        segmentOf(facts, this.#fileBytes.get(facts.file) as number),
+      segments: segments.map((metadata) =>
+        sstableOf(metadata, this.#fileBytes.get(metadata.file) as number),
       ),
       isFresh: true,
       garbageBytes: Math.ceil(garbageBytes),

@@ -12,13 +12,13 @@ import { systemClock } from "../../../io/time/clock.ts";
 import { TimeSlicer } from "../../../io/time/time-slicer.ts";
 import { type Backend, WriteBatch } from "../backend.ts";
 import { tinyTuning } from "../testing/tiny-tuning.ts";
-import { MergeBudget } from "./compaction/compaction-budget.ts";
-import { MergeWorker } from "./compaction/compaction-worker.ts";
+import { CompactionBudget } from "./compaction/compaction-budget.ts";
+import { CompactionWorker } from "./compaction/compaction-worker.ts";
 import { FileWriter } from "./format/file-writer.ts";
-import { type Segment, sumOf } from "./format/version.ts";
-import { SortedDatabases } from "./lsm-database-files.ts";
+import { type SSTable, sumOf } from "./format/version.ts";
+import { LsmDatabaseFiles } from "./lsm-database-files.ts";
 import { BlockCache } from "./read/block-cache.ts";
-import { SortedFile } from "./read/sstable-file.ts";
+import { SSTableFile } from "./read/sstable-file.ts";
 import { defaultTuning } from "./tuning.ts";
 
 const key = (number: number) => Buffer.from(String(number).padStart(8, "0"));
@@ -51,7 +51,7 @@ function countRows(backend: Backend): number {
 
 async function inMemory(tuning = {}) {
   const disk = new MemoryDisk(1);
-  const databases = new SortedDatabases(tuning, { disk });
+  const databases = new LsmDatabaseFiles(tuning, { disk });
   const backend = await databases.open("/m/db");
   onTestFinished(() => backend.close());
   return { disk, databases, backend };
@@ -59,7 +59,7 @@ async function inMemory(tuning = {}) {
 
 async function onDisk() {
   const folder = await mkdtemp(join(tmpdir(), "sorted-"));
-  const backend = await new SortedDatabases().open(join(folder, "db"));
+  const backend = await new LsmDatabaseFiles().open(join(folder, "db"));
   onTestFinished(async () => {
     vi.restoreAllMocks();
     await backend.close();
@@ -69,7 +69,7 @@ async function onDisk() {
 }
 
 test("what is deleted is not in use at once, and a thread gives it back to the disk unasked", async () => {
-  const run = vi.spyOn(MergeWorker.prototype, "run");
+  const run = vi.spyOn(CompactionWorker.prototype, "run");
   const backend = await onDisk();
   await write(backend, 0, 3000, 2048);
   expect(backend.size().totalBytes).toBeGreaterThan(6_000_000);
@@ -119,7 +119,7 @@ test("during a series of deletes a table is merged once, at the end", async () =
 });
 
 test("no thread is started for a sweep that keeps its files", async () => {
-  const run = vi.spyOn(MergeWorker.prototype, "run");
+  const run = vi.spyOn(CompactionWorker.prototype, "run");
   const backend = await onDisk();
   for (let at = 0; at < 80; at += 10) await write(backend, at, at + 10, 220_000);
   await expect.poll(() => backend.versions.current.history).toHaveLength(1);
@@ -289,11 +289,12 @@ test("a database whose name was taken is still read, and writes no manifest over
 });
 
 test("the budget of merges shrinks while they slow the log down, not to nothing, and grows back", () => {
-  const budget = new MergeBudget();
+  const budget = new CompactionBudget();
   const whole = budget.bytesPerSecond;
   let nowMs = 0;
   const after = (ms: number, isMerging: boolean) => {
-    for (let write = 0; write < 500; write++, nowMs += 10) budget.note(ms, isMerging, nowMs);
+    for (let write = 0; write < 500; write++, nowMs += 10)
+      budget.recordLatency(ms, isMerging, nowMs);
     return budget.bytesPerSecond / whole;
   };
   expect([after(5, false), after(8, true), after(20, true), after(6, true)]).toEqual([
@@ -353,7 +354,9 @@ test.each([
     });
     onTestFinished(() => clearImmediate(others));
     const clock = { ...systemClock, now: () => (nowMs += stepMs) };
-    const backend = await new SortedDatabases({}, { disk: new MemoryDisk(1), clock }).open("/m/db");
+    const backend = await new LsmDatabaseFiles({}, { disk: new MemoryDisk(1), clock }).open(
+      "/m/db",
+    );
     onTestFinished(() => backend.close());
     const drain = vi.spyOn(FileWriter.prototype, "drain");
     onTestFinished(() => drain.mockRestore());
@@ -366,12 +369,12 @@ test.each([
 test("a filter that many keys ask is fetched in long pieces, once; one key fetches one block", async () => {
   const { backend } = await inMemory();
   await write(backend, 0, 200_000, 1);
-  const ahead = vi.spyOn(SortedFile.prototype, "readAhead");
+  const ahead = vi.spyOn(SSTableFile.prototype, "readAhead");
   onTestFinished(() => ahead.mockRestore());
   expect(backend.get("history", key(7))).toEqual(Buffer.of(7));
   expect(ahead).not.toHaveBeenCalled();
   for (let at = 0; at < 5000; at++) backend.get("history", key(at));
-  const segment = backend.versions.current.history[0]?.segments[0] as Segment;
+  const segment = backend.versions.current.history[0]?.segments[0] as SSTable;
   const start = segment.rootOffset + segment.rootBytes;
   const pieces = ahead.mock.calls.map(([offset, length]) => [offset - start, length] as const);
   expect(pieces.sort(([a], [b]) => a - b)).toEqual([
@@ -382,7 +385,7 @@ test("a filter that many keys ask is fetched in long pieces, once; one key fetch
 
 test("the thread outlasts the pause between a slow writer's sweeps, and then ends", async () => {
   const folder = await mkdtemp(join(tmpdir(), "sorted-"));
-  const worker = new MergeWorker();
+  const worker = new CompactionWorker();
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
   onTestFinished(async () => {
     vi.useRealTimers();
@@ -393,7 +396,7 @@ test("the thread outlasts the pause between a slow writer's sweeps, and then end
   for (let sweep = 0; sweep < 2; sweep++) {
     await worker.run(job, new AbortController().signal);
     // A flush each second.
-    vi.advanceTimersByTime(defaultTuning.freshFiles * 1000 + 2000);
+    vi.advanceTimersByTime(defaultTuning.l0CompactionFiles * 1000 + 2000);
     expect(worker.isRunning).toBe(true);
   }
   vi.advanceTimersByTime(10_000);

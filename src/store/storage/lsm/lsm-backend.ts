@@ -44,42 +44,47 @@ import {
   type WriteBatch,
 } from "../backend.ts";
 import { DatabaseDamagedError, writeError } from "../errors.ts";
-import { keyOf, valueIn } from "../row.ts";
+import { rowKey, rowValue } from "../row.ts";
 import { readArchive, writeArchive } from "./archive.ts";
 import { BatchWriter } from "./batch-writer.ts";
-import { Merger, type MergerDependencies } from "./compaction/lsm-compactor.ts";
-import { allRuns, garbageOf, type Run, sumOf, type Version } from "./format/version.ts";
+import { LsmCompactor, type LsmCompactorDependencies } from "./compaction/lsm-compactor.ts";
+import { allRuns, garbageOf, type SortedRun, sumOf, type Version } from "./format/version.ts";
 import type { RunCursor } from "./read/run-cursor.ts";
 import { TableReader } from "./read/table-reader.ts";
 import type { Tuning } from "./tuning.ts";
 import type { VersionSet } from "./version-set.ts";
 
-export interface SortedBackendDependencies extends Omit<MergerDependencies, "onDamage"> {
+export interface LsmBackendDependencies extends Omit<LsmCompactorDependencies, "onDamage"> {
   readonly onClosed: () => Promise<void>;
 }
 
 /** Nominal size of the manifest, which `size` adds to the size of the SSTables. */
 const emptyDatabaseBytes = 4096;
 
-export class SortedBackend implements Backend {
+export class LsmBackend implements Backend {
   onDamage: ((error: Error) => void) | undefined;
   readonly versions: VersionSet;
-  readonly #dependencies: SortedBackendDependencies;
+  readonly #dependencies: LsmBackendDependencies;
   readonly #reader: TableReader;
   readonly #writer: BatchWriter;
-  readonly #merger: Merger;
+  readonly #compactor: LsmCompactor;
   readonly #commits = new SerialQueue();
   /** The result of `size`, cached per version because the quota check calls it on every put. */
-  #measured: { readonly version: Version; readonly size: ReturnType<Backend["size"]> } | undefined;
+  #cachedSize:
+    | { readonly version: Version; readonly size: ReturnType<Backend["size"]> }
+    | undefined;
   #defragmenting: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor(tuning: Tuning, dependencies: SortedBackendDependencies) {
+  constructor(tuning: Tuning, dependencies: LsmBackendDependencies) {
     this.versions = dependencies.versions;
     this.#dependencies = dependencies;
     this.#reader = new TableReader(this.versions.files);
     this.#writer = new BatchWriter(tuning, dependencies);
-    this.#merger = new Merger(tuning, { ...dependencies, onDamage: (error) => this.#noted(error) });
+    this.#compactor = new LsmCompactor(tuning, {
+      ...dependencies,
+      onDamage: (error) => this.#reportIfDamaged(error),
+    });
   }
 
   get(table: TableName, key: Uint8Array): Buffer | undefined {
@@ -91,7 +96,7 @@ export class SortedBackend implements Backend {
   }
 
   scan(table: TableName, range: ScanRange, visit: ScanVisitor): void {
-    this.#scan(this.versions.current, table, range, (row) => visit(keyOf(row), valueIn(row)));
+    this.#scan(this.versions.current, table, range, (row) => visit(rowKey(row), rowValue(row)));
   }
 
   scanRows(table: TableName, range: ScanRange, visit: RowVisitor): void {
@@ -99,11 +104,11 @@ export class SortedBackend implements Backend {
   }
 
   scanKeys(table: TableName, range: ScanRange, visit: (key: Buffer) => boolean | undefined): void {
-    this.#scan(this.versions.current, table, range, (row) => visit(keyOf(row)));
+    this.#scan(this.versions.current, table, range, (row) => visit(rowKey(row)));
   }
 
   commit(batch: WriteBatch, onVisible?: () => void): Promise<void> {
-    return this.#writing(this.#commits.run(() => this.#commit(batch, onVisible)));
+    return this.#wrapWriteError(this.#commits.run(() => this.#commit(batch, onVisible)));
   }
 
   snapshot(): BackendSnapshot {
@@ -112,11 +117,11 @@ export class SortedBackend implements Backend {
     return {
       get: (table, key) => copyOf(this.#view(version[table], key)),
       scan: (table, range, visit) =>
-        this.#scan(version, table, range, (row) => visit(keyOf(row), valueIn(row))),
+        this.#scan(version, table, range, (row) => visit(rowKey(row), rowValue(row))),
       writeArchive: (path, signal, disk = this.#dependencies.disk) =>
         writeArchive(version, files, { disk, path, signal }).catch(async (error: unknown) => {
           await disk.remove(path).catch(() => {}); // the next start removes any leftover
-          throw writeError(this.#noted(error), path);
+          throw writeError(this.#reportIfDamaged(error), path);
         }),
       close: () => {
         release?.();
@@ -131,7 +136,7 @@ export class SortedBackend implements Backend {
       !versions.isWritten && allRuns(versions.current).length === 0,
       "an archive can only be read into an empty database",
     );
-    return this.#writing(
+    return this.#wrapWriteError(
       versions.change(async () => {
         const version = await readArchive(versions.folder, { disk, path, signal });
         return () => version;
@@ -140,32 +145,32 @@ export class SortedBackend implements Backend {
   }
 
   deferReclaim(): void {
-    this.#merger.deferReclaim();
+    this.#compactor.deferReclaim();
   }
 
   reclaim(): void {
-    void this.#merger.reclaim();
+    void this.#compactor.reclaim();
   }
 
   noteLatency(ms: number): void {
-    this.#merger.noteLatency(ms);
+    this.#compactor.noteLatency(ms);
   }
 
   size(): ReturnType<Backend["size"]> {
     const version = this.versions.current;
-    if (this.#measured?.version !== version) {
+    if (this.#cachedSize?.version !== version) {
       const totalBytes = emptyDatabaseBytes + sumOf(allRuns(version), "bytes");
       const inUseBytes = tableNames.reduce(
         (left, table) => left - garbageOf(version[table]),
         totalBytes,
       );
-      this.#measured = { version, size: { totalBytes, inUseBytes } };
+      this.#cachedSize = { version, size: { totalBytes, inUseBytes } };
     }
-    return this.#measured.size;
+    return this.#cachedSize.size;
   }
 
   defragment(signal?: AbortSignal): Promise<void> {
-    this.#defragmenting ??= this.#writing(this.#defragment(signal)).finally(() => {
+    this.#defragmenting ??= this.#wrapWriteError(this.#defragment(signal)).finally(() => {
       this.#defragmenting = undefined;
     });
     return this.#defragmenting;
@@ -177,7 +182,7 @@ export class SortedBackend implements Backend {
    */
   async retire(): Promise<void> {
     await this.#commits.whenIdle();
-    await this.#merger.close();
+    await this.#compactor.close();
     await this.versions.freeze();
   }
 
@@ -189,7 +194,7 @@ export class SortedBackend implements Backend {
   }
 
   async #commit(batch: WriteBatch, onVisible: (() => void) | undefined): Promise<void> {
-    await this.#merger.whenRoom();
+    await this.#compactor.whenWritable();
     await failpoints.beforeStartDBTxn?.reach();
     await this.versions.change(
       async (number) => {
@@ -206,7 +211,7 @@ export class SortedBackend implements Backend {
         failpoints.afterWritebackBuf?.reachSync();
       },
     );
-    this.#merger.look();
+    this.#compactor.maybeSchedule();
   }
 
   async #defragment(signal: AbortSignal | undefined): Promise<void> {
@@ -214,19 +219,19 @@ export class SortedBackend implements Backend {
     await failpoints.defragBeforeCopy?.reach();
     failWith(await failpoints.defragdbFail?.reach());
     signal?.throwIfAborted();
-    await this.#merger.mergeAll(signal);
+    await this.#compactor.compactAll(signal);
     await failpoints.defragBeforeRename?.reach();
   }
 
-  #writing(work: Promise<void>): Promise<void> {
+  #wrapWriteError(work: Promise<void>): Promise<void> {
     return work.catch((error: unknown) => Promise.reject(writeError(error, this.versions.path)));
   }
 
-  #view(runs: readonly Run[], key: Uint8Array): Buffer | undefined {
+  #view(runs: readonly SortedRun[], key: Uint8Array): Buffer | undefined {
     try {
       return this.#reader.view(runs, key);
     } catch (error) {
-      throw this.#noted(error);
+      throw this.#reportIfDamaged(error);
     }
   }
 
@@ -239,13 +244,13 @@ export class SortedBackend implements Backend {
   ): void {
     try {
       const wasted = this.#reader.scan(version[table], range, visit, withTombstones);
-      if (wasted > 0 && version === this.versions.current) this.#merger.noteWaste(table, wasted);
+      if (wasted > 0 && version === this.versions.current) this.#compactor.noteWaste(table, wasted);
     } catch (error) {
-      throw this.#noted(error);
+      throw this.#reportIfDamaged(error);
     }
   }
 
-  #noted(error: unknown): unknown {
+  #reportIfDamaged(error: unknown): unknown {
     if (error instanceof DatabaseDamagedError) {
       void this.versions.freeze(error);
       // Notify asynchronously, because the code that called the read may be in the middle of an

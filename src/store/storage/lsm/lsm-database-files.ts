@@ -16,10 +16,10 @@ import { type Clock, systemClock } from "../../../io/time/clock.ts";
 import { copyLmdb } from "../compat/copy-lmdb.ts";
 import { isLmdbFile } from "../compat/lmdb-file.ts";
 import type { DatabaseFiles, OpenDatabaseOptions } from "../database-files.ts";
-import { MergeWorker } from "./compaction/compaction-worker.ts";
+import { CompactionWorker } from "./compaction/compaction-worker.ts";
 import { decodeManifest, type Manifest, maxManifestBytes } from "./format/manifest.ts";
 import { allRuns, filesOf, versionOf } from "./format/version.ts";
-import { SortedBackend } from "./lsm-backend.ts";
+import { LsmBackend } from "./lsm-backend.ts";
 import { defaultTuning, type Tuning } from "./tuning.ts";
 import { tablesFolderOf, VersionSet } from "./version-set.ts";
 
@@ -27,28 +27,28 @@ import { tablesFolderOf, VersionSet } from "./version-set.ts";
  * The disk and clock default to the system's. With any other disk, compactions run on the calling
  * thread.
  */
-export interface SortedDatabasesDependencies {
+export interface LsmDatabaseFilesDependencies {
   readonly disk?: Disk;
   readonly clock?: Clock;
   readonly logger?: Logger | undefined;
 }
 
-export class SortedDatabases implements DatabaseFiles {
+export class LsmDatabaseFiles implements DatabaseFiles {
   readonly #tuning: Tuning;
   readonly #disk: Disk;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  readonly #open = new Map<string, SortedBackend>();
+  readonly #open = new Map<string, LsmBackend>();
   #lastId = 0;
 
-  constructor(tuning: Partial<Tuning> = {}, dependencies: SortedDatabasesDependencies = {}) {
+  constructor(tuning: Partial<Tuning> = {}, dependencies: LsmDatabaseFilesDependencies = {}) {
     this.#tuning = { ...defaultTuning, ...tuning };
     this.#disk = dependencies.disk ?? systemDisk;
     this.#clock = dependencies.clock ?? systemClock;
     this.#logger = (dependencies.logger ?? silentLogger).named("storage/sorted");
   }
 
-  async open(path: string, { isDurable = true }: OpenDatabaseOptions = {}): Promise<SortedBackend> {
+  async open(path: string, { isDurable = true }: OpenDatabaseOptions = {}): Promise<LsmBackend> {
     const found = await this.#read(path);
     // A killed process may have renamed the manifest without syncing the directory. Sync it now,
     // because the WAL is about to be truncated on the assumption that this manifest is durable.
@@ -59,12 +59,12 @@ export class SortedDatabases implements DatabaseFiles {
       : await (found === "lmdb" ? this.#convert(path) : this.#newManifest(path));
     const disk = isDurable ? this.#disk : diskWithoutSync(this.#disk);
     const versions = new VersionSet({ ...manifest, path, tuning: this.#tuning }, disk);
-    const backend: SortedBackend = new SortedBackend(this.#tuning, {
+    const backend: LsmBackend = new LsmBackend(this.#tuning, {
       versions,
       disk,
       clock: this.#clock,
       logger: this.#logger,
-      worker: this.#disk === systemDisk ? new MergeWorker() : undefined,
+      worker: this.#disk === systemDisk ? new CompactionWorker() : undefined,
       freeBytes: (folder) => this.freeBytes(folder),
       onClosed: async () => {
         if (this.#open.get(versions.path) === backend) this.#open.delete(versions.path);
@@ -120,7 +120,7 @@ export class SortedDatabases implements DatabaseFiles {
   async removeOthers(path: string): Promise<void> {
     const own = this.#open.get(path)?.versions.id;
     if (own === undefined) return;
-    for (const id of await this.#idsBeside(path))
+    for (const id of await this.#existingIds(path))
       if (id !== own) await this.#removeTables(path, id);
   }
 
@@ -156,12 +156,12 @@ export class SortedDatabases implements DatabaseFiles {
     }
   }
 
-  async #idsBeside(path: string): Promise<number[]> {
+  async #existingIds(path: string): Promise<number[]> {
     return (await this.#disk.list(tablesFolderOf(path))).map(Number).filter(Number.isSafeInteger);
   }
 
   async #newManifest(path: string): Promise<Manifest> {
-    const taken = await this.#idsBeside(path);
+    const taken = await this.#existingIds(path);
     this.#lastId = Math.max(this.#lastId, ...taken) + 1;
     return { id: this.#lastId, version: versionOf(() => []) };
   }
@@ -173,16 +173,16 @@ export class SortedDatabases implements DatabaseFiles {
         path,
       },
     );
-    const draft = `${path}.converted`;
-    await this.remove(draft);
-    const backend = await this.open(draft, { isDurable: false });
+    const temporaryPath = `${path}.converted`;
+    await this.remove(temporaryPath);
+    const backend = await this.open(temporaryPath, { isDurable: false });
     try {
       await copyLmdb(this.#disk, path, backend).finally(() => backend.close());
-      await this.makeDurable(draft);
-      await this.#disk.remove(draft);
+      await this.makeDurable(temporaryPath);
+      await this.#disk.remove(temporaryPath);
       await this.#disk.syncFolder(dirname(path));
     } catch (error) {
-      await this.remove(draft).catch(() => {}); // the next start removes any leftover
+      await this.remove(temporaryPath).catch(() => {}); // the next start removes any leftover
       throw error;
     }
     return { id: backend.versions.id, version: backend.versions.current };

@@ -8,13 +8,13 @@ export interface Tuning {
    * A commit or compaction starts a new file when the file reaches this size or its current SSTable
    * reaches `maxSSTableRows`.
    */
-  readonly segmentBytes: number;
-  readonly segmentRows: number;
+  readonly targetFileBytes: number;
+  readonly maxSSTableRows: number;
   /**
    * Number of L0 files that triggers an L0 compaction. Commits stall when six times as many commits
    * are in L0.
    */
-  readonly freshFiles: number;
+  readonly l0CompactionFiles: number;
   /**
    * Amounts below this are negligible: too small to keep as a separate run or to reclaim as
    * garbage. A compaction must copy four times as much to start the thread.
@@ -24,7 +24,7 @@ export interface Tuning {
    * Number of rows that scans may skip in a table, however small it is, before that triggers a full
    * compaction.
    */
-  readonly wastedRows: number;
+  readonly minWastedRows: number;
   /** Size of the block cache for indexes and Bloom filters, which take about 3 bytes per key. */
   readonly indexCacheBytes: number;
   /**
@@ -38,11 +38,11 @@ const mebibyte = 1024 * 1024;
 
 export const defaultTuning: Tuning = {
   blockBytes: 4096,
-  segmentBytes: 64 * mebibyte,
-  segmentRows: 1_000_000,
-  freshFiles: 8,
+  targetFileBytes: 64 * mebibyte,
+  maxSSTableRows: 1_000_000,
+  l0CompactionFiles: 8,
   smallBytes: 256 * 1024,
-  wastedRows: 100_000,
+  minWastedRows: 100_000,
   indexCacheBytes: 64 * mebibyte,
   dataCacheBytes: 32 * mebibyte,
 };

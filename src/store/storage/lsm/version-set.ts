@@ -64,19 +64,19 @@ export class VersionSet {
   isWritten = false;
   readonly #disk: Disk;
   readonly #encoder = new ManifestEncoder();
-  readonly #held: Version[] = [];
+  readonly #pinned: Version[] = [];
   /** File numbers of the changes in progress. Their files must not be removed. */
-  readonly #numbers = new Set<number>();
+  readonly #pendingNumbers = new Set<number>();
   /**
    * File numbers of changes whose manifest may or may not be on disk. Their files are kept until a
    * later manifest is durable.
    */
-  readonly #doubtful = new Set<number>();
+  readonly #inDoubt = new Set<number>();
   #nextNumber = 1;
   #prepared: Promise<void> | undefined;
-  readonly #turns = new SerialQueue();
+  readonly #installs = new SerialQueue();
   readonly #removals = new SerialQueue();
-  #refusal: StatusError | undefined;
+  #frozenReason: StatusError | undefined;
 
   constructor({ path, id, version, tuning }: VersionSetOptions, disk: Disk) {
     this.path = path;
@@ -97,24 +97,24 @@ export class VersionSet {
    */
   async change(
     write: (number: number) => Promise<Edit>,
-    show: (makeVisible: () => void) => void | Promise<void> = (makeVisible) => makeVisible(),
+    publish: (makeVisible: () => void) => void | Promise<void> = (makeVisible) => makeVisible(),
   ): Promise<void> {
-    if (this.#refusal) throw this.#refusal;
+    if (this.#frozenReason) throw this.#frozenReason;
     await this.#prepare();
     const number = this.#nextNumber++;
-    this.#numbers.add(number);
+    this.#pendingNumbers.add(number);
     try {
       const edit = await write(number);
-      await this.#inTurn(async () => {
+      await this.#serialize(async () => {
         const version = edit(this.current);
         await this.#install(version, number);
-        await show(() => {
+        await publish(() => {
           this.current = version;
         });
       });
-      this.#numbers.delete(number);
+      this.#pendingNumbers.delete(number);
     } catch (error) {
-      this.#numbers.delete(number);
+      this.#pendingNumbers.delete(number);
       await this.removeUnused();
       throw error;
     }
@@ -126,9 +126,9 @@ export class VersionSet {
    */
   hold(): () => void {
     const version = this.current;
-    this.#held.push(version);
+    this.#pinned.push(version);
     return () => {
-      this.#held.splice(this.#held.indexOf(version), 1);
+      this.#pinned.splice(this.#pinned.indexOf(version), 1);
       if (version !== this.current) void this.removeUnused();
     };
   }
@@ -146,7 +146,7 @@ export class VersionSet {
    * changes.
    */
   rename(path: string): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#serialize(async () => {
       await this.#disk.rename(this.path, path);
       this.path = path;
     });
@@ -159,13 +159,15 @@ export class VersionSet {
   async freeze(
     reason = new StatusError(Status.UNAVAILABLE, "the database is closed"),
   ): Promise<void> {
-    this.#refusal ??= reason;
-    await this.#turns.whenIdle();
+    this.#frozenReason ??= reason;
+    await this.#installs.whenIdle();
     await this.#removals.whenIdle();
   }
 
-  #inTurn(work: () => Promise<void>): Promise<void> {
-    return this.#turns.run(() => (this.#refusal ? Promise.reject(this.#refusal) : work()));
+  #serialize(work: () => Promise<void>): Promise<void> {
+    return this.#installs.run(() =>
+      this.#frozenReason ? Promise.reject(this.#frozenReason) : work(),
+    );
   }
 
   #prepare(): Promise<void> {
@@ -181,11 +183,11 @@ export class VersionSet {
     await disk.makeFolder(this.folder);
     await disk.syncFolder(dirname(this.folder));
     await disk.syncFolder(dirname(this.path));
-    this.#passNumbersOf(await disk.list(this.folder));
+    this.#skipNumbersOf(await disk.list(this.folder));
     await this.removeUnused();
   }
 
-  #passNumbersOf(names: Iterable<string>): void {
+  #skipNumbersOf(names: Iterable<string>): void {
     for (const name of names)
       this.#nextNumber = Math.max(this.#nextNumber, (numberOf(name) || 0) + 1);
   }
@@ -194,29 +196,30 @@ export class VersionSet {
     const disk = this.#disk;
     const files = filesOf(allRuns(version));
     await this.files.open(files);
-    const draft = join(this.folder, `${number}-manifest`);
+    const temporaryPath = join(this.folder, `${number}-manifest`);
     const bytes = this.#encoder.encode({ id: this.id, version });
     // Run both syncs concurrently, so that a journaling file system can commit them together.
     const steps = await Promise.allSettled([
-      writeDurably(disk, draft, bytes),
+      writeDurably(disk, temporaryPath, bytes),
       disk.syncFolder(this.folder),
     ]);
     for (const step of steps) if (step.status === "rejected") throw step.reason;
     // Files extracted from an archive keep their original numbers, which later changes must not
     // reuse.
-    if (!this.isWritten) this.#passNumbersOf(files.keys());
+    if (!this.isWritten) this.#skipNumbersOf(files.keys());
     this.isWritten = true;
-    this.#doubtful.add(number);
-    await disk.rename(draft, this.path);
+    this.#inDoubt.add(number);
+    await disk.rename(temporaryPath, this.path);
     await disk.syncFolder(dirname(this.path));
-    this.#doubtful.clear();
+    this.#inDoubt.clear();
   }
 
   async #removeUnused(): Promise<void> {
-    if (this.#refusal) return;
+    if (this.#frozenReason) return;
     const names = await this.#disk.list(this.folder);
-    const used = filesOf([this.current, ...this.#held].flatMap(allRuns));
-    const isPending = (number: number) => this.#numbers.has(number) || this.#doubtful.has(number);
+    const used = filesOf([this.current, ...this.#pinned].flatMap(allRuns));
+    const isPending = (number: number) =>
+      this.#pendingNumbers.has(number) || this.#inDoubt.has(number);
     for (const name of names.filter((one) => !used.has(one) && !isPending(numberOf(one)))) {
       await this.files.close([name]);
       const path = join(this.folder, name);

@@ -24,7 +24,10 @@ export abstract class CommittedBackend implements Backend {
    * Applies `batch`, possibly after a delay. It is called once all earlier batches have been
    * applied or have failed.
    */
-  protected abstract land(batch: WriteBatch, onVisible: (() => void) | undefined): Promise<void>;
+  protected abstract applyBatch(
+    batch: WriteBatch,
+    onVisible: (() => void) | undefined,
+  ): Promise<void>;
 
   get(table: TableName, key: Uint8Array): Buffer | undefined {
     return this.committed.get(table, key);
@@ -43,7 +46,7 @@ export abstract class CommittedBackend implements Backend {
   }
 
   commit(batch: WriteBatch, onVisible?: () => void): Promise<void> {
-    const done = this.#last.then(() => this.land(batch, onVisible));
+    const done = this.#last.then(() => this.applyBatch(batch, onVisible));
     this.#last = done.catch(() => {});
     return done;
   }

@@ -5,11 +5,11 @@ import type { Tuning } from "../lsm/tuning.ts";
 
 export const tinyTuning: Tuning = {
   blockBytes: 128,
-  segmentBytes: 6000,
-  segmentRows: 48,
-  freshFiles: 3,
+  targetFileBytes: 6000,
+  maxSSTableRows: 48,
+  l0CompactionFiles: 3,
   smallBytes: 200,
-  wastedRows: 500,
+  minWastedRows: 500,
   indexCacheBytes: 32 * 1024,
   dataCacheBytes: 16 * 1024,
 };

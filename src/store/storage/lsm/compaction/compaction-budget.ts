@@ -11,24 +11,24 @@ const windowMs = 100;
 /** Latency increases smaller than this are treated as noise. */
 const slackMs = 0.5;
 
-export class MergeBudget {
+export class CompactionBudget {
   bytesPerSecond = maxBytesPerSecond;
-  #calmMs = 1;
+  #baselineMs = 1;
   #windowEndMs = 0;
   #sumMs = 0;
   #count = 0;
 
   /** Records that a WAL write took `ms`. Returns true if `bytesPerSecond` was recomputed. */
-  note(ms: number, isMerging: boolean, nowMs: number): boolean {
-    if (!isMerging) {
-      this.#calmMs += (ms - this.#calmMs) / 32;
+  recordLatency(ms: number, isCompacting: boolean, nowMs: number): boolean {
+    if (!isCompacting) {
+      this.#baselineMs += (ms - this.#baselineMs) / 32;
       return false;
     }
     this.#sumMs += ms;
     this.#count++;
     if (nowMs < this.#windowEndMs) return false;
-    const isHurt = this.#sumMs / this.#count > 2 * this.#calmMs + slackMs;
-    const wanted = this.bytesPerSecond * (isHurt ? 0.5 : 1.25);
+    const isDegraded = this.#sumMs / this.#count > 2 * this.#baselineMs + slackMs;
+    const wanted = this.bytesPerSecond * (isDegraded ? 0.5 : 1.25);
     this.bytesPerSecond = Math.min(maxBytesPerSecond, Math.max(minBytesPerSecond, wanted));
     this.#windowEndMs = nowMs + windowMs;
     this.#sumMs = 0;
@@ -64,7 +64,7 @@ export class Throttle {
    * Charges `bytes` to the budget and waits as long as the limit requires. Rejects with the
    * signal's reason if it has aborted.
    */
-  async rest(bytes: number, signal: AbortSignal): Promise<void> {
+  async wait(bytes: number, signal: AbortSignal): Promise<void> {
     const nowMs = this.#clock.now();
     const costMs = nowMs < this.#validUntilMs ? (1000 * bytes) / this.#bytesPerSecond : 0;
     // Credit the time that the work itself took, but not a long idle period before it.

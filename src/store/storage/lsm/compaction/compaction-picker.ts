@@ -14,23 +14,23 @@ import {
   allRuns,
   filesOf,
   garbageOf,
-  type Run,
-  type Segment,
-  segmentOf,
+  type SortedRun,
+  type SSTable,
+  sstableOf,
   sumOf,
   type Version,
 } from "../format/version.ts";
 import type { Tuning } from "../tuning.ts";
 import type { MergeInput } from "./merge-runs.ts";
 
-export interface TableMerge extends MergeInput {
+export interface TableCompaction extends MergeInput {
   readonly table: TableName;
 }
 
-export interface Situation {
+export interface PickerState {
   readonly version: Version;
   /** Runs that are inputs of a compaction in progress. */
-  readonly busy: ReadonlySet<Run>;
+  readonly busy: ReadonlySet<SortedRun>;
   /** For each table, the rows that scans have had to skip since its last full compaction. */
   readonly wasted: ReadonlyMap<TableName, number>;
   /**
@@ -43,7 +43,7 @@ export interface Situation {
   readonly tuning: Tuning;
 }
 
-const tierRuns = 4;
+const minTierRuns = 4;
 /**
  * An older run joins a tier if its size is at most this multiple of the combined size of the tier's
  * newer runs.
@@ -67,48 +67,51 @@ const minTombstoneBytes = 8;
  * Counts the commits that still have L0 runs. A large commit has several files, named NUMBER-0,
  * NUMBER-1 and so on, and counts once.
  */
-export function freshCommitsOf(version: Version): number {
+export function countL0Commits(version: Version): number {
   const files = filesOf(allRuns(version).filter((run) => run.isFresh));
   return new Set([...files.keys()].map((name) => Number.parseInt(name, 10))).size;
 }
 
-export function isSweepDue(situation: Situation): boolean {
-  const { version, tuning } = situation;
-  const fresh = allRuns(version).filter((run) => run.isFresh);
-  if (filesOf(fresh).size >= tuning.freshFiles) return true;
+export function isL0CompactionDue(state: PickerState): boolean {
+  const { version, tuning } = state;
+  const l0Runs = allRuns(version).filter((run) => run.isFresh);
+  if (filesOf(l0Runs).size >= tuning.l0CompactionFiles) return true;
   if (
-    isMuchGarbage(
-      fresh.reduce((sum, run) => sum + run.garbageBytes, 0),
-      situation,
+    exceedsGarbageLimit(
+      l0Runs.reduce((sum, run) => sum + run.garbageBytes, 0),
+      state,
     )
   )
     return true;
-  return tableNames.some((table) => version[table][0]?.isFresh && isSlowToScan(table, situation));
+  return tableNames.some((table) => version[table][0]?.isFresh && isSlowToScan(table, state));
 }
 
 /**
  * Picks the L0 runs of all tables together, so that afterwards no file is shared between tables.
  * Small runs that directly follow a table's L0 runs are included.
  */
-export function planSweep({ version, busy, tuning }: Situation): TableMerge[] {
-  const joins = (run: Run) =>
+export function pickL0Compaction({ version, busy, tuning }: PickerState): TableCompaction[] {
+  const joins = (run: SortedRun) =>
     run.isFresh || (!busy.has(run) && sumOf([run], "bytes") < tuning.smallBytes);
   return tableNames.flatMap((table) => {
     const runs = version[table];
     if (!runs[0]?.isFresh) return [];
     const end = runs.findIndex((run) => !joins(run));
-    return mergeOf(version, table, end < 0 ? runs : runs.slice(0, end));
+    return compactionOf(version, table, end < 0 ? runs : runs.slice(0, end));
   });
 }
 
 /** Picks the next compaction of runs outside L0. Returns undefined if none is worthwhile. */
-export function planMerge(situation: Situation): TableMerge | undefined {
-  const wholes = planWholeTables(situation).sort((a, b) => garbageOf(b.runs) - garbageOf(a.runs));
-  if (isMuchGarbage(garbageOf(wholes.flatMap(({ runs }) => runs)), situation)) return wholes[0];
+export function pickCompaction(state: PickerState): TableCompaction | undefined {
+  const fullCompactions = pickFullCompactions(state).sort(
+    (a, b) => garbageOf(b.runs) - garbageOf(a.runs),
+  );
+  if (exceedsGarbageLimit(garbageOf(fullCompactions.flatMap(({ runs }) => runs)), state))
+    return fullCompactions[0];
   return (
-    wholes.find(({ table, runs }) => situation.due.has(table) && hasLeftovers(runs, situation)) ??
-    wholes.find(({ table }) => isSlowToScan(table, situation)) ??
-    tableNames.map((table) => planTier(table, situation)).find((merge) => merge !== undefined)
+    fullCompactions.find(({ table, runs }) => state.due.has(table) && hasLeftovers(runs, state)) ??
+    fullCompactions.find(({ table }) => isSlowToScan(table, state)) ??
+    tableNames.map((table) => pickTier(table, state)).find((compaction) => compaction !== undefined)
   );
 }
 
@@ -116,15 +119,15 @@ export function planMerge(situation: Situation): TableMerge | undefined {
  * Picks, for each table, its oldest runs up to the first one that is busy or in L0. Skips a table
  * if that leaves only a single run without garbage.
  */
-export function planWholeTables({ version, busy }: Situation): TableMerge[] {
+export function pickFullCompactions({ version, busy }: PickerState): TableCompaction[] {
   return tableNames.flatMap((table) => {
     const all = version[table];
     const runs = all.slice(all.findLastIndex((run) => run.isFresh || busy.has(run)) + 1);
-    return runs.length > 1 || garbageOf(runs) > 0 ? mergeOf(version, table, runs) : [];
+    return runs.length > 1 || garbageOf(runs) > 0 ? compactionOf(version, table, runs) : [];
   });
 }
 
-function hasLeftovers(runs: readonly Run[], { version, tuning }: Situation): boolean {
+function hasLeftovers(runs: readonly SortedRun[], { version, tuning }: PickerState): boolean {
   return (
     garbageOf(runs) >
     Math.max(tuning.smallBytes, maxLeftoverShare * sumOf(allRuns(version), "bytes"))
@@ -132,33 +135,40 @@ function hasLeftovers(runs: readonly Run[], { version, tuning }: Situation): boo
 }
 
 /** Returns `version` with the input runs of a compaction replaced by its output. */
-export function withMerged(version: Version, merge: TableMerge, made: readonly Segment[]): Version {
-  const { table, runs, isOldest } = merge;
-  const segments = made.map((segment) => segmentOf(segment, segment.fileBytes));
+export function applyCompaction(
+  version: Version,
+  compaction: TableCompaction,
+  output: readonly SSTable[],
+): Version {
+  const { table, runs, isOldest } = compaction;
+  const segments = output.map((segment) => sstableOf(segment, segment.fileBytes));
   const freed = sumOf(runs, "bytes") - sumOf([{ segments }], "bytes");
   const left = runs.reduce((sum, run) => sum + run.garbageBytes, 0) - Math.max(0, freed);
   const garbageBytes = isOldest
     ? 0
     : Math.max(left, sumOf([{ segments }], "tombstones") * minTombstoneBytes);
   const merged = segments.length > 0 ? [{ segments, isFresh: false, garbageBytes }] : [];
-  const at = version[table].indexOf(runs[0] as Run);
+  const at = version[table].indexOf(runs[0] as SortedRun);
   return { ...version, [table]: version[table].toSpliced(at, runs.length, ...merged) };
 }
 
-function planTier(table: TableName, { version, busy }: Situation): TableMerge | undefined {
-  let tier: Run[] = [];
+function pickTier(table: TableName, { version, busy }: PickerState): TableCompaction | undefined {
+  let tier: SortedRun[] = [];
   for (const run of version[table]) {
     const isFree = !run.isFresh && !busy.has(run);
     if (!isFree || sumOf([run], "bytes") > tierRatio * sumOf(tier, "bytes")) {
-      if (tier.length >= tierRuns) break;
+      if (tier.length >= minTierRuns) break;
       tier = [];
     }
     if (isFree) tier.push(run);
   }
-  return tier.length >= tierRuns ? mergeOf(version, table, tier) : undefined;
+  return tier.length >= minTierRuns ? compactionOf(version, table, tier) : undefined;
 }
 
-export function isMuchGarbage(bytes: number, { version, tuning, isDeleting }: Situation): boolean {
+export function exceedsGarbageLimit(
+  bytes: number,
+  { version, tuning, isDeleting }: PickerState,
+): boolean {
   const share = isDeleting ? maxDeferredShare : maxGarbageShare;
   return bytes > Math.max(tuning.smallBytes, share * sumOf(allRuns(version), "bytes"));
 }
@@ -167,10 +177,14 @@ export function isMuchGarbage(bytes: number, { version, tuning, isDeleting }: Si
  * Returns whether scans have wasted as much time as a full compaction of the table would take.
  * Compacting at this break-even point keeps the total cost within twice the optimum.
  */
-function isSlowToScan(table: TableName, { version, wasted, tuning }: Situation): boolean {
-  return (wasted.get(table) ?? 0) > tuning.wastedRows + sumOf(version[table], "bytes") / 16;
+function isSlowToScan(table: TableName, { version, wasted, tuning }: PickerState): boolean {
+  return (wasted.get(table) ?? 0) > tuning.minWastedRows + sumOf(version[table], "bytes") / 16;
 }
 
-function mergeOf(version: Version, table: TableName, runs: readonly Run[]): TableMerge {
+function compactionOf(
+  version: Version,
+  table: TableName,
+  runs: readonly SortedRun[],
+): TableCompaction {
   return { table, runs, isOldest: runs.at(-1) === version[table].at(-1) };
 }

@@ -8,7 +8,7 @@ import { freeBytesIn } from "../../../../io/disk/no-space.ts";
 import { systemClock } from "../../../../io/time/clock.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
 import { Throttle } from "./compaction-budget.ts";
-import type { Order, Outcome } from "./compaction-worker.ts";
+import type { JobResult, WorkerRequest } from "./compaction-worker.ts";
 import { type MergeJob, mergeRuns } from "./merge-runs.ts";
 
 const throttle = new Throttle(systemClock);
@@ -23,25 +23,27 @@ try {
   // If the priority cannot be changed, the rate limit alone restrains compactions.
 }
 
-parentPort?.on("message", async (order: Order) => {
-  if ("job" in order)
-    parentPort?.postMessage({ number: order.job.number, outcome: await run(order.job) });
-  else if ("abort" in order) running.get(order.abort)?.abort();
-  else throttle.limit(order.bytesPerSecond);
+parentPort?.on("message", async (request: WorkerRequest) => {
+  if ("job" in request)
+    parentPort?.postMessage({ number: request.job.number, outcome: await run(request.job) });
+  else if ("abort" in request) running.get(request.abort)?.abort();
+  else throttle.limit(request.bytesPerSecond);
 });
 
-async function run(job: MergeJob): Promise<Outcome> {
+async function run(job: MergeJob): Promise<JobResult> {
   const abort = new AbortController();
   running.set(job.number, abort);
   try {
     const rest = (bytes: number) => {
-      giveWay();
-      return throttle.rest(bytes, abort.signal);
+      yieldCpu();
+      return throttle.wait(bytes, abort.signal);
     };
-    return { outputs: await mergeRuns(job, { disk: blockingDisk, rest, freeBytes: freeBytesIn }) };
+    return {
+      outputs: await mergeRuns(job, { disk: blockingDisk, throttle: rest, freeBytes: freeBytesIn }),
+    };
   } catch (error) {
     if (error instanceof DatabaseDamagedError)
-      return { damage: [error.file, error.offsetBytes, error.what] };
+      return { damage: [error.file, error.offsetBytes, error.problem] };
     const { message, code, errno } = error as NodeJS.ErrnoException;
     return { failure: { message, code, errno } };
   } finally {
@@ -54,6 +56,6 @@ async function run(job: MergeJob): Promise<Outcome> {
  * thread's core, it may wait for the next scheduler tick (4 ms on many kernels) regardless of
  * priority. Node has no sched_yield, so this uses the shortest possible sleep.
  */
-function giveWay(): void {
+function yieldCpu(): void {
   Atomics.wait(neverNotified, 0, 0, 0.02);
 }

@@ -5,12 +5,12 @@
 import { Worker } from "node:worker_threads";
 import { installation } from "../../../../io/installation.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
-import type { Segment } from "../format/version.ts";
+import type { SSTable } from "../format/version.ts";
 import type { MergeJob } from "./merge-runs.ts";
 
-export type Order = { job: MergeJob } | { abort: number } | { bytesPerSecond: number };
-export type Outcome =
-  | { outputs: Segment[][] }
+export type WorkerRequest = { job: MergeJob } | { abort: number } | { bytesPerSecond: number };
+export type JobResult =
+  | { outputs: SSTable[][] }
   | { damage: [file: string, offsetBytes: number, what: string] }
   | { failure: Pick<NodeJS.ErrnoException, "message" | "code" | "errno"> };
 
@@ -20,12 +20,12 @@ export type Outcome =
  * occupies both cores of a small machine and delays requests by milliseconds.
  */
 const idleMs = 15_000;
-const againAfterMs = 60_000;
+const retryAfterMs = 60_000;
 
-export class MergeWorker {
-  readonly #waiting = new Map<number, (outcome: Outcome) => void>();
+export class CompactionWorker {
+  readonly #waiting = new Map<number, (outcome: JobResult) => void>();
   #thread: Worker | undefined;
-  #idle: NodeJS.Timeout | undefined;
+  #idleTimer: NodeJS.Timeout | undefined;
   #failedMs = Number.NEGATIVE_INFINITY;
 
   /**
@@ -33,7 +33,7 @@ export class MergeWorker {
    * application bundled this package without the thread's entry file.
    */
   get isAvailable(): boolean {
-    return performance.now() - this.#failedMs > againAfterMs;
+    return performance.now() - this.#failedMs > retryAfterMs;
   }
 
   get isRunning(): boolean {
@@ -41,12 +41,12 @@ export class MergeWorker {
   }
 
   /** Runs `mergeRuns` on the thread. If this rejects, the job has already stopped writing. */
-  async run(job: MergeJob, signal: AbortSignal): Promise<Segment[][]> {
+  async run(job: MergeJob, signal: AbortSignal): Promise<SSTable[][]> {
     signal.throwIfAborted();
-    clearTimeout(this.#idle);
+    clearTimeout(this.#idleTimer);
     const abort = () => this.#send({ abort: job.number });
     signal.addEventListener("abort", abort);
-    const outcome = await new Promise<Outcome>((resolve) => {
+    const outcome = await new Promise<JobResult>((resolve) => {
       this.#waiting.set(job.number, resolve);
       if (this.#thread === undefined) this.#start();
       this.#thread?.ref();
@@ -56,7 +56,7 @@ export class MergeWorker {
     this.#waiting.delete(job.number);
     if (this.#waiting.size === 0) {
       this.#thread?.unref();
-      this.#idle = setTimeout(() => void this.close(), idleMs).unref();
+      this.#idleTimer = setTimeout(() => void this.close(), idleMs).unref();
     }
     signal.throwIfAborted();
     if ("outputs" in outcome) return outcome.outputs;
@@ -70,7 +70,7 @@ export class MergeWorker {
 
   /** Terminates the thread. No job may be running. */
   async close(): Promise<void> {
-    clearTimeout(this.#idle);
+    clearTimeout(this.#idleTimer);
     const thread = this.#thread;
     this.#thread = undefined;
     await thread?.terminate();
@@ -103,7 +103,7 @@ export class MergeWorker {
     for (const settle of this.#waiting.values()) settle({ failure: { message } });
   }
 
-  #send(order: Order): void {
-    this.#thread?.postMessage(order);
+  #send(request: WorkerRequest): void {
+    this.#thread?.postMessage(request);
   }
 }

@@ -13,88 +13,88 @@ import type { Disk } from "../../../../io/disk/disk.ts";
 import type { Clock, Timer } from "../../../../io/time/clock.ts";
 import { type TableName, tableNames } from "../../backend.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
-import { allRuns, garbageOf, type Run, type Segment } from "../format/version.ts";
+import { allRuns, garbageOf, type SortedRun, type SSTable } from "../format/version.ts";
 import type { Tuning } from "../tuning.ts";
 import type { VersionSet } from "../version-set.ts";
-import { MergeBudget, Throttle } from "./compaction-budget.ts";
+import { CompactionBudget, Throttle } from "./compaction-budget.ts";
 import {
-  freshCommitsOf,
-  isMuchGarbage,
-  isSweepDue,
-  planMerge,
-  planSweep,
-  planWholeTables,
-  type Situation,
-  type TableMerge,
-  withMerged,
+  applyCompaction,
+  countL0Commits,
+  exceedsGarbageLimit,
+  isL0CompactionDue,
+  type PickerState,
+  pickCompaction,
+  pickFullCompactions,
+  pickL0Compaction,
+  type TableCompaction,
 } from "./compaction-picker.ts";
-import type { MergeWorker } from "./compaction-worker.ts";
+import type { CompactionWorker } from "./compaction-worker.ts";
 import { bytesToCopy, type MergeDependencies, type MergeJob, mergeRuns } from "./merge-runs.ts";
 
-export interface MergerDependencies extends Pick<MergeDependencies, "freeBytes"> {
+export interface LsmCompactorDependencies extends Pick<MergeDependencies, "freeBytes"> {
   readonly versions: VersionSet;
   readonly disk: Disk;
   readonly clock: Clock;
   readonly logger: Logger;
   /** The compaction thread. Without it, compactions run on the calling thread in time slices. */
-  readonly worker: MergeWorker | undefined;
+  readonly worker: CompactionWorker | undefined;
   readonly onDamage: (error: DatabaseDamagedError) => void;
 }
 
-const maxMerges = 2;
+const maxConcurrentCompactions = 2;
 /**
  * With more runs than this in one table, compactions are behind and their rate limit is lifted. At
  * three times as many, commits stall.
  */
-const runsInTime = 28;
-const minPauseMs = 500;
-const maxPauseMs = 60_000;
+const maxHealthyRuns = 28;
+const minBackoffMs = 500;
+const maxBackoffMs = 60_000;
 
-export class Merger {
+export class LsmCompactor {
   readonly #tuning: Tuning;
-  readonly #dependencies: MergerDependencies;
-  readonly #budget = new MergeBudget();
+  readonly #dependencies: LsmCompactorDependencies;
+  readonly #budget = new CompactionBudget();
   readonly #throttle: Throttle;
   readonly #stop = new AbortController();
-  readonly #busy = new Set<Run>();
+  readonly #busy = new Set<SortedRun>();
   readonly #wasted = new Map<TableName, number>();
   readonly #due = new Set<TableName>();
   /** Garbage that full compactions have removed since `reclaim` last had work to do. */
-  #mergedGarbageBytes = 0;
+  #compactedGarbageBytes = 0;
   /**
    * The compactions in progress, except for the L0 compaction. A promise rejects if its compaction
    * fails.
    */
-  readonly #merges = new Set<Promise<void>>();
-  #sweep: Promise<void> | undefined;
-  #isMergingAll = false;
+  readonly #compactions = new Set<Promise<void>>();
+  #l0Compaction: Promise<void> | undefined;
+  #isCompactingAll = false;
   #isDeleting = false;
-  #wastedSinceLook = 0;
-  #pause: Timer | undefined;
-  #pauseMs = minPauseMs;
+  #wastedSinceSchedule = 0;
+  #backoffTimer: Timer | undefined;
+  #backoffMs = minBackoffMs;
 
-  constructor(tuning: Tuning, dependencies: MergerDependencies) {
+  constructor(tuning: Tuning, dependencies: LsmCompactorDependencies) {
     this.#tuning = tuning;
     this.#dependencies = dependencies;
     this.#throttle = new Throttle(dependencies.clock);
   }
 
   /** Starts any compactions that are due, unless a failure's backoff is still running. */
-  look(): void {
-    if (this.#pause === undefined && this.#dependencies.versions.isWritten) this.#beginDue();
+  maybeSchedule(): void {
+    if (this.#backoffTimer === undefined && this.#dependencies.versions.isWritten) this.#startDue();
   }
 
   noteWaste(table: TableName, rows: number): void {
     this.#wasted.set(table, (this.#wasted.get(table) ?? 0) + rows);
-    this.#wastedSinceLook += rows;
-    if (this.#wastedSinceLook < this.#tuning.wastedRows) return;
-    this.#wastedSinceLook = 0;
-    this.look();
+    this.#wastedSinceSchedule += rows;
+    if (this.#wastedSinceSchedule < this.#tuning.minWastedRows) return;
+    this.#wastedSinceSchedule = 0;
+    this.maybeSchedule();
   }
 
   noteLatency(ms: number): void {
     const { clock, worker } = this.#dependencies;
-    if (!this.#budget.note(ms, this.#busy.size > 0, clock.now())) return;
+    if (!this.#budget.recordLatency(ms, this.#busy.size > 0, clock.now())) return;
     const limit = this.#debt() > 1 ? Number.POSITIVE_INFINITY : this.#budget.bytesPerSecond;
     this.#throttle.limit(limit);
     worker?.limit(limit);
@@ -104,11 +104,11 @@ export class Merger {
    * Implements the write stall: resolves when a commit may add another L0 run. Rejects with the
    * error of a compaction that fails in the meantime.
    */
-  async whenRoom(): Promise<void> {
+  async whenWritable(): Promise<void> {
     while (this.#debt() >= 3) {
-      this.#beginDue();
-      if (this.#underWay.length === 0) return;
-      await Promise.race(this.#underWay);
+      this.#startDue();
+      if (this.#inProgress.length === 0) return;
+      await Promise.race(this.#inProgress);
     }
   }
 
@@ -124,41 +124,41 @@ export class Merger {
   async reclaim(): Promise<void> {
     this.#isDeleting = false;
     const leftBytes = garbageOf(allRuns(this.#dependencies.versions.current));
-    if (!isMuchGarbage(this.#mergedGarbageBytes + leftBytes, this.#situation())) return;
+    if (!exceedsGarbageLimit(this.#compactedGarbageBytes + leftBytes, this.#pickerState())) return;
     // An L0 compaction in progress may not include the last commit, so wait for it and run another.
     // `#onFailed` logs any failures.
-    await Promise.allSettled(this.#underWay);
-    await Promise.allSettled([this.#sweep ?? this.#beginSweep()]);
-    this.#mergedGarbageBytes = 0;
+    await Promise.allSettled(this.#inProgress);
+    await Promise.allSettled([this.#l0Compaction ?? this.#startL0Compaction()]);
+    this.#compactedGarbageBytes = 0;
     for (const table of tableNames) this.#due.add(table);
-    this.look();
+    this.maybeSchedule();
   }
 
   /**
    * Compacts each table's current runs into a single run without garbage. Calls must not overlap.
    */
-  async mergeAll(signal: AbortSignal | undefined): Promise<void> {
-    this.#isMergingAll = true;
+  async compactAll(signal: AbortSignal | undefined): Promise<void> {
+    this.#isCompactingAll = true;
     try {
-      await Promise.allSettled(this.#underWay);
-      await (this.#sweep ?? this.#beginSweep());
-      await this.#beginMerge(planWholeTables(this.#situation()), signal);
+      await Promise.allSettled(this.#inProgress);
+      await (this.#l0Compaction ?? this.#startL0Compaction());
+      await this.#startCompaction(pickFullCompactions(this.#pickerState()), signal);
     } finally {
-      this.#isMergingAll = false;
-      this.look();
+      this.#isCompactingAll = false;
+      this.maybeSchedule();
     }
   }
 
   /** Aborts the compactions in progress and waits for them to stop. */
   async close(): Promise<void> {
     this.#stop.abort(new Error("the database is closing"));
-    this.#pause?.cancel();
-    await Promise.allSettled(this.#underWay);
+    this.#backoffTimer?.cancel();
+    await Promise.allSettled(this.#inProgress);
     await this.#dependencies.worker?.close();
   }
 
-  get #underWay(): Promise<void>[] {
-    return this.#sweep ? [this.#sweep, ...this.#merges] : [...this.#merges];
+  get #inProgress(): Promise<void>[] {
+    return this.#l0Compaction ? [this.#l0Compaction, ...this.#compactions] : [...this.#compactions];
   }
 
   /**
@@ -168,10 +168,13 @@ export class Merger {
   #debt(): number {
     const version = this.#dependencies.versions.current;
     const runs = Math.max(...Object.values(version).map(({ length }) => length));
-    return Math.max(runs / runsInTime, freshCommitsOf(version) / (2 * this.#tuning.freshFiles));
+    return Math.max(
+      runs / maxHealthyRuns,
+      countL0Commits(version) / (2 * this.#tuning.l0CompactionFiles),
+    );
   }
 
-  #situation(): Situation {
+  #pickerState(): PickerState {
     const version = this.#dependencies.versions.current;
     return {
       version,
@@ -183,39 +186,53 @@ export class Merger {
     };
   }
 
-  #beginDue(): void {
+  #startDue(): void {
     if (this.#stop.signal.aborted) return;
-    const situation = this.#situation();
-    if (this.#sweep === undefined && isSweepDue(situation)) void this.#beginSweep();
-    while (this.#merges.size < maxMerges && !this.#isMergingAll) {
-      const merge = planMerge(situation);
-      if (merge === undefined) return;
-      void this.#beginMerge([merge]);
+    const state = this.#pickerState();
+    if (this.#l0Compaction === undefined && isL0CompactionDue(state))
+      void this.#startL0Compaction();
+    while (this.#compactions.size < maxConcurrentCompactions && !this.#isCompactingAll) {
+      const compaction = pickCompaction(state);
+      if (compaction === undefined) return;
+      void this.#startCompaction([compaction]);
     }
   }
 
-  #beginSweep(): Promise<void> {
-    this.#sweep = this.#begin(planSweep(this.#situation()), this.#stop.signal, () => {
-      this.#sweep = undefined;
-    });
-    return this.#sweep;
+  #startL0Compaction(): Promise<void> {
+    this.#l0Compaction = this.#start(
+      pickL0Compaction(this.#pickerState()),
+      this.#stop.signal,
+      () => {
+        this.#l0Compaction = undefined;
+      },
+    );
+    return this.#l0Compaction;
   }
 
-  #beginMerge(merges: readonly TableMerge[], signal?: AbortSignal): Promise<void> {
-    const either = signal ? AbortSignal.any([signal, this.#stop.signal]) : this.#stop.signal;
-    const done: Promise<void> = this.#begin(merges, either, () => this.#merges.delete(done));
-    this.#merges.add(done);
+  #startCompaction(compactions: readonly TableCompaction[], signal?: AbortSignal): Promise<void> {
+    const combinedSignal = signal
+      ? AbortSignal.any([signal, this.#stop.signal])
+      : this.#stop.signal;
+    const done: Promise<void> = this.#start(compactions, combinedSignal, () =>
+      this.#compactions.delete(done),
+    );
+    this.#compactions.add(done);
     return done;
   }
 
-  #begin(merges: readonly TableMerge[], signal: AbortSignal, onEnd: () => void): Promise<void> {
-    const runs = merges.flatMap((merge) => merge.runs);
+  #start(
+    compactions: readonly TableCompaction[],
+    signal: AbortSignal,
+    onEnd: () => void,
+  ): Promise<void> {
+    const runs = compactions.flatMap((compaction) => compaction.runs);
     for (const run of runs) this.#busy.add(run);
-    for (const merge of merges.filter(({ isOldest }) => isOldest)) {
-      this.#wasted.delete(merge.table);
-      if (!this.#due.delete(merge.table)) this.#mergedGarbageBytes += garbageOf(merge.runs);
+    for (const compaction of compactions.filter(({ isOldest }) => isOldest)) {
+      this.#wasted.delete(compaction.table);
+      if (!this.#due.delete(compaction.table))
+        this.#compactedGarbageBytes += garbageOf(compaction.runs);
     }
-    const done = this.#run(merges, signal).finally(() => {
+    const done = this.#run(compactions, signal).finally(() => {
       for (const run of runs) this.#busy.delete(run);
       onEnd();
     });
@@ -223,15 +240,15 @@ export class Merger {
       () => {
         // Reduce the backoff instead of resetting it. A successful L0 compaction does not show that
         // the large compaction that failed would now succeed.
-        this.#pauseMs = Math.max(minPauseMs, this.#pauseMs * 0.75);
-        this.look();
+        this.#backoffMs = Math.max(minBackoffMs, this.#backoffMs * 0.75);
+        this.maybeSchedule();
       },
       (error: unknown) => signal.aborted || this.#onFailed(error),
     );
     return done;
   }
 
-  async #run(inputs: readonly TableMerge[], signal: AbortSignal): Promise<void> {
+  async #run(inputs: readonly TableCompaction[], signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
     if (inputs.length === 0) return;
     const { versions } = this.#dependencies;
@@ -242,30 +259,34 @@ export class Merger {
       );
       return (version) =>
         inputs.reduce(
-          (next, merge, at) => withMerged(next, merge, outputs[at] as Segment[]),
+          (next, compaction, at) => applyCompaction(next, compaction, outputs[at] as SSTable[]),
           version,
         );
     });
     await versions.removeUnused();
   }
 
-  #merge(job: MergeJob, signal: AbortSignal): Promise<Segment[][]> {
+  #merge(job: MergeJob, signal: AbortSignal): Promise<SSTable[][]> {
     const { worker, disk, freeBytes } = this.#dependencies;
     const isSmall = bytesToCopy(job) < 4 * this.#tuning.smallBytes;
     if (worker && (isSmall ? worker.isRunning : worker.isAvailable)) return worker.run(job, signal);
-    return mergeRuns(job, { disk, freeBytes, rest: (bytes) => this.#throttle.rest(bytes, signal) });
+    return mergeRuns(job, {
+      disk,
+      freeBytes,
+      throttle: (bytes) => this.#throttle.wait(bytes, signal),
+    });
   }
 
   #onFailed(error: unknown): void {
     const { clock, logger, onDamage } = this.#dependencies;
     if (error instanceof DatabaseDamagedError) return onDamage(error);
-    if (this.#pause !== undefined) return;
+    if (this.#backoffTimer !== undefined) return;
     logger.warn("LSM compaction failed and will be retried", { error });
-    const again = () => {
-      this.#pause = undefined;
-      this.look();
+    const retry = () => {
+      this.#backoffTimer = undefined;
+      this.maybeSchedule();
     };
-    this.#pause = clock.setTimer(this.#pauseMs, again, { unref: true });
-    this.#pauseMs = Math.min(maxPauseMs, 2 * this.#pauseMs);
+    this.#backoffTimer = clock.setTimer(this.#backoffMs, retry, { unref: true });
+    this.#backoffMs = Math.min(maxBackoffMs, 2 * this.#backoffMs);
   }
 }

@@ -7,16 +7,16 @@
 
 import type { Disk } from "../../../../io/disk/disk.ts";
 import { FileWriter } from "../format/file-writer.ts";
-import { SegmentWriter } from "../format/sstable-writer.ts";
-import { filesOf, type Run, type Segment, segmentOf, sumOf } from "../format/version.ts";
-import { MergedRows } from "../read/merging-iterator.ts";
+import { SSTableWriter } from "../format/sstable-writer.ts";
+import { filesOf, type SortedRun, type SSTable, sstableOf, sumOf } from "../format/version.ts";
+import { MergingIterator } from "../read/merging-iterator.ts";
 import { OpenFiles } from "../read/open-files.ts";
 import { compareKeys, RunCursor } from "../read/run-cursor.ts";
 import type { Tuning } from "../tuning.ts";
 
 export interface MergeInput {
   /** Adjacent runs of one table, newest first. */
-  readonly runs: readonly Run[];
+  readonly runs: readonly SortedRun[];
   /**
    * Whether the runs include the table's oldest. Tombstones then have nothing left to shadow and
    * are dropped.
@@ -38,11 +38,11 @@ export interface MergeDependencies {
    * Called after each slice of under a millisecond, with the bytes processed. It rejects to abort
    * the job.
    */
-  rest(bytes: number): Promise<void>;
+  throttle(bytes: number): Promise<void>;
   freeBytes(folder: string): number | Promise<number>;
 }
 
-const segmentsWanted = 128;
+const targetSSTableCount = 128;
 /**
  * An SSTable is moved without rewriting only if the rest of its file, which becomes dead space, is
  * at most this share of the file.
@@ -62,10 +62,10 @@ const rowWeightBytes = 100;
 export async function mergeRuns(
   job: MergeJob,
   dependencies: MergeDependencies,
-): Promise<Segment[][]> {
+): Promise<SSTable[][]> {
   const merge = new Merge(job, dependencies);
   try {
-    const outputs: Segment[][] = [];
+    const outputs: SSTable[][] = [];
     for (const input of job.inputs) outputs.push(await merge.run(input));
     return outputs;
   } finally {
@@ -78,71 +78,71 @@ export function bytesToCopy({ inputs, tuning }: MergeJob): number {
   let bytes = 0;
   for (const input of inputs) {
     const segments = input.runs.toReversed().flatMap((run) => run.segments);
-    const areApart = segments.every(
+    const areDisjoint = segments.every(
       ({ firstKey }, at) =>
-        at === 0 || compareKeys((segments[at - 1] as Segment).lastKey, firstKey) < 0,
+        at === 0 || compareKeys((segments[at - 1] as SSTable).lastKey, firstKey) < 0,
     );
     for (const one of segments)
-      if (!areApart || !isWorthKeeping(one, input, tuning)) bytes += one.bytes;
+      if (!areDisjoint || !isWorthMoving(one, input, tuning)) bytes += one.bytes;
   }
   return bytes;
 }
 
-function isWorthKeeping(segment: Segment, input: MergeInput, tuning: Tuning): boolean {
-  if (segment.bytes < segment.fileBytes * (1 - maxDeadShare)) return false;
-  if (input.isOldest && segment.tombstones > 0) return false;
-  const { segmentBytes, segmentRows } = tuning;
+function isWorthMoving(sstable: SSTable, input: MergeInput, tuning: Tuning): boolean {
+  if (sstable.bytes < sstable.fileBytes * (1 - maxDeadShare)) return false;
+  if (input.isOldest && sstable.tombstones > 0) return false;
+  const { targetFileBytes: segmentBytes, maxSSTableRows: segmentRows } = tuning;
   // The size threshold grows with the input, to keep the number of files small.
-  const wantedBytes = Math.min(segmentBytes / 3, sumOf(input.runs, "bytes") / segmentsWanted);
+  const wantedBytes = Math.min(segmentBytes / 3, sumOf(input.runs, "bytes") / targetSSTableCount);
   return (
-    segment.bytes >= Math.max(segmentBytes / 32, wantedBytes) || 3 * segment.rows >= segmentRows
+    sstable.bytes >= Math.max(segmentBytes / 32, wantedBytes) || 3 * sstable.rows >= segmentRows
   );
 }
 
 export class Merge {
   readonly #job: MergeJob;
-  readonly #rest: MergeDependencies["rest"];
+  readonly #throttle: MergeDependencies["throttle"];
   readonly #files: OpenFiles;
   readonly #file: FileWriter;
-  readonly #writer: SegmentWriter;
+  readonly #writer: SSTableWriter;
   readonly #freeBytes: MergeDependencies["freeBytes"];
   #spareBytes: number | undefined;
   #filesWritten = 0;
 
-  constructor(job: MergeJob, { disk, rest, freeBytes }: MergeDependencies) {
+  constructor(job: MergeJob, { disk, throttle: rest, freeBytes }: MergeDependencies) {
     const { folder, tuning } = job;
     this.#job = job;
-    this.#rest = rest;
+    this.#throttle = rest;
     this.#freeBytes = freeBytes;
     this.#files = new OpenFiles({ folder, indexCacheBytes, dataCacheBytes: 0 }, disk);
     this.#file = new FileWriter(folder, disk);
-    this.#writer = new SegmentWriter(this.#file, tuning.blockBytes);
+    this.#writer = new SSTableWriter(this.#file, tuning.blockBytes);
     this.#file.begin(`${job.number}-0`);
   }
 
-  async run(input: MergeInput): Promise<Segment[]> {
+  async run(input: MergeInput): Promise<SSTable[]> {
     await this.#files.open(filesOf(input.runs));
-    const rows = new MergedRows(1);
+    const rows = new MergingIterator(1);
     for (const [age, { segments }] of input.runs.entries()) {
       const cursor = new RunCursor(this.#files);
       cursor.age = age;
-      if (cursor.begin(segments, 1, undefined)) rows.add(cursor);
+      if (cursor.seek(segments, 1, undefined)) rows.add(cursor);
     }
-    const output: Segment[] = [];
+    const output: SSTable[] = [];
     for (let row = rows.row; row !== undefined; row = rows.row) {
       if (
-        row.isAtSegmentEdge &&
-        isWorthKeeping(row.segment, input, this.#job.tuning) &&
+        row.isAtSSTableEdge &&
+        isWorthMoving(row.sstable, input, this.#job.tuning) &&
         rows.isSSTableDisjoint()
       ) {
         await this.#endFile(output);
-        output.push(row.segment);
-        rows.nextSegment();
+        output.push(row.sstable);
+        rows.skipSSTable();
         continue;
       }
-      await this.#rest(this.#copySlice(rows, input.isOldest));
-      if (this.#file.isFull) await this.#requireRoom();
-      if (this.#isFileDone) await this.#endFile(output);
+      await this.#throttle(this.#copySlice(rows, input.isOldest));
+      if (this.#file.isFull) await this.#requireFreeSpace();
+      if (this.#isFileFull) await this.#endFile(output);
       else if (this.#file.isFull) await this.#file.drain();
     }
     await this.#endFile(output);
@@ -158,7 +158,7 @@ export class Merge {
    * Fails the compaction before it fills the disk and makes client writes fail. On a nearly full
    * disk it may use three quarters of the remaining space, because finishing frees more.
    */
-  async #requireRoom(): Promise<void> {
+  async #requireFreeSpace(): Promise<void> {
     const freeBytes = await this.#freeBytes(this.#job.folder);
     this.#spareBytes ??= Math.min(maxSpareBytes, freeBytes / 4);
     if (freeBytes >= this.#spareBytes) return;
@@ -169,7 +169,7 @@ export class Merge {
    * Copies at least one row, and stops at the end of a slice, of the output file or of an input
    * SSTable. Returns the cost in bytes.
    */
-  #copySlice(rows: MergedRows, isOldest: boolean): number {
+  #copySlice(rows: MergingIterator, isOldest: boolean): number {
     let bytes = 0;
     let row = rows.row;
     while (row !== undefined && bytes < sliceBytes) {
@@ -177,19 +177,19 @@ export class Merge {
       bytes += row.keyLength + row.valueEnd - row.valueStart + rowWeightBytes;
       rows.next();
       row = rows.row;
-      if (row?.isAtSegmentEdge || this.#isFileDone) break;
+      if (row?.isAtSSTableEdge || this.#isFileFull) break;
     }
     return bytes;
   }
 
-  get #isFileDone(): boolean {
-    const { segmentBytes, segmentRows } = this.#job.tuning;
+  get #isFileFull(): boolean {
+    const { targetFileBytes: segmentBytes, maxSSTableRows: segmentRows } = this.#job.tuning;
     return this.#writer.rows >= segmentRows || this.#file.offset >= segmentBytes;
   }
 
-  async #endFile(output: Segment[]): Promise<void> {
+  async #endFile(output: SSTable[]): Promise<void> {
     if (this.#writer.rows === 0) return;
-    output.push(segmentOf(this.#writer.finish(), this.#file.offset));
+    output.push(sstableOf(this.#writer.finish(), this.#file.offset));
     await (await this.#file.finish()).close();
     this.#file.begin(`${this.#job.number}-${++this.#filesWritten}`);
   }

@@ -7,14 +7,14 @@
 import { readUint32, writeUint32 } from "../../../../base/bytes.ts";
 import { updateCrc32c } from "../../../../base/encoding/crc32c.ts";
 
-export const blockHeadBytes = 4;
-export const blockSumBytes = 4;
-export const blockFrameBytes = blockHeadBytes + blockSumBytes;
+export const blockHeaderBytes = 4;
+export const blockChecksumBytes = 4;
+export const blockFrameBytes = blockHeaderBytes + blockChecksumBytes;
 /**
  * Large enough for every block except one that holds a single large row. In particular it fits a
  * Bloom filter block, and a full history chunk with its key.
  */
-export const maxUsualBlockBytes = 4160;
+export const maxRegularBlockBytes = 4160;
 
 /** Returns the checksum seed for the blocks of a file. */
 export function seedOf(fileName: string): number {
@@ -30,10 +30,10 @@ export function sealBlock(
   offset: number,
 ): void {
   writeUint32(bytes, start, end - start);
-  writeUint32(bytes, end - blockSumBytes, sumOf(bytes, start, end, seed, offset));
+  writeUint32(bytes, end - blockChecksumBytes, checksumOf(bytes, start, end, seed, offset));
 }
 
-export function isSoundBlock(
+export function isValidBlock(
   bytes: Buffer,
   start: number,
   end: number,
@@ -41,9 +41,17 @@ export function isSoundBlock(
   offset: number,
 ): boolean {
   if (end - start < blockFrameBytes || readUint32(bytes, start) !== end - start) return false;
-  return readUint32(bytes, end - blockSumBytes) === sumOf(bytes, start, end, seed, offset);
+  return (
+    readUint32(bytes, end - blockChecksumBytes) === checksumOf(bytes, start, end, seed, offset)
+  );
 }
 
-function sumOf(bytes: Buffer, start: number, end: number, seed: number, offset: number): number {
-  return updateCrc32c((seed ^ offset) >>> 0, bytes, start, end - blockSumBytes);
+function checksumOf(
+  bytes: Buffer,
+  start: number,
+  end: number,
+  seed: number,
+  offset: number,
+): number {
+  return updateCrc32c((seed ^ offset) >>> 0, bytes, start, end - blockChecksumBytes);
 }

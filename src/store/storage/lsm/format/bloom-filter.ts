@@ -7,9 +7,9 @@
 export const lineBytes = 64;
 export const linesPerBlock = 64;
 const bitsPerKey = 16;
-const bitsSet = 8;
+const probesPerKey = 8;
 /** 2^32 divided by the golden ratio. */
-const spread = 0x9e3779b9;
+const goldenRatio = 0x9e3779b9;
 
 /** Hashes a key with FNV-1a followed by MurmurHash3's finalizer. */
 export function hashKey(key: Uint8Array, length: number): number {
@@ -35,8 +35,8 @@ export function buildFilter(hashes: Int32Array): Buffer {
   for (let row = 0; row < hashes.length; row++) {
     let hash = hashes[row] as number;
     const start = lineOf(hash, lines) * lineBytes;
-    for (let i = 0; i < bitsSet; i++) {
-      hash = Math.imul(hash, spread);
+    for (let i = 0; i < probesPerKey; i++) {
+      hash = Math.imul(hash, goldenRatio);
       const at = start + (hash >>> 26);
       filter[at] = (filter[at] as number) | (1 << ((hash >>> 23) & 7));
     }
@@ -45,14 +45,14 @@ export function buildFilter(hashes: Int32Array): Buffer {
 }
 
 /** Probes the line at offset `start`. Returns false if the key is definitely absent. */
-export function lineMayHold(bytes: Uint8Array, start: number, hash: number): boolean {
+export function lineMayContain(bytes: Uint8Array, start: number, hash: number): boolean {
   let all = 1;
-  for (let i = 1; i <= bitsSet; i++) {
-    hash = Math.imul(hash, spread);
+  for (let i = 1; i <= probesPerKey; i++) {
+    hash = Math.imul(hash, goldenRatio);
     all &= (bytes[start + (hash >>> 26)] as number) >> ((hash >>> 23) & 7);
     // Test once, halfway, instead of after each bit. The CPU can predict this branch, so it
     // continues with the next run while the line is still loading.
-    if (i === bitsSet / 2 && all === 0) return false;
+    if (i === probesPerKey / 2 && all === 0) return false;
   }
   return all === 1;
 }

@@ -8,14 +8,14 @@ import { dataFormat } from "../../../../base/versions.ts";
 import { tableNames } from "../../backend.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
 import {
+  blockChecksumBytes,
   blockFrameBytes,
-  blockHeadBytes,
-  blockSumBytes,
-  isSoundBlock,
+  blockHeaderBytes,
+  isValidBlock,
   sealBlock,
   seedOf,
 } from "./block.ts";
-import { type Run, type Segment, segmentOf, type Version, versionOf } from "./version.ts";
+import { type SortedRun, type SSTable, sstableOf, type Version, versionOf } from "./version.ts";
 
 export interface Manifest {
   /** Id of the database. Its files are in `tables/<id>/`, beside the manifest. */
@@ -25,33 +25,33 @@ export interface Manifest {
 
 /** Maximum size of a manifest, enough to list about ten terabytes of files. */
 export const maxManifestBytes = 64 * 1024 * 1024;
-const title = `Portal database ${dataFormat}\n`;
+const formatLine = `Portal database ${dataFormat}\n`;
 
-type Stored = Omit<Segment, "firstKey" | "lastKey"> & Record<"firstKey" | "lastKey", string>;
+type StoredSSTable = Omit<SSTable, "firstKey" | "lastKey"> & Record<"firstKey" | "lastKey", string>;
 
 /**
  * Encodes manifests. It caches the JSON of each sorted run, because a commit changes only a few
  * runs.
  */
 export class ManifestEncoder {
-  readonly #texts = new WeakMap<Run, string>();
+  readonly #runJson = new WeakMap<SortedRun, string>();
 
   encode({ id, version }: Manifest): Buffer {
     const tables = tableNames.map(
-      (name) => `"${name}":[${version[name].map((run) => this.#textOf(run))}]`,
+      (name) => `"${name}":[${version[name].map((run) => this.#jsonOf(run))}]`,
     );
     const text = `{"id":${id},"tables":{${tables}}}`;
-    const bytes = Buffer.allocUnsafe(title.length + text.length + blockFrameBytes);
-    bytes.write(title, 0, "latin1");
-    bytes.write(text, title.length + blockHeadBytes, "latin1");
-    sealBlock(bytes, title.length, bytes.length, seedOf(title), 0);
+    const bytes = Buffer.allocUnsafe(formatLine.length + text.length + blockFrameBytes);
+    bytes.write(formatLine, 0, "latin1");
+    bytes.write(text, formatLine.length + blockHeaderBytes, "latin1");
+    sealBlock(bytes, formatLine.length, bytes.length, seedOf(formatLine), 0);
     return bytes;
   }
 
-  #textOf(run: Run): string {
+  #jsonOf(run: SortedRun): string {
     const text =
-      this.#texts.get(run) ?? JSON.stringify({ ...run, segments: run.segments.map(storedOf) });
-    this.#texts.set(run, text);
+      this.#runJson.get(run) ?? JSON.stringify({ ...run, segments: run.segments.map(storedOf) });
+    this.#runJson.set(run, text);
     return text;
   }
 }
@@ -68,10 +68,10 @@ export function decodeManifest(bytes: Buffer, path: string): Manifest {
       0,
       "the file does not start with a Portal database header",
     );
-  if (!isSoundBlock(bytes, line.length, bytes.length, seedOf(line), 0)) {
+  if (!isValidBlock(bytes, line.length, bytes.length, seedOf(line), 0)) {
     throw new DatabaseDamagedError(path, line.length, "the checksum is wrong");
   }
-  if (line !== title) {
+  if (line !== formatLine) {
     throw new StatusError(
       Status.FAILED_PRECONDITION,
       `Cannot open ${path}: a newer Portal wrote it, in format ${format}. Start that one, or restore a backup.`,
@@ -79,7 +79,7 @@ export function decodeManifest(bytes: Buffer, path: string): Manifest {
   }
   try {
     const { id, tables } = JSON.parse(
-      bytes.toString("latin1", line.length + blockHeadBytes, bytes.length - blockSumBytes),
+      bytes.toString("latin1", line.length + blockHeaderBytes, bytes.length - blockChecksumBytes),
     );
     requireCounts([id]);
     return { id, version: versionOf((table) => tables[table].map(readRun)) };
@@ -88,7 +88,7 @@ export function decodeManifest(bytes: Buffer, path: string): Manifest {
   }
 }
 
-function storedOf(segment: Segment): Stored {
+function storedOf(segment: SSTable): StoredSSTable {
   const text = (key: Uint8Array) => asBuffer(key).toString("base64");
   return { ...segment, firstKey: text(segment.firstKey), lastKey: text(segment.lastKey) };
 }
@@ -97,17 +97,17 @@ function readRun({
   segments,
   isFresh,
   garbageBytes,
-}: Omit<Run, "segments"> & { segments: Stored[] }): Run {
+}: Omit<SortedRun, "segments"> & { segments: StoredSSTable[] }): SortedRun {
   requireCounts([garbageBytes, segments.length - 1]);
-  return { segments: segments.map(readSegment), isFresh, garbageBytes };
+  return { segments: segments.map(readSSTable), isFresh, garbageBytes };
 }
 
-function readSegment(stored: Stored): Segment {
+function readSSTable(stored: StoredSSTable): SSTable {
   const { file, fileBytes, bytes, rows, tombstones, height, rootOffset, rootBytes } = stored;
   if (!/^\d{1,15}-\d{1,15}$/.test(file)) throw new Error("the manifest lists an invalid file name");
   requireCounts([fileBytes, bytes, rows - 1, tombstones, height, rootOffset, rootBytes]);
   const key = (text: string) => Buffer.from(String(text), "base64");
-  return segmentOf(
+  return sstableOf(
     { ...stored, firstKey: key(stored.firstKey), lastKey: key(stored.lastKey) },
     fileBytes,
   );

@@ -12,18 +12,18 @@
 import { compareRanges, copyRange, emptyBytes, sharedBytes } from "../../../../base/bytes.ts";
 import { writeVarint } from "../../../../base/encoding/varint.ts";
 import type { Row } from "../../row.ts";
-import { blockHeadBytes, blockSumBytes } from "./block.ts";
+import { blockChecksumBytes, blockHeaderBytes } from "./block.ts";
 
 /**
  * Maximum bytes for a row's three varints and its offset, plus the block's row count and checksum.
  */
-const maxRowOverheadBytes = 2 + 2 + 5 + 2 + 2 + blockSumBytes;
+const maxRowOverheadBytes = 2 + 2 + 5 + 2 + 2 + blockChecksumBytes;
 
 export class RowBlockBuilder {
   bytes: Buffer = emptyBytes;
   count = 0;
   readonly #starts: number[] = [];
-  #at = blockHeadBytes;
+  #at = blockHeaderBytes;
   #firstStart = 0;
   #firstLength = 0;
 
@@ -69,9 +69,9 @@ export class RowBlockBuilder {
       bytes[at++] = number;
     }
     this.count = 0;
-    this.#at = blockHeadBytes;
+    this.#at = blockHeaderBytes;
     this.#firstLength = 0;
-    return at + blockSumBytes;
+    return at + blockChecksumBytes;
   }
 
   #reserve(length: number): Buffer {
@@ -98,7 +98,7 @@ export class RowBlock {
    * Whether the last `search` found exactly its key. If so, the reader is positioned on that row.
    */
   isExact = false;
-  #listStart = 0;
+  #offsetsStart = 0;
   #firstStart = 0;
   #firstLength = 0;
   #shared = 0;
@@ -106,10 +106,10 @@ export class RowBlock {
   #at = 0;
 
   open(bytes: Buffer, length: number): this {
-    const countAt = length - blockSumBytes - 2;
+    const countAt = length - blockChecksumBytes - 2;
     this.bytes = bytes;
     this.count = this.#uint16(countAt);
-    this.#listStart = countAt - 2 * this.count;
+    this.#offsetsStart = countAt - 2 * this.count;
     this.goTo(0);
     this.#firstStart = this.#at;
     this.#firstLength = this.valueStart - this.#at;
@@ -117,10 +117,10 @@ export class RowBlock {
   }
 
   goTo(index: number): void {
-    this.#at = this.#uint16(this.#listStart + 2 * index);
-    this.#shared = this.#number();
-    const restLength = this.#number();
-    const valueTag = this.#number();
+    this.#at = this.#uint16(this.#offsetsStart + 2 * index);
+    this.#shared = this.#readVarint();
+    const restLength = this.#readVarint();
+    const valueTag = this.#readVarint();
     this.isTombstone = valueTag === 0;
     this.valueStart = this.#at + restLength;
     this.valueEnd = this.valueStart + Math.max(0, valueTag - 1);
@@ -170,7 +170,7 @@ export class RowBlock {
     return low;
   }
 
-  #number(): number {
+  #readVarint(): number {
     let byte = this.bytes[this.#at++] as number;
     let value = byte & 0x7f;
     for (let shift = 7; byte >= 0x80; shift += 7) {

@@ -6,11 +6,11 @@ import { assert } from "../../../../base/assert.ts";
 import { emptyBytes, writeUint32 } from "../../../../base/bytes.ts";
 import { maxBackendKeyBytes } from "../../backend.ts";
 import type { Row } from "../../row.ts";
-import { blockFrameBytes, blockHeadBytes } from "./block.ts";
+import { blockFrameBytes, blockHeaderBytes } from "./block.ts";
 import { buildFilter, hashKey, lineBytes, linesPerBlock } from "./bloom-filter.ts";
 import type { FileWriter } from "./file-writer.ts";
 import { RowBlock, RowBlockBuilder } from "./row-block.ts";
-import type { Segment } from "./version.ts";
+import type { SSTable } from "./version.ts";
 
 interface Level {
   readonly builder: RowBlockBuilder;
@@ -18,7 +18,7 @@ interface Level {
   readonly pointer: Omit<Row, "keyLength"> & { keyLength: number };
 }
 
-export class SegmentWriter {
+export class SSTableWriter {
   /** Number of rows in the SSTable that is being written. */
   rows = 0;
   readonly #file: FileWriter;
@@ -53,7 +53,7 @@ export class SegmentWriter {
   }
 
   /** Completes the SSTable, which must have at least one row. The next row starts a new one. */
-  finish(): Omit<Segment, "fileBytes"> {
+  finish(): Omit<SSTable, "fileBytes"> {
     const file = this.#file;
     for (let level = 0; level < this.#height; level++)
       this.#addTo(level + 1, this.#writeBlock(level));
@@ -83,8 +83,8 @@ export class SegmentWriter {
     const { builder } = this.#levels[level] as Level;
     // An index block needs at least two rows. Otherwise the levels would never narrow to a single
     // root.
-    const mayEnd = builder.count > (level === 0 ? 0 : 1);
-    if (mayEnd && builder.bytesWith(row) > this.#blockBytes)
+    const canEndBlock = builder.count > (level === 0 ? 0 : 1);
+    if (canEndBlock && builder.bytesWith(row) > this.#blockBytes)
       this.#addTo(level + 1, this.#writeBlock(level));
     builder.add(row);
   }
@@ -107,7 +107,7 @@ export class SegmentWriter {
     for (let at = 0; at < filter.length; at += pageBytes) {
       this.#file.addBlock(
         block,
-        filter.copy(block, blockHeadBytes, at, at + pageBytes) + blockFrameBytes,
+        filter.copy(block, blockHeaderBytes, at, at + pageBytes) + blockFrameBytes,
       );
     }
   }

@@ -8,7 +8,7 @@ import { type TableName, tableNames } from "../../backend.ts";
  * The metadata of an SSTable: sorted rows of one table, with an index and a Bloom filter. A file
  * that a commit wrote can hold several SSTables. The on-disk format calls an SSTable a segment.
  */
-export interface Segment {
+export interface SSTable {
   readonly file: string;
   readonly fileBytes: number;
   /** Size of this SSTable, which may be only a part of the file. */
@@ -26,8 +26,8 @@ export interface Segment {
 }
 
 /** A sorted run: one or more SSTables in key order that do not overlap. */
-export interface Run {
-  readonly segments: readonly Segment[];
+export interface SortedRun {
+  readonly segments: readonly SSTable[];
   /**
    * Whether this is an L0 run: written by a commit and not yet compacted. L0 runs are a table's
    * newest, and share their files with the runs of other tables.
@@ -44,9 +44,9 @@ export interface Run {
  * The sorted runs of each table, newest first. For any key, the first run that contains it has its
  * current row.
  */
-export type Version = Readonly<Record<TableName, readonly Run[]>>;
+export type Version = Readonly<Record<TableName, readonly SortedRun[]>>;
 
-export function versionOf(runsOf: (table: TableName) => readonly Run[]): Version {
+export function versionOf(runsOf: (table: TableName) => readonly SortedRun[]): Version {
   return Object.fromEntries(tableNames.map((table) => [table, runsOf(table)])) as Version;
 }
 
@@ -54,9 +54,12 @@ export function versionOf(runsOf: (table: TableName) => readonly Run[]): Version
  * Builds an SSTable with its fields in a fixed order. All instances then share one V8 hidden class,
  * which keeps the read path monomorphic.
  */
-export function segmentOf(facts: Omit<Segment, "fileBytes">, fileBytes: number): Segment {
-  const { file, bytes, rows, tombstones, height, rootOffset, rootBytes } = facts;
-  const [firstKey, lastKey] = [Uint8Array.from(facts.firstKey), Uint8Array.from(facts.lastKey)];
+export function sstableOf(metadata: Omit<SSTable, "fileBytes">, fileBytes: number): SSTable {
+  const { file, bytes, rows, tombstones, height, rootOffset, rootBytes } = metadata;
+  const [firstKey, lastKey] = [
+    Uint8Array.from(metadata.firstKey),
+    Uint8Array.from(metadata.lastKey),
+  ];
   return {
     file,
     fileBytes,
@@ -71,12 +74,12 @@ export function segmentOf(facts: Omit<Segment, "fileBytes">, fileBytes: number):
   };
 }
 
-export function allRuns(version: Version): Run[] {
+export function allRuns(version: Version): SortedRun[] {
   return tableNames.flatMap((table) => version[table]);
 }
 
 /** Returns the name and size of every file that the runs use. */
-export function filesOf(runs: readonly Run[]): Map<string, number> {
+export function filesOf(runs: readonly SortedRun[]): Map<string, number> {
   const files = new Map<string, number>();
   for (const run of runs)
     for (const { file, fileBytes } of run.segments) files.set(file, fileBytes);
@@ -84,15 +87,15 @@ export function filesOf(runs: readonly Run[]): Map<string, number> {
 }
 
 export function sumOf(
-  runs: readonly Pick<Run, "segments">[],
-  what: "bytes" | "rows" | "tombstones",
+  runs: readonly Pick<SortedRun, "segments">[],
+  field: "bytes" | "rows" | "tombstones",
 ): number {
   let sum = 0;
-  for (const run of runs) for (const segment of run.segments) sum += segment[what];
+  for (const run of runs) for (const segment of run.segments) sum += segment[field];
   return sum;
 }
 
-export function garbageOf(runs: readonly Run[]): number {
+export function garbageOf(runs: readonly SortedRun[]): number {
   return Math.min(
     sumOf(runs, "bytes"),
     runs.reduce((sum, run) => sum + run.garbageBytes, 0),

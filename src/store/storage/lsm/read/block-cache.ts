@@ -5,8 +5,8 @@
 // dereferenced on the way to a block is a CPU cache miss.
 
 import { emptyBytes } from "../../../../base/bytes.ts";
-import { maxUsualBlockBytes } from "../format/block.ts";
-import type { SortedFile } from "./sstable-file.ts";
+import { maxRegularBlockBytes } from "../format/block.ts";
+import type { SSTableFile } from "./sstable-file.ts";
 
 /** An owner of cache slots, which maps its own numeric keys to the slots that hold its blocks. */
 export interface SlotIndex {
@@ -24,26 +24,26 @@ export class BlockCache {
   readonly #buffers: Buffer[] = [];
   readonly #owners: (SlotIndex | undefined)[] = [];
   readonly #keys: Uint32Array;
-  readonly #wasAskedFor: Uint8Array;
+  readonly #referenced: Uint8Array;
   readonly #free: number[] = [];
   /** The index that `get` uses: for each file, a map from block offset to slot. */
-  readonly #indexes = new Map<SortedFile, Map<number, number>>();
+  readonly #indexes = new Map<SSTableFile, Map<number, number>>();
   #hand = 0;
   /** Scratch buffer for a block that is too large for a slot. Such blocks are not cached. */
-  #large: Buffer = emptyBytes;
-  #ahead: Buffer = emptyBytes;
+  #oversizedBuffer: Buffer = emptyBytes;
+  #readAheadBuffer: Buffer = emptyBytes;
 
   constructor(maxBytes: number) {
-    this.#maxSlots = Math.max(1, Math.floor(maxBytes / maxUsualBlockBytes));
+    this.#maxSlots = Math.max(1, Math.floor(maxBytes / maxRegularBlockBytes));
     this.#keys = new Uint32Array(this.#maxSlots);
-    this.#wasAskedFor = new Uint8Array(this.#maxSlots);
+    this.#referenced = new Uint8Array(this.#maxSlots);
   }
 
   /** Returns a buffer that starts with the block. The buffer is valid until the next call. */
-  get(file: SortedFile, offset: number, length: number): Buffer {
-    if (length > maxUsualBlockBytes) {
-      this.#large = file.readBlock(offset, length, this.#large);
-      return this.#large;
+  get(file: SSTableFile, offset: number, length: number): Buffer {
+    if (length > maxRegularBlockBytes) {
+      this.#oversizedBuffer = file.readBlock(offset, length, this.#oversizedBuffer);
+      return this.#oversizedBuffer;
     }
     const index = this.#indexes.get(file) ?? new Map<number, number>();
     if (index.size === 0) this.#indexes.set(file, index);
@@ -59,7 +59,7 @@ export class BlockCache {
    * Reads a block into a slot and returns the slot, for an owner that keeps its own index. The
    * block stays at `startOf(slot)` in `slabOf(slot)` until the cache calls `owner.delete(key)`.
    */
-  load(file: SortedFile, offset: number, length: number, owner: SlotIndex, key: number): number {
+  load(file: SSTableFile, offset: number, length: number, owner: SlotIndex, key: number): number {
     if (this.#free.length === 0) {
       if (this.#buffers.length < this.#maxSlots) this.#grow();
       else this.#evict();
@@ -69,7 +69,7 @@ export class BlockCache {
     const slot = this.#free.pop() as number;
     this.#owners[slot] = owner;
     this.#keys[slot] = key;
-    this.#wasAskedFor[slot] = 0;
+    this.#referenced[slot] = 0;
     return slot;
   }
 
@@ -77,13 +77,14 @@ export class BlockCache {
    * Loads a range into the kernel's page cache with one read, because Node has no posix_fadvise.
    * The bytes do not occupy a slot.
    */
-  readAhead(file: SortedFile, offset: number, length: number): void {
-    if (length > this.#ahead.length) this.#ahead = Buffer.allocUnsafeSlow(length);
-    file.readAhead(offset, length, this.#ahead);
+  readAhead(file: SSTableFile, offset: number, length: number): void {
+    if (length > this.#readAheadBuffer.length)
+      this.#readAheadBuffer = Buffer.allocUnsafeSlow(length);
+    file.readAhead(offset, length, this.#readAheadBuffer);
   }
 
   touch(slot: number): void {
-    this.#wasAskedFor[slot] = 1;
+    this.#referenced[slot] = 1;
   }
 
   slabOf(slot: number): Buffer {
@@ -91,7 +92,7 @@ export class BlockCache {
   }
 
   startOf(slot: number): number {
-    return (slot & (slabSlots - 1)) * maxUsualBlockBytes;
+    return (slot & (slabSlots - 1)) * maxRegularBlockBytes;
   }
 
   /** Evicts the slot's block and frees the slot. */
@@ -102,7 +103,7 @@ export class BlockCache {
   }
 
   /** Evicts all blocks of `file` that were loaded through `get`. */
-  forget(file: SortedFile): void {
+  forget(file: SSTableFile): void {
     for (const slot of this.#indexes.get(file)?.values() ?? []) this.release(slot);
     this.#indexes.delete(file);
   }
@@ -112,9 +113,9 @@ export class BlockCache {
     const start = this.startOf(slot);
     if (start === 0) {
       const slots = Math.min(slabSlots, this.#maxSlots - slot);
-      this.#slabs.push(Buffer.allocUnsafeSlow(slots * maxUsualBlockBytes));
+      this.#slabs.push(Buffer.allocUnsafeSlow(slots * maxRegularBlockBytes));
     }
-    this.#buffers.push(this.slabOf(slot).subarray(start, start + maxUsualBlockBytes));
+    this.#buffers.push(this.slabOf(slot).subarray(start, start + maxRegularBlockBytes));
     this.#owners.push(undefined);
     this.#free.push(slot);
   }
@@ -122,8 +123,8 @@ export class BlockCache {
   #evict(): void {
     for (;;) {
       this.#hand = (this.#hand + 1) % this.#maxSlots;
-      if (this.#wasAskedFor[this.#hand] === 0) return this.release(this.#hand);
-      this.#wasAskedFor[this.#hand] = 0;
+      if (this.#referenced[this.#hand] === 0) return this.release(this.#hand);
+      this.#referenced[this.#hand] = 0;
     }
   }
 }

@@ -7,9 +7,9 @@
 import { compareRanges } from "../../../../base/bytes.ts";
 import type { RunCursor } from "./run-cursor.ts";
 
-export class MergedRows {
+export class MergingIterator {
   /** Number of rows skipped because a newer run has the same key. */
-  hidden = 0;
+  shadowed = 0;
   readonly #cursors: RunCursor[] = [];
   readonly #direction: 1 | -1;
 
@@ -20,7 +20,7 @@ export class MergedRows {
   /** Adds a cursor, which must be positioned on a row. */
   add(cursor: RunCursor): void {
     this.#cursors.unshift(cursor);
-    this.#settle(0, true);
+    this.#reposition(0, true);
   }
 
   /** The current row, or undefined at the end. */
@@ -32,10 +32,10 @@ export class MergedRows {
     const cursors = this.#cursors;
     const first = cursors[0] as RunCursor;
     while (cursors.length > 1 && compare(first, cursors[1] as RunCursor) === 0) {
-      this.hidden++;
-      this.#settle(1, (cursors[1] as RunCursor).next());
+      this.shadowed++;
+      this.#reposition(1, (cursors[1] as RunCursor).next());
     }
-    this.#settle(0, first.next());
+    this.#reposition(0, first.next());
   }
 
   /**
@@ -44,7 +44,7 @@ export class MergedRows {
    */
   isSSTableDisjoint(): boolean {
     const [first, second] = this.#cursors;
-    const { lastKey } = (first as RunCursor).segment;
+    const { lastKey } = (first as RunCursor).sstable;
     return (
       second === undefined ||
       compareRanges(second.key, 0, second.keyLength, lastKey, 0, lastKey.length) > 0
@@ -52,15 +52,15 @@ export class MergedRows {
   }
 
   /** Skips the current SSTable without reading it. `isSSTableDisjoint` must be true. */
-  nextSegment(): void {
-    this.#settle(0, (this.#cursors[0] as RunCursor).nextSegment());
+  skipSSTable(): void {
+    this.#reposition(0, (this.#cursors[0] as RunCursor).nextSSTable());
   }
 
   /**
    * Restores the sort order after the cursor at `from` has moved, or removes that cursor if it is
    * exhausted.
    */
-  #settle(from: number, hasRow: boolean): void {
+  #reposition(from: number, hasRow: boolean): void {
     const cursors = this.#cursors;
     if (!hasRow) {
       cursors.splice(from, 1);

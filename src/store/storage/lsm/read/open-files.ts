@@ -5,11 +5,11 @@
 import { join } from "node:path";
 import { assert } from "../../../../base/assert.ts";
 import type { Disk, DiskFile } from "../../../../io/disk/disk.ts";
-import type { Segment } from "../format/version.ts";
+import type { SSTable } from "../format/version.ts";
 import type { Tuning } from "../tuning.ts";
 import { BlockCache } from "./block-cache.ts";
-import { SortedFile } from "./sstable-file.ts";
-import { SegmentFilter } from "./sstable-filter.ts";
+import { SSTableFile } from "./sstable-file.ts";
+import { SSTableFilter } from "./sstable-filter.ts";
 
 export type OpenFilesOptions = Pick<Tuning, "indexCacheBytes" | "dataCacheBytes"> & {
   readonly folder: string;
@@ -19,38 +19,39 @@ const largeRowBytes = 1024;
 
 export class OpenFiles {
   /** Cache for index blocks and Bloom filter blocks. */
-  readonly guides: BlockCache;
-  readonly #smallRows: BlockCache;
-  readonly #largeRows: BlockCache;
+  readonly indexCache: BlockCache;
+  readonly #smallRowCache: BlockCache;
+  readonly #largeRowCache: BlockCache;
   readonly #folder: string;
   readonly #disk: Pick<Disk, "open">;
-  readonly #files = new Map<string, SortedFile>();
+  readonly #files = new Map<string, SSTableFile>();
   /**
    * The Bloom filters by file and root offset. The SSTable object cannot be the key, because a
    * compaction that moves an SSTable creates a new object for it.
    */
-  readonly #filters = new Map<SortedFile, Map<number, SegmentFilter>>();
+  readonly #filters = new Map<SSTableFile, Map<number, SSTableFilter>>();
 
   constructor(
     { folder, indexCacheBytes, dataCacheBytes }: OpenFilesOptions,
     disk: Pick<Disk, "open">,
   ) {
-    this.guides = new BlockCache(indexCacheBytes);
-    this.#smallRows = new BlockCache(dataCacheBytes * (15 / 16));
-    this.#largeRows = new BlockCache(dataCacheBytes / 16);
+    this.indexCache = new BlockCache(indexCacheBytes);
+    this.#smallRowCache = new BlockCache(dataCacheBytes * (15 / 16));
+    this.#largeRowCache = new BlockCache(dataCacheBytes / 16);
     this.#folder = folder;
     this.#disk = disk;
   }
 
-  rowsOf({ bytes, rows }: Segment): BlockCache {
-    return bytes > rows * largeRowBytes ? this.#largeRows : this.#smallRows;
+  dataCacheOf({ bytes, rows }: SSTable): BlockCache {
+    return bytes > rows * largeRowBytes ? this.#largeRowCache : this.#smallRowCache;
   }
 
-  filterOf(segment: Segment): SegmentFilter {
-    const file = this.get(segment.file);
-    const filters = this.#filters.get(file) ?? new Map<number, SegmentFilter>();
-    const filter = filters.get(segment.rootOffset) ?? new SegmentFilter(segment, file, this.guides);
-    this.#filters.set(file, filters.set(segment.rootOffset, filter));
+  filterOf(sstable: SSTable): SSTableFilter {
+    const file = this.get(sstable.file);
+    const filters = this.#filters.get(file) ?? new Map<number, SSTableFilter>();
+    const filter =
+      filters.get(sstable.rootOffset) ?? new SSTableFilter(sstable, file, this.indexCache);
+    this.#filters.set(file, filters.set(sstable.rootOffset, filter));
     return filter;
   }
 
@@ -58,7 +59,7 @@ export class OpenFiles {
     return [...this.#files.keys()];
   }
 
-  get(name: string): SortedFile {
+  get(name: string): SSTableFile {
     const file = this.#files.get(name);
     assert(file !== undefined, "cannot read a database file that is not open");
     return file;
@@ -68,7 +69,7 @@ export class OpenFiles {
   async open(files: ReadonlyMap<string, number>): Promise<void> {
     for (const [name, bytes] of files) {
       if (this.#files.has(name)) continue;
-      this.#files.set(name, await SortedFile.open(join(this.#folder, name), bytes, this.#disk));
+      this.#files.set(name, await SSTableFile.open(join(this.#folder, name), bytes, this.#disk));
     }
   }
 
@@ -77,7 +78,7 @@ export class OpenFiles {
    * the file at offset `start`.
    */
   add(name: string, bytes: number, handle: DiskFile, start = 0): void {
-    this.#files.set(name, new SortedFile(join(this.#folder, name), bytes, handle, start));
+    this.#files.set(name, new SSTableFile(join(this.#folder, name), bytes, handle, start));
   }
 
   async close(names: readonly string[] = this.names): Promise<void> {
@@ -87,7 +88,8 @@ export class OpenFiles {
       this.#files.delete(name);
       for (const filter of this.#filters.get(file)?.values() ?? []) filter.release();
       this.#filters.delete(file);
-      for (const cache of [this.guides, this.#smallRows, this.#largeRows]) cache.forget(file);
+      for (const cache of [this.indexCache, this.#smallRowCache, this.#largeRowCache])
+        cache.forget(file);
       // its contents are already durable, so a failed close loses nothing
       await file.handle.close().catch(() => {});
     }

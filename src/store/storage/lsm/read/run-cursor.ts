@@ -5,13 +5,13 @@
 import { compareRanges, copyRange, emptyBytes, readUint32 } from "../../../../base/bytes.ts";
 import { maxBackendKeyBytes } from "../../backend.ts";
 import type { Row } from "../../row.ts";
-import { maxUsualBlockBytes } from "../format/block.ts";
+import { maxRegularBlockBytes } from "../format/block.ts";
 import { RowBlock } from "../format/row-block.ts";
-import type { Segment } from "../format/version.ts";
+import type { SSTable } from "../format/version.ts";
 import type { OpenFiles } from "./open-files.ts";
 
 /** The cursor's position in one index block. */
-interface Step {
+interface IndexPosition {
   readonly offset: number;
   readonly length: number;
   readonly count: number;
@@ -30,15 +30,15 @@ export class RunCursor implements Row {
   /**
    * Whether the cursor has just entered its current SSTable at the edge and has not moved since.
    */
-  isAtSegmentEdge = false;
+  isAtSSTableEdge = false;
   readonly #files: OpenFiles;
-  readonly #buffer = Buffer.allocUnsafeSlow(maxUsualBlockBytes);
-  readonly #rows = new RowBlock();
-  readonly #guide = new RowBlock();
+  readonly #buffer = Buffer.allocUnsafeSlow(maxRegularBlockBytes);
+  readonly #dataBlock = new RowBlock();
+  readonly #indexBlock = new RowBlock();
   /** The position in each index block, from the root down. */
-  readonly #path: Step[] = [];
-  #segments: readonly Segment[] = [];
-  #segmentIndex = 0;
+  readonly #path: IndexPosition[] = [];
+  #sstables: readonly SSTable[] = [];
+  #sstableIndex = 0;
   #rowIndex = 0;
   #direction: 1 | -1 = 1;
 
@@ -46,57 +46,57 @@ export class RunCursor implements Row {
     this.#files = files;
   }
 
-  get segment(): Segment {
-    return this.#segments[this.#segmentIndex] as Segment;
+  get sstable(): SSTable {
+    return this.#sstables[this.#sstableIndex] as SSTable;
   }
 
   /**
    * Seeks to the first row at or above `bound` when going forward, or to the last row below it when
    * going backward. Returns false if there is no such row.
    */
-  begin(segments: readonly Segment[], direction: 1 | -1, bound: Uint8Array | undefined): boolean {
-    this.#segments = segments;
+  seek(segments: readonly SSTable[], direction: 1 | -1, bound: Uint8Array | undefined): boolean {
+    this.#sstables = segments;
     this.#direction = direction;
     this.source = this.#buffer;
     if (bound === undefined)
       return this.#enter(direction === 1 ? 0 : segments.length - 1, undefined);
-    const index = segmentIndexOf(segments, bound);
+    const index = sstableIndexOf(segments, bound);
     if (direction === 1) return this.#enter(index, bound);
     return this.#enter(index, bound) ? this.next() : this.#enter(index - 1, undefined);
   }
 
   /** Advances to the next row. Returns false at the end of the run. */
   next(): boolean {
-    this.isAtSegmentEdge = false;
+    this.isAtSSTableEdge = false;
     const index = this.#rowIndex + this.#direction;
-    if (index < 0 || index >= this.#rows.count) return this.#nextBlock();
-    this.#show(index);
+    if (index < 0 || index >= this.#dataBlock.count) return this.#nextBlock();
+    this.#loadRow(index);
     return true;
   }
 
-  nextSegment(): boolean {
-    return this.#enter(this.#segmentIndex + this.#direction, undefined);
+  nextSSTable(): boolean {
+    return this.#enter(this.#sstableIndex + this.#direction, undefined);
   }
 
   #nextBlock(): boolean {
     for (let step = this.#path.at(-1); step !== undefined; step = this.#path.at(-1)) {
       step.index += this.#direction;
       if (step.index >= 0 && step.index < step.count) {
-        this.#openGuide(step.offset, step.length);
+        this.#openIndexBlock(step.offset, step.length);
         this.#follow(step.index, undefined);
         return true;
       }
       this.#path.pop();
     }
-    return this.nextSegment();
+    return this.nextSSTable();
   }
 
   #enter(index: number, key: Uint8Array | undefined): boolean {
-    if (index < 0 || index >= this.#segments.length) return false;
-    this.#segmentIndex = index;
+    if (index < 0 || index >= this.#sstables.length) return false;
+    this.#sstableIndex = index;
     this.#path.length = 0;
-    this.isAtSegmentEdge = key === undefined;
-    this.#descend(this.segment.rootOffset, this.segment.rootBytes, key);
+    this.isAtSSTableEdge = key === undefined;
+    this.#descend(this.sstable.rootOffset, this.sstable.rootBytes, key);
     return true;
   }
 
@@ -105,33 +105,36 @@ export class RunCursor implements Row {
    * Without a key, descends to the subtree's first row in the scan direction.
    */
   #descend(offset: number, length: number, key: Uint8Array | undefined): void {
-    const isLeaf = this.#path.length === this.segment.height;
+    const isLeaf = this.#path.length === this.sstable.height;
     const block = isLeaf
-      ? this.#openRows(offset, length, key !== undefined)
-      : this.#openGuide(offset, length);
+      ? this.#openDataBlock(offset, length, key !== undefined)
+      : this.#openIndexBlock(offset, length);
     const edge = this.#direction === 1 ? 0 : block.count - 1;
     const index = key === undefined ? edge : block.search(key);
-    if (isLeaf) return this.#show(index);
+    if (isLeaf) return this.#loadRow(index);
     this.#path.push({ offset, length, count: block.count, index });
     this.#follow(index, key);
   }
 
   #follow(index: number, key: Uint8Array | undefined): void {
-    this.#guide.goTo(index);
-    const { bytes, valueStart } = this.#guide;
+    this.#indexBlock.goTo(index);
+    const { bytes, valueStart } = this.#indexBlock;
     this.#descend(readUint32(bytes, valueStart), readUint32(bytes, valueStart + 4), key);
   }
 
-  #openGuide(offset: number, length: number): RowBlock {
+  #openIndexBlock(offset: number, length: number): RowBlock {
     const files = this.#files;
-    return this.#guide.open(files.guides.get(files.get(this.segment.file), offset, length), length);
+    return this.#indexBlock.open(
+      files.indexCache.get(files.get(this.sstable.file), offset, length),
+      length,
+    );
   }
 
-  #openRows(offset: number, length: number, isSought: boolean): RowBlock {
-    const file = this.#files.get(this.segment.file);
-    if (isSought && length <= maxUsualBlockBytes) {
+  #openDataBlock(offset: number, length: number, isSeek: boolean): RowBlock {
+    const file = this.#files.get(this.sstable.file);
+    if (isSeek && length <= maxRegularBlockBytes) {
       copyRange(
-        this.#files.rowsOf(this.segment).get(file, offset, length),
+        this.#files.dataCacheOf(this.sstable).get(file, offset, length),
         0,
         length,
         this.source,
@@ -140,11 +143,11 @@ export class RunCursor implements Row {
     } else {
       this.source = file.readBlock(offset, length, this.source);
     }
-    return this.#rows.open(this.source, length);
+    return this.#dataBlock.open(this.source, length);
   }
 
-  #show(index: number): void {
-    const rows = this.#rows;
+  #loadRow(index: number): void {
+    const rows = this.#dataBlock;
     rows.goTo(index);
     this.#rowIndex = index;
     this.keyLength = rows.copyKey(this.key);
@@ -158,12 +161,12 @@ export class RunCursor implements Row {
  * Returns the index of the first SSTable whose last key is at or above `key`, or the number of
  * SSTables if there is none.
  */
-export function segmentIndexOf(segments: readonly Segment[], key: Uint8Array): number {
+export function sstableIndexOf(segments: readonly SSTable[], key: Uint8Array): number {
   let low = 0;
   let high = segments.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if (compareKeys((segments[middle] as Segment).lastKey, key) < 0) low = middle + 1;
+    if (compareKeys((segments[middle] as SSTable).lastKey, key) < 0) low = middle + 1;
     else high = middle;
   }
   return low;

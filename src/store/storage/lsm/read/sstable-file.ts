@@ -5,9 +5,9 @@
 import { basename } from "node:path";
 import type { Disk, DiskFile } from "../../../../io/disk/disk.ts";
 import { DatabaseDamagedError } from "../../errors.ts";
-import { isSoundBlock, seedOf } from "../format/block.ts";
+import { isValidBlock, seedOf } from "../format/block.ts";
 
-export class SortedFile {
+export class SSTableFile {
   readonly path: string;
   readonly handle: DiskFile;
   readonly #bytes: number;
@@ -25,7 +25,7 @@ export class SortedFile {
   /**
    * Opens a file. Rejects with a DatabaseDamagedError if it is missing or its size is not `bytes`.
    */
-  static async open(path: string, bytes: number, disk: Pick<Disk, "open">): Promise<SortedFile> {
+  static async open(path: string, bytes: number, disk: Pick<Disk, "open">): Promise<SSTableFile> {
     const handle = await disk.open(path, "read").catch((error: NodeJS.ErrnoException) => {
       throw error.code === "ENOENT"
         ? new DatabaseDamagedError(path, 0, "the file is missing")
@@ -33,7 +33,7 @@ export class SortedFile {
     });
     try {
       const found = await handle.size();
-      if (found === bytes) return new SortedFile(path, bytes, handle);
+      if (found === bytes) return new SSTableFile(path, bytes, handle);
       throw new DatabaseDamagedError(
         path,
         Math.min(found, bytes),
@@ -60,7 +60,7 @@ export class SortedFile {
       throw this.#damaged(offset, `the read failed (${(error as Error).message})`);
     }
     if (count < length) throw this.#damaged(offset, "the file is truncated");
-    if (!isSoundBlock(bytes, 0, length, this.#seed, offset))
+    if (!isValidBlock(bytes, 0, length, this.#seed, offset))
       throw this.#damaged(offset, "a block's checksum is wrong");
     return bytes;
   }
@@ -78,7 +78,7 @@ export class SortedFile {
     }
   }
 
-  #damaged(offset: number, what: string): DatabaseDamagedError {
-    return new DatabaseDamagedError(this.path, offset, what);
+  #damaged(offset: number, problem: string): DatabaseDamagedError {
+    return new DatabaseDamagedError(this.path, offset, problem);
   }
 }

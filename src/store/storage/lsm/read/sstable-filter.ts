@@ -2,11 +2,17 @@
 // put of a new key probes one filter per sorted run. The filter therefore keeps its cache slots in
 // its own small array, so that only the probed line causes a CPU cache miss.
 
-import { blockFrameBytes, blockHeadBytes } from "../format/block.ts";
-import { lineBytes, lineMayHold, lineOf, linesFor, linesPerBlock } from "../format/bloom-filter.ts";
-import type { Segment } from "../format/version.ts";
+import { blockFrameBytes, blockHeaderBytes } from "../format/block.ts";
+import {
+  lineBytes,
+  lineMayContain,
+  lineOf,
+  linesFor,
+  linesPerBlock,
+} from "../format/bloom-filter.ts";
+import type { SSTable } from "../format/version.ts";
 import type { BlockCache, SlotIndex } from "./block-cache.ts";
-import type { SortedFile } from "./sstable-file.ts";
+import type { SSTableFile } from "./sstable-file.ts";
 
 const noSlot = -1;
 const blockBytes = linesPerBlock * lineBytes + blockFrameBytes;
@@ -15,17 +21,17 @@ const blockBytes = linesPerBlock * lineBytes + blockFrameBytes;
  * few misses in a window the other blocks will be needed too, and one large read costs about as
  * much as a few small ones. After a start with a cold cache, these reads dominate WAL replay.
  */
-const stretchBlocks = 64;
+const readAheadBlocks = 64;
 const missesBeforeReadAhead = 3;
 
-export class SegmentFilter implements SlotIndex {
+export class SSTableFilter implements SlotIndex {
   /**
    * A sink for `prefetch`, with no meaning. JavaScript has no prefetch instruction, and V8
    * eliminates a load whose result is unused.
    */
   prefetched = 0;
-  readonly segment: Segment;
-  readonly #file: SortedFile;
+  readonly sstable: SSTable;
+  readonly #file: SSTableFile;
   readonly #cache: BlockCache;
   readonly #offset: number;
   readonly #lines: number;
@@ -33,29 +39,29 @@ export class SegmentFilter implements SlotIndex {
   /** Number of cache misses in each read-ahead window. */
   readonly #misses: Int32Array;
 
-  constructor(segment: Segment, file: SortedFile, cache: BlockCache) {
-    const { rows, rootOffset, rootBytes } = segment;
-    this.segment = segment;
+  constructor(sstable: SSTable, file: SSTableFile, cache: BlockCache) {
+    const { rows, rootOffset, rootBytes } = sstable;
+    this.sstable = sstable;
     this.#file = file;
     this.#cache = cache;
     this.#offset = rootOffset + rootBytes;
     this.#lines = linesFor(rows) | 0;
     this.#slots = new Int32Array(Math.ceil(this.#lines / linesPerBlock)).fill(noSlot);
-    this.#misses = new Int32Array(Math.ceil(this.#slots.length / stretchBlocks));
+    this.#misses = new Int32Array(Math.ceil(this.#slots.length / readAheadBlocks));
   }
 
   /**
    * Returns false if the key with this hash is definitely not in the SSTable. Throws a
    * DatabaseDamagedError if a filter block is corrupt.
    */
-  mayHold(hash: number): boolean {
+  mayContain(hash: number): boolean {
     const cache = this.#cache;
     const line = lineOf(hash, this.#lines);
     const block = (line / linesPerBlock) | 0;
     let slot = this.#slots[block] as number;
     if (slot === noSlot) slot = this.#load(block);
     else cache.touch(slot);
-    return lineMayHold(cache.slabOf(slot), this.#startOf(line, slot), hash);
+    return lineMayContain(cache.slabOf(slot), this.#startOf(line, slot), hash);
   }
 
   /**
@@ -82,11 +88,11 @@ export class SegmentFilter implements SlotIndex {
   }
 
   #startOf(line: number, slot: number): number {
-    return this.#cache.startOf(slot) + blockHeadBytes + (line % linesPerBlock) * lineBytes;
+    return this.#cache.startOf(slot) + blockHeaderBytes + (line % linesPerBlock) * lineBytes;
   }
 
   #load(block: number): number {
-    this.#noteMiss((block / stretchBlocks) | 0);
+    this.#noteMiss((block / readAheadBlocks) | 0);
     const offset = this.#offset + block * blockBytes;
     const lines = Math.min(linesPerBlock, this.#lines - block * linesPerBlock);
     const length = lines * lineBytes + blockFrameBytes;
@@ -95,11 +101,11 @@ export class SegmentFilter implements SlotIndex {
     return slot;
   }
 
-  #noteMiss(stretch: number): void {
-    this.#misses[stretch] = (this.#misses[stretch] as number) + 1;
-    if (this.#misses[stretch] !== missesBeforeReadAhead) return;
-    const first = stretch * stretchBlocks;
-    const blocks = Math.min(stretchBlocks, this.#slots.length - first);
+  #noteMiss(window: number): void {
+    this.#misses[window] = (this.#misses[window] as number) + 1;
+    if (this.#misses[window] !== missesBeforeReadAhead) return;
+    const first = window * readAheadBlocks;
+    const blocks = Math.min(readAheadBlocks, this.#slots.length - first);
     if (blocks > 2 * missesBeforeReadAhead)
       this.#cache.readAhead(this.#file, this.#offset + first * blockBytes, blocks * blockBytes);
   }
