@@ -1,29 +1,36 @@
-// Where the package's own files and programs are. No other file looks beside itself: bundling moves code around, and
-// the executable has no folder at all (it gets src/launch/executable-installation.ts in the place of this file).
+// Locates the package's own files and programs. No other module may use paths relative to itself,
+// because bundling moves code and the single executable has no directory. The executable replaces
+// this file with src/launch/executable-installation.ts.
 
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 
-/** What an agent starts as processes of their own. */
+/** The programs that an agent starts as separate processes. */
 export type OwnProgram = "agent/guard-process" | "worker/run-threads" | "worker/run-cluster";
-/** The first modules of threads. */
+/** The entry modules of worker threads. */
 export type OwnThread =
   | "scheduler/worker/thread-entry"
   | "store/storage/lsm/compaction/compaction-thread";
 
-/** Paths begin at the folder of package.json. */
+/** Access to the installed files. Paths are relative to the directory of package.json. */
 export interface Installation {
-  /** The file that people run. */
+  /** Returns the path of the `portal` command. */
   commandPath(): string;
   read(path: string): Buffer;
-  /** Empty when there is no such folder. */
+  /** Returns the names in a directory, or an empty list if it does not exist. */
   list(folder: string): readonly string[];
-  /** `nodeFlags` may tune it, but not be needed: the executable takes none. */
+  /**
+   * Returns the command line that starts `program`. `nodeFlags` must be optional tuning, because
+   * the single executable ignores them.
+   */
   commandOf(program: OwnProgram, nodeFlags?: readonly string[]): readonly string[];
   threadEntry(thread: OwnThread): URL;
-  /** A file from which a thread can `require` a package with native code, until `release`. */
+  /**
+   * Returns a path from which a thread can `require` a native package. The path is valid until
+   * `release` is called.
+   */
   acquireAddon(name: string): { readonly path: string; release(): void };
 }
 
@@ -40,7 +47,9 @@ export const installation: Installation = {
   acquireAddon: (name) => ({ path: resolve(name), release: () => undefined }),
 };
 
-/** A package finds itself by its name, from any of its files. */
+/**
+ * Resolves a path within the package. A package can refer to itself by name from any of its files.
+ */
 function pathOf(path: string): string {
   return join(dirname(resolve("portal-kv/package.json")), path);
 }

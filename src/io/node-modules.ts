@@ -1,5 +1,5 @@
-// Parts of Node that most clients never use, loaded at their first use. Imported in the usual way they are a third of
-// what loading the client costs.
+// Lazy loaders for Node modules that most clients never use. Static imports of them would account
+// for a third of the client's load time.
 
 import { createRequire } from "node:module";
 
@@ -14,6 +14,7 @@ export const nodeTty = () => load<typeof import("node:tty")>("node:tty");
 export const nodeZlib = () => load<typeof import("node:zlib")>("node:zlib");
 
 function load<Module>(name: string): Module {
-  // Node 21 to 22.2 lack the first way. For Node's own modules any path will do.
+  // Node 21 to 22.2 lack `getBuiltinModule`. For built-in modules, `createRequire` works with any
+  // path.
   return (process.getBuiltinModule?.(name) ?? createRequire(process.execPath)(name)) as Module;
 }

@@ -1,5 +1,5 @@
-// The machine's files for a thread that has nothing else to do: it waits for each call itself, and takes none of the
-// few threads that Node has for files.
+// Synchronous file access for a worker thread that has nothing else to do. It blocks on each call,
+// and so uses none of the few threads in libuv's pool.
 
 import * as fs from "node:fs";
 import { assert } from "../../base/assert.ts";
@@ -7,7 +7,10 @@ import { copyRange } from "../../base/bytes.ts";
 import { type Disk, type DiskFile, readNow } from "./disk.ts";
 
 const readAheadBytes = 64 * 1024;
-/** The log's writes wait behind each piece. On a disk where even that takes long, more syncs would only add to it. */
+/**
+ * Writes are synced in chunks of this size, because WAL writes wait behind each sync. If a chunk
+ * takes longer than `maxChunkMs`, more syncs would only add delay, so the rest is written at once.
+ */
 const chunkBytes = 256 * 1024;
 const maxChunkMs = 2;
 
@@ -43,12 +46,15 @@ export const blockingDisk: Pick<Disk, "open"> = {
   },
 };
 
-/** For interfaces of others that leave no way to wait. */
+/** Reads a file synchronously, for third-party interfaces that do not allow waiting. */
 export function readFileNow(path: string): Buffer {
   return fs.readFileSync(path);
 }
 
-/** For files that do not change, and are read front to back in small pieces. */
+/**
+ * Returns a `readNow` with a read-ahead buffer, for immutable files that are read sequentially in
+ * small pieces.
+ */
 function createReadAhead(descriptor: number): DiskFile["readNow"] {
   let ahead: Buffer | undefined;
   let [start, end] = [0, 0];

@@ -1,15 +1,15 @@
-// What is a folder, and who else of this machine's users gets through one.
+// Checks for directories, and controls other users' access to them.
 
 import { chmod, stat } from "node:fs/promises";
 
-/** False also for what is missing. */
+/** Returns false if the path is missing or is not a directory. */
 export async function isDirectory(path: string): Promise<boolean> {
   return (await stat(path).catch(() => undefined))?.isDirectory() ?? false;
 }
 
 /**
- * Others may reach what they know the name of and may open; what they see is as before. Nothing happens without root,
- * who alone starts programs of others.
+ * Lets other users traverse the directory, without letting them list it. Does nothing unless this
+ * process is root, because only root starts programs as other users.
  */
 export async function allowTraversal(directory: string): Promise<void> {
   if (process.getuid?.() !== 0) return;
@@ -17,7 +17,10 @@ export async function allowTraversal(directory: string): Promise<void> {
   await chmod(directory, (mode & 0o777) | 0o011);
 }
 
-/** For a socket, whose mode follows the umask. Where modes can not be set, the folder around it has to do. */
+/**
+ * Sets mode 0600 on a socket, whose mode otherwise follows the umask. If the file system has no
+ * modes, the enclosing directory must protect the socket.
+ */
 export async function restrictToOwner(path: string): Promise<void> {
   await chmod(path, 0o600).catch(() => undefined);
 }

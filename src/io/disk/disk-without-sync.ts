@@ -1,5 +1,5 @@
-// A disk that never waits for the platter, for --unsafe-no-fsync: as fast as memory, and a crash of
-// the machine (not of the process) loses what was not yet written back.
+// A Disk that skips every sync, for --unsafe-no-fsync. Writes are as fast as the page cache. A
+// machine crash loses the data that has not been written back, but a process crash does not.
 
 import type { Disk, DiskFile, OpenMode } from "./disk.ts";
 
@@ -8,7 +8,7 @@ const plainModes: Readonly<Partial<Record<OpenMode, OpenMode>>> = {
   "create-exclusive-durable": "create-exclusive",
 };
 
-/** The same files as `disk`, without durability. */
+/** Returns a view of `disk` without durability. */
 export function diskWithoutSync(disk: Disk): Disk {
   return {
     list: (folder) => disk.list(folder),

@@ -1,6 +1,6 @@
-// Files as an input: the few operations that log, database and snapshots need. A fake with torn writes,
-// lost unsynced data and full disks (disk-memory.ts) implements the same interface for tests; the suite
-// test/contracts/disk.test.ts runs on both.
+// The file operations that the WAL, the database and snapshots need. Tests use MemoryDisk
+// (io/testing/memory-disk.ts), which simulates torn writes, lost unsynced data and full disks.
+// test/contracts/disk.test.ts runs against both implementations.
 
 import * as fs from "node:fs";
 import { mkdir, readdir, rename, rm, stat } from "node:fs/promises";
@@ -8,9 +8,10 @@ import { dirname } from "node:path";
 import { GradualRemover } from "./gradual-remover.ts";
 
 /**
- * `durable`: every write has reached the disk, as after a datasync, when it resolves. On Linux that is O_DSYNC:
- * one system call and one trip to a thread instead of two. Measured with 400-byte appends to a preallocated file:
- * 140 to 150 µs against 180 µs for write + fdatasync; with 400 KB: 300 µs against 330 µs.
+ * In a "durable" mode, a write resolves only when it has reached the disk, as if `datasync`
+ * followed it. Linux uses O_DSYNC, which needs one system call and one thread pool round trip
+ * instead of two. A 400-byte append to a preallocated file took 140 to 150 µs, against 180 µs for
+ * write plus fdatasync. A 400 KB append took 300 µs against 330 µs.
  */
 export type OpenMode =
   | "read"
@@ -20,22 +21,28 @@ export type OpenMode =
   | "create-exclusive-durable";
 
 /**
- * One open file. Offsets and lengths are bytes. Failures reject with the operating system's error (its `code`
- * kept). Operations that overlap in time must not touch the same bytes.
+ * An open file. Offsets and lengths are in bytes. A failed operation rejects with the operating
+ * system's error, including its `code`. Concurrent operations must not touch the same bytes.
  */
 export interface DiskFile {
-  /** Reads up to `buffer.length` bytes; resolves to how many were read, less only at the end of the file. */
+  /**
+   * Fills `buffer` and resolves to the number of bytes read, which is smaller only at the end of
+   * the file.
+   */
   read(buffer: Uint8Array, position: number): Promise<number>;
-  /** As `read`, of up to `length` bytes, while everything waits: for reads of the database, which are synchronous. */
+  /**
+   * Reads up to `length` bytes synchronously, blocking the event loop. The database uses it because
+   * its reads are synchronous.
+   */
   readNow(buffer: Uint8Array, length: number, position: number): number;
   /**
-   * Writes source[start, end) at `position`; the bytes must not change until it resolves. When it rejects, any part
-   * of them may have been written.
+   * Writes source[start, end) at `position`. The bytes must not change until the promise resolves.
+   * If it rejects, any part of them may have been written.
    */
   write(source: Uint8Array, start: number, end: number, position: number): Promise<void>;
-  /** fdatasync: what was written, and the size needed to read it, is durable. */
+  /** Makes the written data and the file size durable (fdatasync). */
   datasync(): Promise<void>;
-  /** Cuts, or extends with zeros. */
+  /** Shortens the file, or extends it with zeros. */
   truncate(sizeBytes: number): Promise<void>;
   size(): Promise<number>;
   close(): Promise<void>;
@@ -43,17 +50,20 @@ export interface DiskFile {
 
 export interface Disk {
   open(path: string, mode: OpenMode): Promise<DiskFile>;
-  /** Names in a folder, sorted; empty when the folder is missing. */
+  /** Returns the sorted names in a directory, or an empty list if the directory does not exist. */
   list(folder: string): Promise<string[]>;
   exists(path: string): Promise<boolean>;
-  /** Creates the folder and its parents, mode 0700. */
+  /** Creates the directory and its parents with mode 0700. */
   makeFolder(folder: string): Promise<void>;
   rename(from: string, to: string): Promise<void>;
-  /** Removes a file, or a folder with all that is in it; nothing happens when it is missing. */
+  /** Removes a file, or a directory and its contents. Does nothing if the path does not exist. */
   remove(path: string): Promise<void>;
-  /** As `remove`, for a large file that nobody reads any more: its space comes back a little later, and disturbs no other write. */
+  /**
+   * Like `remove`, for a large file that is no longer being read. Its space is freed gradually, so
+   * that other writes are not delayed.
+   */
   removeGently?(path: string): Promise<void>;
-  /** fsync of a folder, so that created, renamed and removed names are durable. */
+  /** Syncs a directory, which makes the creation, renaming and removal of its entries durable. */
   syncFolder(folder: string): Promise<void>;
 }
 
@@ -61,7 +71,7 @@ const durableFlag = process.platform === "linux" ? fs.constants.O_DSYNC : 0;
 
 const removal = new GradualRemover();
 
-/** The machine's file system. */
+/** The real file system. */
 export const systemDisk: Disk = {
   async open(path, mode) {
     const durable = mode === "read-write-durable" || mode === "create-exclusive-durable";
@@ -93,7 +103,8 @@ export const systemDisk: Disk = {
       await mkdir(folder, { recursive: true, mode: 0o700 });
     } catch (error) {
       if (!isMissing(error)) throw error;
-      // Node's recursive form says ENOENT for a disk that is read-only or full; only the plain one tells why.
+      // Node's recursive mkdir reports ENOENT on a read-only or full disk. Only the plain call
+      // reports the real cause.
       const parent = dirname(folder);
       if (parent !== folder) await systemDisk.makeFolder(parent);
       await mkdir(folder, { mode: 0o700 });
@@ -109,8 +120,9 @@ export const systemDisk: Disk = {
     );
   },
   async syncFolder(folder) {
-    if (process.platform === "win32") return; // folders can not be opened there
-    // Only the sync waits for the disk; each trip to a thread costs a busy member a turn of its event loop.
+    if (process.platform === "win32") return; // Windows cannot open directories.
+    // Only the sync waits for the disk, so open and close are synchronous. Each thread pool round
+    // trip would cost a busy member one event loop iteration.
     const descriptor = fs.openSync(folder, "r");
     try {
       await settleVoid((done) => fs.fsync(descriptor, done));
@@ -120,7 +132,7 @@ export const systemDisk: Disk = {
   },
 };
 
-/** On a raw descriptor with callbacks: a FileHandle adds about 10 µs to each operation. */
+/** Uses a raw descriptor and callbacks, because a FileHandle adds about 10 µs to each operation. */
 class SystemFile implements DiskFile {
   readonly #descriptor: number;
   readonly #syncsAfterWrite: boolean;

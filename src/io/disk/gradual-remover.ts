@@ -1,5 +1,6 @@
-// Removes large files without holding up the log. A file system that tells the device of every block it frees (`discard`)
-// keeps other writes waiting meanwhile, 30 ms for 64 MB. So the name goes at once, and the blocks in pieces afterwards.
+// Removes large files without stalling the WAL. A file system mounted with `discard` reports every
+// freed block to the device, and blocks other writes meanwhile (30 ms for 64 MB). The file is
+// therefore unlinked at once, but its blocks are freed in chunks afterwards.
 
 import { type FileHandle, open } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -7,20 +8,26 @@ import { SerialQueue } from "../../base/async/serial-queue.ts";
 
 const chunkBytes = 1024 * 1024;
 const pauseMs = 3;
-/** Each holds a descriptor and its space. */
+/**
+ * Maximum number of queued files. Each holds a descriptor and its disk space. Further files are
+ * freed at once.
+ */
 const maxWaiting = 64;
 
 export class GradualRemover {
   #waiting = 0;
   readonly #removals = new SerialQueue();
 
-  /** `unlink` takes the name away; `sync` makes that durable, so that no crash brings back half a file. */
+  /**
+   * Removes the file at `path`. `unlink` removes the name. `sync` makes that durable before the
+   * file is truncated, so that a crash cannot bring back a partial file.
+   */
   async remove(
     path: string,
     unlink: () => Promise<void>,
     sync: () => Promise<void>,
   ): Promise<void> {
-    // Whatever keeps it from being opened, it can still go at once.
+    // If the file cannot be opened, it is simply removed in one step.
     const file =
       this.#waiting < maxWaiting ? await open(path, "r+").catch(() => undefined) : undefined;
     try {
@@ -40,13 +47,14 @@ export class GradualRemover {
       this.#waiting--;
       return file.close();
     };
-    this.#removals.run(() => shrink(file, sync).finally(close)).catch(() => {}); // closing has freed the rest
+    // If truncation fails, closing the file frees the rest.
+    this.#removals.run(() => shrink(file, sync).finally(close)).catch(() => {});
   }
 }
 
 async function shrink(file: FileHandle, sync: () => Promise<void>): Promise<void> {
   const { size, nlink } = await file.stat();
-  // Under another name it is somebody's copy.
+  // A file with another hard link is still in use and must not be truncated.
   if (nlink > 0 || size <= chunkBytes) return;
   await sync();
   for (let left = size - chunkBytes; left > 0; left -= chunkBytes) {

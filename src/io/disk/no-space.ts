@@ -1,5 +1,5 @@
-// Which of the system's errors mean that a disk is full: for everybody (ENOSPC), or for this user (EDQUOT).
-// Both pass when somebody makes room, unlike the errors of a disk that has failed.
+// Detects a full disk (ENOSPC) or an exhausted user quota (EDQUOT). Unlike the errors of a failed
+// disk, both go away when space is freed.
 
 import { statfsSync } from "node:fs";
 import { constants } from "node:os";
@@ -10,7 +10,10 @@ export function isNoSpace(error: unknown): boolean {
   return code === "ENOSPC" || code === "EDQUOT" || errno === -constants.errno.EDQUOT;
 }
 
-/** What a user who is not root may still write there; infinite where the file system does not tell. */
+/**
+ * Returns the bytes available to a non-root user on the directory's file system, or Infinity if
+ * that is unknown.
+ */
 export function freeBytesIn(folder: string): number {
   try {
     const { blocks, bavail, bsize } = statfsSync(folder);

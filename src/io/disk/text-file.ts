@@ -1,15 +1,18 @@
-// Small files that are read whole, and replaced whole: whoever reads one sees the old text or the new one.
+// Reads and atomically replaces small files. A reader sees either the old or the new contents.
 
 import type { Disk } from "./disk.ts";
 
 const maxTextBytes = 1024 * 1024;
 
-/** Undefined when there is none, or when it is too large to be one of ours. */
+/**
+ * Returns the text, or undefined if the file does not exist or is too large to be one that Portal
+ * wrote.
+ */
 export async function readTextFile(disk: Disk, path: string): Promise<string | undefined> {
   return (await readSmallFile(disk, path))?.toString();
 }
 
-/** The same as bytes, for files that people have saved. */
+/** Like `readTextFile`, but returns bytes, for files that users may have saved in any encoding. */
 export async function readSmallFile(disk: Disk, path: string): Promise<Buffer | undefined> {
   try {
     const file = await disk.open(path, "read");
@@ -28,7 +31,10 @@ export async function readSmallFile(disk: Disk, path: string): Promise<Buffer | 
   }
 }
 
-/** `durable`: also a power failure leaves the old or the new text. One writer at a time. */
+/**
+ * Replaces the file atomically. With `durable`, even a power failure leaves either the old or the
+ * new contents. Concurrent writes to the same path are not allowed.
+ */
 export async function writeTextFile(
   disk: Disk,
   path: string,

@@ -1,4 +1,4 @@
-// A file that is open for one piece of work, and a part of it as bytes.
+// Helpers that open a file for the duration of a callback and read a byte range from it.
 
 import type { Disk, DiskFile, OpenMode } from "./disk.ts";
 
@@ -16,7 +16,10 @@ export async function withFile<Result>(
   }
 }
 
-/** Fewer bytes where the file ends. The caller bounds `length`. */
+/**
+ * Reads `length` bytes at `position`, or fewer at the end of the file. The caller must limit
+ * `length`.
+ */
 export async function readAt(file: DiskFile, position: number, length: number): Promise<Buffer> {
   const bytes = Buffer.allocUnsafe(length);
   return bytes.subarray(0, await file.read(bytes, position));

@@ -1,6 +1,6 @@
-// Asks the name servers directly, through Node's c-ares resolver. A query waits on a socket of the event loop and occupies no
-// thread, so any number of unanswered queries leave the others alone. c-ares applies neither the hosts file nor the search
-// domains to these queries; resolver-config.ts does that.
+// Queries the name servers directly, through Node's c-ares resolver. A query waits on a socket in
+// the event loop and occupies no thread, so unanswered queries do not delay others. c-ares applies
+// neither the hosts file nor the search domains to these queries. resolver-config.ts handles both.
 
 import type { Resolver } from "node:dns/promises";
 import { anySignal } from "../../base/async/any-signal.ts";
@@ -10,27 +10,34 @@ import type { Clock, Timer } from "../time/clock.ts";
 import { waitAtMost } from "../time/delay.ts";
 
 /**
- * Addresses (at least one), or why there are none, as a code of getaddrinfo: ENOTFOUND if the name does not exist, and
- * EAI_AGAIN if that could not be found out.
+ * At least one address, or a getaddrinfo error code: ENOTFOUND if the name does not exist, and
+ * EAI_AGAIN for a temporary failure.
  */
 export type Answer = readonly string[] | "ENOTFOUND" | "EAI_AGAIN";
 
 export interface NameServers {
-  /** The addresses of the first candidate that has any, IPv4 before IPv6. Ends when `signal` aborts, and never rejects. */
+  /**
+   * Returns the addresses of the first candidate that has any, IPv4 before IPv6. Resolves early if
+   * `signal` aborts, and never rejects.
+   */
   addressesOf(candidates: readonly string[], signal: AbortSignal): Promise<Answer>;
-  /** The names in the PTR records of an address. */
+  /** Returns the names in the PTR records of an address. */
   namesOf(address: string): Promise<readonly string[]>;
 }
 
 /** Some name servers drop AAAA queries. After a name's IPv4 addresses have arrived, the IPv6 ones are given this long. */
 const ipv6GraceMs = 500;
-/** An attempt waits as long as glibc does, but the next attempt starts beside it after `nextAttemptMs`. */
+/**
+ * Each attempt uses glibc's timeout, but the next attempt starts concurrently after
+ * `nextAttemptMs`.
+ */
 const attemptOptions = { timeout: 5_000, tries: 1 };
 const nextAttemptMs = 1_000;
 const maxAttempts = 4;
 /**
- * The search continues with the next candidate after `candidateMs`, and straight to the last one after `searchMs`. The last is
- * usually the name as it was given, which must not be lost to search domains that are silent.
+ * The search moves to the next candidate after `candidateMs`, and skips to the last one after
+ * `searchMs`. The last candidate is usually the original name, which must be tried even if the
+ * search domains never answer.
  */
 const candidateMs = 8_000;
 const searchMs = 6_000;
@@ -40,7 +47,7 @@ const notFoundCodes: ReadonlySet<string | undefined> = new Set([
   "EBADNAME",
 ]);
 
-/** `servers` are "address" or "address:port". Default: those of the system. */
+/** Each of `servers` is "address" or "address:port". The default is the system's name servers. */
 export function createNameServers(clock: Clock, servers?: readonly string[]): NameServers {
   // A new resolver reads the current list of servers, and can be cancelled without affecting other look-ups.
   const createResolver = (attempt: number): Resolver => {

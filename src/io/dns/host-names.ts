@@ -1,5 +1,5 @@
-// Names of hosts and their addresses, as the machine's resolver knows them. Every component resolves names here:
-// name-resolver.ts explains why none may leave that to Node.
+// Resolves host names and addresses as the machine's resolver does. Every component must resolve
+// names here instead of leaving that to Node. name-resolver.ts explains why.
 
 import { isIP } from "node:net";
 import { systemClock } from "../time/clock.ts";
@@ -9,9 +9,12 @@ import { readResolverFiles } from "./resolver-config.ts";
 import { SystemLookup, systemCalls } from "./system-lookup.ts";
 
 export interface HostNames {
-  /** In the resolver's order. Rejects when the name is not known. */
+  /**
+   * Returns the addresses of a name, in the resolver's order. Rejects if the name cannot be
+   * resolved.
+   */
   addressesOf(name: string): Promise<readonly string[]>;
-  /** Rejects when the address has no name. */
+  /** Returns the names of an address. Rejects if it has none. */
   namesOf(address: string): Promise<readonly string[]>;
 }
 
@@ -29,8 +32,9 @@ export const systemHostNames: HostNames =
     : { addressesOf: systemCalls.onThreadPool, namesOf: nameServers.namesOf };
 
 /**
- * The address on which to listen for `host`. Pass the result to Node's `listen`, which would look a name up on the thread
- * pool. An IP address and the empty string (all interfaces) are returned unchanged.
+ * Returns the address on which to listen for `host`. Pass the result to Node's `listen`, which
+ * would otherwise look the name up on the thread pool. An IP address and the empty string (all
+ * interfaces) are returned unchanged.
  */
 export async function addressToBind(host: string): Promise<string> {
   if (host === "" || isIP(host) !== 0) return host;

@@ -110,8 +110,8 @@ export class NameResolver {
         ? Promise.resolve(listed)
         : nameServers.addressesOf(searchCandidates(files, name), finished);
     const prompt = await waitAtMost(clock, promptMs, direct);
-    // A system without other sources is still asked after a prompt answer that it may improve on: it orders two address
-    // families, and it may resolve a name that c-ares cannot.
+    // Even a system without other sources is asked after a prompt answer that it could improve. It
+    // orders the two address families, and it may resolve a name that c-ares cannot.
     if (usesOnlyHostsAndDns(files) && (prompt === undefined || isOneFamily(prompt))) return direct;
 
     const bySystem = system.addressesOf(name, { isDnsSilent: prompt === undefined }, finished);

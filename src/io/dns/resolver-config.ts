@@ -5,7 +5,7 @@
 import { isIP } from "node:net";
 import { nodeFs, nodeOs } from "../node-modules.ts";
 
-/** The text of each file, or undefined if it cannot be read. */
+/** The contents of each file, or undefined if it cannot be read. */
 export interface ResolverFiles {
   readonly hosts: string | undefined;
   readonly resolvConf: string | undefined;
@@ -19,7 +19,8 @@ export function readResolverFiles(): ResolverFiles {
     const hosts = readText(`${env.SystemRoot ?? "C:\\Windows"}\\System32\\drivers\\etc\\hosts`);
     return { hosts, resolvConf: undefined, nsswitchConf: undefined };
   }
-  // The last line of a kind wins, which gives the defaults and the environment their precedence.
+  // The last line of each kind wins. The order therefore lets the file override the default, and
+  // the environment override the file.
   const resolvConf = [
     `search ${nodeOs().hostname().split(".").slice(1).join(".")}`,
     readText("/etc/resolv.conf") ?? "",
@@ -35,7 +36,7 @@ export function readResolverFiles(): ResolverFiles {
   };
 }
 
-/** The addresses that the hosts file lists for a name, in the order of the file. */
+/** Returns the addresses that the hosts file lists for a name, in file order. */
 export function listedAddresses({ hosts }: ResolverFiles, name: string): string[] {
   const wanted = name.toLowerCase();
   const addresses = hostsEntries(hosts, name)
@@ -46,14 +47,17 @@ export function listedAddresses({ hosts }: ResolverFiles, name: string): string[
   return [...new Set(addresses)];
 }
 
-/** The names that the hosts file lists for an address. */
+/** Returns the names that the hosts file lists for an address. */
 export function listedNames({ hosts }: ResolverFiles, address: string): string[] {
   return hostsEntries(hosts, address)
     .filter((entry) => entry.address.toLowerCase() === address.toLowerCase())
     .flatMap(({ names }) => names);
 }
 
-/** The full names to ask DNS for, in order: `name` itself, and `name` in each search domain. */
+/**
+ * Returns the fully qualified names to query, in order: `name` itself, and `name` in each search
+ * domain.
+ */
 export function searchCandidates({ resolvConf }: ResolverFiles, name: string): string[] {
   if (name.endsWith(".")) return [name];
   let domains: readonly string[] = [];
@@ -69,7 +73,10 @@ export function searchCandidates({ resolvConf }: ResolverFiles, name: string): s
   return [...new Set(isTriedFirst ? [name, ...searched] : [...searched, name])];
 }
 
-/** Whether the system resolver reads the hosts file, then asks DNS, and has no other source. */
+/**
+ * Returns true if the system resolver reads the hosts file, then queries DNS, and has no other
+ * source.
+ */
 export function usesOnlyHostsAndDns({ hosts, nsswitchConf }: ResolverFiles): boolean {
   const sources = /^\s*hosts:(.*)$/m.exec(nsswitchConf ?? "")?.[1] ?? "";
   return hosts !== undefined && wordsOf(sources).join(" ") === "files dns";

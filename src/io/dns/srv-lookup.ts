@@ -1,5 +1,4 @@
-// The members of a cluster as its domain names them: SRV records for clients, as etcd's flag --discovery-srv
-// looks them up.
+// Discovers a cluster's client endpoints from DNS SRV records, as etcd's --discovery-srv flag does.
 
 import { promises as dns } from "node:dns";
 
@@ -8,13 +7,13 @@ export interface SrvRecord {
   readonly port: number;
   readonly priority: number;
   readonly weight: number;
-  /** Found under the name that promises TLS. */
+  /** True if the record was found under the TLS service name. */
   readonly secure: boolean;
 }
 
 /**
- * Records of _etcd-client-ssl._tcp and _etcd-client._tcp, with "-SERVICE" behind "client" parts when a service is named.
- * Rejects when there is neither.
+ * Looks up _etcd-client-ssl._tcp and _etcd-client._tcp in `domain`. If `service` is given,
+ * "-SERVICE" is appended to the first label. Rejects if neither name has records.
  */
 export async function lookUpClients(domain: string, service = ""): Promise<readonly SrvRecord[]> {
   const suffix = service === "" ? "" : `-${service}`;

@@ -13,14 +13,17 @@ import { type Answer, toAnswer } from "./dns-query.ts";
 /** The ways in which a machine can call its resolver. */
 export interface SystemCalls {
   onThreadPool(name: string): Promise<readonly string[]>;
-  /** Undefined if the machine has no program for this. */
+  /**
+   * Returns a function that resolves a name in a child process, or undefined if the machine has no
+   * program for that.
+   */
   inChildProcess(): ((name: string, signal: AbortSignal) => Promise<readonly string[]>) | undefined;
   hasOneThread(): boolean;
 }
 
 type Lane = "fast" | "slow";
 
-/** A call that takes longer than this has blocked. */
+/** A call that takes longer than this counts as having blocked. */
 const blockedMs = 1_000;
 const maxRememberedNames = 1_024;
 /** NameResolver runs no more look-ups than this, so the queues do not fill. */
@@ -33,8 +36,9 @@ export class SystemLookup {
   readonly #slowLane = new ConcurrencyLimit({ maxRunning: 1, maxWaiting });
   readonly #children = new ConcurrencyLimit({ maxRunning: 32, maxWaiting });
   /**
-   * Names for which DNS predicts the wrong lane, by their last call. The system may answer at once although DNS is silent
-   * (a VPN), or block although DNS answers (a dead host of mDNS). The oldest entry is dropped at the limit.
+   * Lane overrides for names whose last call did not behave as DNS predicted. The system may answer
+   * at once although DNS is silent (a VPN), or block although DNS answers (a dead mDNS host). At
+   * the limit, the oldest entry is dropped.
    */
   readonly #lanes = new Map<string, Lane>();
 
@@ -57,7 +61,7 @@ export class SystemLookup {
     if ((this.#lanes.get(name) ?? predicted) === "fast") return run(this.#fastLane, onPool);
     const inChild = calls.inChildProcess();
     if (inChild) return run(this.#children, () => inChild(name, signal));
-    // The only thread is kept for the disk.
+    // Keep the pool's only thread free for file I/O.
     if (isDnsSilent && calls.hasOneThread()) return Promise.resolve("EAI_AGAIN");
     return run(this.#slowLane, onPool);
   }
@@ -95,7 +99,7 @@ export const systemCalls: SystemCalls = {
     return mayStart && nodeFs().existsSync(getent) ? askGetent : undefined;
   },
   hasOneThread() {
-    // libuv reads the variable with atoi, and takes 0 for 1.
+    // libuv parses the variable with atoi, and treats 0 as 1.
     const size = process.env.UV_THREADPOOL_SIZE;
     return size !== undefined && !(Number.parseInt(size, 10) > 1);
   },

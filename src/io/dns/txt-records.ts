@@ -1,16 +1,19 @@
-// Texts that a domain keeps in DNS (TXT records), asked for at the name servers themselves.
+// Looks up DNS TXT records by querying the name servers directly.
 
 import { nodeDns } from "../node-modules.ts";
 
 export interface TextRecords {
   /**
-   * One text for each record; none when the name has no such records. Rejects when no server answers, and when `signal`
-   * aborts.
+   * Returns one string per record, or an empty list if the name has no TXT records. Rejects if no
+   * server answers or `signal` aborts.
    */
   textsOf(name: string, signal: AbortSignal): Promise<readonly string[]>;
 }
 
-/** `servers`: "address" or "address:port". Default: those of the process. */
+/**
+ * Each of `servers` is "address" or "address:port". The default is the name servers of this
+ * process.
+ */
 export function createTextRecords(servers?: readonly string[]): TextRecords {
   return {
     async textsOf(name, signal) {
@@ -22,7 +25,7 @@ export function createTextRecords(servers?: readonly string[]): TextRecords {
       try {
         const answer = resolver.resolveTxt(name);
         if (signal.aborted) cancel();
-        // A record is cut into pieces of 255 bytes.
+        // A record consists of strings of at most 255 bytes.
         return (await answer).map((strings) => strings.join(""));
       } catch (error) {
         const { code } = error as NodeJS.ErrnoException;

@@ -1,11 +1,14 @@
-// Keeps two processes, or two threads of one, from using the same directory. The operating system holds the lock and frees it
-// however the process ends, so no lock is ever judged stale. The lock belongs to the directory's inode, not to its path, and
-// child processes do not inherit it. It does not reach other machines: use a network file system from one machine only.
+// Keeps two processes, or two threads of one, from using the same directory. The operating system
+// holds the lock and frees it however the process ends, so a lock can never be stale. The lock
+// belongs to the directory's inode, not to its path, and child processes do not inherit it. It does
+// not reach other machines, so a network file system must be used from one machine only.
 //
-// Linux has two locks. A listening socket in the abstract namespace, named after the directory's device and inode, excludes
-// processes in the same network namespace, including every earlier release. A lock inside the directory excludes other
-// containers: flock (folder-flock.ts), or a socket where flock is unavailable (folder-sockets.ts).
-// Other systems lock a file as they open it (folder-open-lock.ts).
+// Linux uses two locks. A listening socket in the abstract namespace, named after the directory's
+// device and inode, excludes processes in the same network namespace, including every earlier
+// release. A lock inside the directory excludes other containers. That lock is a flock (flock.ts),
+// or a socket where flock is unavailable (socket-lock.ts).
+//
+// Other systems lock a file as they open it (open-lock.ts).
 
 import { stat } from "node:fs/promises";
 import { join } from "node:path";

@@ -1,11 +1,12 @@
-// Whether another program has locked a file. Node can not lock files itself, but Linux lists all locks.
+// Detects whether another program has locked a file. Node has no API for file locks, but Linux
+// lists them in /proc/locks.
 
 import { execFile } from "node:child_process";
 import { readFile, stat } from "node:fs/promises";
 
 /**
- * Whether a process of this machine holds a lock on the file. False also where the system does not tell: outside
- * Linux, and for a lock that belongs to a process (flock) which this one can not see.
+ * Returns true if a process on this machine holds a lock on the file. Returns false if that cannot
+ * be determined: outside Linux, or if the holder is not visible to this process.
  */
 export async function isLocked(path: string): Promise<boolean> {
   try {
@@ -19,14 +20,17 @@ export async function isLocked(path: string): Promise<boolean> {
   }
 }
 
-/** F_GETLK (5) for a write lock (1) on the whole file, with the struct flock of 64-bit Linux; 2 is F_UNLCK. */
+/**
+ * A Perl script that calls F_GETLK (5) for a write lock (1) on the whole file, using the struct
+ * flock of 64-bit Linux. 2 is F_UNLCK.
+ */
 const recordLockScript = `
   open(F, "<", $ARGV[0]) or exit; $lock = pack("s x30", 1);
   fcntl(F, 5, $lock) and unpack("s", $lock) != 2 and print "locked"`;
 
 /**
- * As `isLocked`, and also for a record lock (fcntl) of a process in another container, which Linux does not list: where
- * there is a Perl, that asks the kernel.
+ * Like `isLocked`, but also finds a record lock (fcntl) held in another container, which
+ * /proc/locks omits. That check asks the kernel through Perl, if Perl is installed.
  */
 export async function hasRecordLock(path: string): Promise<boolean> {
   if (process.platform !== "linux" || !(await stat(path).catch(() => undefined))) return false;
@@ -37,7 +41,10 @@ export async function hasRecordLock(path: string): Promise<boolean> {
   });
 }
 
-/** As the kernel prints it; the number has the bits of both parts mixed, see makedev(3). */
+/**
+ * Formats a device number as /proc/locks prints it. makedev(3) describes how the major and minor
+ * bits are interleaved.
+ */
 function deviceName(device: bigint): string {
   const major = ((device >> 8n) & 0xfffn) | ((device >> 32n) & ~0xfffn);
   const minor = (device & 0xffn) | ((device >> 12n) & 0xff_ff_ff_00n);

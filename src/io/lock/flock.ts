@@ -1,17 +1,24 @@
-// A lock on a file or folder that all containers of a machine meet: the kernel's own (flock). Node can not take one, but the
-// program `flock` can on a descriptor of ours. The lock belongs to what both have open: it stays when that program has
-// ended, and is free as soon as this process has.
+// Takes a kernel lock (flock) on a file or directory, which is visible to all containers on the
+// machine. Node cannot call flock, so the `flock` program does it on a descriptor inherited from
+// this process. The lock belongs to the shared open file description. It therefore outlives that
+// program, and is released as soon as this process exits.
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, openSync } from "node:fs";
 
 export interface Flock {
-  /** False: somebody else has it. Undefined: there is no such program, or no such lock on this file system. */
+  /**
+   * False if another process holds the lock. Undefined if the `flock` program is missing or the
+   * file system does not support the lock.
+   */
   readonly isHeld: boolean | undefined;
   release(): void;
 }
 
-/** A folder must be there; a file is made. */
+/**
+ * Tries to lock `path` without waiting. A directory must exist already, but a file is created if
+ * necessary.
+ */
 export async function takeFlock(path: string, kind: "folder" | "file"): Promise<Flock> {
   const descriptor = openToLock(path, kind);
   if (descriptor === undefined) return { isHeld: undefined, release: () => {} };
@@ -31,7 +38,7 @@ async function canLockAgain(path: string, kind: "folder" | "file"): Promise<bool
   return isHeld === true;
 }
 
-/** Not a FileHandle, which would be closed when nobody refers to it any more. */
+/** Returns a raw descriptor, because a FileHandle would be closed when it is garbage-collected. */
 function openToLock(path: string, kind: "folder" | "file"): number | undefined {
   try {
     return kind === "folder" ? openSync(path, "r") : openSync(path, "a", 0o600);
@@ -41,14 +48,16 @@ function openToLock(path: string, kind: "folder" | "file"): number | undefined {
 }
 
 async function lock(descriptor: number): Promise<boolean | undefined> {
-  // In the short form BusyBox has it as well; the folder in which this process runs may be gone.
+  // BusyBox supports only the short options. The child runs in "/" because this process's working
+  // directory may have been removed.
   const child = spawn("flock", ["-x", "-n", "3"], {
     cwd: "/",
     stdio: ["ignore", "ignore", "pipe", descriptor],
   });
   const { code, stderr } = await waitForExit(child);
   if (code === 0) return true;
-  // It says nothing when the lock is taken; BusyBox has the same code for everything.
+  // flock prints nothing if the lock is held by another process. The exit code is not enough,
+  // because BusyBox uses 1 for every failure.
   return code === 1 && stderr === "" ? false : undefined;
 }
 

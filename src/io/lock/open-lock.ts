@@ -20,7 +20,10 @@ export interface LockPaths {
   readonly folder: string;
   /** The lock file in `folder`. It is removed on release. */
   readonly file: string;
-  /** Locked as well where directories can be, so that the lock survives a full disk and the removal of the file. */
+  /**
+   * A directory that is also locked, on systems that can lock directories. This lock survives a
+   * full disk and the removal of the file.
+   */
   readonly inner: string | undefined;
 }
 
@@ -48,7 +51,10 @@ const { O_RDONLY, O_RDWR, O_CREAT } = fs.constants;
 const maxWindowsAttempts = 5;
 const windowsRetryMs = 50;
 
-/** A descriptor that holds a verified lock; or another process holds it; or this kind of lock does not work here. */
+/**
+ * The result of opening with a lock: a descriptor that holds a verified lock, "busy" if another
+ * process holds it, or "unavailable" if this kind of lock does not work here.
+ */
 type Opened = number | "busy" | "unavailable";
 
 /** Resolves to undefined if the directory is locked already. */
@@ -147,7 +153,10 @@ function openLocked(path: string, access: number, system: OpenLockSystem): Opene
   return "unavailable";
 }
 
-/** Windows has no sockets in directories, but its pipes have names that only one process can take. */
+/**
+ * Takes a socket lock on the directory. Windows has no sockets in directories, so it uses a named
+ * pipe, whose name only one process can hold.
+ */
 async function holdSocket(folder: string, isWindows: boolean): Promise<HeldSocket | undefined> {
   const held = await lockBySocket(folder);
   if (!isWindows || held?.isListening !== false) return held;
@@ -155,7 +164,7 @@ async function holdSocket(folder: string, isWindows: boolean): Promise<HeldSocke
   const name = `\\\\.\\pipe\\portal-data-${dev}-${ino}`;
   const pipe = await holdSocketName(name);
   if (pipe === undefined) return undefined;
-  // Wine 8 gives a name out twice.
+  // Verify that the name is exclusive. Wine 8 lets two listeners take the same name.
   const second = await holdSocketName(name).catch(() => undefined);
   await second?.release();
   return { ...pipe, isListening: second === undefined };

@@ -28,7 +28,10 @@ export interface HeldSocket extends HeldLock {
 const maxAttempts = 5;
 const pauseMs = 100;
 
-/** A socket has this suffix until it listens. Before that it refuses connections, as a dead process's does. */
+/**
+ * A socket has this suffix until it listens, because until then it refuses connections just like
+ * the socket of a dead process.
+ */
 const unready = ".new";
 const socketName = /^lock-[0-9a-f]{12}(\.new)?$/;
 /** Any other failure to connect, such as a full backlog or another user's socket, does not prove that the owner is dead. */
@@ -49,7 +52,10 @@ export function lockBySocket(path: string): Promise<HeldSocket | undefined> {
   });
 }
 
-/** Whether some process holds the directory through `lockBySocket`. Creates no socket, and never rejects. */
+/**
+ * Returns true if some process holds the directory through `lockBySocket`. Creates no socket, and
+ * never rejects.
+ */
 export async function isHeldBySocket(path: string): Promise<boolean> {
   const folder = absolute(path);
   try {
@@ -111,7 +117,10 @@ function publish(folder: string, name: string): Promise<string | undefined> {
   );
 }
 
-/** Whether a socket other than `own` answers. If none does, removes them. */
+/**
+ * Returns true if a socket other than `own` accepts connections. If none does, removes the other
+ * sockets.
+ */
 async function hasOtherHolder(folder: string, short: string, own?: string): Promise<boolean> {
   const others = (await readdir(folder)).filter((name) => socketName.test(name) && name !== own);
   for (const name of others.filter((other) => !other.endsWith(unready))) {

@@ -1,28 +1,38 @@
-// Keeps file descriptors back from connections, for the files of the log and the database. It goes by what the whole
-// process has open, so listeners need not know of each other, nor of how many files a store has come to.
-// Where the system does not tell (no /proc), every connection is taken.
+// Reserves file descriptors for the WAL and the database by rejecting connections when few are
+// left. It counts the descriptors of the whole process, so a listener needs to know neither about
+// other listeners nor about the store's files. On systems without /proc, every connection is
+// accepted.
 
 import type { Server, Socket } from "node:net";
 import { type Descriptors, readDescriptors } from "../runtime/process-stats.ts";
 import { type Clock, systemClock } from "../time/clock.ts";
 import { type RejectedConnection, socketAddress } from "./tls-accept.ts";
 
-/** Peers may take half of what is kept from clients: a crowd of those must not cut a member off from its cluster. */
+/**
+ * Peer listeners may use half of the reserve, so that a flood of clients cannot cut a member off
+ * from its cluster.
+ */
 export type ListenerRole = "clients" | "peers";
 
-/** etcd's number. Of a low limit a third is kept. */
+/** The same reserve as etcd's. With a low limit, a third of the limit is reserved instead. */
 const maxReserve = 150;
-/** Of what is to spare, a listener gives away this part before it counts again: others do so at the same time. */
+/**
+ * Fraction of the spare descriptors that a listener may use before it counts again. Other listeners
+ * use them at the same time.
+ */
 const sharePerCount = 1 / 8;
 const maxCountAgeMs = 5000;
-/** Before Linux 6.2 counting lists them all, so the more there are, the longer a count has to do. */
+/**
+ * Before Linux 6.2, counting lists all descriptors. The more there are, the longer a count is
+ * reused.
+ */
 const countAgeMsPerDescriptor = 0.1;
 
 export class DescriptorReserve {
   readonly #share: number;
   readonly #clock: Pick<Clock, "now">;
   readonly #read: () => Descriptors | undefined;
-  /** As last read; undefined where the system does not tell. */
+  /** The descriptor limit as last read, or undefined if the system does not report it. */
   #max: number | undefined;
   #allowance = 0;
   #isReached = false;
@@ -41,7 +51,7 @@ export class DescriptorReserve {
     this.#max = this.#read()?.max;
   }
 
-  /** Whether a connection that was just accepted may stay. */
+  /** Returns true if a connection that was just accepted may be kept. */
   admits(): boolean {
     if (this.#max === undefined) return true;
     const nowMs = this.#clock.now();
@@ -52,7 +62,7 @@ export class DescriptorReserve {
   }
 
   #count(nowMs: number, maxLast: number): void {
-    // To count takes a descriptor too.
+    // Counting needs a descriptor itself, so a failure means that none are left.
     const { open, max } = this.#read() ?? { open: maxLast, max: maxLast };
     this.#max = max;
     const spare = max - open - Math.min(maxReserve, max / 3) * this.#share;
@@ -63,8 +73,8 @@ export class DescriptorReserve {
 }
 
 /**
- * Closes connections that would eat into the reserve before anybody hears of them, also before a TLS handshake.
- * To be called when the server has all its listeners for "connection".
+ * Closes connections that would use up the reserve, before any "connection" listener or TLS
+ * handshake sees them. Call it after all "connection" listeners have been added to the server.
  */
 export function keepDescriptorReserve(
   server: Server,

@@ -1,11 +1,12 @@
-// Opens a socket. The addresses of a name are tried side by side, a quarter of a second apart, and the first that
-// answers wins (RFC 8305). Node by itself drops each attempt for the next, so over a slow path none ever ends.
+// Opens outgoing sockets with Happy Eyeballs (RFC 8305). The addresses of a name are tried
+// concurrently, 250 ms apart, and the first to connect wins. Node's own implementation abandons
+// each attempt when it starts the next, so it can fail to connect over a slow path.
 
 import type { Agent } from "node:http";
 import net from "node:net";
 import { systemHostNames } from "../dns/host-names.ts";
 
-/** After so long a silence the system asks whether the other end is still there. etcd's number. */
+/** Idle time before TCP keepalive probes start. It is the same as etcd's. */
 export const tcpKeepAliveMs = 30_000;
 const attemptDelayMs = 250;
 
@@ -21,7 +22,10 @@ const system: DialDependencies = {
   connect: (target) => net.connect(target),
 };
 
-/** The connected socket; the caller must listen for its errors at once. `signal` counts until it is connected. */
+/**
+ * Resolves to the connected socket. The caller must add an error listener immediately. `signal` has
+ * no effect once the socket is connected.
+ */
 export function dial(
   target: DialTarget,
   signal?: AbortSignal,
@@ -73,7 +77,10 @@ export function abortReason(signal: AbortSignal | undefined): Error {
   return signal?.reason instanceof Error ? signal.reason : new Error("connecting was given up");
 }
 
-/** Has an agent of node:http or node:https reach names by `dial`, within `timeoutMs` or until it is destroyed. */
+/**
+ * Makes a node:http or node:https agent connect to host names through `dial`. An attempt is aborted
+ * after `timeoutMs` or when the agent is destroyed.
+ */
 export function withDial<Kind extends Agent>(agent: Kind, timeoutMs: number): Kind {
   const { createConnection, destroy, protocol } = agent as Kind & AgentHooks;
   const dialling = new Set<AbortController>();
@@ -112,7 +119,10 @@ interface AgentHooks {
   destroy(): void;
 }
 
-/** TLS finds fault with its keys only when the socket is open already. */
+/**
+ * Calls `wrap`, and destroys the socket if it throws. node:tls rejects invalid keys only after the
+ * socket is already open.
+ */
 export function wrapOrClose<T>(socket: net.Socket, wrap: (socket: net.Socket) => T): T {
   try {
     return wrap(socket);
@@ -127,7 +137,10 @@ function isName(target: DialTarget): target is net.TcpNetConnectOpts & { host: s
   return !path && !!host && net.isIP(host) === 0;
 }
 
-/** IPv6 and IPv4 alternate, so that a family without a route costs one head start only. */
+/**
+ * Alternates IPv6 and IPv4 addresses, so that an unreachable address family costs only one attempt
+ * delay.
+ */
 function interleaveFamilies(addresses: readonly string[]): string[] {
   const seen = { 4: 0, 6: 0 };
   return [...new Set(addresses)]
@@ -136,7 +149,10 @@ function interleaveFamilies(addresses: readonly string[]): string[] {
     .map(({ address }) => address);
 }
 
-/** "Refused" at one address says more than that this machine has no way to the other. */
+/**
+ * Picks the error to report. A refused connection at one address says more than a missing route to
+ * another.
+ */
 function mostInformative(failures: readonly NodeJS.ErrnoException[]): Error {
   const noRoute = /^(ENETUNREACH|EADDRNOTAVAIL|EAFNOSUPPORT|EINVAL)$/;
   const informative = failures.find(({ code }) => !noRoute.test(code ?? ""));

@@ -1,16 +1,23 @@
-// Request headers of HTTP/1.1 may be as long as etcd takes them. Node keeps whatever it allows for every connection,
-// so the long ones of a server share a budget.
+// Limits the size of HTTP/1.1 request headers. One request may have headers as large as etcd
+// accepts. Node would buffer that much for every connection, so large headers also count against a
+// budget that the whole server shares.
 
 import type http from "node:http";
 import type { Duplex } from "node:stream";
 import { ByteBudget } from "../../base/limits/byte-budget.ts";
 
-/** Go adds a page to what it promises. */
+/** Go's HTTP server accepts 4096 bytes more than its documented limit of 1 MiB. */
 export const maxHeaderBytes = (1 << 20) + 4096;
-/** One read of a socket, which may bring the start of the body as well. */
+/**
+ * Headers up to this size do not count against the budget. It is the size of one socket read, which
+ * may include the start of the body.
+ */
 const uncountedHeaderBytes = 64 << 10;
 const maxTotalHeaderBytes = 64 << 20;
-/** Most clients read a refusal only when they have sent everything; closed sooner, they see a broken pipe. */
+/**
+ * How long a connection stays open after a rejection. Most clients read the response only after
+ * they have sent everything, and would see a broken pipe if it closed sooner.
+ */
 export const rejectionLingerMs = 10_000;
 
 const statusTexts = {
@@ -27,7 +34,11 @@ type FormatRejection = (
   reason: string,
 ) => { readonly headers: Readonly<Record<string, string>>; readonly body: string };
 
-/** For a server of node:http or node:https with `maxHeaderSize: maxHeadBytes`. Answers whatever never becomes a request. */
+/**
+ * Enforces the header budget on a node:http or node:https server that was created with
+ * `maxHeaderSize: maxHeaderBytes`. Also sends the error response for input that never becomes a
+ * request.
+ */
 export function limitHeaders(server: http.Server, format: FormatRejection = plainRejection): void {
   const budget = new ByteBudget(maxTotalHeaderBytes);
   const meters = new WeakMap<Duplex, HeaderMeter>();
@@ -35,7 +46,7 @@ export function limitHeaders(server: http.Server, format: FormatRejection = plai
   server.on(event, (socket: Duplex) => meters.set(socket, new HeaderMeter(socket, budget, format)));
   server.on("clientError", (error, socket) => {
     const own = meters.get(socket);
-    // Handshakes that fail come here as well.
+    // Failed TLS handshakes also raise this event, and they have no meter.
     if (own === undefined) socket.destroy(error);
     else own.reject(...classify(error));
   });
@@ -48,7 +59,10 @@ export function plainRejection(_status: number, reason: string): ReturnType<Form
   return { headers: { "content-type": "text/plain" }, body: `${reason}\n` };
 }
 
-/** Counts the long headers of one connection among those of all, from their first byte until they are answered. */
+/**
+ * Charges one connection's large headers to the shared budget, from their first byte until the
+ * response is complete.
+ */
 class HeaderMeter {
   readonly #socket: Duplex;
   readonly #budget: ByteBudget;
@@ -72,10 +86,10 @@ class HeaderMeter {
       response.once("close", () => this.#last === response && this.#release());
   }
 
-  /** Of what never became a request. */
+  /** Sends an error response for input that never became a request, and closes the connection. */
   reject(status: RejectionStatus, reason: string): void {
     const socket = this.#socket;
-    // The parser repeats its error for all that follows, and keeps none of it.
+    // The parser raises its error again for each further chunk, and discards that chunk.
     if (socket.writableEnded) return;
     const isAnswering = this.#last?.headersSent && !this.#last.writableEnded;
     if (!socket.writable || isAnswering) return void socket.destroy();

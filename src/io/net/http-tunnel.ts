@@ -1,5 +1,6 @@
-// Connections through an HTTP proxy (CONNECT, RFC 9110 section 9.3.6). The proxy looks the name up; TLS runs from end to end
-// within the tunnel. Errors name the proxy and who chose it, never its password.
+// Connects through an HTTP proxy with CONNECT (RFC 9110, section 9.3.6). The proxy resolves the
+// target's name, and TLS runs end to end inside the tunnel. Errors name the proxy and the setting
+// that selected it, but never its password.
 
 import { isIP } from "node:net";
 import type { Duplex } from "node:stream";
@@ -13,11 +14,11 @@ import {
 } from "./network.ts";
 
 export interface HttpProxy extends HostPort {
-  /** The way to the proxy has TLS of its own. */
+  /** True if the connection to the proxy itself uses TLS. */
   readonly secure: boolean;
-  /** "user:password", or "". */
+  /** The credentials as "user:password", or "" for none. */
   readonly login: string;
-  /** The variable or option that names it. */
+  /** The environment variable or option that selected this proxy. */
   readonly source: string;
 }
 
@@ -73,7 +74,7 @@ function readResponse(connection: Connection): Promise<Duplex> {
       const status = /^HTTP\/1\.[01] (\d{3}[\x20-\x7e]{0,80})/.exec(text)?.[1];
       if (end === null || status === undefined) reject(new Error("its answer is not HTTP"));
       else if (!status.startsWith("2")) reject(new Error(`it answered ${status}`));
-      // The server may have spoken already.
+      // The target server may already have sent data, which follows the proxy's response.
       else resolve(connection.handOver(seen.subarray(end.index + end[0].length)));
     };
     connection.handler = { onData, onWritable() {}, onEnd: onClose, onClose };

@@ -1,4 +1,4 @@
-// Questions about IP addresses as text.
+// Classifies IP addresses that are given as text.
 
 import { BlockList, isIP } from "node:net";
 
@@ -8,18 +8,21 @@ localAddresses.addAddress("0.0.0.0", "ipv4");
 localAddresses.addAddress("::1", "ipv6");
 localAddresses.addAddress("::", "ipv6");
 
-/** An IP address, and neither a loopback nor the one that stands for all. */
+/** Returns true if `text` is an IP address that is neither a loopback nor a wildcard address. */
 export function isExternalAddress(text: string): boolean {
   const family = isIP(text);
   return family !== 0 && !localAddresses.check(text, family === 4 ? "ipv4" : "ipv6");
 }
 
-/** A name or an address that leads nowhere else. */
+/** Returns true if `host` is a localhost name, a loopback address or a wildcard address. */
 export function isLocalHost(host: string): boolean {
   return isIP(host) === 0 ? /(^|\.)localhost\.?$/i.test(host) : !isExternalAddress(host);
 }
 
-/** `network` is "10.0.0.0/8" or one address. False where either is something else. */
+/**
+ * Returns true if `address` is in `network`, which is a CIDR block such as "10.0.0.0/8" or a single
+ * address. Returns false if either is malformed.
+ */
 export function isInNetwork(address: string, network: string): boolean {
   const family = isIP(address);
   const maxBits = family === 4 ? 32 : 128;

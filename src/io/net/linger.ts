@@ -1,21 +1,28 @@
-// The end of a connection whose own side is closed: the other end gets the time to read what is left and to close its side,
-// but no more than that, so that nobody holds a connection that is over.
+// Lingering close. After our side of a connection has closed, the peer gets a limited time to read
+// the remaining data and close its side. The limit keeps a peer from holding a finished connection
+// open.
 
 import type { Clock } from "../time/clock.ts";
 import type { Output } from "./output.ts";
 
-/** How long the other end may take to close its side after we have closed ours, and to read something of what it still gets. */
+/**
+ * The peer has `lingerMs` to close its side. That time is extended while data is pending, unless a
+ * write has stalled for `stallMs`.
+ */
 const lingerMs = 1_000;
 const stallMs = 60_000;
 
 export interface Lingering {
   readonly isClosed: boolean;
   readonly output: Output;
-  /** Cuts it off. */
+  /** Closes the connection immediately. */
   destroy(): void;
 }
 
-/** `mayWait` is asked where something is still to be read: false cuts the connection off all the same. */
+/**
+ * Destroys the connection unless it closes in time. `mayWait` is called while data is still
+ * pending, and can return false to destroy the connection anyway.
+ */
 export function linger(connection: Lingering, clock: Clock, mayWait = () => true): void {
   const check = (): void => {
     if (connection.isClosed) return;

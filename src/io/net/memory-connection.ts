@@ -1,5 +1,6 @@
-// Connections in memory, for tests and the simulator: two ends of a pipe that deliver on a later turn of
-// the event loop, with a bound after which `write` reports that the peer is behind.
+// In-memory connections, for the memory transport, tests and the simulator. The two ends of a pipe
+// deliver data in a later event loop iteration. `write` returns false when the peer's buffer is
+// over its capacity.
 
 import { Duplex } from "node:stream";
 import type { Connection, ConnectionHandler } from "./network.ts";
@@ -11,7 +12,10 @@ const noopHandler: ConnectionHandler = {
   onClose() {},
 };
 
-/** One end of a pipe. `capacityBytes`: what may be on its way before `write` returns false. */
+/**
+ * One end of a pipe. `capacityBytes` is how much unread data it buffers before the peer's `write`
+ * returns false.
+ */
 export class MemoryConnection implements Connection {
   handler: ConnectionHandler = noopHandler;
   readonly remoteAddress = "memory:1";

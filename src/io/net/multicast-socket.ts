@@ -3,7 +3,10 @@
 
 import { createSocket, type Socket } from "node:dgram";
 
-/** An unbound IPv4 socket. `bind(port, address, callback)` binds it for this process, beside others on the same port. */
+/**
+ * Returns an unbound IPv4 socket. `bind(port, address, callback)` binds it for this process only,
+ * while other processes can bind the same port.
+ */
 export function createMulticastSocket(): Socket {
   const socket = createSocket({ type: "udp4", reuseAddr: true });
   const bind = socket.bind.bind(socket);

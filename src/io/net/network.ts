@@ -1,6 +1,6 @@
-// Byte connections as an input: TCP, TLS and unix sockets behind one small interface, so that the
-// protocols above can run on an in-memory pair in tests and in the simulator. One write is under way
-// at a time; nothing is queued here, so the owner's bound is the bound.
+// One small interface for TCP, TLS and Unix socket connections, so that protocols can also run over
+// in-memory connections in tests and in the simulator. Only one write is in flight at a time.
+// Nothing is queued here, so the connection's owner controls how much is buffered.
 
 import net from "node:net";
 import type { Duplex } from "node:stream";
@@ -20,48 +20,58 @@ import {
 } from "./tls-accept.ts";
 import { normalizeTlsOptions, setServerContext, trustIntermediates } from "./tls-trust.ts";
 
-/** What a connection tells its owner. Calls never come from inside a call to the connection. */
+/**
+ * Receives the events of a connection. Its methods are never called synchronously from a method of
+ * the connection.
+ */
 export interface ConnectionHandler {
-  /** Bytes that came. The chunk is never overwritten. */
+  /** Called with received bytes. The chunk is never reused, so the handler may keep it. */
   onData(chunk: Buffer): void;
-  /** The write that returned false is done. */
+  /** Called when a write that returned false has completed. */
   onWritable(): void;
-  /** The peer will send no more. */
+  /** Called when the peer has finished sending. */
   onEnd(): void;
-  /** Once, at last. `error` is undefined after an orderly end. */
+  /** Called once, as the last event. `error` is undefined after a clean close. */
   onClose(error: Error | undefined): void;
 }
 
 export interface Connection {
   handler: ConnectionHandler;
-  /** "address:port", "[address]:port", or "unix:". */
+  /** The peer's address as "address:port", "[address]:port" or "unix:". */
   readonly remoteAddress: string;
   readonly localAddress: string;
-  /** What ALPN chose; "" without TLS or without agreement. */
+  /** The protocol negotiated by ALPN, or "" if there is none. */
   readonly protocol: string;
   readonly secure: boolean;
-  /** The peer's certificate; undefined without TLS or when it showed none. */
+  /**
+   * Returns the peer's certificate, or undefined if it presented none or the connection does not
+   * use TLS.
+   */
   peerCertificate(): tls.PeerCertificate | undefined;
   /**
-   * Hands bytes to the operating system. True: all taken, the buffer is the caller's again. False: the
-   * buffer is in use, and no other write is allowed, until onWritable.
+   * Writes bytes. Returns true if the operating system took them all, so that the caller may reuse
+   * the buffer. After false, the caller must neither reuse the buffer nor write again until
+   * `onWritable`.
    */
   write(bytes: Uint8Array): boolean;
-  /** No onData until resume. */
+  /** Stops calls to `onData` until `resume`. */
   pause(): void;
   resume(): void;
-  /** Sends what is under way, then FIN. */
+  /** Sends the pending data and then a FIN. */
   end(): void;
-  /** Closes at once. */
+  /** Closes the connection immediately. */
   destroy(error?: Error): void;
-  /** Gives the connection away as a Node stream, with `seen` put back in front. The handler hears nothing more. */
+  /**
+   * Converts the connection to a Node stream that first yields `seen`. The handler receives no
+   * further events.
+   */
   handOver(seen: Buffer): Duplex;
 }
 
 export interface NetworkAddress {
   readonly host?: string;
   readonly port?: number;
-  /** A unix socket instead of host and port. */
+  /** The path of a Unix socket, used instead of host and port. */
   readonly path?: string;
 }
 
@@ -73,50 +83,61 @@ export interface NetworkListenOptions extends NetworkAddress {
    * Set it for every listener whose address identifies one process. Default: true for port 0, otherwise false.
    */
   readonly exclusive?: boolean | undefined;
-  /** Other users of the machine may connect to the unix socket, if they reach its folder. */
+  /**
+   * If true, every user on the machine who can reach the Unix socket's directory may connect to it.
+   */
   readonly isOpenToAll?: boolean;
-  /** TLS; also client certificates (`requestCert`, `rejectUnauthorized`, `ca`) and `ALPNProtocols`. */
+  /**
+   * Enables TLS. The options include those for client certificates (`requestCert`,
+   * `rejectUnauthorized`, `ca`) and `ALPNProtocols`.
+   */
   readonly tls?: tls.TlsOptions | undefined;
-  /** Connections without TLS are taken as well: the first byte tells. Only with `tls`. */
+  /**
+   * If true, a TLS listener also accepts plaintext connections. The first byte identifies the
+   * protocol.
+   */
   readonly alsoPlain?: boolean | undefined;
   readonly tlsRules?: TlsRules | undefined;
-  /** After so long a silence the system asks whether the peer is still there. Default: 30 s. */
+  /** Idle time before TCP keepalive probes start. Default: 30 s. */
   readonly keepAliveMs?: number | undefined;
 }
 
 export interface NetworkConnectOptions extends NetworkAddress {
   readonly tls?: tls.ConnectionOptions | undefined;
-  /** Gives up when it aborts. */
+  /** Cancels the connection attempt when it aborts. */
   readonly signal?: AbortSignal | undefined;
-  /** The connection does not keep the process alive. */
+  /** If true, the connection does not keep the process alive. */
   readonly unref?: boolean;
 }
 
 export interface NetworkListener {
-  /** "address:port", "[address]:port" or "unix:path" as bound. */
+  /** The bound address as "address:port", "[address]:port" or "unix:path". */
   readonly address: string;
-  /** The bound port; 0 for a unix socket. */
+  /** The bound port, or 0 for a Unix socket. */
   readonly port: number;
-  /** New certificates for connections to come. Only with TLS. */
+  /** Replaces the certificates for future connections. Does nothing on a listener without TLS. */
   setSecureContext(options: tls.SecureContextOptions): void;
-  /** Accepts no more. Connections stay. */
+  /** Stops accepting connections. Established connections stay open. */
   close(): Promise<void>;
 }
 
 export interface Network {
-  /** Rejects when the address can not be bound. `onConnection` must set the connection's handler at once. */
+  /**
+   * Starts listening, or rejects if the address cannot be bound. `onConnection` must set the
+   * connection's handler synchronously.
+   */
   listen(
     options: NetworkListenOptions,
     onConnection: (connection: Connection) => void,
   ): Promise<NetworkListener>;
-  /** Resolves when connected (and, with TLS, verified). */
+  /** Resolves when the connection is established and, with TLS, the peer has been verified. */
   connect(options: NetworkConnectOptions): Promise<Connection>;
 }
 
 const defaultBacklog = 4_096;
 const tlsHandshakeTimeoutMs = 10_000;
 
-/** The machine's network. */
+/** The real network. */
 export const systemNetwork: Network = {
   async listen(options, onConnection) {
     const target = await listenTarget(options);
@@ -130,7 +151,7 @@ export const systemNetwork: Network = {
       server.once("error", reject);
       server.listen(target, () => {
         server.off("error", reject);
-        // Errors of accept (out of file descriptors) must not end the process.
+        // An accept error, such as running out of file descriptors, must not crash the process.
         server.on("error", () => {});
         if (target.exclusive) followClusterWorker(server);
         resolve(new SocketListener(acceptor, options.path));
@@ -156,7 +177,7 @@ async function listenTarget(options: NetworkListenOptions): Promise<net.ListenOp
     return { path, backlog, exclusive, writableAll: options.isOpenToAll === true };
   }
   const host = await addressToBind(options.host ?? "127.0.0.1");
-  // A port from the environment is a string.
+  // The port may be a string if it came from an environment variable, hence the conversion below.
   const port = options.port ?? 0;
   return { host, port, backlog, exclusive: exclusive ?? Number(port) === 0 };
 }
@@ -187,11 +208,15 @@ function afterHandshake(
   });
 }
 
-/** A connection on a stream that somebody else has opened. Its handler must be set in this turn of the event loop. */
+/**
+ * Wraps a stream that is already open in a Connection. The caller must set the handler in the
+ * current event loop iteration.
+ */
 export function connectionOver(stream: Duplex): Connection {
   const connection = new SocketConnection(stream as net.Socket);
   if (!(stream instanceof net.Socket)) {
-    // Other streams pass the bytes on without copying them, and their owner will use the buffer again.
+    // Streams other than sockets pass the bytes on without copying them, but the writer will reuse
+    // its buffer.
     const write = connection.write.bind(connection);
     connection.write = (bytes) => write(Buffer.from(bytes));
   }
@@ -209,11 +234,14 @@ function serverOptions({ keepAliveMs = tcpKeepAliveMs }: NetworkListenOptions): 
   };
 }
 
-/** What listens, and what speaks TLS with those who come. */
+/**
+ * The server that listens, and the TLS server that performs the handshakes. They may be the same
+ * object.
+ */
 interface Acceptor {
   readonly server: net.Server;
   readonly secure: tls.Server | undefined;
-  /** Sockets of which nobody knows yet whether they speak TLS. */
+  /** Sockets whose first byte has not arrived yet, so that it is unknown whether they use TLS. */
   readonly undecided: ReadonlySet<net.Socket>;
 }
 
@@ -235,7 +263,7 @@ function tlsAcceptor(
 ): Acceptor {
   const rules = options.tlsRules ?? {};
   const timeout = { handshakeTimeout: tlsHandshakeTimeoutMs };
-  // A socket that is half open would stay for ever when the client goes in the middle of the handshake.
+  // A half-open socket would leak if the client disconnected during the handshake.
   const closing = { ...serverOptions(options), allowHalfOpen: false };
   const context = normalizeTlsOptions(options.tls ?? {});
   const secure = nodeTls().createServer({ ...timeout, ...closing, ...context });
@@ -282,7 +310,8 @@ class SocketListener implements NetworkListener {
 
   close(): Promise<void> {
     return new Promise((resolve) => {
-      // Resolves at once: node calls back only when the connections are gone, which are not ours.
+      // Resolve immediately. Node's close callback would wait for the established connections,
+      // which the listener does not own.
       this.#acceptor.server.close();
       for (const socket of this.#acceptor.undecided) socket.destroy();
       resolve();
@@ -342,7 +371,7 @@ class SocketConnection implements Connection {
   write(bytes: Uint8Array): boolean {
     const socket = this.#socket;
     if (this.#ended || socket.destroyed) return true;
-    // node writes at once when it can; nothing is left in its queue then.
+    // Node writes synchronously when it can, and its queue is then empty.
     socket.write(bytes, this.#onWritten);
     if (socket.writableLength === 0) return true;
     this.#waiting = true;

@@ -1,7 +1,9 @@
-// The bytes that wait for the socket. Everything that is written during one callback is gathered in
-// one buffer and handed over once, by `process.nextTick`, or when the buffer is full. One write is under way at a
-// time; while it is, `congested` tells writers of stream data to hold back, so that only small
-// control frames add to the buffer.
+// The write buffer of a connection. Everything that is written during one callback is collected in
+// one buffer. It is passed to the socket in a single write on `process.nextTick`, or earlier if it
+// fills up.
+//
+// Only one write is in flight at a time. If the buffer fills up meanwhile, `congested` signals
+// writers of stream data to wait, so that only small control frames can add to it.
 
 import type { Clock } from "../time/clock.ts";
 import type { Connection } from "./network.ts";
@@ -10,7 +12,7 @@ const outputBufferBytes = 64 << 10;
 const maxSpareBuffers = 64;
 const emptyBuffer = Buffer.alloc(0);
 
-/** What the outputs of many connections share: the clock, and buffers that are not in use. */
+/** The state that the outputs of many connections share: the clock and a pool of spare buffers. */
 export class OutputHost {
   readonly clock: Clock;
   readonly #spare: Buffer[] = [];
@@ -23,7 +25,10 @@ export class OutputHost {
     return this.#spare.pop() ?? Buffer.allocUnsafeSlow(outputBufferBytes);
   }
 
-  /** Buffers of another size, and more than a few, are left to the collector. */
+  /**
+   * Returns a buffer to the pool. It is left to the garbage collector if it has a non-standard size
+   * or the pool is full.
+   */
   releaseBuffer(buffer: Buffer): void {
     if (buffer.length === outputBufferBytes && this.#spare.length < maxSpareBuffers) {
       this.#spare.push(buffer);
@@ -32,10 +37,13 @@ export class OutputHost {
 }
 
 export class Output {
-  /** Pending bytes are bytes[0, length). Writers `reserve`, write behind `length`, and move it. */
+  /**
+   * The pending data is bytes[0, length). A writer calls `reserve`, writes at `length`, and then
+   * advances `length`.
+   */
   bytes: Buffer = emptyBuffer;
   length = 0;
-  /** When the write under way began. */
+  /** The time at which the write in flight started. */
   stalledSinceMs = 0;
   readonly #connection: Connection;
   readonly #host: OutputHost;
@@ -50,7 +58,7 @@ export class Output {
     this.#host = host;
   }
 
-  /** The socket is behind: stream data must wait. */
+  /** True if a write is in flight and the buffer is full. Stream data must then wait. */
   get congested(): boolean {
     return this.#inFlight !== undefined && this.length >= outputBufferBytes;
   }
@@ -59,12 +67,12 @@ export class Output {
     return this.#inFlight !== undefined;
   }
 
-  /** Bytes not yet taken by the operating system. */
+  /** Number of bytes that the operating system has not accepted yet. */
   get pendingBytes(): number {
     return this.length + this.#inFlightBytes;
   }
 
-  /** Makes room for `bytes` more, and sees to it that they are sent. Returns the offset to write at. */
+  /** Ensures space for `bytes` more bytes and schedules a flush. Returns the offset to write at. */
   reserve(bytes: number): number {
     if (!this.#scheduled) {
       this.#scheduled = true;
@@ -73,7 +81,7 @@ export class Output {
     return this.reserveForLater(bytes);
   }
 
-  /** The same for bytes that leave with the next ones, or when the caller flushes. */
+  /** Like `reserve`, but does not schedule a flush. The bytes are sent with the next flush. */
   reserveForLater(bytes: number): number {
     if (this.bytes.length - this.length < bytes) this.#ensureCapacity(bytes);
     return this.length;
@@ -95,7 +103,7 @@ export class Output {
     this.bytes = grown;
   }
 
-  /** Hands what is pending to the socket now, unless a write is under way. */
+  /** Writes the pending bytes to the socket now, unless a write is in flight. */
   flush(): void {
     if (this.#inFlight !== undefined) return;
     if (this.length === 0 || this.#closed) {
@@ -125,7 +133,7 @@ export class Output {
     }
   }
 
-  /** The write under way is done. */
+  /** Must be called when the write in flight has completed. */
   onWritable(): void {
     const buffer = this.#inFlight;
     if (buffer === undefined) return;
@@ -135,7 +143,7 @@ export class Output {
     this.flush();
   }
 
-  /** Sends what is pending, then closes our side of the connection. */
+  /** Sends the pending bytes, and then closes our side of the connection. */
   end(): void {
     this.#ending = true;
     this.flush();
@@ -146,7 +154,7 @@ export class Output {
     this.#connection.end();
   }
 
-  /** The connection is gone. */
+  /** Drops all pending bytes. Call it when the connection has closed. */
   discard(): void {
     this.#closed = true;
     this.length = 0;

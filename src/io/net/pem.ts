@@ -1,12 +1,13 @@
-// Finds the blocks in a PEM file as it arrives from editors, mail and secret stores: in any encoding, indented, with
-// doubled line ends, with "\n" spelled out, with text around. OpenSSL takes only the form that it writes itself.
+// Extracts the blocks of a PEM file that editors, email or secret stores have mangled. It tolerates
+// any Unicode encoding, indentation, doubled line endings, literal "\n" sequences and surrounding
+// text. OpenSSL accepts only the form that it writes itself.
 
 import { decodeTextFile } from "../../base/text/decode-text-file.ts";
 
 export interface PemBlock {
-  /** "CERTIFICATE", "EC PRIVATE KEY". */
+  /** The type of the block, such as "CERTIFICATE" or "EC PRIVATE KEY". */
   readonly label: string;
-  /** As OpenSSL wants it; undefined when the block has no end. */
+  /** The block in the form that OpenSSL accepts, or undefined if its END line is missing. */
   readonly text: string | undefined;
 }
 
@@ -21,13 +22,16 @@ export function pemBlocks(pem: string | Uint8Array): PemBlock[] {
     const end = part.indexOf(last);
     if (end < 0) return { label, text: undefined };
     const body = part.slice(label.length + "-----".length, end);
-    // The headers of an encrypted key end with an empty line, which has to stay.
+    // The headers of an encrypted key end with an empty line, which must be preserved.
     const lines = body.includes(":") ? [body.trim()] : body.replace(/\s/g, "").match(/.{1,64}/g);
     return { label, text: [`-----BEGIN ${label}-----`, ...(lines ?? []), last, ""].join("\n") };
   });
 }
 
-/** The same in OpenSSL's form; what is not whole PEM comes back as it is, for OpenSSL to judge. */
+/**
+ * Returns the PEM in the form that OpenSSL accepts. Input that is not complete PEM is returned
+ * unchanged, so that OpenSSL reports the error.
+ */
 export function normalizePem<Input extends string | Uint8Array>(pem: Input): Input | string {
   const texts = pemBlocks(pem).map(({ text }) => text);
   return texts.length === 0 || texts.includes(undefined) ? pem : texts.join("");
@@ -38,7 +42,7 @@ function textOf(pem: string | Uint8Array): string {
   try {
     return decodeTextFile(pem, "PEM");
   } catch {
-    // Blocks are ASCII, whatever code page the words around them have.
+    // The blocks are ASCII, whichever code page the surrounding text uses.
     return Buffer.from(pem).toString("latin1");
   }
 }

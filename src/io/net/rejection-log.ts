@@ -1,5 +1,6 @@
-// Tells of connections that were turned away, in etcd's words and fields. Somebody who knocks all the time does not
-// fill the disk: from a number of lines per second on they are counted only, and the count goes with the next line.
+// Logs rejected connections with etcd's message and fields. The rate is limited, so that a
+// persistent client cannot fill the disk. The number of suppressed lines is reported with the next
+// line.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { RateLimitedLogger } from "../../base/log/rate-limited-logger.ts";

@@ -1,49 +1,66 @@
-// What happens at the door of an address with TLS: who decides about a connection, which handshakes failed and why, and
-// whether a connection speaks TLS at all.
+// Helpers for accepting TLS connections. They detect whether a connection uses TLS, call the
+// listener's hooks, and describe failed handshakes.
 
 import type net from "node:net";
 import type tls from "node:tls";
 import { formatAddress } from "../../base/text/address.ts";
 import { nodeTls } from "../node-modules.ts";
 
-/** Who decides about connections that come over TLS, and hears of those that fail. */
+/**
+ * Hooks with which a listener authorizes incoming TLS connections and observes the rejected ones.
+ */
 export interface TlsRules {
-  /** Before each handshake: the moment to set a new secure context. */
+  /** Called before each handshake. A secure context that is set here applies to that handshake. */
   onHandshake?(): void;
-  /** After it: why the connection is refused. `certificate` is verified, with its issuers; undefined when none was shown. */
+  /**
+   * Called after the handshake. Returns the reason to reject the connection, or undefined to accept
+   * it. `certificate` is the client's verified certificate with its issuers, or undefined if the
+   * client presented none.
+   */
   refuses?(certificate: tls.DetailedPeerCertificate | undefined): string | undefined;
-  /** A handshake failed, or the connection was refused. It is closed. */
+  /**
+   * Called when a handshake fails or a connection is rejected. The listener closes the connection.
+   */
   onRejected?(rejected: RejectedConnection): void;
 }
 
 export interface RejectedConnection {
   readonly remoteAddress: string;
-  /** That the client asked for; "" when it named none. */
+  /** The server name that the client requested (SNI), or "" if it sent none. */
   readonly serverName: string;
   readonly certificate: tls.PeerCertificate | undefined;
   readonly reason: string;
-  /** The client was gone before it had said anything, as port scanners and load balancers are. */
+  /**
+   * True if the client disconnected without sending anything, as port scanners and load balancers
+   * do.
+   */
   readonly isSilent: boolean;
 }
 
-/** Tells the rules of every handshake: before it, and when nothing came of it. */
+/**
+ * Calls `rules.onHandshake` before each handshake, and `rules.onRejected` after each one that
+ * fails.
+ */
 export function observeHandshakes(server: tls.Server, rules: TlsRules): void {
-  // A failed handshake is the client's affair; the socket is closed by node:tls.
+  // A failed handshake affects only that client, so it is reported and its socket is closed.
   server.on("tlsClientError", (error, socket) => {
     rules.onRejected?.(describeRejected(socket, error));
     socket.destroy();
   });
-  // The first one to hear of a connection: node takes the secure context after it.
+  // This listener must run first, because Node's own listener picks up the secure context.
   server.prependListener("connection", (socket: net.Socket) => {
-    void socket.remoteAddress; // remembered by the socket: a closed one can not tell it any more
+    void socket.remoteAddress; // This caches the address, which a closed socket cannot report.
     rules.onHandshake?.();
   });
 }
 
-/** The first byte of every TLS connection: a record of the handshake. */
+/** The first byte of every TLS connection: the content type of a handshake record. */
 const TLS_HANDSHAKE_RECORD = 0x16;
 
-/** Calls `decided` once, with what was read put back. "gone": it ended, or said nothing in time. */
+/**
+ * Detects the protocol from the first byte, puts the data back, and calls `decided` once. "gone"
+ * means that the connection closed or sent nothing in time.
+ */
 export function detectTls(
   socket: net.Socket,
   timeoutMs: number,
@@ -63,7 +80,7 @@ export function detectTls(
   const read = (chunk: Buffer): void => {
     socket.pause();
     socket.unshift(chunk);
-    // node:tls takes what was put back by itself, and must not find it flowing.
+    // node:tls reads the unshifted data itself, and needs the socket to stay paused.
     if (chunk[0] === TLS_HANDSHAKE_RECORD) return finish("tls");
     finish("plain");
     socket.resume();
@@ -90,7 +107,10 @@ export function describeRejected(
 
 const eofReason = "EOF";
 
-/** Node's clients go without an alert when they do not like what they see; Go's send this one. */
+/**
+ * The reason logged when a client disconnects in mid-handshake. Node clients do that when they
+ * reject the server's certificate, whereas Go clients send the alert that is quoted here.
+ */
 export const certificateRejectedReason =
   "EOF: the other end may not accept this member's certificate (remote error: tls: bad certificate)";
 
@@ -103,22 +123,25 @@ function remoteAddressOf(socket: tls.TLSSocket): string {
   return socketAddress(known?.remoteAddress, known?.remotePort);
 }
 
-/** That which TLS goes over. */
+/** Returns the TCP socket under a TLS socket. */
 function underlyingSocket(socket: tls.TLSSocket): net.Socket | undefined {
   return (socket as unknown as { _parent?: net.Socket })._parent;
 }
 
 function reasonOf(error: Error, socket: tls.TLSSocket): string {
-  // Node closes a connection whose certificate it can not verify, and then calls it hung up.
+  // When Node cannot verify a certificate, it closes the connection and reports only a hang-up.
   const unverified = socket.authorizationError as unknown;
   if (unverified) return `tls: failed to verify certificate: ${String(unverified)}`;
   const { code, reason } = error as { code?: unknown; reason?: unknown };
   if (code === "ECONNRESET") return hasReceivedData(socket) ? certificateRejectedReason : eofReason;
-  // OpenSSL also says in which of its files it was; this is the part for people.
+  // OpenSSL's message includes its own source location. `reason` is the readable part.
   return typeof reason === "string" ? `tls: ${reason}` : error.message;
 }
 
-/** With its issuers when `detailed`. Undefined when none was shown. */
+/**
+ * Returns the peer's certificate, or undefined if it presented none. With `detailed`, the issuer
+ * chain is included.
+ */
 export function peerCertificateOf(
   socket: tls.TLSSocket,
   detailed: boolean,
@@ -127,12 +150,12 @@ export function peerCertificateOf(
   return certificate && Object.keys(certificate).length > 0 ? certificate : undefined;
 }
 
-/** Throws when OpenSSL can not use them. */
+/** Throws if OpenSSL cannot use the options. */
 export function checkTlsOptions(options: tls.SecureContextOptions): void {
   nodeTls().createSecureContext(options);
 }
 
-/** Whether a server's certificate carries the name by which it was called. */
+/** Returns an error if the server's certificate is not valid for `host`. */
 export function verifyServerName(
   host: string,
   certificate: tls.PeerCertificate,
@@ -140,13 +163,16 @@ export function verifyServerName(
   return nodeTls().checkServerIdentity(host, certificate);
 }
 
-/** "address:port", "[address]:port", or "unix:". */
+/** Formats an address as "address:port", "[address]:port" or "unix:". */
 export function socketAddress(address: string | undefined, port: number | undefined): string {
   if (address === undefined || port === undefined) return "unix:";
   return formatAddress(plainAddress(address), port);
 }
 
-/** A socket on [::] sees 10.0.0.2 as "::ffff:10.0.0.2". Certificates, limits and people know it without. */
+/**
+ * Strips the prefix of an IPv4-mapped address. A socket bound to [::] reports 10.0.0.2 as
+ * "::ffff:10.0.0.2", but certificates, limits and users expect the plain form.
+ */
 export function plainAddress(address: string): string {
   return address.replace(/^::ffff:(?=\d+\.)/, "");
 }

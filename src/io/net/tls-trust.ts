@@ -1,10 +1,14 @@
-// Has Node take keys and authorities as Go does: PEM in any form, and every certificate in `ca` as a root of trust, also
-// an intermediate one. OpenSSL alone wants each chain to end in one that has signed itself.
+// Makes Node treat keys and CAs as Go does. Loosely formatted PEM is accepted, and every
+// certificate in `ca` is a trust anchor, including intermediate ones. By default, OpenSSL requires
+// each chain to end in a self-signed certificate.
 
 import type tls from "node:tls";
 import { normalizePem } from "./pem.ts";
 
-/** For both ends; a server needs `setServerContext` as well. */
+/**
+ * Returns options with normalized PEM and with partial chains allowed, for a client or a server. A
+ * server also needs `trustIntermediates`.
+ */
 export function normalizeTlsOptions<Options extends tls.SecureContextOptions>(
   options: Options,
 ): Options {
@@ -17,20 +21,27 @@ export function normalizeTlsOptions<Options extends tls.SecureContextOptions>(
   };
 }
 
-/** New certificates for connections to come. */
+/** Replaces the certificates for future connections. */
 export function setServerContext(server: tls.Server, options: tls.SecureContextOptions): void {
   server.setSecureContext(normalizeTlsOptions(options));
   trustIntermediates(server, options);
 }
 
-/** Node's servers do not hand `allowPartialTrustChain` on to their context. Should its insides change, less is trusted. */
+/**
+ * Allows partial chains on a server, because Node does not pass `allowPartialTrustChain` on to a
+ * server's context. This relies on Node's internals. If they change, it fails safe by trusting
+ * less.
+ */
 export function trustIntermediates(server: tls.Server, options: tls.SecureContextOptions): void {
   if (!trustsIntermediates(options)) return;
   const { _sharedCreds: shared } = server as { _sharedCreds?: tls.SecureContext };
   shared?.context.setAllowPartialTrustChain?.();
 }
 
-/** Not with `crl`: OpenSSL needs the whole chain to find an intermediate authority revoked. */
+/**
+ * Partial chains are off by default with `crl`, because OpenSSL needs the whole chain to detect a
+ * revoked intermediate CA.
+ */
 function trustsIntermediates(options: tls.SecureContextOptions): boolean {
   return options.allowPartialTrustChain ?? (Boolean(options.ca) && !options.crl);
 }

@@ -1,5 +1,6 @@
-// Linux's control groups (cgroup v2) as an input: limits on what a group of processes may use, and a way to kill them
-// that none escapes. Only where this process may make them: as root, or in a service with `Delegate=yes`.
+// Linux control groups (cgroup v2). They limit the resources of a group of processes, and can kill
+// the group without any process escaping. They are available only if this process may create them:
+// as root, or in a systemd service with `Delegate=yes`.
 
 import { constants } from "node:fs";
 import { access, mkdir, readFile, rmdir, writeFile } from "node:fs/promises";
@@ -7,36 +8,41 @@ import { join } from "node:path";
 
 export interface ControlGroupLimits {
   readonly memoryBytesMax?: number | undefined;
-  /** 0.5 is half a core. */
+  /** CPU limit in cores. 0.5 is half a core. */
   readonly cpuMax?: number | undefined;
 }
 
 export interface ControlGroup {
-  /** Its folder. */
+  /** The group's directory in the cgroup file system. */
   readonly path: string;
-  /** Moves a process into it; what that starts from then on is born there. */
+  /**
+   * Moves a process into the group. Processes that it starts afterwards belong to the group too.
+   */
   add(pid: number): Promise<void>;
-  /** All that are in it, at once. */
+  /** Kills all processes in the group at once. */
   kill(): void;
-  /** Of those that are in it. */
+  /** Returns the PIDs of the processes in the group. */
   pids(): Promise<number[]>;
-  /** How often somebody in it was killed because of the limit of memory. */
+  /** Returns how many processes in the group the OOM killer has killed. */
   outOfMemoryKills(): Promise<number>;
-  /** When nobody is left in it. */
+  /** Removes the group. It has no effect unless the group is empty. */
   remove(): Promise<void>;
 }
 
 export interface ControlGroups {
-  /** Undefined where this process may not. One without limits is made only where control groups were handed to it. */
+  /**
+   * Creates a group, or resolves to undefined if that is not possible. A group without limits is
+   * created only if cgroups were delegated to this process.
+   */
   create(name: string, limits: ControlGroupLimits): Promise<ControlGroup | undefined>;
-  /** One that an earlier process has made. */
+  /** Opens a group that an earlier process created. */
   open(path: string): ControlGroup;
 }
 
 const cgroupRoot = "/sys/fs/cgroup";
 const cpuPeriodUs = 100_000;
 
-/** The machine's. `root` and `ownProcess` are for tests. */
+/** Returns the machine's control groups. `root` and `ownProcess` are for tests. */
 export function systemControlGroups(
   root = cgroupRoot,
   ownProcess = "/proc/self/cgroup",
@@ -54,10 +60,12 @@ export function systemControlGroups(
         await mkdir(path, { recursive: true });
         if (!isLimited) return new SystemControlGroup(path);
         const { memoryBytesMax, cpuMax } = limits;
-        // All of them end when one has to: an instance without one of its processes is none.
+        // An OOM kill takes the whole group, because an instance that has lost one of its processes
+        // is broken.
         await write(path, "memory.oom.group", "1");
         await write(path, "memory.max", String(memoryBytesMax ?? "max"));
-        // Without it the group would move to swap what is over the limit. Kernels without swap do not have the file.
+        // Without this, memory over the limit would be swapped out. Kernels without swap do not
+        // have the file.
         await write(path, "memory.swap.max", memoryBytesMax === undefined ? "max" : "0").catch(
           () => undefined,
         );
@@ -107,20 +115,25 @@ class SystemControlGroup implements ControlGroup {
   }
 }
 
-/** Root could make groups anywhere, also in a login's or in a service that systemd means to keep to itself. */
+/**
+ * Returns true if this process runs in the portal-agent leaf group. Permissions alone prove
+ * nothing: root could also create groups in a login session, or in a service that systemd has not
+ * delegated.
+ */
 async function isDelegated(ownProcess: string): Promise<boolean> {
   return /^0::.*\/portal-agent$/m.test(await readFile(ownProcess, "utf8").catch(() => ""));
 }
 
 /**
- * The folder in which groups can be made, with memory and CPU handed down to them. Only leaves may have processes: this
- * one moves into one of its own, if it is alone where it is.
+ * Returns the directory in which to create groups, after enabling the memory and CPU controllers
+ * for its children. Only leaf groups may contain processes, so this process first moves to a leaf
+ * of its own if it is alone in its group.
  */
 async function findParent(root: string, ownProcess: string): Promise<string | undefined> {
   await access(join(root, "cgroup.controllers"));
   const own = /^0::\/(.*)$/m.exec(await readFile(ownProcess, "utf8"))?.[1];
   if (own === undefined) return undefined;
-  // Started again in the leaf of an agent that was there before.
+  // A restarted agent may already be in the leaf that its predecessor created.
   const folder = join(root, own.replace(/\/?portal-agent$/, ""));
   await access(join(folder, "cgroup.procs"), constants.W_OK);
   const controllers = (await readFile(join(folder, "cgroup.controllers"), "utf8"))

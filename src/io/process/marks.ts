@@ -1,18 +1,30 @@
-// A number that is drawn for a process and that all its descendants inherit, so that they are found when they have left
-// its session and lost their parents. It travels twice. Programs drop or overwrite their environment (`env -i`, nginx), so
-// it is also the soft limit on resident memory: Linux shows that in /proc, and has not enforced it since 2.4.30
-// (getrlimit(2)). The limit in turn is reset by some logins, and can not be set above a hard one.
+// A mark is a random number that a process and all its descendants inherit. It identifies them even
+// after they have left the session and lost their parents.
+//
+// The mark is carried in two ways, because either can be lost. It is an environment variable, but
+// some programs clear or overwrite their environment (`env -i`, nginx). It is also the soft limit
+// on resident memory, which Linux shows in /proc and has not enforced since 2.4.30 (see
+// getrlimit(2)). That limit is reset by some logins and cannot exceed a hard limit.
 
 import { randomInt } from "node:crypto";
 
 export const markVariable = "PORTAL_RUN";
-/** Stands in for the mark of what an earlier version has started: the folder of the instance. */
+/**
+ * Processes that an earlier release started have no mark. This variable, which holds the instance's
+ * directory, serves as one.
+ */
 export const directoryVariable = "PORTAL_FOLDER";
 
-/** In KiB, far beyond any memory: some programs size their buffers by the limit. */
+/**
+ * The smallest mark. As a limit in KiB, it is far above any real memory, because some programs size
+ * their buffers by that limit.
+ */
 const minMark = 2 ** 47;
 
-/** For the shell that becomes the program. Other systems may take the limit for one. */
+/**
+ * The shell command that sets the limit before the program starts. It is empty outside Linux, where
+ * the limit might be enforced.
+ */
 export const setMarkScript =
   process.platform === "linux" ? `ulimit -S -m "$${markVariable}" 2>/dev/null; ` : "";
 
@@ -20,7 +32,7 @@ export function randomMark(): string {
   return String(randomInt(minMark, 2 * minMark));
 }
 
-/** Of /proc/PID/environ and /proc/PID/limits. */
+/** Extracts the marks from the contents of /proc/PID/environ and /proc/PID/limits. */
 export function marksIn(environment = "", limits = ""): string[] {
   const variables = environment.split("\0");
   const read = (name: string) =>

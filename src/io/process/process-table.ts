@@ -1,5 +1,5 @@
-// What the operating system says of other processes: who belongs to which group, since when they run, what they use.
-// From /proc on Linux, where one process costs some ten microseconds; from `ps` elsewhere.
+// Reads the process table: each process's parent, group, session, start time and resource usage.
+// Linux provides it in /proc, at about 10 µs per process. Other systems use `ps`.
 
 import { execFile } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
@@ -8,36 +8,38 @@ import { marksIn } from "./marks.ts";
 
 export interface ProcessRow {
   readonly pid: number;
-  /** Of its process group: the pid of the one that founded it. */
+  /** The process group ID, which is the PID of the group's leader. */
   readonly group: number;
-  /** The same of its session; where `ps` does not tell, its group. */
+  /**
+   * The session ID. It is the group ID if the row comes from `ps`, which does not report sessions.
+   */
   readonly session: number;
   readonly parent: number;
-  /** Of its program, cut short; empty without /proc. */
+  /** The truncated name of the program. It is empty on systems without /proc. */
   readonly name: string;
-  /** See process-marks.ts. */
+  /** The marks that the process carries. See marks.ts. */
   readonly marks?: readonly string[];
-  /** Opaque; with the pid it names one process of this boot. */
+  /** An opaque start time. Together with the PID, it identifies a process until the next reboot. */
   readonly startTime: string;
-  /** Of its own and of children that ended and were waited for. */
+  /** CPU time of the process and of the children that it has reaped. */
   readonly cpuMs: number;
-  /** Resident; pages that processes share count for each. */
+  /** Resident memory. Shared pages are counted for every process that maps them. */
   readonly memoryBytes: number;
 }
 
 const isLinux = process.platform === "linux";
-/** /proc counts in these, whatever the kernel's own tick is. */
+/** /proc reports times in ticks of 10 ms (USER_HZ), regardless of the kernel's tick rate. */
 const msPerTick = 10;
-/** So many files are read before others get a turn. */
+/** Number of processes that are read before yielding to the event loop. */
 const filesPerYield = 100;
 const maxListings = 4;
 
-/** All processes that live, by what ties them to others. Ended ones that nobody has waited for (zombies) are left out. */
+/** All live processes, indexed by their relations to other processes. Zombies are omitted. */
 export interface ProcessTable {
   readonly byPid: ReadonlyMap<number, ProcessRow>;
   readonly byParent: ReadonlyMap<number, readonly ProcessRow[]>;
   readonly bySession: ReadonlyMap<number, readonly ProcessRow[]>;
-  /** Undefined where the system does not tell. */
+  /** Undefined on systems where marks cannot be read. */
   readonly byMark: ReadonlyMap<string, readonly ProcessRow[]> | undefined;
 }
 
@@ -50,7 +52,10 @@ export function tableOf(rows: readonly ProcessRow[], hasMarks = true): ProcessTa
   };
 }
 
-/** Marks are inherited at birth, so those of processes in the table `before` are not read again. */
+/**
+ * Reads the table. A process's marks are inherited when it starts, so they are reused from the
+ * table `before` where possible.
+ */
 export async function readProcessTable(before?: ProcessTable): Promise<ProcessTable> {
   if (!isLinux) return tableOf(await readByPs(["-ax"]), false);
   const rows: ProcessRow[] = [];
@@ -67,7 +72,10 @@ export async function readProcessTable(before?: ProcessTable): Promise<ProcessTa
   return tableOf(rows);
 }
 
-/** Listed more than once: a daemon that forks and ends meanwhile would be missed, and its child with it. */
+/**
+ * Yields every PID. /proc is listed repeatedly, because a single pass could miss both a daemon that
+ * forks and exits meanwhile and its child.
+ */
 async function* eachPid(): AsyncGenerator<number, void> {
   const seen = new Set<number>();
   for (let listing = 0; listing < maxListings; listing++) {
@@ -95,17 +103,23 @@ function index<Key>(rows: readonly ProcessRow[], keysOf: (row: ProcessRow) => re
   return found;
 }
 
-/** Whether the pid has gone to nobody else, as far as that can be told without waiting. */
+/**
+ * Returns false if the process has exited or its PID has been reused. Always returns true outside
+ * Linux, where this cannot be checked synchronously.
+ */
 export function isSameProcess(pid: number, startTime: string): boolean {
   return !isLinux || readStat(pid)?.startTime === startTime;
 }
 
-/** Undefined when there is no such process, or only a zombie. */
+/** Returns undefined if the process does not exist or is a zombie. */
 export async function readProcessRow(pid: number): Promise<ProcessRow | undefined> {
   return isLinux ? readStat(pid) : (await readByPs(["-p", String(pid)]))[0];
 }
 
-/** Undefined for a process that has ended, and what others' processes keep to themselves. */
+/**
+ * Returns undefined if the process has exited, or if the file belongs to another user and is not
+ * readable.
+ */
 function readProcFile(pid: number, file: "stat" | "environ" | "limits"): string | undefined {
   try {
     return readFileSync(`/proc/${pid}/${file}`, "utf8");
@@ -116,7 +130,10 @@ function readProcFile(pid: number, file: "stat" | "environ" | "limits"): string 
   }
 }
 
-/** Another one after every start of the machine: pids and start times mean nothing without it. */
+/**
+ * Returns an ID that changes with every boot. PIDs and start times are meaningful only within one
+ * boot.
+ */
 export async function readBootId(): Promise<string> {
   if (isLinux) return readFileSync("/proc/sys/kernel/random/boot_id", "latin1").trim();
   const { stdout } = await promisify(execFile)("sysctl", ["-n", "kern.bootsessionuuid"]);
@@ -128,7 +145,10 @@ function readStat(pid: number): ProcessRow | undefined {
   return text === undefined ? undefined : parseStat(pid, text, pageBytes());
 }
 
-/** Of /proc/PID/stat. The program's name stands in parentheses and may itself have some, and spaces. */
+/**
+ * Parses /proc/PID/stat. The program name is in parentheses, and may itself contain parentheses and
+ * spaces.
+ */
 export function parseStat(pid: number, text: string, bytesPerPage: number): ProcessRow | undefined {
   const fields = text.slice(text.lastIndexOf(")") + 2).split(" ");
   const state = fields[0];
@@ -171,13 +191,13 @@ async function readByPs(selection: readonly string[]): Promise<ProcessRow[]> {
   try {
     return parsePs((await promisify(execFile)("ps", args, options)).stdout);
   } catch (error) {
-    // It ends with 1 when it finds none.
+    // ps exits with 1 if no process matches.
     if ((error as { code?: unknown }).code === 1) return [];
     throw error;
   }
 }
 
-/** Lines of "PID PPID PGID STATE [[DD-]HH:]MM:SS[.CC] RSS START". */
+/** Parses lines of the form "PID PPID PGID STATE [[DD-]HH:]MM:SS[.CC] RSS START". */
 export function parsePs(text: string): ProcessRow[] {
   const rows: ProcessRow[] = [];
   for (const line of text.split("\n")) {

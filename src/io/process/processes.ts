@@ -1,8 +1,10 @@
-// Processes as an input: starting them in groups of their own, so that they outlive who started them and end
-// together; signals; what they use. processes-memory.ts is the fake for tests.
+// Starts, signals and inspects processes. Each program runs in its own process group, so that it
+// outlives its parent and can be stopped together with its children. Tests use MemoryProcesses
+// (io/testing/memory-processes.ts).
 //
-// A program begins in two steps: `spawn` makes a process that waits, `release` lets it begin. Between them its pid is
-// written down where others find it. Who dies between them leaves nothing behind: the process ends by itself.
+// A program starts in two steps. `spawn` creates a process that waits, and `release` lets it run.
+// Between the two, the caller records the PID where a successor can find it. If the caller dies
+// before `release`, the waiting process exits, so no unrecorded program ever runs.
 
 import { Status, StatusError } from "../../base/status.ts";
 import {
@@ -24,57 +26,69 @@ import {
 } from "./spawn.ts";
 import { requireDirectory, requireProgram } from "./spawn-checks.ts";
 
-/** Of whatever went wrong on the way to a process: as `spawn` rejects. */
+/**
+ * Converts any error from preparing a process into the StatusError with which `spawn` would reject.
+ */
 export { toStartError } from "./spawn.ts";
 export type { CommandOptions, ExitStatus, SpawnOptions };
 
-/** Names one process for as long as the machine runs. */
+/** Identifies one process until the machine reboots. */
 export interface ProcessIdentity {
   readonly pid: number;
-  /** Opaque. */
+  /** An opaque value that distinguishes processes with the same PID. */
   readonly startTime: string;
 }
 
-/** A process at its start. It does not keep this one alive. */
+/** A process that has been spawned and waits for `release`. It does not keep this process alive. */
 export interface HeldProcess extends ProcessIdentity {
-  /** What all its descendants carry: see process-marks.ts. */
+  /** The mark that all its descendants inherit. See marks.ts. */
   readonly mark: string;
-  /** It is the shell that writes the status, and the program is its child. */
+  /**
+   * True if this process is the shell that writes the status file, and the program is its child.
+   */
   readonly isWrapper: boolean;
-  /** Lets the program begin. */
+  /** Lets the program run. */
   release(): void;
   readonly ended: Promise<ExitStatus>;
 }
 
 export interface Processes {
-  /** Of this start of the machine. */
+  /** Returns an ID that changes with every boot of the machine. */
   bootId(): Promise<string>;
   /**
-   * Rejects with a StatusError that says what to mend: FAILED_PRECONDITION for what the options ask for,
-   * RESOURCE_EXHAUSTED when the machine has no room (disk, memory, processes, open files).
+   * Spawns a held process. Rejects with a StatusError that says what to fix. The code is
+   * FAILED_PRECONDITION if the options cannot be satisfied, and RESOURCE_EXHAUSTED if the machine
+   * is out of disk space, memory, processes or descriptors.
    */
   spawn(options: SpawnOptions): Promise<HeldProcess>;
-  /** Runs to its end, or is killed with all its children after `timeoutMs`. */
+  /** Runs a command to completion. After `timeoutMs`, it is killed together with its children. */
   run(options: CommandOptions & { readonly timeoutMs: number }): Promise<CommandResult>;
   /**
-   * When the process with this pid started; undefined when none lives. This and all that follow reject when they can not
-   * tell (no open file is to be had): then nobody may be taken for dead.
+   * Returns the start time of the process with this PID, or undefined if there is none. This method
+   * and the following ones fail if they cannot find out, for example for lack of descriptors. The
+   * caller must not treat that as the death of a process.
    */
   startTimeOf(pid: number): Promise<string | undefined>;
-  /** To everybody of the group that `pid` founded. False: there is nobody. */
+  /** Signals every process in the group that `pid` leads. Returns false if the group is empty. */
   signalGroup(pid: number, signal: NodeJS.Signals): boolean;
-  /** To this very process: nothing happens when it has ended. False: it is another user's, and takes none from us. */
+  /**
+   * Signals exactly this process, and does nothing if it has exited. Returns false if it belongs to
+   * another user and may not be signalled.
+   */
   signal(target: ProcessIdentity, signal: NodeJS.Signals): boolean;
-  /** Callers at the same time share one look at the machine. */
+  /** Returns the current process table. Concurrent callers share one scan. */
   table(): Promise<ProcessTable>;
 }
 
-/** Of what a file at `statusPath` contains; undefined while the program runs, and when its shell was killed as well. */
+/**
+ * Parses the contents of the file at `statusPath`. Returns undefined while the program runs, or if
+ * its wrapper shell was killed too.
+ */
 export function parseStatus(text: string): ExitStatus | undefined {
   return /^\d+\n$/.test(text) ? fromShellStatus(Number(text)) : undefined;
 }
 
-/** The machine's. */
+/** Returns the implementation for real processes. */
 export function systemProcesses(): Processes {
   return new SystemProcesses();
 }
@@ -114,7 +128,7 @@ class SystemProcesses implements Processes {
   }
 
   signalGroup(pid: number, signal: NodeJS.Signals): boolean {
-    // 0 and 1 would be this process's own group, and everybody.
+    // kill(0) would signal our own group, and kill(-1) would signal every process.
     return pid > 1 && send(-pid, signal) !== "nobody";
   }
 
@@ -133,7 +147,7 @@ class SystemProcesses implements Processes {
   }
 }
 
-/** A costly look at the machine that all who ask for it at the same time share. */
+/** Lets concurrent callers share one expensive scan. */
 class CoalescedScan<Result> {
   readonly #scan: () => Promise<Result>;
   #current: Promise<Result> | undefined;
@@ -143,7 +157,10 @@ class CoalescedScan<Result> {
     this.#scan = scan;
   }
 
-  /** Begins after it was asked for: the look that is under way may have passed what the caller wants to see. */
+  /**
+   * Returns the result of a scan that starts after this call. A scan in progress may already have
+   * missed what the caller is looking for.
+   */
   run(): Promise<Result> {
     if (this.#current === undefined) {
       const scan = this.#scan();

@@ -1,5 +1,6 @@
-// Starts a program as another user, with all groups that a login would give it. Node drops the supplementary groups when
-// it changes the user, so for users who have some, util-linux's setpriv does the change.
+// Starts a program as another user, with all the groups that a login would give it. Node drops the
+// supplementary groups when it changes the user, so setpriv from util-linux makes the change for
+// users that have any.
 
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
@@ -7,23 +8,33 @@ import { preconditionError } from "./spawn-checks.ts";
 
 type Variables = Readonly<Record<string, string>>;
 
-/** Whom a process runs as; empty: as this one. */
+/** The identity under which a process runs. An empty object means the identity of this process. */
 export interface RunsAs {
   readonly uid?: number;
   readonly gid?: number;
-  /** Where there are more than `gid`, with the path of the program that can set them. */
+  /**
+   * All of the user's groups and the path of setpriv. It is set only if the user has supplementary
+   * groups.
+   */
   readonly groups?: { readonly ids: readonly number[]; readonly setpriv: string };
-  /** Variables that follow from it. */
+  /** The user's HOME, USER and LOGNAME. */
   readonly environment?: Variables;
-  /** What it has to do without. */
+  /** A warning to show if the supplementary groups cannot be set. */
   readonly warning?: string;
 }
 
-/** `id` knows all sources of users that the system has; the shell's ~user as well. BusyBox's setpriv changes no user. */
+/**
+ * Prints the user's UID, GID, groups and home directory, and the path of setpriv. `id` and the
+ * shell's ~user consult all of the system's user databases. BusyBox's setpriv is skipped because it
+ * cannot change the user.
+ */
 const lookupScript = `id -u "$1" && id -g "$1" && id -G "$1" && eval "echo ~$(id -un "$1")" || exit
 case $(setpriv --help 2>&1) in *--reuid*) command -v setpriv;; esac`;
 
-/** Throws FAILED_PRECONDITION when there is no such user, or when this process may not become it. */
+/**
+ * Looks up a user. Throws FAILED_PRECONDITION if the user does not exist or this process may not
+ * switch to it.
+ */
 export async function findUser(user: string): Promise<RunsAs> {
   if (!/^[A-Za-z0-9_][A-Za-z0-9_.-]*\$?$/.test(user))
     throw preconditionError(`"${user}" is no user name`);
@@ -51,13 +62,17 @@ export async function findUser(user: string): Promise<RunsAs> {
   };
 }
 
-/** What to give `spawn`. The program keeps the pid. */
+/**
+ * Returns the command and options to pass to `spawn`. Each wrapper execs the next, so the program
+ * keeps the PID.
+ */
 export function commandAs(runsAs: RunsAs, command: readonly string[], environment: Variables) {
   const { uid, gid, groups } = runsAs;
   const env = { ...runsAs.environment, ...environment };
   if (groups === undefined) return { command, env, uid, gid };
-  // setpriv is still root, and would obey LD_PRELOAD; arguments are for all to see. So the variables pass it under other
-  // names, and get their own from a shell that is the user's.
+  // setpriv still runs as root, so it must not see variables such as LD_PRELOAD. They cannot be
+  // passed as arguments either, because all users can read those. The variables therefore pass
+  // through setpriv under other names, and a shell that runs as the user restores them.
   const wrapped = Object.entries(env)
     .filter(([name]) => /^[A-Za-z_]\w*$/.test(name))
     .map(([name, value], at) => [`PORTAL_${at}`, `${name}=${value}`] as const);

@@ -1,5 +1,5 @@
-// What has to be there before a process can be started, looked at beforehand: the system's own errors ("ENOENT") do
-// not say whether it was the program, the folder or the user.
+// Checks the preconditions for starting a process. The system's own error (ENOENT) would not say
+// whether the program, the directory or the user is missing.
 
 import { accessSync, constants, statSync } from "node:fs";
 import { isAbsolute, join, resolve } from "node:path";
@@ -7,14 +7,14 @@ import { Status, StatusError } from "../../base/status.ts";
 
 const defaultPath = "/usr/local/bin:/usr/bin:/bin";
 
-/** Throws FAILED_PRECONDITION when it is no folder. */
+/** Throws FAILED_PRECONDITION if `path` is not a directory. */
 export function requireDirectory(path: string): void {
   if (!statSync(path, { throwIfNoEntry: false })?.isDirectory()) {
     throw preconditionError(`the directory ${path} is not there`);
   }
 }
 
-/** Throws FAILED_PRECONDITION when the program is not there or is no program. */
+/** Throws FAILED_PRECONDITION if the program does not exist or is not executable. */
 export function requireProgram(options: {
   readonly command: readonly string[];
   readonly environment: Readonly<Record<string, string>>;

@@ -1,5 +1,6 @@
-// How a process is started and held at its gate: a shell in a session of its own waits for a line on descriptor 3, and
-// then becomes the program. When this process dies before, the descriptor ends, and the shell with it.
+// Starts a process that is held at a gate until it is released. A shell in a new session waits for
+// a line on descriptor 3, and then execs the program. If this process dies first, the descriptor
+// closes and the shell exits without running the program.
 
 import { type ChildProcess, type StdioOptions, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -13,51 +14,57 @@ import { delay } from "../time/delay.ts";
 import { markVariable, randomMark, setMarkScript } from "./marks.ts";
 import { commandAs, type RunsAs } from "./run-as.ts";
 
-/** One of both, or none when it is not known: the process was not this one's child. */
+/**
+ * How a process ended: with an exit code or by a signal. Neither is set if the status is unknown
+ * because the process was not our child.
+ */
 export interface ExitStatus {
   readonly exitCode?: number;
   readonly signal?: string;
 }
 
 export interface CommandOptions {
-  /** A program, found by the PATH of `environment`, and its arguments. */
+  /** The program, which is looked up in the PATH of `environment`, followed by its arguments. */
   readonly command: readonly string[];
-  /** All that it gets. */
+  /** The complete environment. Nothing is inherited from this process. */
   readonly environment: Readonly<Record<string, string>>;
-  /** Default: that of this process. */
+  /** The working directory. Default: that of this process. */
   readonly directory?: string | undefined;
-  /** A name or an id. Default: that of this process; others need root. */
+  /** A user name or UID. Default: the user of this process. Any other user requires root. */
   readonly user?: string | undefined;
 }
 
 export interface SpawnOptions extends CommandOptions {
-  /** Its stdout and stderr are appended to this file. */
+  /** The file to which stdout and stderr are appended. */
   readonly outputPath: string;
-  /** Its stderr goes there instead. */
+  /** If set, stderr is appended to this file instead. */
   readonly errorPath?: string | undefined;
   /**
-   * A file that gets the exit status, also when nobody is there any more to wait for it; `parseStatus` reads it. Costs
-   * a shell that stays beside the program.
+   * A file that receives the exit status, even if the parent has exited by then. `parseStatus`
+   * parses it. This needs a wrapper shell that runs for as long as the program.
    */
   readonly statusPath?: string | undefined;
 }
 
 export interface CommandResult extends ExitStatus {
   readonly timedOut: boolean;
-  /** The first kilobyte of what it wrote. */
+  /** The first 1024 characters of stdout and stderr. */
   readonly output: string;
 }
 
 const gateScript = "read -r go <&3 || exit 125; exec 3<&-; ";
 const execScript = 'exec "$@"';
-/** The shell survives the signals that the group gets, to tell how the program ended. */
+/**
+ * The wrapper shell survives the signals sent to its process group, so that it can record the
+ * program's exit status.
+ */
 const wrapperScript =
   'trap : HUP INT QUIT TERM USR1 USR2; (exec "$@" 4>&-); code=$?; echo $code >&4; exit $code';
 const maxOutput = 1_024;
 const signalNumbers = systemConstants.signals;
 const lastOutputMs = 100;
 
-/** Errors of the machine's state: the same start may go well later. */
+/** Errors caused by the state of the machine, after which the same start may succeed later. */
 const exhaustionCodes = new Set(["EMFILE", "ENFILE", "EAGAIN", "ENOMEM", "EROFS"]);
 
 export async function spawnHeld(
@@ -94,7 +101,7 @@ export async function spawnHeld(
     const pid = await pidOf(child);
     child.unref();
     const gate = child.stdio[3] as Writable & { unref?(): void };
-    gate.on("error", () => undefined); // It was killed at the gate.
+    gate.on("error", () => undefined); // The process was killed before its release.
     gate.unref?.();
     return { pid, mark, isWrapper, release: () => void gate.end("go\n"), ended };
   } catch (error) {
@@ -130,8 +137,9 @@ export async function runCommand(
   const closed = once(child, "close");
   const end = await ended;
   clearTimeout(timer);
-  killGroup(pid); // What it has left behind.
-  // The last output may still be on its way; somebody who left the group may hold the pipes for ever.
+  killGroup(pid); // Kill any children that it left behind.
+  // Wait only briefly for the last output, because a process that left the group could keep the
+  // pipes open indefinitely.
   await Promise.race([closed, delay(systemClock, lastOutputMs)]);
   child.stdout?.destroy();
   child.stderr?.destroy();
@@ -141,16 +149,19 @@ export async function runCommand(
 function start(options: CommandOptions, runsAs: RunsAs, stdio: StdioOptions): ChildProcess {
   const { command, ...rest } = commandAs(runsAs, options.command, options.environment);
   const [program = "", ...args] = command;
-  // Detached is setsid: a session and a group of its own.
+  // `detached` calls setsid, which gives the child its own session and process group.
   return spawn(program, args, { ...rest, stdio, detached: true, cwd: options.directory });
 }
 
-/** Who writes to /dev/stdout by that name opens the file anew, and has to own it for that. */
+/**
+ * Makes the program's user the owner of an output file. A program that writes to the path
+ * /dev/stdout reopens the file, and needs permission for that.
+ */
 function chownToUser(file: number, { uid, gid }: RunsAs): number {
   try {
     if (uid !== undefined && gid !== undefined) fchownSync(file, uid, gid);
   } catch {
-    // A file system without owners: the descriptor works all the same.
+    // The file system does not support owners. The inherited descriptor still works.
   }
   return file;
 }
@@ -168,7 +179,9 @@ function pidOf(child: ChildProcess): Promise<number> {
   });
 }
 
-/** A shell gives 128 and the signal's number for what a signal has ended. */
+/**
+ * Decodes a shell's exit status. A shell reports a process that was killed by signal N as 128 + N.
+ */
 export function fromShellStatus(status: number): ExitStatus {
   const found = Object.entries(signalNumbers).find(([, number]) => number === status - 128);
   return found === undefined ? { exitCode: status } : { signal: found[0] };
@@ -186,7 +199,7 @@ function killGroup(pid: number): void {
   try {
     process.kill(-pid, "SIGKILL");
   } catch {
-    // Nobody is left.
+    // The group has no processes left.
   }
 }
 

@@ -1,19 +1,26 @@
-// Whether the process is meant to outlive its terminal. nohup says so by having SIGHUP ignored, which Node undoes before
-// any script runs. bin/portal looks before that; started in another way, a process goes by what else nohup does.
+// Detects whether the process is meant to outlive its terminal. nohup signals this by ignoring
+// SIGHUP, but Node resets that before any script runs. bin/portal therefore checks it before Node
+// starts. A process that was started in another way infers it from nohup's redirections.
 
 import { closeSync, fstatSync } from "node:fs";
 import { nodeTty } from "../node-modules.ts";
 
-/** To be asked at the start, while the terminal is there. Takes the launcher's word out of `environment`. */
+/**
+ * Returns true if the process should ignore SIGHUP. Call it at startup, while the terminal still
+ * exists. Removes the launcher's variable PORTAL_SIGHUP from `environment`.
+ */
 export function ignoresHangups(environment: Record<string, string | undefined>): boolean {
   const fromLauncher = environment.PORTAL_SIGHUP;
   delete environment.PORTAL_SIGHUP;
   if (fromLauncher !== undefined) return fromLauncher === "ignored";
-  // It leads output away from the terminal, and on Linux input as well.
+  // nohup redirects output away from the terminal, and on Linux it redirects input too.
   return !(process.platform === "linux" ? [0, 1, 2] : [1, 2]).some(isTerminal);
 }
 
-/** As it exits, Node gives terminals their settings back, and aborts with a core dump if one has been closed. */
+/**
+ * Closes descriptors whose terminal has disappeared when the process exits. Node restores the
+ * terminal settings on exit, and would abort with a core dump on such a descriptor.
+ */
 export function closeDeadTerminalsOnExit(): void {
   const terminals = [0, 1, 2].filter(isTerminal);
   process.on("exit", () => {

@@ -5,7 +5,10 @@ import { getHeapStatistics } from "node:v8";
 /** V8's limit includes the young generation, which is three semi-spaces. `bin/portal` sets them to 32 MiB each. */
 const youngBytes = 96 * 1024 * 1024;
 
-/** The space for long-lived objects: about the value of `--max-old-space-size`. The process aborts when it is full. */
+/**
+ * Returns the space for long-lived objects, which is about the value of `--max-old-space-size`. The
+ * process aborts when it is full.
+ */
 export function oldHeapBytes(): number {
   const limitBytes = getHeapStatistics().heap_size_limit;
   return Math.max(limitBytes / 2, limitBytes - youngBytes);

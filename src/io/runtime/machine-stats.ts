@@ -1,5 +1,5 @@
-// What this machine has and how much of it is in use, for those who place work on it. In a container, what the container
-// may use.
+// Reports the machine's resources and their usage, for the scheduler's placement decisions. In a
+// container, it reports the container's limits.
 
 import { statfsSync } from "node:fs";
 import { availableParallelism, cpus, freemem, hostname, loadavg, totalmem } from "node:os";
@@ -9,10 +9,10 @@ export interface MachineStats {
   readonly platform: string;
   readonly cpus: number;
   readonly memoryBytes: number;
-  /** From 0 to 1, of all cores, since the last reading. */
+  /** CPU utilization of all cores since the last reading, from 0 to 1. */
   readonly cpuUsed: number;
   readonly memoryUsedBytes: number;
-  /** Of the file system that holds `folder`. */
+  /** Size of the file system that contains the directory passed to `systemMachine`. */
   readonly diskBytes: number;
   readonly diskUsedBytes: number;
   readonly load: readonly [number, number, number];
@@ -41,7 +41,7 @@ class SystemMachine implements Machine {
     this.#before = times;
     const total = totalmem();
     const limit = process.constrainedMemory?.() ?? 0;
-    // Without a limit the kernel names one that no machine has.
+    // If there is no memory limit, the kernel reports a value larger than any machine has.
     const memoryBytes = limit > 0 && limit < total ? limit : total;
     const [one = 0, five = 0, fifteen = 0] = loadavg();
     return {

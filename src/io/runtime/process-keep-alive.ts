@@ -1,16 +1,17 @@
-// Keeps the process alive while somebody waits, for owners whose sockets and timers do not: so a program ends when its work
-// is done, without having to close what is idle.
+// Keeps the process alive while calls are in flight, for owners whose sockets and timers are
+// unreferenced. A program can then exit when its work is done, without closing idle connections
+// first.
 
 import { inRootContext } from "../../base/async/call-context.ts";
 
-/** The timer is kept this long for the next who waits: making one costs more than a call. */
+/** The timer is reused for this long, because creating one costs more than a call does. */
 const timerReuseMs = 10_000;
 
 export class ProcessKeepAlive {
   #holders = 0;
   #timer: NodeJS.Timeout | undefined;
 
-  /** Each is followed by one `release`. */
+  /** Keeps the process alive until the matching `release`. */
   acquire(): void {
     if (this.#holders++ > 0) return;
     if (this.#timer === undefined) this.#arm();

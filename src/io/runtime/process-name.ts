@@ -1,15 +1,18 @@
-// The name under which pgrep, pidof, killall and ps know this process.
+// Sets the name under which pgrep, pidof, killall and ps show this process.
 
 import { writeFileSync } from "node:fs";
 import { basename } from "node:path";
 
-/** The arguments stay in sight: scripts tell members apart by them. */
+/**
+ * Sets the process name. The arguments stay visible, because scripts use them to distinguish
+ * members.
+ */
 export function setProcessName(name: string, args: readonly string[]): void {
   if (basename(process.argv0) !== name) process.title = [name, ...args].join(" ");
   try {
-    // The short name, which Node makes of the title's first 15 bytes.
+    // Set the short name explicitly, because Node derives it from the first 15 bytes of the title.
     writeFileSync("/proc/self/comm", name);
   } catch {
-    // Only Linux has one.
+    // Only Linux has this file.
   }
 }

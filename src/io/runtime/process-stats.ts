@@ -1,4 +1,5 @@
-// What the operating system tells of this process. What a system does not tell (no /proc) is undefined.
+// Resource usage of this process. The fields that come from /proc are undefined on systems without
+// it.
 
 import { readdirSync, readFileSync, statSync } from "node:fs";
 
@@ -13,7 +14,7 @@ export interface ProcessStats {
   readonly threads: number | undefined;
 }
 
-/** Reads all of it now; takes well under a millisecond. */
+/** Reads the current values, which takes well under a millisecond. */
 export function readProcessStats(): ProcessStats {
   const { user, system } = process.cpuUsage();
   const memory = process.memoryUsage();
@@ -38,12 +39,16 @@ export interface Descriptors {
   readonly max: number;
 }
 
-/** Undefined also when none is left to ask with. */
+/**
+ * Returns the number of open descriptors and their limit. Returns undefined if there is no /proc,
+ * or no free descriptor to read it with.
+ */
 export function readDescriptors(): Descriptors | undefined {
   const limit = /^Max open files\s+(\d+)/m.exec(readProc("limits"))?.[1];
   if (limit === undefined) return undefined;
   try {
-    // From Linux 6.2 on the folder's size is their number; before, it is 0.
+    // Since Linux 6.2, the size of this directory is the number of descriptors. Earlier kernels
+    // report 0.
     const open = statSync("/proc/self/fd").size || readdirSync("/proc/self/fd").length;
     return { open, max: Number(limit) };
   } catch {
@@ -51,7 +56,7 @@ export function readDescriptors(): Descriptors | undefined {
   }
 }
 
-/** Empty where there is no /proc. */
+/** Returns a file from /proc/self, or "" if it cannot be read. */
 function readProc(name: string): string {
   try {
     return readFileSync(`/proc/self/${name}`, "utf8");

@@ -1,8 +1,9 @@
-// Profiles of this process, through the inspector that Node.js has within: what Chrome's and VS Code's tools open.
+// Takes CPU profiles and heap snapshots of this process through Node's built-in inspector. Chrome
+// DevTools and VS Code can open the results.
 
 import { Session } from "node:inspector/promises";
 
-/** What the processor did in the next so many milliseconds: the text of a .cpuprofile. */
+/** Profiles the next `ms` milliseconds, and returns the contents of a .cpuprofile file. */
 export async function takeCpuProfile(ms: number): Promise<string> {
   return inSession(async (session) => {
     await session.post("Profiler.enable");
@@ -13,7 +14,9 @@ export async function takeCpuProfile(ms: number): Promise<string> {
   });
 }
 
-/** The text of a .heapsnapshot. The process stands still meanwhile. */
+/**
+ * Returns the contents of a .heapsnapshot file. The process is blocked while the snapshot is taken.
+ */
 export async function takeHeapSnapshot(): Promise<string> {
   return inSession(async (session) => {
     const chunks: string[] = [];

@@ -1,6 +1,6 @@
-// Tells systemd that a service is ready, alive and stopping (sd_notify(3)). That takes a unix datagram socket, which Node
-// can not open: bin/portal hands one in. Without it systemd-notify speaks for this process, and systemd believes that
-// only of root, or with NotifyAccess=all.
+// Notifies systemd that the service is ready, alive or stopping (sd_notify(3)). The protocol needs
+// a Unix datagram socket, which Node cannot open, so bin/portal passes one in. The fallback is the
+// systemd-notify program, which systemd trusts only for root or with NotifyAccess=all.
 
 import { writeSync } from "node:fs";
 import type { Logger } from "../../base/log/logger.ts";
@@ -8,7 +8,7 @@ import { type Clock, systemClock } from "../time/clock.ts";
 
 const maxHelperMs = 10_000;
 
-/** Does nothing where nobody asks to be told. */
+/** Does nothing unless NOTIFY_SOCKET is set. */
 export class SystemdNotifier {
   readonly #address: string | undefined;
   readonly #descriptor: string | undefined;
@@ -17,7 +17,10 @@ export class SystemdNotifier {
   readonly #clock: Clock;
   #hasWarned = false;
 
-  /** Takes systemd's variables out of `environment`: children must not speak for this service. */
+  /**
+   * Removes systemd's variables from `environment`, so that child processes cannot send
+   * notifications for this service.
+   */
   constructor(environment: Record<string, string | undefined>, log: Logger, clock = systemClock) {
     const take = (name: string) => {
       const value = environment[name];
@@ -32,7 +35,10 @@ export class SystemdNotifier {
     this.#clock = clock;
   }
 
-  /** From now on the watchdog is fed, for as long as the main thread turns. */
+  /**
+   * Reports readiness and starts the watchdog pings, which continue for as long as the event loop
+   * runs.
+   */
   ready(): void {
     void this.#send("READY=1");
     if (this.#watchdogMs > 0) this.#scheduleWatchdog();
@@ -55,7 +61,8 @@ export class SystemdNotifier {
     try {
       if (this.#descriptor !== undefined) return void writeSync(Number(this.#descriptor), notice);
     } catch {
-      // Its queue is full, or it is another socket by now.
+      // The socket's queue is full, or systemd has replaced the socket. Fall back to
+      // systemd-notify.
     }
     const { execFile } = await import("node:child_process");
     const env = { PATH: `${process.env.PATH}:/usr/bin:/bin`, NOTIFY_SOCKET: this.#address };

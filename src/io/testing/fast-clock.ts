@@ -1,4 +1,5 @@
-// Time that runs by itself, only faster: for tests with real sockets, which nobody can move on step by step.
+// A real clock that runs `factor` times faster. It is for tests with real sockets, which cannot be
+// advanced step by step.
 
 import { type Clock, systemClock } from "../time/clock.ts";
 

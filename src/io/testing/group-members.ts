@@ -1,8 +1,8 @@
-// For tests that look at real processes.
+// A helper for tests that inspect real processes.
 
 import { type ProcessRow, readProcessTable } from "../process/process-table.ts";
 
-/** Who lives of the process groups that these have founded. */
+/** Returns the live processes in the groups with these leaders. */
 export async function groupMembers(...leaderPids: readonly number[]): Promise<ProcessRow[]> {
   const { byPid } = await readProcessTable();
   return [...byPid.values()].filter(({ group }) => leaderPids.includes(group));

@@ -1,4 +1,4 @@
-// Time that stands still until a test moves it.
+// A clock that advances only when a test moves it.
 
 import type { Clock, Timer } from "../time/clock.ts";
 
@@ -16,7 +16,7 @@ export class ManualClock implements Clock {
     this.#nowMs = nowMs;
   }
 
-  /** How many are set. */
+  /** Number of pending timers. */
   get timers(): number {
     return this.#timers.size;
   }
@@ -35,14 +35,20 @@ export class ManualClock implements Clock {
     return { cancel: () => this.#timers.delete(timer) };
   }
 
-  /** Moves on and calls what is due, in order of time; timers set meanwhile are called when they are due too. */
+  /**
+   * Advances the clock and fires the due timers in time order, including those that the callbacks
+   * set.
+   */
   advance(byMs: number): void {
     const endMs = this.#nowMs + byMs;
     while (this.#fireNext(endMs));
     this.#nowMs = endMs;
   }
 
-  /** The same for code that awaits: what a timer sets off comes to its end before the next one is called. */
+  /**
+   * Like `advance`, for asynchronous code. The work that each timer starts can settle before the
+   * next timer fires.
+   */
   async pass(byMs: number): Promise<void> {
     const endMs = this.#nowMs + byMs;
     do await settle();
@@ -50,12 +56,14 @@ export class ManualClock implements Clock {
     this.#nowMs = endMs;
   }
 
-  /** Time in which the process does nothing: what is due comes late. */
+  /**
+   * Advances the clock without firing timers, as if the process were blocked. Due timers fire late.
+   */
   stall(byMs: number): void {
     this.#nowMs += byMs;
   }
 
-  /** Time in which the machine sleeps: only the wall clock goes on. */
+  /** Advances only the wall clock, as if the machine were suspended. */
   suspend(byMs: number): void {
     this.#wallAheadMs += byMs;
   }
@@ -73,7 +81,7 @@ export class ManualClock implements Clock {
   }
 }
 
-/** Promises and immediates that are under way come to their end. */
+/** Lets pending promises and immediates run. */
 export async function settle(): Promise<void> {
   for (let turn = 0; turn < 3; turn++) await new Promise((resolve) => setImmediate(resolve));
 }

@@ -1,6 +1,9 @@
-// A disk in memory that misbehaves on request, for tests: it loses or tears what was not synced when it crashes
-// (a seed decides), runs full, and fails. Same contract as the system's disk: test/contracts/disk.test.ts.
-// Folder entries are ordered as a journal orders them: a crash keeps some first part of the unsynced changes.
+// An in-memory Disk with fault injection, for tests. It can run full, fail operations, and lose or
+// tear unsynced writes in a crash, as decided by a seed. test/contracts/disk.test.ts runs against
+// both this and the real disk.
+//
+// Directory changes are ordered as in a journaling file system: a crash keeps a prefix of the
+// unsynced ones.
 
 import { dirname } from "node:path";
 import { Random } from "../../base/random.ts";
@@ -10,33 +13,38 @@ const sectorBytes = 512;
 
 type Operation = "open" | "write" | "datasync" | "truncate" | "rename" | "remove" | "syncFolder";
 
-/** Asked before every change; an error it returns fails that operation. */
+/** Called before each operation. If it returns an error, the operation fails with that error. */
 export type FaultRule = (operation: Operation, path: string) => Error | undefined;
 
-/** A file's bytes as programs see them, and as a crash would leave them. */
+/** A file's bytes, both as readers see them and as they are stored durably. */
 interface Content {
   visible: Buffer;
   durable: Buffer;
-  /** Written since the last sync, as ranges of `visible`. */
+  /** The ranges of `visible` that were written since the last sync. */
   dirty: { start: number; end: number }[];
 }
 
 type NameChange = { readonly names: ReadonlyMap<string, Content> };
 
 export class MemoryDisk implements Disk {
-  /** Bytes that all files together may take. */
+  /** Maximum total size of all files. */
   capacityBytes = Number.POSITIVE_INFINITY;
   fault: FaultRule = () => undefined;
-  /** After this many more writes the disk loses power in the middle of one. */
+  /** Number of further writes that succeed. The disk loses power during the next one. */
   writesUntilCrash = Number.POSITIVE_INFINITY;
-  /** As POSIX allows: syncing a folder says nothing of others, and a crash keeps any of the unsynced changes of names. */
+  /**
+   * If true, the disk gives only the guarantees of POSIX. Syncing a directory does not affect other
+   * directories, and a crash keeps an arbitrary subset of the unsynced directory changes.
+   */
   reordersNames = false;
   readonly #random: Random;
   #names = new Map<string, Content>();
   #durableNames = new Map<string, Content>();
   #unsyncedNames: NameChange[] = [];
   #folders = new Set<string>(["/", "."]);
-  /** Counts power losses: files opened before one are dead. */
+  /**
+   * Number of crashes so far. Files that were opened before the last crash can no longer be used.
+   */
   #epoch = 0;
   #dead = false;
 
@@ -105,7 +113,10 @@ export class MemoryDisk implements Disk {
     this.#recordNameChange();
   }
 
-  /** Makes all names durable, as a journal's commit does. */
+  /**
+   * Makes all directory changes durable, as a journal commit does. With `reordersNames`, it affects
+   * only this directory.
+   */
   async syncFolder(folder: string): Promise<void> {
     this.#check("syncFolder", folder);
     if (!this.#folders.has(folder)) throw systemError("ENOENT", folder);
@@ -114,7 +125,10 @@ export class MemoryDisk implements Disk {
     this.#unsyncedNames = [];
   }
 
-  /** Power loss: what was not durable may be lost, kept or torn. Usable again at once, by new opens. */
+  /**
+   * Simulates a power loss: unsynced data may be lost, kept or torn. The disk is usable again
+   * immediately, but files must be reopened.
+   */
   crash(): void {
     const kept = this.#random.below(this.#unsyncedNames.length + 1);
     if (this.reordersNames) this.#persistNames(() => this.#random.chance(0.5));
@@ -132,7 +146,7 @@ export class MemoryDisk implements Disk {
     this.writesUntilCrash = Number.POSITIVE_INFINITY;
   }
 
-  /** The bytes of a file as they are now, for a test to look at or to damage. */
+  /** Returns the live bytes of a file, for a test to inspect or corrupt. */
   bytesOf(path: string): Buffer {
     const content = this.#names.get(path);
     if (content === undefined) throw systemError("ENOENT", path);
@@ -145,14 +159,14 @@ export class MemoryDisk implements Disk {
     this.#durableNames.set(path, this.#names.get(path) as Content);
   }
 
-  /** Called by files before they act. */
+  /** Throws if the operation must fail. Files call it before each operation. */
   admit(operation: Operation | undefined, path: string, epoch: number): void {
     if (epoch !== this.#epoch) throw systemError("EIO", path);
     this.#check(operation, path);
     if (operation === "write" && --this.writesUntilCrash < 0) this.#dead = true;
   }
 
-  /** How many of `wanted` more bytes there is room for. */
+  /** Returns how many of `wanted` additional bytes fit on the disk. */
   availableBytes(wanted: number): number {
     let used = 0;
     for (const content of this.#names.values()) used += content.visible.length;
@@ -178,7 +192,7 @@ export class MemoryDisk implements Disk {
     this.#unsyncedNames.push({ names: new Map(this.#names) });
   }
 
-  /** Decides, sector by sector, what of the unsynced bytes reached the disk. */
+  /** Decides, sector by sector, which unsynced bytes reached the disk before the crash. */
   #applyCrash(content: Content): void {
     let size = content.durable.length;
     if (content.visible.length > size && this.#random.chance(0.5)) size = content.visible.length;
@@ -221,7 +235,10 @@ class MemoryFile implements DiskFile {
     return this.readNow(buffer, buffer.length, position);
   }
 
-  /** Also in the turn in which the power goes: no real process lives to see such a read fail, and checkers still look. */
+  /**
+   * Still succeeds between the power loss and `crash()`. No real process would live to see such a
+   * read fail, and checkers still read at that point.
+   */
   readNow(buffer: Uint8Array, length: number, position: number): number {
     if (this.#closed || !this.#disk.crashed) this.#admit(undefined);
     const found = this.#content.visible.subarray(position, position + length);
@@ -292,7 +309,7 @@ class MemoryFile implements DiskFile {
   }
 }
 
-/** An error as the operating system's calls give it. */
+/** Creates an error like those of Node's system calls. */
 export function systemError(code: string, path: string): NodeJS.ErrnoException {
   return Object.assign(new Error(`${code}: ${path}`), { code });
 }

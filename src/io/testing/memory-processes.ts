@@ -1,5 +1,5 @@
-// Processes that exist only as rows of a table, for tests and the simulator: what they do is said by who owns the table.
-// They outlive whoever started them, as real ones do.
+// Fake processes for tests and the simulator. They exist only as rows in a table, and the test
+// scripts their behaviour. Like real processes, they outlive their parent.
 
 import { Status, StatusError } from "../../base/status.ts";
 import type { Disk } from "../disk/disk.ts";
@@ -20,34 +20,34 @@ export interface MemoryProcess {
   readonly pid: number;
   readonly startTime: string;
   readonly options: SpawnOptions;
-  /** Signals that came, in order. */
+  /** The signals received, in order. */
   readonly signals: NodeJS.Signals[];
   isReleased: boolean;
-  /** Whether the founder lives. */
+  /** True while the group's leader is running. */
   isAlive: boolean;
-  /** Others of the group that live. */
+  /** Number of other live processes in the group. */
   children: number;
-  /** Takes no notice of anything but SIGKILL. */
+  /** If true, the process ignores every signal except SIGKILL. */
   ignoresSignals: boolean;
-  /** How long it takes to end after a signal. */
+  /** Time that the process takes to exit after a signal. */
   stopTakesMs: number;
   cpuMs: number;
   memoryBytes: number;
-  /** Ends the founder; its children live on. */
+  /** Ends the group's leader. Its children keep running. */
   end(end: ExitStatus): void;
 }
 
-/** Above all real ones: none is that of the process which runs the test. */
+/** This is above all real PIDs, so that no fake process has the PID of the test itself. */
 const firstPid = 5_000_000;
-/** A child has the pid of its founder, and a multiple of this. */
+/** A child's PID is its leader's PID plus a multiple of this. */
 const childPidStride = 10_000_000;
 
 export class MemoryProcesses implements Processes {
-  /** What every program does when it begins. */
+  /** Called for each process when it is released. */
   program: (process: MemoryProcess) => void = () => undefined;
-  /** What commands that are run to their end give. */
+  /** Supplies the result of `run`. */
   command: (options: CommandOptions) => Partial<CommandResult> = () => ({ exitCode: 0 });
-  /** Why the next process can not be started, if it can not. */
+  /** Returns the error with which a spawn fails, or undefined to let it succeed. */
   fault: (options: SpawnOptions) => StatusError | undefined = () => undefined;
   readonly started: MemoryProcess[] = [];
   boot = 1;
@@ -60,12 +60,15 @@ export class MemoryProcesses implements Processes {
     this.#disk = dependencies.disk;
   }
 
-  /** Those of which somebody lives. */
+  /** The process groups that have at least one live process. */
   get living(): MemoryProcess[] {
     return this.started.filter(({ isAlive, children }) => isAlive || children > 0);
   }
 
-  /** Who started them has died: what was not released ends, all others live on. */
+  /**
+   * Simulates the death of the parent. Processes that have not been released exit, and the others
+   * keep running.
+   */
   loseParent(): void {
     for (const one of this.living) if (!one.isReleased) one.end({ exitCode: 125 });
   }
@@ -124,7 +127,7 @@ export class MemoryProcesses implements Processes {
   }
 
   signal({ pid }: ProcessIdentity, signal: NodeJS.Signals): boolean {
-    // The children end with whoever of the group hears it.
+    // A signal to any process of the fake group is delivered to the whole group.
     this.signalGroup(pid % childPidStride, signal);
     return true;
   }
@@ -179,7 +182,7 @@ function rowsOf(one: MemoryProcess): ProcessRow[] {
   return isAlive ? [{ ...common, pid, parent: 1, cpuMs, memoryBytes }, ...children] : children;
 }
 
-/** For `MemoryProcesses.fault`. */
+/** Creates an error for `MemoryProcesses.fault`. */
 export function resourceExhausted(why: string): StatusError {
   return new StatusError(Status.RESOURCE_EXHAUSTED, `Cannot start: ${why}`);
 }

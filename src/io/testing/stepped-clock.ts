@@ -1,5 +1,5 @@
-// Time that a test moves on in small steps, with room for everything that a step sets off. A child is the clock of one
-// process: when it is stopped, the process stands still, for a while or for good.
+// A clock that a test advances in small steps, letting asynchronous work settle after each step. A
+// child clock stands for one process. Stopping it freezes that process, temporarily or permanently.
 
 import type { Clock, Timer } from "../time/clock.ts";
 import { settle } from "./manual-clock.ts";
@@ -46,7 +46,7 @@ export class SteppedClock implements Clock {
     return child;
   }
 
-  /** What is due meanwhile comes after `resume`. */
+  /** Freezes the timers. Those that become due meanwhile fire after `resume`. */
   stop(): void {
     this.#isStopped = true;
   }
@@ -65,7 +65,7 @@ export class SteppedClock implements Clock {
     }
   }
 
-  /** Moves on until it holds; throws after `limitMs`. */
+  /** Advances the clock until `holds` returns true. Throws after `limitMs` of simulated time. */
   async until(holds: () => boolean, limitMs = 60_000): Promise<void> {
     const endMs = this.#nowMs + limitMs;
     while (!holds()) {

@@ -1,23 +1,29 @@
-// Time as an input. Everything that waits or measures takes a Clock, so that tests and the simulator
-// can own time.
+// The clock interface. All code that waits or measures time takes a Clock, so that tests and the
+// simulator can control time.
 
 export interface Timer {
   cancel(): void;
 }
 
 export interface Clock {
-  /** Milliseconds from some fixed point; never goes back. May have a fraction. */
+  /** Returns monotonic milliseconds since an arbitrary origin. The value may be fractional. */
   now(): number;
-  /** Milliseconds since 1970. May jump. */
+  /** Returns the milliseconds since 1970. The value may jump when the system time is set. */
   wallNow(): number;
-  /** Calls `callback` once, `delayMs` or more from now. Does not keep the process alive by itself when `unref`. */
+  /**
+   * Calls `callback` once, after at least `delayMs`. With `unref`, the timer does not keep the
+   * process alive.
+   */
   setTimer(delayMs: number, callback: () => void, options?: { readonly unref?: boolean }): Timer;
 }
 
-/** What Node's timers can count to, some 25 days. They fire at once when it is more. */
+/**
+ * The longest delay that Node's timers support, about 25 days. With a longer one they fire
+ * immediately.
+ */
 const maxTimerMs = 2 ** 31 - 1;
 
-/** The machine's clock. */
+/** The real clock. */
 export const systemClock: Clock = {
   now: () => performance.now(),
   wallNow: () => Date.now(),
@@ -29,8 +35,9 @@ export const systemClock: Clock = {
 };
 
 /**
- * Milliseconds since 1970 with a fraction, for logs and traces. The fraction comes from the steady clock, which falls
- * behind when the machine sleeps or its time is set: then it is set anew.
+ * Returns a function that gives the milliseconds since 1970 with a fraction, for logs and traces.
+ * The fraction comes from the monotonic clock. The two clocks are resynchronized when they diverge,
+ * as after a suspend or a change of the system time.
  */
 export function preciseWallClock(
   clock: Pick<Clock, "now" | "wallNow"> = systemClock,

@@ -1,9 +1,12 @@
-// Waiting that can be called off, or has a limit.
+// Abortable delays and timeouts on an injected clock.
 
 import { listenForAbort } from "../../base/async/listen-for-abort.ts";
 import type { Clock } from "./clock.ts";
 
-/** Resolves after `delayMs`, or at once when `signal` aborts; the caller looks at the signal. */
+/**
+ * Resolves after `delayMs`, or as soon as `signal` aborts. It never rejects, so the caller must
+ * check the signal.
+ */
 export function delay(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal?.aborted) return resolve();
@@ -12,13 +15,16 @@ export function delay(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
       signal?.removeEventListener("abort", done);
       resolve();
     };
-    // As Node's timers do; a loop of waits then lets time pass on the clocks of tests, too.
+    // Wait at least 1 ms, as Node's timers do, so that a loop of delays also advances a test clock.
     const timer = clock.setTimer(Math.max(delayMs, 1), done);
     if (signal) listenForAbort(signal, done);
   });
 }
 
-/** As `work`, or undefined when that takes longer than `limitMs`: it goes on, and its failure is ignored then. */
+/**
+ * Settles as `work` does, or resolves to undefined after `limitMs`. In that case `work` keeps
+ * running, and its rejection is ignored.
+ */
 export async function waitAtMost<Result>(
   clock: Clock,
   limitMs: number,

@@ -1,26 +1,33 @@
-// Time that also passes while the machine is suspended. The usual clock of a process stands still then, and leases end
-// all the same: who woke up would take them for good for as long again as was left before.
+// A monotonic clock that also counts the time during which the machine was suspended. The normal
+// monotonic clock stops during a suspend, but leases still expire. With that clock, a process that
+// resumed would believe that it still held them.
 
 import { readFileSync } from "node:fs";
 import { type Clock, systemClock } from "./clock.ts";
 
-/** Looking costs some microseconds. */
+/** Minimum interval between reads of the uptime, each of which costs a few microseconds. */
 const pollIntervalMs = 50;
-/** The machine tells hundredths of a second: less than this is no sleep. */
+/** The uptime has a resolution of 10 ms, so a difference below this is treated as noise. */
 const minSuspendMs = 500;
-/** No machine falls asleep and wakes within this, so a busy member reads one clock a request instead of two. */
+/**
+ * No machine suspends and resumes within this time. Skipping the check lets a busy member read one
+ * clock per request instead of two.
+ */
 const skipCheckMs = 0.1;
 
 /**
- * Milliseconds since the machine started, with those during which it was suspended (without them where there is no /proc);
- * the same in all its processes. Throws when no open file is to be had.
+ * Returns the milliseconds since boot, which are the same for all processes. Time spent suspended
+ * is included on Linux only. Throws if no file descriptor is available.
  */
 export function uptimeMs(): number {
   if (process.platform !== "linux") return Number(process.hrtime.bigint() / 1000n) / 1000;
   return Number.parseFloat(readFileSync("/proc/uptime", "latin1")) * 1000;
 }
 
-/** `clock`, and what the machine has slept since the time was first asked for. Where the machine does not tell, `clock` alone. */
+/**
+ * Returns a clock that adds to `clock` the time that the machine has been suspended since the first
+ * call of `now`. On systems that do not report that time, it equals `clock`.
+ */
 export function suspendAwareClock(
   clock: Clock = systemClock,
   machineMs = uptimeMs,
@@ -33,13 +40,14 @@ export function suspendAwareClock(
   let comparedAtMs = Number.NEGATIVE_INFINITY;
   const poll = (): void => {
     try {
-      // In this order, so that a process that is held up between two readings does not take that for sleep.
+      // The uptime is read between two readings of the process's clock, so that a stall between the
+      // reads is not mistaken for a suspend.
       const [beforeMs, totalMs, afterMs] = [awakeMs(), machineMs(), awakeMs()];
       initialOffsetMs ??= totalMs - beforeMs;
       const grownMs = totalMs - afterMs - initialOffsetMs;
       if (grownMs > suspendedMs + minSuspendMs) suspendedMs = grownMs;
     } catch {
-      // The next look tells.
+      // The next poll will try again.
     }
   };
   return {
@@ -48,7 +56,8 @@ export function suspendAwareClock(
       if (now > comparedAtMs && now - comparedAtMs < skipCheckMs) return now + suspendedMs;
       comparedAtMs = now;
       const wallNow = clock.wallNow();
-      // The wall clock goes on during a sleep, so the very first answer after one is right.
+      // The wall clock keeps running during a suspend, so checking it makes even the first reading
+      // after a resume correct.
       if (now - polledAtMs >= pollIntervalMs || wallNow - polledAtWallMs >= pollIntervalMs) {
         polledAtMs = now;
         polledAtWallMs = wallNow;

@@ -1,15 +1,24 @@
-// Long work in slices, so that the member serves between them: whoever works asks for a rest after each piece, and
-// gets one when its slice is used up. A slice is as long as the others took during the last rest: short on a calm
-// member, where it is all that a request waits for, and long enough on a busy one for the work to keep up.
+// Splits a long job into time slices, so that the member can serve requests between them. The job
+// calls `rest` after each step, which yields to the event loop if the slice is used up.
+//
+// The length of a slice follows the time that other work took during the last yield. On an idle
+// member it is short, because it is all that a request has to wait for. On a busy member it is long
+// enough for the job to keep up.
+//
+// Use this class for any job that can await. The applier, MVCC compaction and watch catch-up run
+// their own slices from callbacks, because each has a different, measured share of the event loop
+// to keep.
 
 import type { Steps } from "../../base/async/steps.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Clock } from "./clock.ts";
 
-/** A write meets three: before the loop takes it, before the log has it, and before its reply. */
+/**
+ * Keep this small: a write can wait behind three slices (before proposal, WAL append and reply).
+ */
 const minSliceMs = 0.15;
 const maxSliceMs = 8;
-/** A clock that stands still, as in tests, must not keep everyone else waiting. */
+/** Ends a slice even if the clock does not advance, as in tests. */
 const maxStepsPerSlice = 64;
 
 export class TimeSlicer {
@@ -18,7 +27,10 @@ export class TimeSlicer {
   #endMs: number;
   #steps = 0;
 
-  /** Once `signal` is aborted, `rest` throws its reason. */
+  /**
+   * After `signal` aborts, `rest` throws its reason if that is a StatusError, and a CANCELLED error
+   * otherwise.
+   */
   constructor(clock: Pick<Clock, "now">, signal?: AbortSignal) {
     this.#clock = clock;
     this.#signal = signal;
@@ -49,7 +61,10 @@ export class TimeSlicer {
   }
 }
 
-/** The length of a slice after others have taken `othersMs`: a little less, or two that take turns would drive each other's up. */
+/**
+ * Returns the length of the next slice after other work took `othersMs`. It is a little shorter
+ * than that, or two jobs that alternate would keep lengthening each other's slices.
+ */
 export function sliceMsAfter(othersMs: number, minMs = minSliceMs): number {
   return Math.min(maxSliceMs, Math.max(minMs, 0.75 * othersMs));
 }
