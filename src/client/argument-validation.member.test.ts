@@ -61,7 +61,7 @@ test("rejects keys and values that are neither strings nor bytes, and deletes no
     await expect(client.delete(other)).rejects.toMatchObject(refused);
     await expect(client.delete({ prefix: other })).rejects.toMatchObject(refused);
     await expect(client.getAll({ from: other })).rejects.toMatchObject(refused);
-    expect(() => op.put("a", other)).toThrow("give text, or bytes");
+    expect(() => op.put("a", other)).toThrow("pass a string, or bytes");
   }
   await expect(client.delete({ all: false } as never)).rejects.toMatchObject(refused);
   expect((await client.get("safe"))?.text).toBe("1");
@@ -73,13 +73,13 @@ test("rejects an invalid lease, TTL, lock name or enumerated option", async () =
     await expect(client.put("a", "1", { lease })).rejects.toThrow("Cannot attach a key to");
   }
   for (const other of [null, undefined, {}, "soon", Number.NaN] as never[]) {
-    await expect(client.lease(other)).rejects.toThrow("give a number");
+    await expect(client.lease(other)).rejects.toThrow("the TTL must be a number");
   }
   for (const other of [null, undefined, {}] as never[]) {
     await expect(client.lock(other)).rejects.toMatchObject(refused);
     await expect(client.election(other).leader()).rejects.toMatchObject(refused);
   }
-  expect(() => compare.version("a", ">=" as never, 1)).toThrow("give one of =, !=, >, <");
+  expect(() => compare.version("a", ">=" as never, 1)).toThrow("expected one of =, !=, >, <");
   const sortBy = "age" as never;
   await expect(client.getAll({ all: true }, { sortBy })).rejects.toMatchObject(refused);
   expect(() => client.watch("a", { ignore: "put" as never })).toThrow("puts, deletes");

@@ -19,7 +19,7 @@ export function toBytes(input: Bytes): Uint8Array {
   if (typeof input === "string") return encoder.encode(input);
   const bytes = viewAsBytes(input);
   if (bytes !== undefined) return new Uint8Array(bytes);
-  const text = `Cannot use ${typeName(input)} as a key or a value: give text, or bytes such as a Uint8Array`;
+  const text = `Cannot use ${typeName(input)} as a key or a value: pass a string, or bytes such as a Uint8Array`;
   throw invalidArgument(text);
 }
 

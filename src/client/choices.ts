@@ -11,6 +11,6 @@ export function lookUpChoice<Name extends string, Choice>(
   name: Name,
 ): Choice {
   if (Object.hasOwn(choices, name)) return choices[name];
-  const text = `There is no choice ${JSON.stringify(name)}; give one of ${Object.keys(choices).join(", ")}`;
+  const text = `Unknown value ${JSON.stringify(name)}; expected one of ${Object.keys(choices).join(", ")}`;
   throw invalidArgument(text);
 }

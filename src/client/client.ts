@@ -109,8 +109,8 @@ const clientRules = clientOptionRules<ClientOptions>(
     holdsProcess: Kind.boolean,
   },
   {
-    hosts: hint("give endpoints"),
-    credentials: hint("give tls for certificates, auth for a user"),
+    hosts: hint("use endpoints"),
+    credentials: hint("use tls for certificates, or auth for a user name and password"),
   },
 );
 

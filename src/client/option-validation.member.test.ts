@@ -16,13 +16,13 @@ afterAll(() => portal.close());
 const js = (value: unknown) => value as never;
 
 test.each<[string, () => unknown]>([
-  ["give a lease", () => client.put("kept", "2", js({ ttl: 5 }))],
+  ["pass a lease", () => client.put("kept", "2", js({ ttl: 5 }))],
   ["timeoutMs of put must be", () => client.put("kept", "2", js({ timeoutMs: "1s" }))],
   ["token of put must be", () => client.put("kept", "2", js({ token: false }))],
-  ["in the place of the key", () => client.delete("kept", js({ prefix: true }))],
+  ["instead of the key", () => client.delete("kept", js({ prefix: true }))],
   ['"end" is not', () => client.delete(js({ from: "a", end: "b" }))],
   ["give startRevision", () => client.watch("kept", js({ revision: 1 }))],
-  ["give a number as ttlMs", () => client.lease(js({ ttl: 5 }))],
+  ["ttlMs must be a finite number", () => client.lease(js({ ttl: 5 }))],
   ["is an await missing", () => client.lock("l", js({ lease: Promise.resolve() }))],
   ["a Promise as a step", () => client.txn().do(js(Promise.resolve())).commit()],
   [
@@ -34,10 +34,10 @@ test.each<[string, () => unknown]>([
         .commit(),
   ],
   ['"isLearner" is not', () => client.cluster.memberAdd([], js({ isLearner: true }))],
-  ["no choice", () => client.auth.roleGrantPermission("r", js("WRITE"), "kept")],
-  ["give its id", () => client.leases.revoke(js(Promise.resolve()))],
-  ["give a revision", () => client.kv.compact(js(undefined))],
-  ["give a client", () => new KeptKeys(js({}))],
+  ["Unknown value", () => client.auth.roleGrantPermission("r", js("WRITE"), "kept")],
+  ["pass the lease's id", () => client.leases.revoke(js(Promise.resolve()))],
+  ["the revision must be a whole number", () => client.kv.compact(js(undefined))],
+  ["pass a client", () => new KeptKeys(js({}))],
 ])("rejects invalid options before sending a request: %s", async (text, call) => {
   const { revision } = await client.put("kept", "1");
   await expect(async () => call()).rejects.toMatchObject({

@@ -14,11 +14,11 @@ export function parseEndpoint(text: string): Endpoint {
   const { scheme, rest } = splitScheme(text.trim());
   const secure = scheme.endsWith("s");
   if (scheme === "unix" || scheme === "unixs") {
-    if (rest === "") throw invalid(text, "the socket's path is missing");
+    if (rest === "") throw invalid(text, "the socket path is missing");
     return { kind: "unix", path: rest, secure };
   }
   if (!["", "http", "https"].includes(scheme)) {
-    throw invalid(text, `its scheme "${scheme}" is none of http, https, unix`);
+    throw invalid(text, `the scheme "${scheme}" is not supported; use http, https or unix`);
   }
   const address = parseRemoteAddress(rest.replace(/\/$/, ""), defaultPort);
   if (typeof address === "string") throw invalid(text, address);

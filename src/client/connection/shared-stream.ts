@@ -98,6 +98,6 @@ export class SharedStream<Request, Response> {
       backoff.reset();
       this.#owner.onResponse(response);
     }
-    throw new PortalError(Status.UNAVAILABLE, "The stream was ended by the server");
+    throw new PortalError(Status.UNAVAILABLE, "The server closed the stream");
   }
 }

@@ -32,10 +32,10 @@ export const rangeAdvice: Readonly<Record<string, Advice>> = {
   // A string or byte value is tolerated, because callers may pass one object as both the range and
   // the options.
   prefix: {
-    text: "give { prefix } in the place of the key",
+    text: "pass { prefix } instead of the key",
     isFatal: ({ prefix }) => !Kind.bytes.accepts(prefix),
   },
-  rangeEnd: { text: "give { from, to } in the place of the key", isFatal: () => true },
+  rangeEnd: { text: "pass { from, to } instead of the key", isFatal: () => true },
 };
 
 const selectorKinds = { prefix: Kind.any, from: Kind.any, to: Kind.any, all: Kind.any };
@@ -99,7 +99,7 @@ function rangeOf(selector: KeyRange): WireRange {
       : { key, rangeEnd: prefixEnd(key) };
   }
   if (!("from" in selector)) {
-    const text = `Cannot tell which keys are meant by ${typeName(selector)}: give a key, or { prefix }, { from, to } or { all: true }`;
+    const text = `Cannot use ${typeName(selector)} to select keys: pass a key, { prefix }, { from, to } or { all: true }`;
     throw invalidArgument(text);
   }
   const from = toBytes(selector.from);

@@ -142,7 +142,8 @@ export class Kv {
     revision: number,
     options: CallOptions & { readonly physical?: boolean } = {},
   ): Promise<ResponseHeader> {
-    if (!wholeNumber.accepts(revision)) throw invalidArgument("Cannot compact: give a revision");
+    if (!wholeNumber.accepts(revision))
+      throw invalidArgument("Cannot compact: the revision must be a whole number");
     const request = { revision, physical: options.physical ?? false };
     const response = await this.#caller.unary(
       (rpc) => this.#caller.transport.kv.compact(request, rpc),

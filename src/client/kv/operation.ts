@@ -112,7 +112,9 @@ export function responseBody<Case extends ResponseCase>(
 ): Extract<NonNullable<ResponseOp["response"]>, { $case: Case }>["value"] {
   const body = response.response;
   if (body?.$case !== expected) {
-    throw new TypeError(`Transaction answered ${body?.$case ?? "nothing"} for ${expected}`);
+    throw new TypeError(
+      `The transaction returned ${body?.$case ?? "nothing"} where ${expected} was expected`,
+    );
   }
   return body.value as never;
 }

@@ -23,7 +23,7 @@ export interface PutOptions extends CallOptions {
   readonly ignoreLease?: boolean;
 }
 
-const leaseAdvice = insteadOf("lease", "give a lease, which client.lease({ ttlMs }) makes");
+const leaseAdvice = insteadOf("lease", "pass a lease from client.lease({ ttlMs })");
 
 export const putRules = clientOptionRules<PutOptions>(
   "put",
@@ -59,6 +59,6 @@ function leaseId(lease: PutOptions["lease"] = 0n): bigint {
   if ([false, 0, "0"].includes(lease as never)) return 0n;
   const id = typeof lease === "bigint" ? lease : lease?.id;
   if (typeof id === "bigint") return id;
-  const text = `Cannot attach a key to ${typeName(lease)}: give a lease, or its id as a bigint`;
+  const text = `Cannot attach a key to ${typeName(lease)}: pass a lease, or its id as a bigint`;
   throw invalidArgument(text);
 }

@@ -141,6 +141,6 @@ function checkPart(part: Comparison | Operation<unknown>, wanted: "condition" | 
   if (kind === wanted) return;
   const maker = wanted === "step" ? "op.put, op.get or op.delete" : "compare";
   throw invalidArgument(
-    `Cannot use ${kind ? `a ${kind}` : typeName(part)} as a ${wanted} of a transaction: make each with ${maker}`,
+    `Cannot use ${kind ? `a ${kind}` : typeName(part)} as a ${wanted} of a transaction: create it with ${maker}`,
   );
 }

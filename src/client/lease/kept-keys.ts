@@ -102,7 +102,7 @@ export class KeptKeys implements AsyncDisposable {
    */
   put(key: string, value: Bytes): Promise<void> {
     if (this.#isClosed) {
-      return markHandled(Promise.reject(new ClosedError("The owner of the keys")));
+      return markHandled(Promise.reject(new ClosedError("KeptKeys")));
     }
     try {
       // Validate the key and value now, because an invalid one would fail the transaction that also
@@ -157,7 +157,7 @@ export class KeptKeys implements AsyncDisposable {
     } catch (error) {
       const delayMs = this.#backoff.nextDelayMs();
       if (!this.#isClosed)
-        this.#log.warn("cannot write the keys, trying again", { error, delayMs });
+        this.#log.warn("cannot write the keys; retrying", { error, delayMs });
       // With no lease renewal active, the retry timer must keep the process alive, unless the
       // client is closed.
       this.#schedule(delayMs, () => this.#write(), { unref: hasReason(error, "closed") });
@@ -211,7 +211,7 @@ export class KeptKeys implements AsyncDisposable {
     this.#lease = lease;
     lease.onLost((error) => {
       if (this.#lease !== lease) return;
-      this.#log.warn("the lease was lost, writing the keys again", { error });
+      this.#log.warn("the lease was lost; writing the keys again", { error });
       this.#discardLease(lease);
       // `#write` logs its own failures and schedules the retry.
       void this.#write().catch(() => undefined);
@@ -248,7 +248,7 @@ export class KeptKeys implements AsyncDisposable {
             .commit({ repeatable: true });
         }
       })
-      .catch((error: unknown) => this.#log.warn("cannot look after the keys", { error }));
+      .catch((error: unknown) => this.#log.warn("cannot check that the keys still exist", { error }));
     await this.#write();
   }
 
@@ -267,7 +267,7 @@ export class KeptKeys implements AsyncDisposable {
 
 function checkedKey(key: string): string {
   if (typeof key === "string" && key !== "") return key;
-  const what = key === "" ? "an empty text" : typeName(key);
+  const what = key === "" ? "an empty string" : typeName(key);
   throw invalidArgument(`Cannot keep a key: it is ${what}`);
 }
 
@@ -280,5 +280,5 @@ function argumentsOf(
     return [client, { ...first, clock, log }];
   }
   if (first && "txn" in first) return [first, second];
-  throw invalidArgument(`Cannot keep keys with ${typeName(first)}: give a client first`);
+  throw invalidArgument(`Cannot keep keys with ${typeName(first)}: pass a client as the first argument`);
 }

@@ -71,7 +71,7 @@ export class Leases {
       return this.#grant(wholeSeconds(first), second);
     const options = grantRules.read(first);
     if (!Number.isFinite(options.ttlMs))
-      throw invalidArgument("Cannot grant a lease without an end: give a number as ttlMs");
+      throw invalidArgument("Cannot grant a lease: ttlMs must be a finite number");
     return this.#grant(leaseSecondsOf(options, 0), options);
   }
 
@@ -121,7 +121,7 @@ export class Leases {
         const stream = this.#caller.transport.lease.leaseKeepAlive(rpc);
         stream.write({ ID }).catch(() => {}); // The loop below sees the same error.
         for await (const answer of stream) return answer;
-        throw new PortalError(Status.UNAVAILABLE, "Keep-alive stream ended without an answer");
+        throw new PortalError(Status.UNAVAILABLE, "The keep-alive stream ended without a response");
       },
       "read", // A renewal is idempotent, so it is safe to retry.
       options,
@@ -231,12 +231,14 @@ export class Leases {
 function wholeSeconds(ttlSeconds: number): number {
   const seconds = Math.ceil(Number(String(ttlSeconds)));
   if (Number.isSafeInteger(seconds)) return seconds;
-  const text = `Cannot grant a lease for ${ttlSeconds} seconds: give a number`;
+  const text = `Cannot grant a lease for ${ttlSeconds} seconds: the TTL must be a number`;
   throw invalidArgument(text);
 }
 
 /** Validates a lease ID. A request without one would silently refer to lease 0. */
 function checkedId(id: bigint): bigint {
   if (["bigint", "number", "string"].includes(typeof id)) return id;
-  throw invalidArgument(`Cannot tell which lease is meant by ${typeName(id)}: give its id`);
+  throw invalidArgument(
+    `Cannot use ${typeName(id)} as a lease id: pass the lease's id as a bigint`,
+  );
 }

@@ -42,7 +42,7 @@ export function endpointPrefix(service: string): string {
  */
 export function encodeEndpoint({ address, metadata = null }: ServiceEndpoint): string {
   if (!isHostPort(address) || isWildcardHost(hostOf(address))) {
-    const text = `Cannot register ${JSON.stringify(address)}: give host:port, as clients reach it`;
+    const text = `Cannot register ${JSON.stringify(address)}: pass the host:port at which clients reach the server`;
     throw invalidArgument(text);
   }
   return JSON.stringify({ Op: 0, Addr: address, Metadata: metadata });

@@ -71,7 +71,9 @@ describe("endpoint records", () => {
 
   test("cannot be written with an unreachable address", () => {
     for (const address of ["0.0.0.0:80", "[::]:80", ":80", "host"]) {
-      expect(() => encodeEndpoint({ address }), address).toThrow("as clients reach it");
+      expect(() => encodeEndpoint({ address }), address).toThrow(
+        "at which clients reach the server",
+      );
     }
   });
 });

@@ -169,7 +169,7 @@ export class Queues {
       if (!contender.isFirst && !waits) return release().then(() => undefined);
       const key = `${name}/${lease.id.toString(16)}`;
       const header = await this.named(name, { signal }).untilFirst(contender);
-      if (header === undefined) throw new LeaseLostError(lease.id, `its key ${key} is gone`);
+      if (header === undefined) throw new LeaseLostError(lease.id, `its key ${key} was deleted`);
       const setValue = (newValue: Uint8Array, options: CallOptions) =>
         proclaim(this.#store(options), contender, newValue);
       return { key, revision: contender.revision, header, lease, release, setValue };
@@ -186,7 +186,7 @@ export class Queues {
   #fullName(name: string): Uint8Array {
     if (!["string", "number", "bigint"].includes(typeof name)) {
       throw invalidArgument(
-        `Cannot use ${typeName(name)} as the name of a lock or an election: give text`,
+        `Cannot use ${typeName(name)} as the name of a lock or an election: pass a string`,
       );
     }
     return this.keyspace.key(toBytes(`${name}`));

@@ -93,7 +93,13 @@ export function fakeTransport(
     new Proxy(methods ?? {}, {
       get: (target, name) =>
         Reflect.get(target, name) ??
-        (() => Promise.reject(new StatusError(Status.UNIMPLEMENTED, `No ${String(name)} here`))),
+        (() =>
+          Promise.reject(
+            new StatusError(
+              Status.UNIMPLEMENTED,
+              `The fake transport has no handler for ${String(name)}`,
+            ),
+          )),
     }) as never;
   return {
     kv: service(services.kv),

@@ -70,7 +70,7 @@ export class LiveView implements AsyncDisposable {
     const options = rules.read(rawOptions);
     if (typeof dependencies?.store?.read !== "function") {
       throw invalidArgument(
-        "Cannot make a LiveView: give { store: new ClientKeySource(client) } after its options",
+        "Cannot create a LiveView: pass { store: new ClientKeySource(client) } as the second argument",
       );
     }
     this.#options = options;
@@ -100,7 +100,7 @@ export class LiveView implements AsyncDisposable {
    */
   under(prefix: string): ReadonlyMap<string, Entry> {
     const entries = this.#byPrefix.get(prefix);
-    if (!entries) throw new TypeError(`The view is of other prefixes than ${prefix}`);
+    if (!entries) throw new TypeError(`${prefix} is not one of the view's prefixes`);
     return entries;
   }
 
@@ -152,7 +152,7 @@ export class LiveView implements AsyncDisposable {
       } catch (error) {
         if (signal.aborted) return;
         if (!isCompacted(error)) {
-          this.#log.warn("cannot follow the store, reading again", { error });
+          this.#log.warn("cannot keep the view up to date; reading all keys again", { error });
           this.#failure = error;
         }
       }
@@ -191,8 +191,10 @@ export class LiveView implements AsyncDisposable {
     const bytes = this.#bytes + this.#growth(changes);
     const { bytesMax = 256 * 1024 * 1024, prefixes } = this.#options;
     if (bytes > bytesMax) {
-      const what = `${prefixes.join(", ")}: ${bytes} bytes, at most ${bytesMax} are kept`;
-      throw new RangeError(`There is too much under ${what}. Delete what is not needed any more`);
+      const what = `${prefixes.join(", ")}: ${bytes} bytes, and the limit is ${bytesMax}`;
+      throw new RangeError(
+        `There is too much data under ${what}. Delete keys that are no longer needed`,
+      );
     }
     this.#bytes = bytes;
     for (const { type, entry } of changes) {
@@ -209,7 +211,7 @@ export class LiveView implements AsyncDisposable {
     try {
       await this.#options.onChange?.(changes);
     } catch (error) {
-      this.#log.error("who follows the view failed", { error });
+      this.#log.error("the view's onChange callback failed", { error });
     }
   }
 

@@ -63,7 +63,7 @@ const watchRules = clientOptionRules<WatchOptions>(
   {
     ...rangeAdvice,
     revision: insteadOf("startRevision"),
-    timeoutMs: hint("give signal: AbortSignal.timeout(ms)"),
+    timeoutMs: hint("use signal: AbortSignal.timeout(ms)"),
   },
 );
 
