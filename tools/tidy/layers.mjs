@@ -11,7 +11,7 @@ export const layers = {
   "store/mvcc": [],
   "store/lease": [],
   "store/auth": [],
-  "client/recipes": [],
+  "client/key-queue": [],
   "store/wal": ["io"],
   "store/storage": ["io"],
   rpc: ["io"],
@@ -29,7 +29,7 @@ export const layers = {
     "store/peer",
     "io",
   ],
-  "store/api": ["store/member", "store/lease", "client/recipes", "rpc", "io"],
+  "store/api": ["store/member", "store/lease", "client/key-queue", "rpc", "io"],
   "store/server": [
     "store/api",
     "store/config",
@@ -40,7 +40,7 @@ export const layers = {
     "rpc",
     "io",
   ],
-  client: ["client/recipes", "rpc", "io"],
+  client: ["client/key-queue", "rpc", "io"],
   micro: ["client", "rpc/frames", "rpc", "io"],
   groupcache: ["client", "rpc", "io"],
   // rpc: for gRPC health checks of workers.

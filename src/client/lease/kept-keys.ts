@@ -156,8 +156,7 @@ export class KeptKeys implements AsyncDisposable {
       this.#schedule(this.#checkMs, () => this.#check(), { unref: true });
     } catch (error) {
       const delayMs = this.#backoff.nextDelayMs();
-      if (!this.#isClosed)
-        this.#log.warn("cannot write the keys; retrying", { error, delayMs });
+      if (!this.#isClosed) this.#log.warn("cannot write the keys; retrying", { error, delayMs });
       // With no lease renewal active, the retry timer must keep the process alive, unless the
       // client is closed.
       this.#schedule(delayMs, () => this.#write(), { unref: hasReason(error, "closed") });
@@ -248,7 +247,9 @@ export class KeptKeys implements AsyncDisposable {
             .commit({ repeatable: true });
         }
       })
-      .catch((error: unknown) => this.#log.warn("cannot check that the keys still exist", { error }));
+      .catch((error: unknown) =>
+        this.#log.warn("cannot check that the keys still exist", { error }),
+      );
     await this.#write();
   }
 
@@ -280,5 +281,7 @@ function argumentsOf(
     return [client, { ...first, clock, log }];
   }
   if (first && "txn" in first) return [first, second];
-  throw invalidArgument(`Cannot keep keys with ${typeName(first)}: pass a client as the first argument`);
+  throw invalidArgument(
+    `Cannot keep keys with ${typeName(first)}: pass a client as the first argument`,
+  );
 }
