@@ -119,7 +119,7 @@ async function markAsHavingData(
   if (dataDir === undefined) return;
   await ensurePlaceholder(disk, join(dataDir, "member")).catch((error: unknown) => {
     const text =
-      "cannot create member/snap/db; scripts that test for it will take this member for empty, and etcd is not kept out of the directory";
+      "cannot create member/snap/db; scripts that test for it will treat this member as empty, and etcd is not kept out of the directory";
     logger?.named("node/open-member").warn(text, { error });
   });
 }
