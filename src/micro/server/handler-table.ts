@@ -263,6 +263,6 @@ export class HandlerTable {
   #tell(service: string, endpoint: string, error: unknown, told?: string): void {
     const stack = error instanceof Error ? error.stack : undefined;
     if (this.#log) this.#log.error("a handler failed", { service, endpoint, error, stack });
-    else this.#unlogged.tell(error, { path: `/${service}/${endpoint}` }, told);
+    else this.#unlogged.report(error, { path: `/${service}/${endpoint}` }, told);
   }
 }

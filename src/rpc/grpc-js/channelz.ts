@@ -21,7 +21,7 @@ export function getChannelzHandlers(): UntypedServiceImplementation {
   const handlerOf =
     (key: string): handleUnaryCall<unknown, unknown> =>
     ({ request }, callback) => {
-      service.tellOnlyOf(listed.servers, listed.channels);
+      service.setTracked(listed.servers, listed.channels);
       try {
         callback(null, answers[key](request));
       } catch (error) {

@@ -40,7 +40,7 @@ export function compressedFrame(
  * Returns the decompressed message, or the reason why decompression failed. The output never
  * exceeds `limitBytes`.
  */
-export function expandMessage(
+export function decompressMessage(
   encoding: Encoding,
   source: Buffer,
   start: number,

@@ -13,7 +13,7 @@ import { ask, MemoryServices, settle } from "./testing/memory-services.ts";
  * Starts a node:http2 server. `onRequest` receives the request's number on its connection, and
  * returns false to leave it unanswered.
  */
-function foreignServer(
+function nodeHttp2Server(
   onRequest: (session: http2.ServerHttp2Session, count: number) => unknown,
   settings: http2.Settings = {},
 ) {
@@ -36,7 +36,7 @@ function foreignServer(
 }
 
 const renewing = (settings?: http2.Settings) =>
-  foreignServer((session, count) => count !== 3 || session.close(), settings);
+  nodeHttp2Server((session, count) => count !== 3 || session.close(), settings);
 
 it.each(["pick_first", "round_robin"])(
   "fails no calls when the server rotates its connections: %s",
@@ -50,58 +50,58 @@ it.each(["pick_first", "round_robin"])(
   },
 );
 
-function memoryWorld() {
-  const world = new MemoryServices();
-  onTestFinished(() => world.close());
-  return world;
+function memoryServices() {
+  const services = new MemoryServices();
+  onTestFinished(() => services.close());
+  return services;
 }
 
 it("reconnects immediately each time a server restarts", async () => {
-  const world = memoryWorld();
-  world.serve("a:1");
-  const channel = world.open(["a:1"]);
+  const services = memoryServices();
+  services.serve("a:1");
+  const channel = services.open(["a:1"]);
   for (let i = 0; i < 20; i++) {
     expect(await ask(channel)).toBe("a:1");
-    world.cut("a:1");
+    services.cut("a:1");
     await settle();
   }
 });
 
 it("limits reconnects to one per second if the server drops every connection, and queues calls meanwhile", async () => {
-  const world = memoryWorld();
-  world.serve("a:1");
-  const channel = world.open(["a:1"], { balancer: "round_robin" });
+  const services = memoryServices();
+  services.serve("a:1");
+  const channel = services.open(["a:1"], { balancer: "round_robin" });
   channel.connect();
   for (let i = 0; i < 20; i++) {
     await settle();
-    world.cut("a:1");
+    services.cut("a:1");
   }
-  expect(world.connects).toHaveLength(8);
+  expect(services.connects).toHaveLength(8);
   const asked = ask(channel);
-  world.clock.advance(1_000);
+  services.clock.advance(1_000);
   expect(await asked).toBe("a:1");
 });
 
 it("retries an endpoint whose backoff ended while another attempt was hanging", async () => {
-  const world = memoryWorld();
+  const services = memoryServices();
   let giveUp = (_error: Error) => {};
   const hanging = new Promise<never>((_, reject) => {
     giveUp = reject;
   });
   const connect: MemoryServices["connect"] = (to) =>
-    to.host === "b" ? hanging : world.connect(to);
-  const channel = world.open(["a:1", "b:1"], {}, { network: { listen: never, connect } });
+    to.host === "b" ? hanging : services.connect(to);
+  const channel = services.open(["a:1", "b:1"], {}, { network: { listen: never, connect } });
   const asked = ask(channel, { waitForReady: true });
   await settle();
-  world.clock.advance(5_000);
-  world.serve("a:1");
+  services.clock.advance(5_000);
+  services.serve("a:1");
   giveUp(new Error("unreachable"));
   expect(await asked).toBe("a:1");
 });
 
 it("fails calls with the reason of an error GOAWAY, even if the server keeps the connection open", async () => {
   const { client } = openText(
-    await foreignServer((session, count) => {
+    await nodeHttp2Server((session, count) => {
       if (count === 2) session.goaway(2, 0, Buffer.from("out of order"));
       return count !== 2;
     }),
@@ -116,7 +116,7 @@ it("fails only the call whose metadata exceeds the server's limit, whether adver
   const metadata = new Metadata({ token: "a".repeat(200_000) });
   const failure = { code: Status.RESOURCE_EXHAUSTED, message: expect.stringContaining("metadata") };
   const own = openText((await serveText()).address);
-  for (const { client } of [own, openText(await foreignServer(() => true))]) {
+  for (const { client } of [own, openText(await nodeHttp2Server(() => true))]) {
     await expect(client.one("", { metadata })).rejects.toMatchObject(failure);
     expect(await client.one("")).toBe("");
   }
@@ -124,18 +124,18 @@ it("fails only the call whose metadata exceeds the server's limit, whether adver
 });
 
 it("keeps the connection usable while streams go unread at either end", async () => {
-  const piece = "x".repeat(100_000);
+  const chunk = "x".repeat(100_000);
   const { server, address } = await serveText({
     up: never,
     async *down() {
-      for (;;) yield piece;
+      for (;;) yield chunk;
     },
   });
   const { client } = openText(address);
   for (let i = 0; i < 12; i++) {
     client.down("");
     const up = client.up();
-    for (let n = 0; n < 10; n++) await up.write(piece);
+    for (let n = 0; n < 10; n++) await up.write(chunk);
   }
   const sent = () => server.statistics().connections[0]?.messagesSent;
   await expect.poll(sent).toBeGreaterThanOrEqual(120);

@@ -29,7 +29,7 @@ export interface ConnectionStatistics {
 }
 
 /** The details that a server or subchannel records for each connection. */
-export interface ConnectionMark {
+export interface ConnectionRecord {
   readonly id: number;
   readonly openedMs: number;
   readonly keepalive: Keepalive | undefined;
@@ -37,7 +37,7 @@ export interface ConnectionMark {
 
 export function connectionStatistics(
   session: Http2Session,
-  { id, openedMs, keepalive }: ConnectionMark,
+  { id, openedMs, keepalive }: ConnectionRecord,
   clock: Clock,
 ): ConnectionStatistics {
   const { streamsStarted, streamsSucceeded, activeStreams } = session;

@@ -18,7 +18,7 @@ const seed = Number(process.env.FUZZ_SEED ?? 20_261_121);
 const callsPerTest = 400;
 
 /** The mulberry32 generator, which is small and gives the same sequence on every platform. */
-class Chance {
+class Random {
   #state: number;
 
   constructor(state: number) {
@@ -52,7 +52,7 @@ class Chance {
 const goodRequest = Buffer.from("0a06706f7274616c", "hex");
 
 /** Returns a message body that is either slightly malformed or random. */
-function body(chance: Chance): Buffer {
+function body(random: Random): Buffer {
   const frame = (flag: number, payload: Buffer, length = payload.length) => {
     const head = Buffer.alloc(5);
     head[0] = flag;
@@ -60,39 +60,39 @@ function body(chance: Chance): Buffer {
     return Buffer.concat([head, payload]);
   };
   const broken = Buffer.from(goodRequest);
-  broken[chance.below(broken.length)] = chance.below(256);
-  switch (chance.below(9)) {
+  broken[random.below(broken.length)] = random.below(256);
+  switch (random.below(9)) {
     case 0:
-      return chance.bytes(300);
+      return random.bytes(300);
     case 1:
-      return frame(0, goodRequest, chance.pick([0, 3, 9, 100, 0x7fffffff, 0xffffffff]));
+      return frame(0, goodRequest, random.pick([0, 3, 9, 100, 0x7fffffff, 0xffffffff]));
     case 2:
-      return frame(chance.below(256), goodRequest);
+      return frame(random.below(256), goodRequest);
     case 3:
       return frame(0, broken);
     case 4:
       return frame(1, gzipSync(broken));
     case 5:
-      return frame(1, chance.bytes(60));
+      return frame(1, random.bytes(60));
     case 6:
       return frame(1, gzipSync(Buffer.alloc(300_000)));
     case 7:
-      return Buffer.concat([frame(0, goodRequest), frame(0, chance.bytes(20))]);
+      return Buffer.concat([frame(0, goodRequest), frame(0, random.bytes(20))]);
     default:
-      return frame(0, chance.bytes(30_000));
+      return frame(0, random.bytes(30_000));
   }
 }
 
-function extraHeaders(chance: Chance): string[] {
+function extraHeaders(random: Random): string[] {
   const headers: string[] = [];
   const add = (name: string, values: readonly string[]) => {
-    if (chance.below(3) === 0) headers.push(name, chance.pick(values));
+    if (random.below(3) === 0) headers.push(name, random.pick(values));
   };
-  add("grpc-timeout", ["1m", "50m", "0n", "99999999H", "", "x", "-1S", chance.text()]);
-  add("grpc-encoding", ["gzip", "identity", "br", "", chance.text()]);
-  add("grpc-accept-encoding", ["gzip", "gzip,identity", ",", chance.text()]);
-  add("x-data-bin", ["AQ", "AQ==,Ag", "!!!", "====", chance.text()]);
-  add("grpc-message", ["%", "%zz", chance.text()]);
+  add("grpc-timeout", ["1m", "50m", "0n", "99999999H", "", "x", "-1S", random.text()]);
+  add("grpc-encoding", ["gzip", "identity", "br", "", random.text()]);
+  add("grpc-accept-encoding", ["gzip", "gzip,identity", ",", random.text()]);
+  add("x-data-bin", ["AQ", "AQ==,Ag", "!!!", "====", random.text()]);
+  add("grpc-message", ["%", "%zz", random.text()]);
   return headers;
 }
 
@@ -140,7 +140,7 @@ describe("a server that receives malformed requests", () => {
   });
 
   /** Sends one random request, and resolves when either side has ended the stream. */
-  function call(chance: Chance): Promise<void> {
+  function call(random: Random): Promise<void> {
     return new Promise((resolve) => {
       const receiver: StreamReceiver = {
         onHeaders: (_headers, endStream) => endStream && resolve(),
@@ -152,26 +152,26 @@ describe("a server that receives malformed requests", () => {
         onReset: () => resolve(),
         onWritable() {},
       };
-      const path = chance.pick([
+      const path = random.pick([
         "/grpc.health.v1.Health/Check",
         "/grpc.health.v1.Health/List",
         "/f.F/Raw",
         "/f.F/Stream",
         "/f.F/Stream",
-        `/${chance.text()}`,
+        `/${random.text()}`,
       ]);
       const headers = [":method", "POST", ":scheme", "http", ":path", path, ":authority", "fuzz"];
-      headers.push("content-type", chance.pick(["application/grpc", "application/grpc+proto"]));
-      headers.push("te", "trailers", ...extraHeaders(chance));
+      headers.push("content-type", random.pick(["application/grpc", "application/grpc+proto"]));
+      headers.push("te", "trailers", ...extraHeaders(random));
       const stream = session.request(headers, false, receiver);
-      const bytes = body(chance);
+      const bytes = body(random);
       for (let from = 0; from < bytes.length; ) {
-        const to = Math.min(bytes.length, from + 1 + chance.below(9_000));
+        const to = Math.min(bytes.length, from + 1 + random.below(9_000));
         stream.sendData(bytes, from, to, false);
         from = to;
       }
-      if (chance.below(10) === 0) {
-        stream.reset(chance.below(14));
+      if (random.below(10) === 0) {
+        stream.reset(random.below(14));
         resolve();
       } else {
         stream.sendData(bytes, 0, 0, true);
@@ -180,9 +180,9 @@ describe("a server that receives malformed requests", () => {
   }
 
   it(`ends every call (seed ${seed})`, async () => {
-    const chance = new Chance(seed);
+    const random = new Random(seed);
     for (let i = 0; i < callsPerTest; i++) {
-      await call(chance);
+      await call(random);
       expect(session.closed, `the connection ended at call ${i}`).toBe(false);
     }
     expect([unexpected, uncaught]).toEqual([[], []]);
@@ -200,24 +200,24 @@ describe("a server that receives malformed requests", () => {
 
 describe("a client that receives malformed responses", () => {
   it(`settles every call (seed ${seed})`, async () => {
-    const chance = new Chance(seed);
+    const random = new Random(seed);
     const listener = await listen({
       port: 0,
       onGrpcStream(stream) {
-        const status = chance.pick(["200", "200", "200", "204", "404", "503"]);
-        const type = chance.pick(["application/grpc", "application/grpc", "text/html"]);
-        const headers = [":status", status, "content-type", type, ...extraHeaders(chance)];
-        const trailers = ["grpc-status", chance.pick(["0", "5", "99", "x", ""])];
-        if (chance.below(8) === 0) {
+        const status = random.pick(["200", "200", "200", "204", "404", "503"]);
+        const type = random.pick(["application/grpc", "application/grpc", "text/html"]);
+        const headers = [":status", status, "content-type", type, ...extraHeaders(random)];
+        const trailers = ["grpc-status", random.pick(["0", "5", "99", "x", ""])];
+        if (random.below(8) === 0) {
           stream.sendHeaders([...headers, ...trailers], true);
         } else {
           stream.sendHeaders(headers, false);
-          const bytes = body(chance);
+          const bytes = body(random);
           stream.sendData(bytes, 0, bytes.length, false);
-          const end = chance.below(4);
+          const end = random.below(4);
           if (end === 0) stream.sendData(bytes, 0, 0, true);
-          else if (end === 1) stream.reset(chance.below(14));
-          else stream.sendTrailers([...(end === 2 ? trailers : []), ...extraHeaders(chance)]);
+          else if (end === 1) stream.reset(random.below(14));
+          else stream.sendTrailers([...(end === 2 ? trailers : []), ...extraHeaders(random)]);
         }
         return { onData() {}, onTrailers() {}, onReset() {}, onWritable() {} };
       },

@@ -29,7 +29,7 @@ const defaults: KeepaliveOptions = {
   permitWithoutStream: false,
 };
 
-export function completeKeepalive(options: Partial<KeepaliveOptions>): KeepaliveOptions {
+export function withKeepaliveDefaults(options: Partial<KeepaliveOptions>): KeepaliveOptions {
   return { ...defaults, ...withoutNullish(options) };
 }
 
@@ -71,7 +71,7 @@ export class Keepalive {
 
   #ping(): void {
     this.pingsSent++;
-    this.#awaitAnswer(this.#clock.now(), this.#options.timeoutMs);
+    this.#awaitAck(this.#clock.now(), this.#options.timeoutMs);
     this.#session.ping().then(
       () => {
         this.#timer?.cancel();
@@ -85,13 +85,13 @@ export class Keepalive {
    * Waits for the PING's acknowledgement. It may be queued behind a large message, so any incoming
    * data restarts the timeout.
    */
-  #awaitAnswer(sentMs: number, delayMs: number): void {
+  #awaitAck(sentMs: number, delayMs: number): void {
     const session = this.#session;
     const { timeoutMs } = this.#options;
     const check = () => {
       if (this.#stopped) return;
       const silentMs = this.#clock.now() - Math.max(sentMs, session.lastReceivedMs);
-      if (silentMs < timeoutMs) this.#awaitAnswer(sentMs, timeoutMs - silentMs);
+      if (silentMs < timeoutMs) this.#awaitAck(sentMs, timeoutMs - silentMs);
       else session.destroy(new Error("keepalive ping failed to receive ACK within timeout"));
     };
     this.#timer = this.#clock.setTimer(delayMs, check, { unref: true });

@@ -25,7 +25,7 @@ interface QueuedChunk {
 }
 
 /** Maximum initial size of an assembly buffer. */
-const assemblyBytesAtOnce = 16_384;
+const maxInitialAssemblyBytes = 16_384;
 
 /**
  * Call `push` with each chunk, and then call `next` until it returns false. After it returns true,
@@ -173,7 +173,7 @@ export class MessageReader {
     }
     this.#assemblyLength = length;
     this.#assembledBytes = 0;
-    this.#growAssembly(Math.min(length, assemblyBytesAtOnce));
+    this.#growAssembly(Math.min(length, maxInitialAssemblyBytes));
     return false;
   }
 

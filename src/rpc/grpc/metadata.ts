@@ -19,8 +19,8 @@ export type MetadataLike =
   | MetadataInit
   | Iterable<readonly [name: string, value: MetadataValue | readonly MetadataValue[]]>;
 
-const nameForm = /^[0-9a-z_.-]+$/;
-const valueForm = /^[\x20-\x7e]*$/;
+const namePattern = /^[0-9a-z_.-]+$/;
+const valuePattern = /^[\x20-\x7e]*$/;
 
 /**
  * Headers that belong to the transport. They are hidden from received metadata and cannot be set.
@@ -59,8 +59,8 @@ export class Metadata {
    * Returns the argument if it is already a Metadata, and converts it otherwise. Throws like the
    * constructor.
    */
-  static from(given: MetadataLike): Metadata {
-    return given instanceof Metadata ? given : new Metadata(given);
+  static from(init: MetadataLike): Metadata {
+    return init instanceof Metadata ? init : new Metadata(init);
   }
 
   /**
@@ -168,41 +168,47 @@ export class Metadata {
 function entriesOf(init: MetadataLike): Iterable<readonly [string, unknown]> {
   // Plain JavaScript callers can pass a value of any type.
   if (typeof init !== "object" || init === null || init instanceof Promise) {
-    throw refused(`metadata cannot be ${nameOf(init)}: pass a plain object or a Metadata`);
+    throw invalidMetadata(
+      `metadata cannot be ${describeType(init)}: pass a plain object or a Metadata`,
+    );
   }
   if (!(Symbol.iterator in init)) return Object.entries(init);
   const pairs = [...(init as Iterable<readonly [string, unknown]>)];
   const isPair = (pair: unknown) =>
     Array.isArray(pair) && pair.length === 2 && typeof pair[0] === "string";
   if (pairs.every(isPair)) return pairs;
-  throw refused("a metadata list must contain only [name, value] pairs");
+  throw invalidMetadata("a metadata list must contain only [name, value] pairs");
 }
 
 function checkEntry(name: string, value: MetadataValue): void {
-  if (!nameForm.test(name)) {
+  if (!namePattern.test(name)) {
     const form = 'names may contain only letters, digits, "_", "." and "-"';
-    throw refused(`metadata name ${JSON.stringify(name)} is not allowed: ${form}`);
+    throw invalidMetadata(`metadata name ${JSON.stringify(name)} is not allowed: ${form}`);
   }
   if (transportNames.has(name)) {
-    throw refused(`metadata name ${JSON.stringify(name)} is not allowed: it is reserved by gRPC`);
+    throw invalidMetadata(
+      `metadata name ${JSON.stringify(name)} is not allowed: it is reserved by gRPC`,
+    );
   }
   const isBinary = name.endsWith("-bin");
   if (isBinary ? !ArrayBuffer.isView(value) : typeof value !== "string") {
     const form = isBinary ? "bytes (a Uint8Array)" : "a string";
     const text = `metadata ${JSON.stringify(name)} takes ${form} or an array of them`;
-    throw refused(`${text}, not ${nameOf(value)}`);
+    throw invalidMetadata(`${text}, not ${describeType(value)}`);
   }
-  if (typeof value === "string" && !valueForm.test(value)) {
-    throw refused(`header key "${name}" contains value with non-printable ASCII characters`);
+  if (typeof value === "string" && !valuePattern.test(value)) {
+    throw invalidMetadata(
+      `header key "${name}" contains value with non-printable ASCII characters`,
+    );
   }
 }
 
-function refused(text: string): StatusError {
+function invalidMetadata(text: string): StatusError {
   return new StatusError(Status.INTERNAL, text);
 }
 
 /** Describes a value's type for an error message. */
-function nameOf(value: unknown): string {
+function describeType(value: unknown): string {
   if (value === null || value === undefined) return String(value);
   return typeof value === "object"
     ? `a ${value.constructor?.name ?? "Object"}`

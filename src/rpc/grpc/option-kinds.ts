@@ -56,10 +56,10 @@ export function checkArgument(name: string, kind: OptionKind, value: unknown): v
  * Converts a grace period argument to milliseconds, accepting numeric strings. A signal name, which
  * `process.on("SIGTERM", close)` passes, counts as zero.
  */
-export function graceMsOf(given: unknown): number {
-  if (!given || String(given).startsWith("SIG")) return 0;
-  const graceMs = Number(given);
-  if (Number.isNaN(graceMs)) checkArgument("graceMs", Kind.timeout, given);
+export function graceMsOf(value: unknown): number {
+  if (!value || String(value).startsWith("SIG")) return 0;
+  const graceMs = Number(value);
+  if (Number.isNaN(graceMs)) checkArgument("graceMs", Kind.timeout, value);
   return graceMs;
 }
 

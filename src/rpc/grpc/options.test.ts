@@ -15,11 +15,11 @@ import type { ClientInterceptor } from "./types.ts";
 it("rejects invalid options and arguments, naming the problem", async () => {
   const { address, server } = await serveText();
   const { channel, client } = openText(address);
-  const call = (given: never) => client.one("", given);
-  const makeChannel = (given: never) => new Channel(address, given);
-  const makeServer = (given: never) => new GrpcServer(given);
-  const listen = (given: never) => server.listen(given);
-  const refusals: [(given: never) => unknown, unknown, string][] = [
+  const call = (input: never) => client.one("", input);
+  const makeChannel = (input: never) => new Channel(address, input);
+  const makeServer = (input: never) => new GrpcServer(input);
+  const listen = (input: never) => server.listen(input);
+  const cases: [(input: never) => unknown, unknown, string][] = [
     [call, { timeout: 5 }, "did you mean timeoutMs"],
     [call, { timeoutMs: "1000" }, "option timeoutMs"],
     [call, { timeoutMs: Date.now() + 500 }, "use deadline"],
@@ -28,31 +28,31 @@ it("rejects invalid options and arguments, naming the problem", async () => {
     [call, { signal: new AbortController() }, "option signal"],
     [call, { encoding: "br" }, "option encoding"],
     [call, () => {}, "options of a call"],
-    [(given) => client.up(given), ["a", "b"], "options of a call"],
-    [(given) => channel.waitForReady(given), { timeout: 5 }, '"timeout"'],
-    [(given) => channel.watchState(given), 2, "state to watch"],
-    [(given) => channel.close(given), { graceMs: 5 }, "graceMs"],
+    [(input) => client.up(input), ["a", "b"], "options of a call"],
+    [(input) => channel.waitForReady(input), { timeout: 5 }, '"timeout"'],
+    [(input) => channel.watchState(input), 2, "state to watch"],
+    [(input) => channel.close(input), { graceMs: 5 }, "graceMs"],
     [makeChannel, { "grpc.max_receive_message_length": 5 }, "maxReceiveMessageBytes"],
     [makeChannel, { maxSendMessageBytes: -1 }, "Infinity for no limit"],
     [makeChannel, { keepalive: { time: 5 } }, "timeMs"],
-    [(given) => new Channel(given), undefined, "host:port"],
-    [(given) => createClient(TextDefinition, given), address, "a Channel"],
-    [(given) => makeServer(given).listen({ port: 0 }), { tls: {} }, "pass it to listen()"],
+    [(input) => new Channel(input), undefined, "host:port"],
+    [(input) => createClient(TextDefinition, input), address, "a Channel"],
+    [(input) => makeServer(input).listen({ port: 0 }), { tls: {} }, "pass it to listen()"],
     [makeServer, { interceptor: {} }, "did you mean interceptors"],
     [makeChannel, { ssl: true }, "use tls"],
     [makeChannel, { allowPlainCredentials: "false" }, "true or false"],
     [call, { headers: { a: "b" } }, "give metadata"],
-    [(given) => channel.waitForReady(given), 500, "must be an object"],
+    [(input) => channel.waitForReady(input), 500, "must be an object"],
     [makeServer, { interceptors: [async () => {}] }, "onCall"],
     [makeServer, { maxConcurrentStreams: -1 }, "maxConcurrentStreams"],
     [listen, 0, "options of listen()"],
     [listen, { http2Options: { maxFrameBytes: 5 } }, "maxFrameBytes"],
-    [(given) => new GrpcServer().addService(TextDefinition, given), { one: "x" }, "handler one"],
-    [(given) => new HealthService().setStatus("", given), "serving", '"SERVING"'],
+    [(input) => new GrpcServer().addService(TextDefinition, input), { one: "x" }, "handler one"],
+    [(input) => new HealthService().setStatus("", input), "serving", '"SERVING"'],
   ];
-  for (const [use, given, text] of refusals) {
+  for (const [use, input, text] of cases) {
     const failure = { code: Status.INVALID_ARGUMENT, message: expect.stringContaining(text) };
-    await expect(async () => use(given as never), text).rejects.toMatchObject(failure);
+    await expect(async () => use(input as never), text).rejects.toMatchObject(failure);
   }
   expect(await client.one("x")).toBe("x");
 });
@@ -118,7 +118,7 @@ it("treats null as unset, accepts a handler's context as options, and lets inter
 });
 
 it("fails the call of a handler that returns the wrong kind of result, and reports it to onHandlerError", async () => {
-  const told: unknown[] = [];
+  const errors: unknown[] = [];
   const down = async (text: string) => {
     if (text === "throws") throw new StatusError(Status.NOT_FOUND, "nobody");
     return text === "list" ? ["a", "b"] : { text };
@@ -127,7 +127,7 @@ it("fails the call of a handler that returns the wrong kind of result, and repor
     yield "a";
   }
   const { server, address } = await serveText({ down, one } as never, {
-    onHandlerError: (error) => told.push(error),
+    onHandlerError: (error) => errors.push(error),
   });
   server.addRawUnary("/raw.Raw/Late", () => Promise.reject(new Error("a bug")));
   const { channel, client } = openText(address);
@@ -138,7 +138,7 @@ it("fails the call of a handler that returns the wrong kind of result, and repor
   await expect(channel.rawUnary("/raw.Raw/Late", Buffer.alloc(0))).rejects.toThrow(
     "internal error",
   );
-  expect(told.join()).toMatch(/yield the responses.*a single message.*a bug/);
+  expect(errors.join()).toMatch(/yield the responses.*a single message.*a bug/);
   const both = client.both();
   both.end();
   await expect(both.write("lost")).rejects.toThrow("after end()");

@@ -109,18 +109,18 @@ it("says what the call was waiting for when its deadline passes or its signal ab
 });
 
 it("reports the last attempt's failure when the deadline passes between retries", async () => {
-  const world = new MemoryServices();
-  onTestFinished(() => world.close());
-  world.serve("a:1", (call) => call.fail(Status.UNAVAILABLE, "the database is down"));
+  const services = new MemoryServices();
+  onTestFinished(() => services.close());
+  services.serve("a:1", (call) => call.fail(Status.UNAVAILABLE, "the database is down"));
   const pauses = { initialBackoff: "1s", maxBackoff: "1s", backoffMultiplier: 1 };
   const retryPolicy = { ...pauses, maxAttempts: 3, retryableStatusCodes: ["UNAVAILABLE"] };
   const serviceConfig = JSON.stringify({ methodConfig: [{ name: [{}], retryPolicy }] });
-  const asked = world
+  const asked = services
     .open(["a:1"], { serviceConfig })
     .rawUnary("/t.T/Ask", Buffer.alloc(0), { timeoutMs: 100 });
   const failed = expect(asked).rejects.toThrow("the database is down");
   await settle();
-  world.clock.advance(200);
+  services.clock.advance(200);
   await failed;
 });
 

@@ -228,11 +228,11 @@ describe("unary calls", () => {
   it("ends on an AbortSignal and aborts the handler's signal", async () => {
     aborted.length = 0;
     const controller = new AbortController();
-    const ending = failure(echo().hang(new Uint8Array(1), { signal: controller.signal }));
+    const failed = failure(echo().hang(new Uint8Array(1), { signal: controller.signal }));
     // Calls arrive in order, so once this one is answered the server has the previous one.
     await echo().unary(new Uint8Array(1));
     controller.abort();
-    const error = await ending;
+    const error = await failed;
     expect(error.code).toBe(Status.CANCELLED);
     await expect.poll(() => aborted).toEqual(["Hang"]);
   });

@@ -61,7 +61,7 @@ export function parseTargetUri(text: string): TargetUri | undefined {
  * Returns the endpoint with a different authority. With TLS, the server's certificate must match
  * that name.
  */
-export function namedEndpoint(endpoint: Endpoint, authority: string): Endpoint {
+export function withAuthority(endpoint: Endpoint, authority: string): Endpoint {
   return { ...endpoint, authority, serverName: hostOf(authority) };
 }
 
@@ -80,10 +80,10 @@ export function targetText(endpoint: Endpoint): string {
   return scheme + endpointText(endpoint);
 }
 
-export function invalidTarget(target: string, why: string): StatusError {
+export function invalidTarget(target: string, reason: string): StatusError {
   return new StatusError(
     Status.INVALID_ARGUMENT,
-    `Cannot use target ${JSON.stringify(target)}: ${why}`,
+    `Cannot use target ${JSON.stringify(target)}: ${reason}`,
   );
 }
 

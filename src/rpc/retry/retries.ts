@@ -52,7 +52,7 @@ export class Retries {
   }
 
   get hasMore(): boolean {
-    const isThrottled = this.#dependencies.throttle?.allowsRepeats === false;
+    const isThrottled = this.#dependencies.throttle?.allowsRetries === false;
     return !this.#isStopped && !isThrottled && this.#attempts < this.#rule.attemptsMax;
   }
 
@@ -60,8 +60,8 @@ export class Retries {
    * Returns true if a retry may succeed and is safe. `isIdempotent` means that executing the call
    * twice has the same effect as executing it once.
    */
-  allows(failure: Pick<StatusError, "code" | "notExecuted">, isRepeatable: boolean): boolean {
-    return this.#rule.codes.has(failure.code) && (isRepeatable || failure.notExecuted);
+  allows(failure: Pick<StatusError, "code" | "notExecuted">, isIdempotent: boolean): boolean {
+    return this.#rule.codes.has(failure.code) && (isIdempotent || failure.notExecuted);
   }
 
   /**
@@ -85,9 +85,9 @@ export class Retries {
    * Returns the delay before the next attempt, for a caller that sets its own timer and then calls
    * `count`. A server's pushback takes precedence and resets the backoff.
    */
-  nextDelayMs(askedMs?: number): number {
-    if (askedMs !== undefined) this.#backoff?.reset();
-    return askedMs ?? this.#backoff?.nextDelayMs() ?? 0;
+  nextDelayMs(pushbackMs?: number): number {
+    if (pushbackMs !== undefined) this.#backoff?.reset();
+    return pushbackMs ?? this.#backoff?.nextDelayMs() ?? 0;
   }
 
   /** Records the start of another attempt. */

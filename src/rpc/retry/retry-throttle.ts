@@ -13,7 +13,7 @@ export class RetryThrottle {
     this.#tokens = options.maxTokens;
   }
 
-  get allowsRepeats(): boolean {
+  get allowsRetries(): boolean {
     return this.#tokens > this.maxTokens / 2;
   }
 

@@ -6,7 +6,7 @@ import { AsyncResource } from "node:async_hooks";
 import type { EventEmitter } from "node:events";
 import type { StatusCode } from "../../../base/status.ts";
 import { hostOf } from "../../../base/text/address.ts";
-import type { OwnListener } from "../../grpc/client/caller-context-listener.ts";
+import type { InternalListener } from "../../grpc/client/caller-context-listener.ts";
 import type { Channel as Transport } from "../../grpc/client/channel.ts";
 import type { Metadata as TransportMetadata } from "../../grpc/metadata.ts";
 import type { CallOptions, ClientCallHandle, Encoding } from "../../grpc/types.ts";
@@ -62,7 +62,7 @@ const serversCodes: ReadonlySet<Status> = new Set([
   Status.DATA_LOSS,
 ]);
 
-export class ChannelCall implements BytesCall, OwnListener {
+export class ChannelCall implements BytesCall, InternalListener {
   readonly isQuiet = true;
   readonly #route: CallRoute;
   readonly #path: string;

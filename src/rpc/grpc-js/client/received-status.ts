@@ -1,7 +1,7 @@
 // How a call ended, from the transport's words, which are those of grpc-go, into those of grpc-js where programs are known
 // to compare them.
 
-import { OddStatusTrailers } from "../../grpc/client/outcome.ts";
+import { NonstandardStatusTrailers } from "../../grpc/client/outcome.ts";
 import type { Metadata as TransportMetadata } from "../../grpc/metadata.ts";
 import { Status } from "../constants.ts";
 import { receivedMetadata } from "../metadata.ts";
@@ -22,7 +22,7 @@ export function receivedStatus(
   const metadata = receivedMetadata(trailers);
   if (code === Status.OK) return { code, details: message || "OK", metadata };
   // Programs with grpc-js on both ends make up codes, such as 404.
-  if (trailers instanceof OddStatusTrailers)
+  if (trailers instanceof NonstandardStatusTrailers)
     return { code: trailers.code, details: message, metadata };
   const [, ours = "", theirs = ""] =
     beginnings.find(([its, text]) => its === code && message.startsWith(text)) ?? [];

@@ -8,13 +8,13 @@ import type { ResolvedEndpoint, ResolverListener } from "../resolver/resolver.ts
 import { answerText, ask, MemoryServices, settle } from "../testing/memory-services.ts";
 import { SpreadBalancer } from "./spread-balancer.ts";
 
-let world: MemoryServices;
+let services: MemoryServices;
 let listener: ResolverListener;
 
 beforeEach(() => {
-  world = new MemoryServices();
+  services = new MemoryServices();
 });
-afterEach(() => world.close());
+afterEach(() => services.close());
 
 /** Opens a channel and connects it to servers that respond with their own address. */
 async function open(
@@ -22,8 +22,8 @@ async function open(
   options: ChannelOptions,
 ): Promise<Channel> {
   const list = endpoints.map((one) => (typeof one === "string" ? { address: one } : one));
-  for (const { address } of list) world.serve(address);
-  const channel = world.open("list:x", {
+  for (const { address } of list) services.serve(address);
+  const channel = services.open("list:x", {
     ...options,
     resolvers: {
       list(_target, itsListener) {
@@ -48,24 +48,25 @@ async function count(channel: Channel, calls: number): Promise<Record<string, nu
 
 describe("pick_first", () => {
   it("sticks to the first endpoint that connects, and tries the next in parallel when one is slow", async () => {
-    world.serve("b:1");
-    const connect = world.connect.bind(world);
-    world.connect = (options) => (options.host === "a" ? new Promise(() => {}) : connect(options));
-    const channel = world.open(["a:1", "b:1"]);
+    services.serve("b:1");
+    const connect = services.connect.bind(services);
+    services.connect = (options) =>
+      options.host === "a" ? new Promise(() => {}) : connect(options);
+    const channel = services.open(["a:1", "b:1"]);
     const answer = ask(channel);
     await settle();
     expect(channel.state).toBe("CONNECTING");
-    world.clock.advance(250);
+    services.clock.advance(250);
     expect(await answer).toBe("b:1");
     expect(await count(channel, 10)).toEqual({ "b:1": 10 });
   });
 
   it("shuffles the endpoints when shuffleAddressList is set", async () => {
     const addresses = Array.from({ length: 8 }, (_, i) => `s${i}:1`);
-    for (const address of addresses) world.serve(address);
+    for (const address of addresses) services.serve(address);
     const balancer = { pick_first: { shuffleAddressList: true } };
     const chosen = new Set<string>();
-    for (let i = 0; i < 10; i++) chosen.add(await ask(world.open(addresses, { balancer })));
+    for (let i = 0; i < 10; i++) chosen.add(await ask(services.open(addresses, { balancer })));
     expect(chosen.size).toBeGreaterThan(2);
   });
 });
@@ -90,7 +91,7 @@ describe("weighted_round_robin", () => {
     const after = await count(channel, 400);
     expect(after["b:1"]).toBeGreaterThanOrEqual(359);
     expect(after["b:1"]).toBeLessThanOrEqual(361);
-    expect(world.connects.length).toBe(2);
+    expect(services.connects.length).toBe(2);
   });
 });
 
@@ -98,8 +99,8 @@ describe("least_request", () => {
   it("avoids an endpoint with many calls in flight", async () => {
     const channel = await open(["a:1", "b:1", "c:1"], { balancer: "least_request" });
     const held: (() => void)[] = [];
-    world.serve("a:1", (call) => held.push(() => answerText(call, "a:1")));
-    world.cut("a:1");
+    services.serve("a:1", (call) => held.push(() => answerText(call, "a:1")));
+    services.cut("a:1");
     await settle();
     const slow = Array.from({ length: 30 }, () => ask(channel));
     await settle();
@@ -129,7 +130,7 @@ describe("ring_hash", () => {
     expect(byHeader).toEqual(byOption);
     expect(Object.keys(await count(channel, 100)).length).toBe(3);
 
-    world.stop("b:1");
+    services.stop("b:1");
     await settle();
     const without = await Promise.all(keys.map((hashKey) => ask(channel, { hashKey })));
     expect(without).not.toContain("b:1");
@@ -176,6 +177,8 @@ describe("a custom balancer", () => {
     const channel = await open(["a:1", "b:1"], options);
     expect(await count(channel, 10)).toEqual({ "b:1": 10 });
     expect(seen).toEqual([{ loud: true }]);
-    expect(() => world.open(["a:1"], { balancer: "lost" })).toThrow("known balancers: pick_first");
+    expect(() => services.open(["a:1"], { balancer: "lost" })).toThrow(
+      "known balancers: pick_first",
+    );
   });
 });

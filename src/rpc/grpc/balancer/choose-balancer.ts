@@ -26,20 +26,21 @@ export type BuiltInBalancer =
 export type BalancerChoice = BuiltInBalancer | (string & {}) | LoadBalancingConfig;
 
 const builtIn: Readonly<Record<BuiltInBalancer, BalancerFactory>> = {
-  pick_first: (config, world) => new PickFirst(config.shuffleAddressList === true, world),
+  pick_first: (config, dependencies) =>
+    new PickFirst(config.shuffleAddressList === true, dependencies),
   round_robin: (_, { random }) => new SpreadBalancer(new RoundRobin(random)),
   weighted_round_robin: (_, { random }) => new SpreadBalancer(new WeightedRoundRobin(random)),
   least_request(config, { random }) {
     const { choiceCount = 2 } = config;
     if (!Number.isSafeInteger(choiceCount) || (choiceCount as number) < 2) {
-      throw unusable("least_request", "choiceCount must be an integer of at least 2");
+      throw invalidBalancer("least_request", "choiceCount must be an integer of at least 2");
     }
     return new SpreadBalancer(new LeastRequest(Math.min(10, choiceCount as number), random));
   },
   ring_hash(config, { random }) {
     const { requestHashHeader = "" } = config;
     if (typeof requestHashHeader !== "string" || requestHashHeader.endsWith("-bin")) {
-      throw unusable(
+      throw invalidBalancer(
         "ring_hash",
         "requestHashHeader must be the name of a text header, which does not end in -bin",
       );
@@ -55,34 +56,37 @@ const builtIn: Readonly<Record<BuiltInBalancer, BalancerFactory>> = {
 export function chooseBalancer(
   choices: readonly BalancerChoice[],
   balancers: Balancers,
-  world: BalancerWorld,
+  dependencies: BalancerWorld,
 ): Balancer {
   const names: string[] = [];
   for (const choice of choices) {
     const [name, config] =
       typeof choice === "string" ? [choice, {}] : (Object.entries(choice)[0] ?? ["", {}]);
-    const own = find(balancers, name);
-    if (own !== undefined) return guarded(name, own(config, world));
+    const custom = find(balancers, name);
+    if (custom !== undefined) return guarded(name, custom(config, dependencies));
     const factory = find(builtIn, name.replace(/_experimental$/, ""));
-    if (factory !== undefined) return factory(config, world);
+    if (factory !== undefined) return factory(config, dependencies);
     names.push(name);
   }
   const known = [...Object.keys(builtIn), ...Object.keys(balancers)].join(", ");
-  throw unusable(names.join(", "), `no such balancer is registered (known balancers: ${known})`);
+  throw invalidBalancer(
+    names.join(", "),
+    `no such balancer is registered (known balancers: ${known})`,
+  );
 }
 
 function guarded(name: string, balancer: Balancer): Balancer {
   if (typeof balancer?.pick === "function") return new GuardedBalancer(balancer);
-  throw unusable(name, "its factory did not return a balancer");
+  throw invalidBalancer(name, "its factory did not return a balancer");
 }
 
 function find(balancers: Balancers, name: string): BalancerFactory | undefined {
   return Object.hasOwn(balancers, name) ? balancers[name] : undefined;
 }
 
-function unusable(name: string, why: string): StatusError {
+function invalidBalancer(name: string, reason: string): StatusError {
   return new StatusError(
     Status.INVALID_ARGUMENT,
-    `Cannot use balancer ${JSON.stringify(name)}: ${why}`,
+    `Cannot use balancer ${JSON.stringify(name)}: ${reason}`,
   );
 }

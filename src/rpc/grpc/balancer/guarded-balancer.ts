@@ -9,16 +9,19 @@ import type { Balancer, PickedCall } from "./balancer.ts";
 
 const states: readonly unknown[] = ["IDLE", "CONNECTING", "READY", "TRANSIENT_FAILURE"];
 
-const caller = Symbol("caller");
+const callerContext = Symbol("caller");
 
-type MarkedOptions = CallOptions & { readonly [caller]?: AsyncResource };
+type OptionsWithContext = CallOptions & { readonly [callerContext]?: AsyncResource };
 
 /**
  * Records the current async context in the options. A custom balancer's `pick` then runs in that
  * context, even if the call is queued or retried.
  */
-export function pickedInCallersContext(options: CallOptions): MarkedOptions {
-  return { ...options, [caller]: new AsyncResource("PortalCall", { requireManualDestroy: true }) };
+export function withCallerContext(options: CallOptions): OptionsWithContext {
+  return {
+    ...options,
+    [callerContext]: new AsyncResource("PortalCall", { requireManualDestroy: true }),
+  };
 }
 
 export class GuardedBalancer implements Balancer {
@@ -41,7 +44,7 @@ export class GuardedBalancer implements Balancer {
   }
 
   update(subchannels: readonly Subchannel[]): void {
-    this.#takeNews(() => this.#balancer.update(subchannels));
+    this.#deliverUpdate(() => this.#balancer.update(subchannels));
   }
 
   connect(): void {
@@ -53,13 +56,13 @@ export class GuardedBalancer implements Balancer {
    */
   pick(call: PickedCall): Subchannel | undefined {
     if (this.#failure !== undefined) throw this.#failure;
-    const context = (call.options as MarkedOptions)[caller];
+    const context = (call.options as OptionsWithContext)[callerContext];
     if (context === undefined) return this.#balancer.pick(call);
     return context.runInAsyncScope(this.#balancer.pick, this.#balancer, call);
   }
 
   onSubchannelChange(subchannel: Subchannel): void {
-    this.#takeNews(() => this.#balancer.onSubchannelChange(subchannel));
+    this.#deliverUpdate(() => this.#balancer.onSubchannelChange(subchannel));
   }
 
   stop(): void {
@@ -69,7 +72,7 @@ export class GuardedBalancer implements Balancer {
   /**
    * Delivers an update to the balancer. If the update succeeds, the balancer counts as recovered.
    */
-  #takeNews(step: () => void): void {
+  #deliverUpdate(step: () => void): void {
     this.#failure = undefined;
     this.#guard(step);
   }

@@ -25,17 +25,17 @@ export class LeastRequest implements Picker {
     const count = ready.length;
     let best: Subchannel | undefined;
     let fewest = Number.POSITIVE_INFINITY;
-    let at = Math.floor(this.#random() * count);
+    let index = Math.floor(this.#random() * count);
     for (let i = 0; i < this.#choices; i++) {
-      const subchannel = ready[at] as Subchannel;
+      const subchannel = ready[index] as Subchannel;
       const calls = subchannel.session?.activeStreams ?? 0;
       if (calls < fewest && subchannel.isUsable) {
         best = subchannel;
         fewest = calls;
       }
       // Sample any subchannel except the previous one.
-      at = (at + 1 + Math.floor(this.#random() * (count - 1))) % count;
+      index = (index + 1 + Math.floor(this.#random() * (count - 1))) % count;
     }
-    return best ?? ready.find((one) => one.isUsable);
+    return best ?? ready.find((candidate) => candidate.isUsable);
   }
 }

@@ -11,7 +11,7 @@ const attemptDelayMs = 250;
 
 export class PickFirst implements Balancer {
   readonly #isShuffled: boolean;
-  readonly #world: BalancerWorld;
+  readonly #dependencies: BalancerWorld;
   #subchannels: readonly Subchannel[] = [];
   #state: Balancer["state"] = "IDLE";
   #selected: Subchannel | undefined;
@@ -23,9 +23,9 @@ export class PickFirst implements Balancer {
    * If `isShuffled` is true, the endpoints are tried in random order, which spreads many clients
    * across them.
    */
-  constructor(isShuffled: boolean, world: BalancerWorld) {
+  constructor(isShuffled: boolean, dependencies: BalancerWorld) {
     this.#isShuffled = isShuffled;
-    this.#world = world;
+    this.#dependencies = dependencies;
   }
 
   get state(): Balancer["state"] {
@@ -39,9 +39,9 @@ export class PickFirst implements Balancer {
       if (subchannels.includes(this.#selected)) return;
       this.#selected = undefined;
     }
-    const isHopeless = subchannels.every((one) => one.isFailing);
-    this.#state = isHopeless ? "TRANSIENT_FAILURE" : "CONNECTING";
-    this.#begin();
+    const allFailing = subchannels.every((candidate) => candidate.isFailing);
+    this.#state = allFailing ? "TRANSIENT_FAILURE" : "CONNECTING";
+    this.#startPass();
   }
 
   pick(): Subchannel | undefined {
@@ -52,7 +52,7 @@ export class PickFirst implements Balancer {
   connect(): void {
     if (this.#state !== "IDLE") return;
     this.#state = "CONNECTING";
-    this.#begin();
+    this.#startPass();
   }
 
   onSubchannelChange(subchannel: Subchannel): void {
@@ -79,13 +79,14 @@ export class PickFirst implements Balancer {
     this.#state = "IDLE";
   }
 
-  #begin(): void {
+  #startPass(): void {
     this.#next = 0;
     // The channel's previous balancer may have left a subchannel connected.
-    const ready = this.#subchannels.find((one) => one.isUsable);
+    const ready = this.#subchannels.find((candidate) => candidate.isUsable);
     if (ready !== undefined) return this.#onReady(ready);
     // After a failed pass, all idle subchannels connect in parallel.
-    if (this.#state === "TRANSIENT_FAILURE") for (const one of this.#subchannels) one.connect();
+    if (this.#state === "TRANSIENT_FAILURE")
+      for (const candidate of this.#subchannels) candidate.connect();
     else this.#tryNext();
   }
 
@@ -95,19 +96,19 @@ export class PickFirst implements Balancer {
       const subchannel = this.#subchannels[this.#next++] as Subchannel;
       if (subchannel.state !== "IDLE") continue;
       if (this.#next < this.#subchannels.length) {
-        this.#timer = this.#world.clock.setTimer(attemptDelayMs, () => this.#tryNext(), {
+        this.#timer = this.#dependencies.clock.setTimer(attemptDelayMs, () => this.#tryNext(), {
           unref: true,
         });
       }
       subchannel.connect();
       return;
     }
-    const isTrying = this.#subchannels.some((one) => one.state === "CONNECTING");
-    if (isTrying) return;
+    const isConnecting = this.#subchannels.some((candidate) => candidate.state === "CONNECTING");
+    if (isConnecting) return;
     this.#state = "TRANSIENT_FAILURE";
     // A subchannel whose backoff ended during the pass will not report IDLE again, so connect it
     // now.
-    for (const one of this.#subchannels) one.connect();
+    for (const candidate of this.#subchannels) candidate.connect();
   }
 
   #onReady(subchannel: Subchannel): void {
@@ -126,7 +127,7 @@ export class PickFirst implements Balancer {
   #shuffled(subchannels: readonly Subchannel[]): readonly Subchannel[] {
     const list = [...subchannels];
     for (let i = list.length - 1; i > 0; i--) {
-      const other = Math.floor(this.#world.random() * (i + 1));
+      const other = Math.floor(this.#dependencies.random() * (i + 1));
       [list[i], list[other]] = [list[other] as Subchannel, list[i] as Subchannel];
     }
     return list;

@@ -18,7 +18,7 @@ export class RingHash implements Picker {
    * The endpoints and weights that the ring was built from, as JSON. The ring is rebuilt only when
    * they change.
    */
-  #plan = "";
+  #ringKey = "";
   #ring = new HashRing([]);
 
   /** `header` names the metadata header that holds the key, or is "" if there is none. */
@@ -34,9 +34,9 @@ export class RingHash implements Picker {
       name: endpoint.path ?? `${endpoint.host}:${endpoint.port}`,
       weight: traits.weight,
     }));
-    const plan = JSON.stringify(owners);
-    if (plan === this.#plan) return;
-    this.#plan = plan;
+    const ringKey = JSON.stringify(owners);
+    if (ringKey === this.#ringKey) return;
+    this.#ringKey = ringKey;
     this.#ring = new HashRing(owners);
   }
 

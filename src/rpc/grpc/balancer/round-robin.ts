@@ -5,14 +5,14 @@ import type { Picker } from "./spread-balancer.ts";
 
 export class RoundRobin implements Picker {
   #ready: readonly Subchannel[] = [];
-  #turn: number;
+  #index: number;
 
   /**
    * Starts at a random position, so that clients that start together do not all pick the same
    * endpoint first.
    */
   constructor(random: () => number) {
-    this.#turn = Math.floor(random() * 0x1_0000);
+    this.#index = Math.floor(random() * 0x1_0000);
   }
 
   update(ready: readonly Subchannel[]): void {
@@ -22,8 +22,8 @@ export class RoundRobin implements Picker {
   pick(): Subchannel | undefined {
     const ready = this.#ready;
     for (let i = 0; i < ready.length; i++) {
-      this.#turn = (this.#turn + 1) % ready.length;
-      const subchannel = ready[this.#turn] as Subchannel;
+      this.#index = (this.#index + 1) % ready.length;
+      const subchannel = ready[this.#index] as Subchannel;
       if (subchannel.isUsable) return subchannel;
     }
     return undefined;

@@ -64,10 +64,13 @@ export class SpreadBalancer implements Balancer {
 
   #refresh(): void {
     const all = this.#subchannels;
-    const ready = all.filter((one) => one.state === "READY");
+    const ready = all.filter((subchannel) => subchannel.state === "READY");
     this.#readyCount = ready.length;
     this.#picker.update(ready, all);
     if (ready.length > 0) this.#state = "READY";
-    else this.#state = all.every((one) => one.isFailing) ? "TRANSIENT_FAILURE" : "CONNECTING";
+    else
+      this.#state = all.every((subchannel) => subchannel.isFailing)
+        ? "TRANSIENT_FAILURE"
+        : "CONNECTING";
   }
 }

@@ -6,7 +6,7 @@
 import type { Subchannel } from "../client/subchannel.ts";
 import type { Picker } from "./spread-balancer.ts";
 
-interface Account {
+interface Entry {
   readonly subchannel: Subchannel;
   readonly weight: number;
   saved: number;
@@ -14,39 +14,39 @@ interface Account {
 
 export class WeightedRoundRobin implements Picker {
   readonly #random: () => number;
-  #accounts: readonly Account[] = [];
-  #heaviest = 1;
-  #turn = 0;
+  #entries: readonly Entry[] = [];
+  #maxWeight = 1;
+  #index = 0;
 
   constructor(random: () => number) {
     this.#random = random;
   }
 
   update(ready: readonly Subchannel[]): void {
-    const before = new Map(this.#accounts.map((account) => [account.subchannel, account]));
-    this.#heaviest = ready.reduce((most, one) => Math.max(most, one.traits.weight), 0);
+    const before = new Map(this.#entries.map((entry) => [entry.subchannel, entry]));
+    this.#maxWeight = ready.reduce((max, subchannel) => Math.max(max, subchannel.traits.weight), 0);
     // Raise tiny weights to a thousandth of the largest. Otherwise one pick could need too many
     // visits.
-    const least = this.#heaviest / 1_000;
-    this.#accounts = ready.map((subchannel) => {
-      const weight = Math.max(least, subchannel.traits.weight);
-      const saved = before.get(subchannel)?.saved ?? this.#random() * this.#heaviest;
-      return { subchannel, weight, saved: Math.min(saved, this.#heaviest) };
+    const minWeight = this.#maxWeight / 1_000;
+    this.#entries = ready.map((subchannel) => {
+      const weight = Math.max(minWeight, subchannel.traits.weight);
+      const saved = before.get(subchannel)?.saved ?? this.#random() * this.#maxWeight;
+      return { subchannel, weight, saved: Math.min(saved, this.#maxWeight) };
     });
   }
 
   pick(): Subchannel | undefined {
-    const accounts = this.#accounts;
+    const entries = this.#entries;
     let isAnyUsable = false;
-    for (let visits = 0; visits < accounts.length || isAnyUsable; visits++) {
-      this.#turn = (this.#turn + 1) % accounts.length;
-      const account = accounts[this.#turn] as Account;
-      if (!account.subchannel.isUsable) continue;
+    for (let visits = 0; visits < entries.length || isAnyUsable; visits++) {
+      this.#index = (this.#index + 1) % entries.length;
+      const entry = entries[this.#index] as Entry;
+      if (!entry.subchannel.isUsable) continue;
       isAnyUsable = true;
-      account.saved += account.weight;
-      if (account.saved < this.#heaviest) continue;
-      account.saved -= this.#heaviest;
-      return account.subchannel;
+      entry.saved += entry.weight;
+      if (entry.saved < this.#maxWeight) continue;
+      entry.saved -= this.#maxWeight;
+      return entry.subchannel;
     }
     return undefined;
   }

@@ -14,11 +14,11 @@ import type { ServerStatistics } from "../server/server-statistics.ts";
 import type { ChannelState, MessageInit } from "../types.ts";
 
 type Methods = typeof ChannelzDefinition.methods;
-type Answer<Name extends keyof Methods> = MessageInit<Methods[Name]["responseType"]>;
-export type ServerMessage = NonNullable<Answer<"getServer">["server"]>;
-export type ChannelMessage = NonNullable<Answer<"getChannel">["channel"]>;
-export type SubchannelMessage = NonNullable<Answer<"getSubchannel">["subchannel"]>;
-export type SocketMessage = NonNullable<Answer<"getSocket">["socket"]>;
+type ResponseOf<Name extends keyof Methods> = MessageInit<Methods[Name]["responseType"]>;
+export type ServerMessage = NonNullable<ResponseOf<"getServer">["server"]>;
+export type ChannelMessage = NonNullable<ResponseOf<"getChannel">["channel"]>;
+export type SubchannelMessage = NonNullable<ResponseOf<"getSubchannel">["subchannel"]>;
+export type SocketMessage = NonNullable<ResponseOf<"getSocket">["socket"]>;
 
 export function serverMessage(id: number, statistics: ServerStatistics): ServerMessage {
   const { started, succeeded, failed } = statistics.calls;

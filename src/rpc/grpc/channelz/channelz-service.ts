@@ -19,10 +19,10 @@ import {
   socketRef,
   subchannelMessage,
 } from "./channelz-messages.ts";
-import { PartIds } from "./entity-ids.ts";
+import { EntityIds } from "./entity-ids.ts";
 
 /** Maximum number of entries in one response. */
-const maxPage = 100;
+const maxPageEntries = 100;
 
 type Sockets = readonly (readonly [id: number, ConnectionStatistics])[];
 
@@ -33,7 +33,7 @@ interface NumberedSubchannel {
 }
 
 export class ChannelzService {
-  readonly #ids = new PartIds();
+  readonly #ids = new EntityIds();
   /** The servers and channels by id. Both maps iterate in id order. */
   readonly #servers = new Map<number, GrpcServer>();
   readonly #channels = new Map<number, Channel>();
@@ -79,7 +79,7 @@ export class ChannelzService {
         return { channel: page.map(([id, one]) => this.#channelMessage(id, one)), end };
       },
       getChannel: ({ channelId }) => {
-        const channel = this.#channels.get(channelId) ?? unknown("channel", channelId);
+        const channel = this.#channels.get(channelId) ?? notFound("channel", channelId);
         return { channel: this.#channelMessage(channelId, channel) };
       },
       getSubchannel: ({ subchannelId }) => ({ subchannel: this.#subchannel(subchannelId) }),
@@ -91,14 +91,14 @@ export class ChannelzService {
    * @internal Replaces the reported servers and channels, for a caller that tracks them itself.
    * Those that remain keep their ids.
    */
-  tellOnlyOf(servers: ReadonlySet<GrpcServer>, channels: ReadonlySet<Channel>): void {
-    const follow = <Part>(known: Map<number, Part>, parts: ReadonlySet<Part>) => {
-      const added = new Set(parts);
-      for (const [id, part] of known) if (!added.delete(part)) known.delete(id);
-      for (const part of added) known.set(this.#ids.next(), part);
+  setTracked(servers: ReadonlySet<GrpcServer>, channels: ReadonlySet<Channel>): void {
+    const sync = <Entity>(known: Map<number, Entity>, entities: ReadonlySet<Entity>) => {
+      const added = new Set(entities);
+      for (const [id, entity] of known) if (!added.delete(entity)) known.delete(id);
+      for (const entity of added) known.set(this.#ids.next(), entity);
     };
-    follow(this.#servers, servers);
-    follow(this.#channels, channels);
+    sync(this.#servers, servers);
+    sync(this.#channels, channels);
   }
 
   #addServer(server: GrpcServer): void {
@@ -113,13 +113,13 @@ export class ChannelzService {
   }
 
   #serverOf(id: number): GrpcServer {
-    return this.#servers.get(id) ?? unknown("server", id);
+    return this.#servers.get(id) ?? notFound("server", id);
   }
 
   #socketsOf(server: GrpcServer): Sockets {
     const { connections } = server.statistics();
     const names = connections.map((one) => String(one.id));
-    const ids = this.#ids.of(server, names);
+    const ids = this.#ids.idsOf(server, names);
     return connections.map((one, i) => [ids[i] as number, one]);
   }
 
@@ -128,7 +128,7 @@ export class ChannelzService {
       String(id),
       ...connections.map((one) => `${id}/${one.id}`),
     ]);
-    const ids = this.#ids.of(channel, names).values();
+    const ids = this.#ids.idsOf(channel, names).values();
     const nextId = () => ids.next().value as number;
     return subchannels.map((statistics) => ({
       id: nextId(),
@@ -149,7 +149,7 @@ export class ChannelzService {
 
   #subchannel(id: number): SubchannelMessage {
     const found = this.#allSubchannels().find((one) => one.id === id);
-    if (found === undefined) return unknown("subchannel", id);
+    if (found === undefined) return notFound("subchannel", id);
     return subchannelMessage(id, found.statistics, found.sockets);
   }
 
@@ -160,7 +160,7 @@ export class ChannelzService {
     if (ofServer !== undefined) return socketMessage(...ofServer, true);
     const sockets = this.#allSubchannels().flatMap((one) => one.sockets);
     const found = sockets.find(isWanted);
-    return found === undefined ? unknown("socket", id) : socketMessage(...found, false);
+    return found === undefined ? notFound("socket", id) : socketMessage(...found, false);
   }
 }
 
@@ -168,16 +168,19 @@ export class ChannelzService {
  * Returns one page of `all`, which is sorted by id, starting at `startId`. `end` is true on the
  * last page.
  */
-function pageOf<One>(
-  all: readonly (readonly [number, One])[],
+function pageOf<Entry>(
+  all: readonly (readonly [number, Entry])[],
   startId: number,
   maxResults: number,
 ) {
   const rest = all.filter(([id]) => id >= startId);
-  const page = rest.slice(0, maxResults > 0 ? Math.min(maxResults, maxPage) : maxPage);
+  const page = rest.slice(
+    0,
+    maxResults > 0 ? Math.min(maxResults, maxPageEntries) : maxPageEntries,
+  );
   return { page, end: page.length === rest.length };
 }
 
-function unknown(what: string, id: number): never {
-  throw new StatusError(Status.NOT_FOUND, `No ${what} has the id ${id}`);
+function notFound(kind: string, id: number): never {
+  throw new StatusError(Status.NOT_FOUND, `No ${kind} has the id ${id}`);
 }

@@ -45,14 +45,14 @@ async function open() {
 
 describe("channelz", () => {
   it("reports servers and their sockets", async () => {
-    const { address, asker } = await open();
-    const { server: servers, end } = await asker.getServers({});
+    const { address, asker: channelz } = await open();
+    const { server: servers, end } = await channelz.getServers({});
     expect(end).toBe(true);
     expect(servers).toMatchObject([
       { ref: { serverId: 1, name: address }, data: { callsStarted: 1 } },
     ]);
-    const { socketRef } = await asker.getServerSockets({ serverId: 1 });
-    const { socket } = await asker.getSocket({ socketId: socketRef[0]?.socketId ?? 0 });
+    const { socketRef } = await channelz.getServerSockets({ serverId: 1 });
+    const { socket } = await channelz.getSocket({ socketId: socketRef[0]?.socketId ?? 0 });
     const local = socket?.local?.address;
     if (local?.$case !== "tcpipAddress") throw new Error("no address");
     expect([...local.value.ipAddress]).toEqual([127, 0, 0, 1]);
@@ -60,7 +60,7 @@ describe("channelz", () => {
   });
 
   it("reports a channel, its subchannel and its socket", async () => {
-    const { address, service, dial, asker } = await open();
+    const { address, service, dial, asker: channelz } = await open();
     const channel = dial(address);
     service.addChannel(channel);
     service.addChannel(channel);
@@ -68,7 +68,7 @@ describe("channelz", () => {
     await text.one("a");
     await expect(text.one("fail")).rejects.toThrow();
 
-    const { channel: all, end } = await asker.getTopChannels({});
+    const { channel: all, end } = await channelz.getTopChannels({});
     expect(end).toBe(true);
     expect(all.length).toBe(1);
     const counts = { callsStarted: 2, callsSucceeded: 1, callsFailed: 1 };
@@ -79,19 +79,19 @@ describe("channelz", () => {
     expect(events).toEqual(["created", "CONNECTING", "READY"]);
     expect(all[0]?.data?.trace?.numEventsLogged).toBe(3);
     const { channelId = 0 } = all[0]?.ref ?? {};
-    const { channel: same } = await asker.getChannel({ channelId });
+    const { channel: same } = await channelz.getChannel({ channelId });
     expect(same).toMatchObject({ ref: { channelId, name: address }, data });
     expect(same?.subchannelRef).toEqual(all[0]?.subchannelRef);
 
     const { subchannelId = 0 } = all[0]?.subchannelRef[0] ?? {};
-    const { subchannel } = await asker.getSubchannel({ subchannelId });
+    const { subchannel } = await channelz.getSubchannel({ subchannelId });
     expect(subchannel).toMatchObject({ ref: { subchannelId, name: address }, data });
     expect(subchannel?.data?.lastCallStartedTimestamp).toBeInstanceOf(Date);
     const { socketId = 0 } = subchannel?.socketRef[0] ?? {};
-    const { socket } = await asker.getSocket({ socketId });
+    const { socket } = await channelz.getSocket({ socketId });
     expect(socket).toMatchObject({ ref: { socketId, name: address } });
     // The other end of that socket is one of the server's sockets.
-    const { socketRef } = await asker.getServerSockets({ serverId: 1 });
+    const { socketRef } = await channelz.getServerSockets({ serverId: 1 });
     const port = (one: typeof socket) =>
       one?.local?.address?.$case === "tcpipAddress" && one.local.address.value.port;
     expect(socketRef.map((one) => one.name)).toContain(`127.0.0.1:${port(socket)}`);
@@ -100,7 +100,7 @@ describe("channelz", () => {
   });
 
   it("counts streams and messages at both ends of a connection", async () => {
-    const { address, service, dial, asker } = await open();
+    const { address, service, dial, asker: channelz } = await open();
     const channel = dial(address);
     service.addChannel(channel);
     const text = createClient(TextDefinition, channel);
@@ -108,17 +108,17 @@ describe("channelz", () => {
     await expect(text.one("fail")).rejects.toThrow();
     const stop = new AbortController();
     const hanging = text.one("hang", { signal: stop.signal });
-    const socketOf = async (socketId = 0) => (await asker.getSocket({ socketId })).socket;
+    const socketOf = async (socketId = 0) => (await channelz.getSocket({ socketId })).socket;
     const ours = async () => {
-      const { channel: all } = await asker.getTopChannels({});
+      const { channel: all } = await channelz.getTopChannels({});
       const { subchannelId = 0 } = all[0]?.subchannelRef[0] ?? {};
-      const { subchannel } = await asker.getSubchannel({ subchannelId });
+      const { subchannel } = await channelz.getSubchannel({ subchannelId });
       return socketOf(subchannel?.socketRef[0]?.socketId);
     };
     const local = (await ours())?.local?.address;
     const name = local?.$case === "tcpipAddress" ? `127.0.0.1:${local.value.port}` : "";
     const theirs = async () => {
-      const { socketRef } = await asker.getServerSockets({ serverId: 1 });
+      const { socketRef } = await channelz.getServerSockets({ serverId: 1 });
       return socketOf(socketRef.find((one) => one.name === name)?.socketId);
     };
     await vi.waitFor(
@@ -148,12 +148,12 @@ describe("channelz", () => {
   });
 
   it("reports why a channel cannot connect", async () => {
-    const { service, dial, asker } = await open();
+    const { service, dial, asker: channelz } = await open();
     const channel = dial("127.0.0.1:1");
     service.addChannel(channel);
     channel.connect();
     await vi.waitFor(() => expect(channel.state).toBe("TRANSIENT_FAILURE"), patience);
-    const { channel: all } = await asker.getTopChannels({});
+    const { channel: all } = await channelz.getTopChannels({});
     expect(all[0]?.data?.trace?.events.at(-1)).toMatchObject({
       description: expect.stringContaining("cannot connect to 127.0.0.1:1"),
       severity: Severity.CT_WARNING,
@@ -161,34 +161,34 @@ describe("channelz", () => {
   });
 
   it("paginates, and drops closed channels", async () => {
-    const { address, service, dial, asker } = await open();
+    const { address, service, dial, asker: channelz } = await open();
     const channels = Array.from({ length: 5 }, () => dial(address));
     for (const channel of channels) service.addChannel(channel);
     const seen: number[] = [];
     const answers: number[] = [];
     for (let end = false; !end; ) {
       const startChannelId = (seen.at(-1) ?? 0) + 1;
-      const page = await asker.getTopChannels({ startChannelId, maxResults: 2 });
+      const page = await channelz.getTopChannels({ startChannelId, maxResults: 2 });
       answers.push(page.channel.length);
       seen.push(...page.channel.map((one) => one.ref?.channelId ?? 0));
       end = page.end;
     }
     expect(answers).toEqual([2, 2, 1]);
     await channels[1]?.close();
-    const { channel: left } = await asker.getTopChannels({});
+    const { channel: left } = await channelz.getTopChannels({});
     const expected = seen.filter((_, i) => i !== 1);
     expect(left.map((one) => one.ref?.channelId)).toEqual(expected);
-    const gone = asker.getChannel({ channelId: seen[1] ?? 0 });
+    const gone = channelz.getChannel({ channelId: seen[1] ?? 0 });
     await expect(gone).rejects.toMatchObject({ code: Status.NOT_FOUND });
   });
 
   it("returns NOT_FOUND for unknown ids", async () => {
-    const { asker } = await open();
+    const { asker: channelz } = await open();
     const notFound = { code: Status.NOT_FOUND };
-    await expect(asker.getServer({ serverId: 99 })).rejects.toMatchObject(notFound);
-    await expect(asker.getServerSockets({ serverId: 99 })).rejects.toMatchObject(notFound);
-    await expect(asker.getChannel({ channelId: 1 })).rejects.toMatchObject(notFound);
-    await expect(asker.getSubchannel({ subchannelId: 1 })).rejects.toMatchObject(notFound);
-    await expect(asker.getSocket({ socketId: 1 })).rejects.toMatchObject(notFound);
+    await expect(channelz.getServer({ serverId: 99 })).rejects.toMatchObject(notFound);
+    await expect(channelz.getServerSockets({ serverId: 99 })).rejects.toMatchObject(notFound);
+    await expect(channelz.getChannel({ channelId: 1 })).rejects.toMatchObject(notFound);
+    await expect(channelz.getSubchannel({ subchannelId: 1 })).rejects.toMatchObject(notFound);
+    await expect(channelz.getSocket({ socketId: 1 })).rejects.toMatchObject(notFound);
   });
 });

@@ -2,7 +2,7 @@
 // and channel numbers its own subchannels and sockets. An id is assigned when a query first sees
 // the entity and dropped once the entity is gone, so calls do no work for it.
 
-export class PartIds {
+export class EntityIds {
   readonly #byOwner = new WeakMap<object, ReadonlyMap<string, number>>();
   #lastId = 0;
 
@@ -14,7 +14,7 @@ export class PartIds {
    * Returns an id for each name, in order. `names` must list all current entities of `owner`,
    * without duplicates.
    */
-  of(owner: object, names: readonly string[]): number[] {
+  idsOf(owner: object, names: readonly string[]): number[] {
     const known = this.#byOwner.get(owner);
     const ids = new Map(names.map((name) => [name, known?.get(name) ?? this.next()]));
     this.#byOwner.set(owner, ids);

@@ -19,7 +19,7 @@ import type { CallContext, CallInit, CallOptions, WriteOptions } from "../types.
  * A Unix time in 2001. No process runs this long, so a larger value is a wall-clock time and not a
  * monotonic one.
  */
-const wallTimeFromMs = 1e12;
+const minWallTimeMs = 1e12;
 const yearMs = 365 * 24 * 3_600_000;
 
 export const timeoutKind: OptionKind = {
@@ -27,7 +27,7 @@ export const timeoutKind: OptionKind = {
   // Reject a value within a year of the current Unix time. Other huge values are a common way to
   // say "never".
   accepts: (value) =>
-    typeof value === "number" && (value < wallTimeFromMs || Math.abs(value - Date.now()) > yearMs),
+    typeof value === "number" && (value < minWallTimeMs || Math.abs(value - Date.now()) > yearMs),
 };
 
 export const deadlineKind: OptionKind = {
@@ -35,7 +35,7 @@ export const deadlineKind: OptionKind = {
   isExact: true,
   accepts: (value) =>
     typeof value === "number"
-      ? value >= wallTimeFromMs
+      ? value >= minWallTimeMs
       : typeof (value as Date).getTime === "function" && !Number.isNaN(Number(value)),
 };
 
@@ -80,12 +80,12 @@ export const writeRules = grpcOptionRules<WriteOptions>("write()", { compress: K
 export const noOptions: CallOptions = Object.freeze({});
 
 /** Validates and normalizes call options. Throws an RpcError that names the invalid option. */
-export function checkedOptions(given: CallInit | undefined): CallOptions {
-  if (given === noOptions) return noOptions;
-  let options = withoutNullish(rules.read<CallInit>(given ?? noOptions));
+export function checkedOptions(input: CallInit | undefined): CallOptions {
+  if (input === noOptions) return noOptions;
+  let options = withoutNullish(rules.read<CallInit>(input ?? noOptions));
   // An explicit `credentials: undefined` disables the channel's credentials, so the key must be
   // kept.
-  if (options !== given && "credentials" in Object(given)) {
+  if (options !== input && "credentials" in Object(input)) {
     options = { ...options, credentials: options.credentials } as CallInit;
   }
   const { metadata } = options;
@@ -105,10 +105,10 @@ export function checkedOptions(given: CallInit | undefined): CallOptions {
  * Returns the options for a call. If a server handler's context is passed instead, its metadata,
  * signal and deadline are propagated.
  */
-export function optionsOf(given: CallOptions | undefined): CallOptions {
-  if (given === undefined || given === null) return noOptions;
-  if (typeof (given as Partial<CallContext>).setTrailers !== "function") return given;
-  const { metadata, signal, deadlineMs } = given as CallContext;
+export function optionsOf(input: CallOptions | undefined): CallOptions {
+  if (input === undefined || input === null) return noOptions;
+  if (typeof (input as Partial<CallContext>).setTrailers !== "function") return input;
+  const { metadata, signal, deadlineMs } = input as CallContext;
   return { metadata, signal, deadlineMs };
 }
 
@@ -116,13 +116,13 @@ export function optionsOf(given: CallOptions | undefined): CallOptions {
  * Validates options like `checkedOptions`, but keeps unknown properties, which may be meant for an
  * interceptor or a custom balancer.
  */
-export function checkedWithNotes(given: CallInit | undefined): CallOptions {
-  if (rules.accepts(given) || !Kind.object.accepts(given) || given instanceof Metadata)
-    return checkedOptions(given);
-  const known = Object.entries(given ?? {}).filter(([name]) => Object.hasOwn(kinds, name));
-  const notes: Record<string, unknown> = { ...given };
-  for (const [name] of known) delete notes[name];
-  return { ...notes, ...checkedOptions(Object.fromEntries(known)) } as CallOptions;
+export function checkedOptionsWithExtras(input: CallInit | undefined): CallOptions {
+  if (rules.accepts(input) || !Kind.object.accepts(input) || input instanceof Metadata)
+    return checkedOptions(input);
+  const known = Object.entries(input ?? {}).filter(([name]) => Object.hasOwn(kinds, name));
+  const extras: Record<string, unknown> = { ...input };
+  for (const [name] of known) delete extras[name];
+  return { ...extras, ...checkedOptions(Object.fromEntries(known)) } as CallOptions;
 }
 
 /**
@@ -140,7 +140,7 @@ export function deadlineOf(
     soonestMs = Math.min(soonestMs, nowMs + Number(deadline) - clock.wallNow());
   }
   if (deadlineMs === undefined) return soonestMs;
-  const startMs = deadlineMs >= wallTimeFromMs ? clock.wallNow() - nowMs : 0;
+  const startMs = deadlineMs >= minWallTimeMs ? clock.wallNow() - nowMs : 0;
   return Math.min(soonestMs, deadlineMs - startMs);
 }
 
@@ -152,6 +152,6 @@ export function withDeadline(options: CallOptions, deadlineMs: number): CallOpti
   const { timeoutMs: _timeoutMs, deadline: _deadline, ...rest } = options;
   return {
     ...rest,
-    deadlineMs: deadlineMs < wallTimeFromMs ? deadlineMs : Number.POSITIVE_INFINITY,
+    deadlineMs: deadlineMs < minWallTimeMs ? deadlineMs : Number.POSITIVE_INFINITY,
   };
 }

@@ -12,7 +12,7 @@ export const closingText = "grpc: the client connection is closing";
 
 export interface WatchedCall {
   /** Why the call has not reached a server yet, or "" if nothing is holding it back. */
-  readonly obstacle: string;
+  readonly waitReason: string;
   abort(code: StatusCode, message: string): void;
 }
 
@@ -48,7 +48,7 @@ export class CallWatch {
   }
 
   #end(code: StatusCode, text: string): void {
-    const { obstacle } = this.#call;
-    this.#call.abort(code, obstacle === "" ? text : `${text}: ${obstacle}`);
+    const { waitReason } = this.#call;
+    this.#call.abort(code, waitReason === "" ? text : `${text}: ${waitReason}`);
   }
 }

@@ -10,7 +10,7 @@ import { textOf } from "../rpc-error.ts";
 import type { CallCredentials, ClientCallHandle, ClientCallListener } from "../types.ts";
 
 /** A listener that this library implements. */
-export interface OwnListener extends ClientCallListener {
+export interface InternalListener extends ClientCallListener {
   /**
    * True if the listener runs no user code, so that the caller's async context need not be
    * restored.
@@ -20,7 +20,7 @@ export interface OwnListener extends ClientCallListener {
 
 const contextOptions = { requireManualDestroy: true };
 
-export class CallerListener implements ClientCallListener {
+export class CallerContextListener implements ClientCallListener {
   /** The call, set as soon as it has started. */
   call: ClientCallHandle | undefined;
   readonly #context = new AsyncResource("PortalCall", contextOptions);
@@ -38,27 +38,27 @@ export class CallerListener implements ClientCallListener {
   }
 
   onHeaders(headers: Metadata): void {
-    this.#tell(this.#listener.onHeaders, headers);
+    this.#invoke(this.#listener.onHeaders, headers);
   }
 
   onMessage(message: Buffer, start: number, end: number, compressed: boolean): void {
-    this.#tell(this.#listener.onMessage, message, start, end, compressed);
+    this.#invoke(this.#listener.onMessage, message, start, end, compressed);
   }
 
   onDrain(): void {
-    this.#tell(this.#listener.onDrain);
+    this.#invoke(this.#listener.onDrain);
   }
 
   onEnd(code: StatusCode, message: string, trailers: Metadata): void {
-    if (this.#failure === undefined) this.#tell(this.#listener.onEnd, code, message, trailers);
-    else this.#tell(this.#listener.onEnd, Status.INTERNAL, this.#failure, trailers);
-    if (this.#failure !== undefined) this.#tellOutermost(this.#failure, trailers);
+    if (this.#failure === undefined) this.#invoke(this.#listener.onEnd, code, message, trailers);
+    else this.#invoke(this.#listener.onEnd, Status.INTERNAL, this.#failure, trailers);
+    if (this.#failure !== undefined) this.#notifyOutermost(this.#failure, trailers);
   }
 
-  #tell<Args extends unknown[]>(method: (...args: Args) => void, ...args: Args): void {
+  #invoke<Args extends unknown[]>(method: (...args: Args) => void, ...args: Args): void {
     try {
-      const told: unknown = this.#context.runInAsyncScope(method, this.#listener, ...args);
-      if (told instanceof Promise) told.catch((error) => this.#failLate(error));
+      const result: unknown = this.#context.runInAsyncScope(method, this.#listener, ...args);
+      if (result instanceof Promise) result.catch((error) => this.#failAsync(error));
     } catch (error) {
       this.#fail(error);
     }
@@ -75,26 +75,26 @@ export class CallerListener implements ClientCallListener {
    * Handles the rejection of an async listener. The call may already have ended without the caller
    * being notified.
    */
-  #failLate(error: unknown): void {
+  #failAsync(error: unknown): void {
     const failure = this.#fail(error);
-    this.#tellOutermost(failure, new Metadata());
+    this.#notifyOutermost(failure, new Metadata());
   }
 
-  #tellOutermost(failure: string, trailers: Metadata): void {
+  #notifyOutermost(failure: string, trailers: Metadata): void {
     const end = () => this.#outermost?.onEnd(Status.INTERNAL, failure, trailers);
     this.#context.runInAsyncScope(() => invokeCallback(end));
   }
 }
 
 export function isQuiet(listener: ClientCallListener): boolean {
-  return (listener as Partial<OwnListener>).isQuiet === true;
+  return (listener as Partial<InternalListener>).isQuiet === true;
 }
 
 /**
  * Binds call credentials to the current async context, because they may be invoked later from
  * another one.
  */
-export function inCallersContext(credentials: CallCredentials): CallCredentials {
+export function bindToCallerContext(credentials: CallCredentials): CallCredentials {
   const context = new AsyncResource("PortalCall", contextOptions);
   return (method) => context.runInAsyncScope(credentials, undefined, method);
 }

@@ -9,18 +9,18 @@ import type { ChannelOptions } from "./channel.ts";
 import { createConnector } from "./connector.ts";
 import type { ServiceConfig } from "./service-config.ts";
 
-let world: MemoryServices;
+let services: MemoryServices;
 
 beforeEach(() => {
-  world = new MemoryServices();
+  services = new MemoryServices();
 });
-afterEach(() => world.close());
+afterEach(() => services.close());
 
 describe("call credentials", () => {
   const token = (text: string) => () => new Metadata({ authorization: text });
   const open = (options: ChannelOptions) => {
-    world.serve("a:1", (call) => answerText(call, call.metadata.get("authorization") ?? "none"));
-    return world.open(["a:1"], options);
+    services.serve("a:1", (call) => answerText(call, call.metadata.get("authorization") ?? "none"));
+    return services.open(["a:1"], options);
   };
 
   it("are rejected without TLS by default", async () => {
@@ -46,7 +46,7 @@ describe("call credentials", () => {
     expect(await ask(channel, failing(away))).toBe("UNAVAILABLE");
     const never = { credentials: () => new Promise<Metadata>(() => {}), timeoutMs: 100 };
     const late = ask(channel, never);
-    world.clock.advance(200);
+    services.clock.advance(200);
     expect(await late).toBe("DEADLINE_EXCEEDED");
   });
 });
@@ -55,12 +55,12 @@ describe("onFinish", () => {
   it("reports the status, timing and attempts of a call", async () => {
     const reports: CallReport[] = [];
     const options = { onFinish: (report: CallReport) => reports.push(report) };
-    world.serve("a:1", (call, message) => {
-      world.clock.advance(40);
+    services.serve("a:1", (call, message) => {
+      services.clock.advance(40);
       if (message.length === 0) answerText(call, "ok");
       else call.fail(Status.NOT_FOUND, "no such thing", new Metadata({ "x-why": "gone" }));
     });
-    const channel = world.open(["a:1"]);
+    const channel = services.open(["a:1"]);
     await channel.waitForReady();
     await ask(channel, options);
     await ask(channel, options, "x");
@@ -75,24 +75,27 @@ describe("onFinish", () => {
       { code: 5, message: "no such thing", startedMs: 1_700_000_000_040, attempts: 1 },
     ]);
     expect(reports[1]?.trailers.get("x-why")).toBe("gone");
-    expect(await ask(world.open(["b:1"]), options)).toBe("UNAVAILABLE");
+    expect(await ask(services.open(["b:1"]), options)).toBe("UNAVAILABLE");
     expect(reports[2]).toMatchObject({ code: 14, attempts: 0 });
   });
 });
 
 describe("service config", () => {
   const open = (methodConfig: ServiceConfig["methodConfig"], options: ChannelOptions = {}) =>
-    world.open(["a:1"], { serviceConfig: { ...(methodConfig && { methodConfig }) }, ...options });
+    services.open(["a:1"], {
+      serviceConfig: { ...(methodConfig && { methodConfig }) },
+      ...options,
+    });
 
   it("sets a timeout, unless the call has a shorter one", async () => {
-    world.serve("a:1", () => {});
+    services.serve("a:1", () => {});
     const channel = open([{ name: [{ service: "t.T" }], timeout: "2s" }]);
     const [ruled, sooner] = [ask(channel), ask(channel, { timeoutMs: 500 })];
     await settle();
-    world.clock.advance(600);
+    services.clock.advance(600);
     expect(await sooner).toBe("DEADLINE_EXCEEDED");
     expect(await Promise.race([ruled, settle()])).toBeUndefined();
-    world.clock.advance(1_500);
+    services.clock.advance(1_500);
     expect(await ruled).toBe("DEADLINE_EXCEEDED");
   });
 
@@ -100,13 +103,13 @@ describe("service config", () => {
     const channel = open([{ name: [{}], waitForReady: true }]);
     const patient = ask(channel);
     expect(await ask(channel, { waitForReady: false })).toBe("UNAVAILABLE");
-    world.serve("a:1");
-    world.clock.advance(2_000);
+    services.serve("a:1");
+    services.clock.advance(2_000);
     expect(await patient).toBe("a:1");
   });
 
   it("limits message sizes", async () => {
-    world.serve("a:1", (call) => answerText(call, "x".repeat(100)));
+    services.serve("a:1", (call) => answerText(call, "x".repeat(100)));
     const channel = open([
       { name: [{}], maxRequestMessageBytes: 10, maxResponseMessageBytes: 1_000 },
     ]);
@@ -118,7 +121,7 @@ describe("service config", () => {
 
 describe("channel", () => {
   it("cancels calls that wait for a retry or for credentials when it closes", async () => {
-    world.serve("a:1", (call) => call.fail(Status.UNAVAILABLE, "not now"));
+    services.serve("a:1", (call) => call.fail(Status.UNAVAILABLE, "not now"));
     const retryPolicy = {
       maxAttempts: 3,
       initialBackoff: "60s",
@@ -127,7 +130,7 @@ describe("channel", () => {
       retryableStatusCodes: ["UNAVAILABLE"],
     } as const;
     const serviceConfig = { methodConfig: [{ name: [{}], retryPolicy }] };
-    const channel = world.open(["a:1"], { serviceConfig });
+    const channel = services.open(["a:1"], { serviceConfig });
     const credentials = () => new Promise<Metadata>(() => {});
     const calls = [ask(channel), ask(channel, { credentials })];
     await settle();
@@ -139,11 +142,11 @@ describe("channel", () => {
     const warnings: Error[] = [];
     const onWarning = (warning: Error) => warnings.push(warning);
     process.on("warning", onWarning);
-    world.serve("a:1");
+    services.serve("a:1");
     const onFinish = () => {
       throw new Error("a bug of the user's");
     };
-    const channel = world.open(["a:1"], { onStateChange: onFinish });
+    const channel = services.open(["a:1"], { onStateChange: onFinish });
     expect(await Promise.all([ask(channel, { onFinish }), ask(channel)])).toEqual(["a:1", "a:1"]);
     expect(channel.state).toBe("READY");
     await settle();
@@ -152,7 +155,7 @@ describe("channel", () => {
   });
 
   it("reports state changes to watchState", async () => {
-    const channel = world.open(["a:1"]);
+    const channel = services.open(["a:1"]);
     const seen: ChannelState[] = [channel.state];
     const watching = (async () => {
       while (seen.length < 5) seen.push(await channel.watchState(seen.at(-1) as ChannelState));
@@ -160,8 +163,8 @@ describe("channel", () => {
     expect(seen).toEqual(["IDLE"]);
     const ready = channel.waitForReady();
     await settle();
-    world.serve("a:1");
-    world.clock.advance(1_200);
+    services.serve("a:1");
+    services.clock.advance(1_200);
     await ready;
     await settle();
     await channel.close();
@@ -173,41 +176,41 @@ describe("channel", () => {
   });
 
   it("stops waiting for ready at the timeout or when the signal aborts", async () => {
-    const channel = world.open(["a:1"]);
+    const channel = services.open(["a:1"]);
     const ready = channel.waitForReady({ timeoutMs: 500 });
     const failed = expect(ready).rejects.toThrow("still TRANSIENT_FAILURE: connection error");
     await settle();
-    world.clock.advance(500);
+    services.clock.advance(500);
     await failed;
     const abort = new AbortController();
-    const given = channel.waitForReady({ signal: abort.signal });
-    const up = expect(given).rejects.toMatchObject({ code: Status.CANCELLED });
+    const aborted = channel.waitForReady({ signal: abort.signal });
+    const up = expect(aborted).rejects.toMatchObject({ code: Status.CANCELLED });
     abort.abort();
     await up;
   });
 
   it("becomes idle after 30 minutes without a call, and reconnects for the next call", async () => {
-    world.serve("a:1");
-    const channel = world.open(["a:1"]);
+    services.serve("a:1");
+    const channel = services.open(["a:1"]);
     expect(await ask(channel)).toBe("a:1");
-    world.clock.advance(29 * 60_000);
+    services.clock.advance(29 * 60_000);
     expect(channel.state).toBe("READY");
-    world.clock.advance(60_000);
+    services.clock.advance(60_000);
     expect(channel.state).toBe("IDLE");
     await settle();
-    expect(world.connectionsOf("a:1")).toBe(0);
+    expect(services.connectionsOf("a:1")).toBe(0);
     expect(await ask(channel)).toBe("a:1");
   });
 
   it("backs off exponentially from 1 s to 2 minutes", async () => {
-    const channel = world.open(["a:1"], {}, { random: () => 0.5 });
+    const channel = services.open(["a:1"], {}, { random: () => 0.5 });
     void channel.waitForReady().catch(() => undefined);
     const delays: number[] = [];
     await settle();
     for (let i = 1; i <= 13; i++) {
       let delayMs = 0;
-      while (world.connects.length === i) {
-        world.clock.advance(100);
+      while (services.connects.length === i) {
+        services.clock.advance(100);
         delayMs += 100;
       }
       delays.push(delayMs / 1_000);
@@ -218,12 +221,12 @@ describe("channel", () => {
   });
 
   it("counts calls in its statistics", async () => {
-    world.serve("a:1", (call, message) => {
+    services.serve("a:1", (call, message) => {
       if (message.length === 0) answerText(call, "ok");
     });
-    const channel = world.open(["a:1", "b:1"], { balancer: "round_robin" });
+    const channel = services.open(["a:1", "b:1"], { balancer: "round_robin" });
     expect(channel.statistics().lastCallStartedMs).toBeUndefined();
-    world.clock.advance(7_000);
+    services.clock.advance(7_000);
     await ask(channel);
     const hanging = ask(channel, { timeoutMs: 1_000 }, "hang");
     await settle();
@@ -231,7 +234,7 @@ describe("channel", () => {
     expect(a).toMatchObject({ address: "a:1", state: "READY", callsStarted: 2, activeCalls: 1 });
     expect(b?.state).toBe("TRANSIENT_FAILURE");
     expect(b?.lastError).toContain("cannot connect to b:1");
-    world.clock.advance(1_000);
+    services.clock.advance(1_000);
     await hanging;
     expect(channel.statistics()).toMatchObject({
       target: "a:1,b:1",
@@ -246,10 +249,10 @@ describe("channel", () => {
 });
 
 it("opens a new connection when one runs out of stream ids", async () => {
-  world.serve("a:1");
+  services.serve("a:1");
   const sessions: { draining: boolean }[] = [];
-  const connect = createConnector({}, undefined, () => world);
-  const channel = world.open(
+  const connect = createConnector({}, undefined, () => services);
+  const channel = services.open(
     ["a:1"],
     {},
     {

@@ -7,10 +7,10 @@ import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import type { ClientHttp2Session, HeaderList, PreparedHeaders } from "../../http2/types.ts";
 import { RetryThrottle } from "../../retry/retry-throttle.ts";
-import { pickedInCallersContext } from "../balancer/guarded-balancer.ts";
+import { withCallerContext } from "../balancer/guarded-balancer.ts";
 import { DeadlineWheel } from "../deadline-wheel.ts";
 import { Metadata } from "../metadata.ts";
-import { RepeatedCall, type RepeatWorld } from "../retry/retrying-call.ts";
+import { RetryingCall, type RetryingCallDependencies } from "../retry/retrying-call.ts";
 import { textOf } from "../rpc-error.ts";
 import type {
   CallCredentials,
@@ -21,10 +21,10 @@ import type {
 } from "../types.ts";
 import { deadlineOf } from "./call-options.ts";
 import { closingText } from "./call-watch.ts";
-import { CallerListener, inCallersContext, isQuiet } from "./caller-context-listener.ts";
+import { bindToCallerContext, CallerContextListener, isQuiet } from "./caller-context-listener.ts";
 import type { ChannelOptions } from "./channel-options.ts";
 import { type CallOwner, ClientCall } from "./client-call.ts";
-import { type Connections, tooManyText } from "./connections.ts";
+import { type Connections, tooManyPendingText } from "./connections.ts";
 import { FinishListener } from "./finish-listener.ts";
 import { RequestHeaders } from "./request-headers.ts";
 import type { MethodRules, ServiceConfig } from "./service-config.ts";
@@ -52,7 +52,7 @@ export class ChannelCalls implements CallOwner {
   readonly #random: () => number;
   readonly #connections: Connections;
   readonly #headers: RequestHeaders;
-  readonly #keptBytes: ByteBudget;
+  readonly #retryBuffer: ByteBudget;
   /**
    * The owner of the individual attempts of a retried call. Unlike this object, it does not count
    * them as calls.
@@ -60,9 +60,9 @@ export class ChannelCalls implements CallOwner {
   readonly #attemptOwner: CallOwner;
   #throttle: RetryThrottle | undefined;
   /** Calls that are waiting for their credentials. */
-  readonly #unauthorized = new Set<ClientCall>();
+  readonly #awaitingCredentials = new Set<ClientCall>();
   /** Calls that have a retry or hedging policy. */
-  readonly #repeated = new Set<RepeatedCall>();
+  readonly #retrying = new Set<RetryingCall>();
   /** Calls that are waiting for the resolver's first result. */
   readonly #unresolved = new Set<UnresolvedCall>();
 
@@ -77,7 +77,7 @@ export class ChannelCalls implements CallOwner {
     const { authority, userAgent = "grpc-portal/0.1" } = options;
     this.#headers = new RequestHeaders(clock, authority, userAgent);
     this.budget = new ByteBudget(Math.max(256 * mebibyte, options.maxReceiveMessageBytes ?? 0));
-    this.#keptBytes = new ByteBudget(options.retryBytesMax ?? 16 * mebibyte);
+    this.#retryBuffer = new ByteBudget(options.retryBytesMax ?? 16 * mebibyte);
     this.#attemptOwner = {
       deadlines: this.deadlines,
       budget: this.budget,
@@ -85,11 +85,11 @@ export class ChannelCalls implements CallOwner {
       nowMs: () => clock.now(),
       headersFor: (call, session) => this.headersFor(call, session),
       place: (call) => this.place(call),
-      obstacleOf: (call) => this.obstacleOf(call),
-      isCutOff: () => this.isCutOff(),
+      waitReasonOf: (call) => this.waitReasonOf(call),
+      isGraceExpired: () => this.isGraceExpired(),
       onFinished: (call, code) => {
         connections.onCallEnded(call, code);
-        this.#unauthorized.delete(call);
+        this.#awaitingCredentials.delete(call);
       },
     };
   }
@@ -100,11 +100,11 @@ export class ChannelCalls implements CallOwner {
    */
   start(
     method: MethodInfo,
-    given: CallOptions,
+    callOptions: CallOptions,
     listener: ClientCallListener,
     outermost?: ClientCallListener,
   ): ClientCallHandle {
-    const options = this.#options.balancers ? pickedInCallersContext(given) : given;
+    const options = this.#options.balancers ? withCallerContext(callOptions) : callOptions;
     this.started++;
     const { credentials } = "credentials" in options ? options : this.#options;
     if (options.onFinish === undefined && credentials === undefined && isQuiet(listener)) {
@@ -112,10 +112,10 @@ export class ChannelCalls implements CallOwner {
     }
     const reporter =
       options.onFinish && new FinishListener(method, listener, options.onFinish, this.#clock);
-    const told = new CallerListener(reporter ?? listener, outermost);
-    const own = credentials && { credentials: inCallersContext(credentials) };
-    const call = this.#start(method, own ? { ...options, ...own } : options, told);
-    told.call = call;
+    const contextListener = new CallerContextListener(reporter ?? listener, outermost);
+    const own = credentials && { credentials: bindToCallerContext(credentials) };
+    const call = this.#start(method, own ? { ...options, ...own } : options, contextListener);
+    contextListener.call = call;
     if (reporter !== undefined) reporter.call = call;
     return call;
   }
@@ -129,10 +129,10 @@ export class ChannelCalls implements CallOwner {
    * Starts the calls that were waiting for the resolver. If resolution failed, wait-for-ready calls
    * keep waiting.
    */
-  onResolverNews(): void {
+  onResolverUpdate(): void {
     const { isResolved } = this.#connections;
     for (const call of [...this.#unresolved]) {
-      if (!isResolved && call.isPatient) continue;
+      if (!isResolved && call.waitsForReady) continue;
       if (!this.#unresolved.delete(call)) continue;
       call.begin();
       this.#connections.leave();
@@ -145,8 +145,8 @@ export class ChannelCalls implements CallOwner {
    */
   stopWaiting(): void {
     for (const call of [...this.#unresolved]) call.abort(Status.CANCELLED, closingText);
-    for (const call of [...this.#unauthorized]) call.finish(Status.CANCELLED, closingText);
-    for (const call of [...this.#repeated]) call.stopRepeating(closingText);
+    for (const call of [...this.#awaitingCredentials]) call.finish(Status.CANCELLED, closingText);
+    for (const call of [...this.#retrying]) call.stopRetrying(closingText);
   }
 
   nowMs(): number {
@@ -162,14 +162,14 @@ export class ChannelCalls implements CallOwner {
     }
   }
 
-  obstacleOf(call: ClientCall): string {
-    return this.#unauthorized.has(call)
+  waitReasonOf(call: ClientCall): string {
+    return this.#awaitingCredentials.has(call)
       ? "still waiting for the call's credentials"
-      : this.#connections.obstacle;
+      : this.#connections.waitReason;
   }
 
-  isCutOff(): boolean {
-    return this.#connections.isCutOff;
+  isGraceExpired(): boolean {
+    return this.#connections.isGraceExpired;
   }
 
   headersFor(call: ClientCall, session: ClientHttp2Session): HeaderList | PreparedHeaders {
@@ -179,7 +179,7 @@ export class ChannelCalls implements CallOwner {
   onFinished(call: ClientCall, code: StatusCode): void {
     this.#count(code);
     this.#connections.onCallEnded(call, code);
-    if (call.options.credentials !== undefined) this.#unauthorized.delete(call);
+    if (call.options.credentials !== undefined) this.#awaitingCredentials.delete(call);
   }
 
   #begin(
@@ -220,30 +220,30 @@ export class ChannelCalls implements CallOwner {
     // Literal addresses resolve synchronously.
     if (!connections.isResolved) connections.connect();
     const { isResolved, state, serviceConfig } = connections;
-    const isPatient =
+    const waitsForReady =
       options.waitForReady ?? serviceConfig?.rulesFor(method)?.waitForReady ?? false;
-    const isHopeless = state === "SHUTDOWN" || (state === "TRANSIENT_FAILURE" && !isPatient);
-    if (isResolved || isHopeless) return this.#startRuled(method, options, listener);
+    const failsNow = state === "SHUTDOWN" || (state === "TRANSIENT_FAILURE" && !waitsForReady);
+    if (isResolved || failsNow) return this.#startWithConfig(method, options, listener);
     const nowMs = this.#clock.now();
     this.lastStartedMs = nowMs;
     const call = new UnresolvedCall(
       options,
       deadlineOf(options, this.#clock, nowMs),
-      isPatient,
+      waitsForReady,
       listener,
       {
         deadlines: this.deadlines,
         streamHighWaterBytes: this.streamHighWaterBytes,
-        obstacle: () => connections.obstacle,
-        start: (itsOptions) => this.#startRuled(method, itsOptions, listener),
-        onGivenUp: (code) => {
+        waitReason: () => connections.waitReason,
+        start: (resolvedOptions) => this.#startWithConfig(method, resolvedOptions, listener),
+        onAborted: (code) => {
           this.#count(code);
           if (this.#unresolved.delete(call)) connections.leave();
         },
       },
     );
     if (this.#unresolved.size >= (this.#options.pendingCallsMax ?? 10_000)) {
-      queueMicrotask(() => call.abort(Status.RESOURCE_EXHAUSTED, tooManyText));
+      queueMicrotask(() => call.abort(Status.RESOURCE_EXHAUSTED, tooManyPendingText));
     } else {
       this.#unresolved.add(call);
       connections.enter(nowMs);
@@ -251,32 +251,32 @@ export class ChannelCalls implements CallOwner {
     return call;
   }
 
-  #startRuled(
+  #startWithConfig(
     method: MethodInfo,
     options: CallOptions,
     listener: ClientCallListener,
-  ): ClientCall | RepeatedCall {
+  ): ClientCall | RetryingCall {
     const rules = this.#connections.serviceConfig?.rulesFor(method);
-    const ruled = rules === undefined ? options : this.#withRules(options, rules);
-    const repeat = rules?.repeat;
-    if (repeat === undefined) return this.#begin(this, method, ruled, listener);
-    const world: RepeatWorld = {
+    const configured = rules === undefined ? options : this.#withMethodConfig(options, rules);
+    const repeat = rules?.attemptPolicy;
+    if (repeat === undefined) return this.#begin(this, method, configured, listener);
+    const dependencies: RetryingCallDependencies = {
       clock: this.#clock,
       random: this.#random,
       deadlines: this.deadlines,
-      keptBytes: this.#keptBytes,
-      keptBytesPerCallMax: this.#options.retryBytesPerCallMax ?? mebibyte,
+      retryBuffer: this.#retryBuffer,
+      maxRetryBytesPerCall: this.#options.retryBytesPerCallMax ?? mebibyte,
       throttle: this.#throttleOf(this.#connections.serviceConfig?.retryThrottling),
       start: (attemptOptions, attempt) =>
         this.#begin(this.#attemptOwner, method, attemptOptions, attempt),
       onFinished: (code) => {
         this.#count(code);
-        this.#repeated.delete(call);
+        this.#retrying.delete(call);
       },
     };
-    const deadlineMs = deadlineOf(ruled, this.#clock);
-    const call = new RepeatedCall(repeat, ruled, deadlineMs, listener, world);
-    this.#repeated.add(call);
+    const deadlineMs = deadlineOf(configured, this.#clock);
+    const call = new RetryingCall(repeat, configured, deadlineMs, listener, dependencies);
+    this.#retrying.add(call);
     call.begin();
     return call;
   }
@@ -285,7 +285,7 @@ export class ChannelCalls implements CallOwner {
    * Merges the method config into the call's options. The stricter limit wins, and the call's own
    * `waitForReady` takes precedence.
    */
-  #withRules(own: CallOptions, rules: MethodRules): CallOptions {
+  #withMethodConfig(own: CallOptions, rules: MethodRules): CallOptions {
     const { timeoutMs, waitForReady, maxSendBytes, maxReceiveBytes } = rules;
     const channel = this.#options;
     return {
@@ -322,17 +322,17 @@ export class ChannelCalls implements CallOwner {
   }
 
   async #authorize(call: ClientCall, credentials: CallCredentials): Promise<void> {
-    if (this.#unauthorized.size >= (this.#options.pendingCallsMax ?? 10_000)) {
+    if (this.#awaitingCredentials.size >= (this.#options.pendingCallsMax ?? 10_000)) {
       call.finishLater(
         Status.RESOURCE_EXHAUSTED,
         "too many calls are waiting for their credentials",
       );
       return;
     }
-    this.#unauthorized.add(call);
+    this.#awaitingCredentials.add(call);
     try {
       const authorization = await credentials(call.method);
-      this.#unauthorized.delete(call);
+      this.#awaitingCredentials.delete(call);
       if (call.ended) return;
       if (authorization !== undefined) call.authorization = Metadata.from(authorization);
       this.#connections.place(call);

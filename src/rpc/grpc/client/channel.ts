@@ -10,7 +10,7 @@ import { Kind, withoutNullish } from "../../../base/options/option-rules.ts";
 import { Status } from "../../../base/status.ts";
 import { systemNetwork } from "../../../io/net/network.ts";
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
-import { completeKeepalive } from "../keepalive.ts";
+import { withKeepaliveDefaults } from "../keepalive.ts";
 import { methodInfoOf } from "../method-info.ts";
 import { checkArgument, graceMsOf, grpcOptionRules } from "../option-kinds.ts";
 import { chooseResolver } from "../resolver/choose-resolver.ts";
@@ -83,7 +83,7 @@ export class Channel {
   readonly #connections: Connections;
   readonly #calls: ChannelCalls;
   readonly #start: StartCall;
-  readonly #tellState: (state: ChannelState) => void;
+  readonly #notifyStateChange: (state: ChannelState) => void;
   /** Callbacks that are waiting for the next state change. */
   readonly #watchers = new Set<() => void>();
 
@@ -99,16 +99,18 @@ export class Channel {
    */
   constructor(
     target: string | readonly string[],
-    given: ChannelOptions = {},
+    userOptions: ChannelOptions = {},
     dependencies: ChannelDependencies = {},
   ) {
-    const options = withoutNullish(channelRules.read(given));
+    const options = withoutNullish(channelRules.read(userOptions));
     const { clock = systemClock, random = Math.random, network = systemNetwork } = dependencies;
     const proxies = new ProxyChoice(options.proxy, dependencies.environment ?? process.env);
     const networkFor = (endpoint: Endpoint) => proxies.networkFor(endpoint, network);
     const isProxied = (endpoint: Endpoint) => proxies.covers(endpoint);
     this.#target = String(target);
-    this.#tellState = AsyncResource.bind((state) => invokeCallback(options.onStateChange, state));
+    this.#notifyStateChange = AsyncResource.bind((state) =>
+      invokeCallback(options.onStateChange, state),
+    );
     this.#clock = clock;
     const { hostNames, textRecords } = dependencies;
     const { resolvers, dns } = options;
@@ -117,17 +119,17 @@ export class Channel {
         subchannel: {
           backoff: { ...connectionBackoff, ...withoutNullish(options.backoff) },
           connectTimeoutMs: options.connectTimeoutMs ?? 20_000,
-          keepalive: options.keepalive && completeKeepalive(options.keepalive),
+          keepalive: options.keepalive && withKeepaliveDefaults(options.keepalive),
         },
         balancer: options.balancer,
         balancers: options.balancers ?? {},
         serviceConfig: options.serviceConfig,
         idleTimeoutMs: options.idleTimeoutMs ?? 30 * 60 * 1000,
         holdsProcess: options.holdsProcess ?? false,
-        pendingCallsMax: options.pendingCallsMax ?? 10_000,
+        maxPendingCalls: options.pendingCallsMax ?? 10_000,
         allowsPlainCredentials: options.allowPlainCredentials ?? false,
         onStateChange: (state) => this.#onStateChange(state),
-        onResolverNews: () => this.#calls.onResolverNews(),
+        onResolverUpdate: () => this.#calls.onResolverUpdate(),
       },
       {
         clock,
@@ -175,21 +177,21 @@ export class Channel {
     const { signal, ...limits } = waitOptionsOf(options);
     const deadlineMs = deadlineOf(limits, this.#clock);
     checkArgument("The state to watch", stateKind, known);
-    const isTrying = known === "CONNECTING" || known === "TRANSIENT_FAILURE";
+    const isConnecting = known === "CONNECTING" || known === "TRANSIENT_FAILURE";
     while (this.state === known) {
-      const why = isTrying ? `: ${this.#connections.obstacle}` : "";
+      const detail = isConnecting ? `: ${this.#connections.waitReason}` : "";
       if (signal?.aborted)
         throw new RpcError(
           Status.CANCELLED,
-          `the wait for a channel state change was cancelled${why}`,
+          `the wait for a channel state change was cancelled${detail}`,
         );
       if (this.#clock.now() >= deadlineMs) {
-        throw new RpcError(Status.DEADLINE_EXCEEDED, `the channel is still ${known}${why}`);
+        throw new RpcError(Status.DEADLINE_EXCEEDED, `the channel is still ${known}${detail}`);
       }
       const change = this.#nextChange(deadlineMs, signal);
       // Only the program itself can move a channel out of IDLE, and SHUTDOWN is final, so those
       // waits do not keep the process alive.
-      await (isTrying || known === "READY" ? this.#connections.hold.during(change) : change);
+      await (isConnecting || known === "READY" ? this.#connections.hold.during(change) : change);
     }
     return this.state;
   }
@@ -210,8 +212,8 @@ export class Channel {
       const { state } = this;
       if (state === "READY") return;
       if (state === "SHUTDOWN") throw new RpcError(Status.CANCELLED, closingText);
-      const leftMs = Math.max(0, deadlineMs - this.#clock.now());
-      await this.watchState(state, { timeoutMs: leftMs, ...(signal && { signal }) });
+      const remainingMs = Math.max(0, deadlineMs - this.#clock.now());
+      await this.watchState(state, { timeoutMs: remainingMs, ...(signal && { signal }) });
     }
   }
 
@@ -227,10 +229,10 @@ export class Channel {
    * Makes a unary call with a serialized request, and resolves with the serialized response.
    * Rejects with an RpcError.
    */
-  rawUnary(path: string, message: Uint8Array, given?: CallOptions): Promise<Buffer> {
+  rawUnary(path: string, message: Uint8Array, userOptions?: CallOptions): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       checkArgument("The message", bytesKind, message);
-      const options = optionsOf(given);
+      const options = optionsOf(userOptions);
       const listener = new UnaryListener(
         (source, start, end) => source.subarray(start, end),
         options,
@@ -242,8 +244,12 @@ export class Channel {
   }
 
   /** Starts a bidirectional streaming call that sends and receives serialized messages. */
-  rawStream(path: string, listener: ClientCallListener, given?: CallOptions): ClientCallHandle {
-    return this.#start(methodInfoOf(path, "bidi"), optionsOf(given), listener);
+  rawStream(
+    path: string,
+    listener: ClientCallListener,
+    userOptions?: CallOptions,
+  ): ClientCallHandle {
+    return this.#start(methodInfoOf(path, "bidi"), optionsOf(userOptions), listener);
   }
 
   /**
@@ -287,7 +293,7 @@ export class Channel {
 
   #onStateChange(state: ChannelState): void {
     for (const watcher of [...this.#watchers]) watcher();
-    this.#tellState(state);
+    this.#notifyStateChange(state);
   }
 
   /** Resolves on the next state change, at the deadline, or when `signal` aborts. */
@@ -313,7 +319,7 @@ export class Channel {
  * Validates wait options. A bare number is rejected, because ignoring it would silently wait
  * without a limit.
  */
-function waitOptionsOf(given: WaitOptions): WaitOptions {
-  checkArgument("The options for waiting on a channel", Kind.object, given || {});
-  return withoutNullish(waitRules.read(given));
+function waitOptionsOf(userOptions: WaitOptions): WaitOptions {
+  checkArgument("The options for waiting on a channel", Kind.object, userOptions || {});
+  return withoutNullish(waitRules.read(userOptions));
 }

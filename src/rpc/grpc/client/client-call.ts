@@ -13,7 +13,7 @@ import {
   type PreparedHeaders,
   type StreamReceiver,
 } from "../../http2/types.ts";
-import { compressedFrame, expandMessage, parseEncoding } from "../compression.ts";
+import { compressedFrame, decompressMessage, parseEncoding } from "../compression.ts";
 import type { DeadlineWheel } from "../deadline-wheel.ts";
 import { frameHeaderBytes, MessageReader, tooLongToSendText } from "../message-reader.ts";
 import { Metadata } from "../metadata.ts";
@@ -35,11 +35,11 @@ import {
   type WatchedCall,
 } from "./call-watch.ts";
 import {
+  localOutcome,
   type Outcome,
   outcomeOfHeaders,
   outcomeOfReset,
   outcomeOfTrailers,
-  ownOutcome,
 } from "./outcome.ts";
 import type { Subchannel } from "./subchannel.ts";
 
@@ -54,9 +54,9 @@ export interface CallOwner {
   /** Finds a session for the call. Calls its `begin` or `finish` method, now or later. */
   place(call: ClientCall): void;
   /** Returns why the call has no session yet. */
-  obstacleOf(call: ClientCall): string;
+  waitReasonOf(call: ClientCall): string;
   /** Returns true if the channel is closed and its grace period has expired. */
-  isCutOff(): boolean;
+  isGraceExpired(): boolean;
   /**
    * Called once, when the call no longer needs a session. Its listener may still have messages to
    * read.
@@ -76,7 +76,7 @@ interface Output {
  * Limits for transparent retries: the bytes buffered (a single message may be larger) and the
  * number of consecutive refusals that fail the call.
  */
-const maxKeptBytes = 262_144;
+const maxRetryBufferBytes = 262_144;
 const maxRefusals = 4;
 /**
  * Most servers reject headers above this size. Some close the connection instead, without having
@@ -109,13 +109,13 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
   /**
    * Messages buffered for a transparent retry. Undefined once such a retry is no longer possible.
    */
-  #kept: Output[] | undefined = [];
-  #keptBytes = 0;
+  #retryBuffer: Output[] | undefined = [];
+  #retryBufferBytes = 0;
   #attempts = 0;
   #halfClosed = false;
   #paused = false;
   #reading = false;
-  #drainOwed = false;
+  #needsDrain = false;
   #responseHeaders: HeaderList | undefined;
   /** The received status, held until the messages that precede it have been delivered. */
   #outcome: Outcome | undefined;
@@ -154,9 +154,9 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     return this.#session && peerOf(this.#session);
   }
 
-  get obstacle(): string {
+  get waitReason(): string {
     if (this.#isReleased) return "";
-    if (this.#stream === undefined) return this.#owner.obstacleOf(this);
+    if (this.#stream === undefined) return this.#owner.waitReasonOf(this);
     if (this.#stream.id !== 0) return "";
     return `still queued behind the server's limit of ${this.#session?.streamsMax} concurrent calls`;
   }
@@ -186,15 +186,15 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     if (this.#session?.farewell?.isRenewal) this.#refusals = 0;
     this.#session = session;
     this.#attempts++;
-    const kept = this.#kept as Output[];
-    const endsAtOnce = this.#halfClosed && kept.length === 0;
-    const stream = session.request(headers, endsAtOnce, this);
+    const buffered = this.#retryBuffer as Output[];
+    const endsWithHeaders = this.#halfClosed && buffered.length === 0;
+    const stream = session.request(headers, endsWithHeaders, this);
     this.#stream = stream;
-    for (let i = 0; i < kept.length; i++) {
-      this.#send(kept[i] as Output, this.#halfClosed && i === kept.length - 1);
+    for (let i = 0; i < buffered.length; i++) {
+      this.#send(buffered[i] as Output, this.#halfClosed && i === buffered.length - 1);
     }
-    this.#checkKept();
-    if (this.#drainOwed && stream.bufferedBytes <= this.#owner.streamHighWaterBytes) {
+    this.#limitRetryBuffer();
+    if (this.#needsDrain && stream.bufferedBytes <= this.#owner.streamHighWaterBytes) {
       queueMicrotask(() => this.onWritable());
     }
   }
@@ -203,19 +203,19 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     if (this.#isReleased && !this.#ended) {
       // The server has finished, so drop the message. Signal backpressure until the next event loop
       // turn, so that the caller can read the response.
-      if (!this.#drainOwed) setImmediate(() => this.onWritable());
-      this.#drainOwed = true;
+      if (!this.#needsDrain) setImmediate(() => this.onWritable());
+      this.#needsDrain = true;
       return false;
     }
-    if (!this.#put(source, start, end, options?.compress ?? true, false)) return true;
-    const waitingBytes = this.#stream?.bufferedBytes ?? this.#keptBytes;
+    if (!this.#enqueue(source, start, end, options?.compress ?? true, false)) return true;
+    const waitingBytes = this.#stream?.bufferedBytes ?? this.#retryBufferBytes;
     if (waitingBytes <= this.#owner.streamHighWaterBytes) return true;
-    this.#drainOwed = true;
+    this.#needsDrain = true;
     return false;
   }
 
   writeLast(source: Uint8Array, start: number, end: number): void {
-    this.#put(source, start, end, true, true);
+    this.#enqueue(source, start, end, true, true);
   }
 
   halfClose(): void {
@@ -241,7 +241,7 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
   onHeaders(headers: HeaderList, endStream: boolean): void {
     const isInformational = headers[1]?.[0] === "1";
     if (this.#ended || isInformational) return;
-    this.#kept = undefined;
+    this.#retryBuffer = undefined;
     const outcome = outcomeOfHeaders(headers, endStream);
     if (outcome === undefined) {
       this.#responseHeaders = headers;
@@ -257,7 +257,7 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     this.#reader.push(source, start, end);
     if (!endStream) return this.#read();
     this.#onOutcome(
-      ownOutcome(Status.INTERNAL, "server closed the stream without sending trailers"),
+      localOutcome(Status.INTERNAL, "server closed the stream without sending trailers"),
     );
   }
 
@@ -275,19 +275,20 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
       // The metadata probably caused the GOAWAY, so a retry would take down the next connection
       // too.
       const text = `${reason} after sending ${this.#headerBytes} bytes of metadata, which probably exceeds the server's limit`;
-      return this.#onOutcome(ownOutcome(Status.RESOURCE_EXHAUSTED, text));
+      return this.#onOutcome(localOutcome(Status.RESOURCE_EXHAUSTED, text));
     }
-    if (errorCode === ErrorCode.REFUSED_STREAM && this.#repeat()) return;
-    if (this.#owner.isCutOff()) return this.#onOutcome(ownOutcome(Status.CANCELLED, closingText));
+    if (errorCode === ErrorCode.REFUSED_STREAM && this.#retryTransparently()) return;
+    if (this.#owner.isGraceExpired())
+      return this.#onOutcome(localOutcome(Status.CANCELLED, closingText));
     const outcome = outcomeOfReset(errorCode, reason, closed);
     // The server may notice the deadline and cancel the stream before the local timer fires.
     const isLate = outcome.code === Status.CANCELLED && this.#owner.nowMs() >= this.deadlineMs;
-    this.#onOutcome(isLate ? ownOutcome(Status.DEADLINE_EXCEEDED, expiredText) : outcome);
+    this.#onOutcome(isLate ? localOutcome(Status.DEADLINE_EXCEEDED, expiredText) : outcome);
   }
 
   onWritable(): void {
-    if (!this.#drainOwed || this.#ended) return;
-    this.#drainOwed = false;
+    if (!this.#needsDrain || this.#ended) return;
+    this.#needsDrain = false;
     this.#listener.onDrain();
   }
 
@@ -311,7 +312,7 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
   }
 
   /** Sends a message, buffers it, or does both. Returns false if the message is dropped. */
-  #put(
+  #enqueue(
     source: Uint8Array,
     start: number,
     end: number,
@@ -328,15 +329,15 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     }
     this.#halfClosed = isLast;
     const output = this.#frame(source, start, end, compress);
-    if (this.#kept !== undefined) {
+    if (this.#retryBuffer !== undefined) {
       // V8 allocates 17 slots on the first push, and most calls send only one message.
-      if (this.#kept.length === 0) this.#kept = [output];
-      else this.#kept.push(output);
-      this.#keptBytes += frameHeaderBytes + output.end - output.start;
+      if (this.#retryBuffer.length === 0) this.#retryBuffer = [output];
+      else this.#retryBuffer.push(output);
+      this.#retryBufferBytes += frameHeaderBytes + output.end - output.start;
     }
     if (this.#stream === undefined) return true;
     this.#send(output, isLast);
-    this.#checkKept();
+    this.#limitRetryBuffer();
     return true;
   }
 
@@ -354,16 +355,17 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
     else stream.sendMessage(output.frame, output.start, output.end, endStream);
   }
 
-  #checkKept(): void {
-    if (this.#keptBytes > maxKeptBytes && this.#kept?.length !== 1) this.#kept = undefined;
+  #limitRetryBuffer(): void {
+    if (this.#retryBufferBytes > maxRetryBufferBytes && this.#retryBuffer?.length !== 1)
+      this.#retryBuffer = undefined;
   }
 
   /**
    * Retries the call transparently on another session. Returns false if its messages are no longer
    * buffered or it was refused too often.
    */
-  #repeat(): boolean {
-    if (this.#kept === undefined) return false;
+  #retryTransparently(): boolean {
+    if (this.#retryBuffer === undefined) return false;
     if (!this.#session?.farewell?.isRenewal && ++this.#refusals >= maxRefusals) return false;
     this.#owner.place(this);
     return true;
@@ -405,9 +407,10 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
       return this.abort(Status.INTERNAL, text);
     }
     const { message, start, end } = reader;
-    const expanded = expandMessage(encoding, message, start, end, this.#maxReceiveBytes);
-    if (Buffer.isBuffer(expanded)) this.#listener.onMessage(expanded, 0, expanded.length, true);
-    else this.abort(expanded.code, expanded.message);
+    const decompressed = decompressMessage(encoding, message, start, end, this.#maxReceiveBytes);
+    if (Buffer.isBuffer(decompressed))
+      this.#listener.onMessage(decompressed, 0, decompressed.length, true);
+    else this.abort(decompressed.code, decompressed.message);
   }
 
   #onOutcome(outcome: Outcome): void {
@@ -430,7 +433,7 @@ export class ClientCall implements ClientCallHandle, StreamReceiver, WatchedCall
   #release(code: StatusCode): void {
     if (this.#isReleased) return;
     this.#isReleased = true;
-    this.#kept = undefined;
+    this.#retryBuffer = undefined;
     // The server has finished the call, so any unsent request data is useless.
     if (!this.#halfClosed || this.#stream?.bufferedBytes) this.#resetStream(ErrorCode.NO_ERROR);
     this.#stream = undefined;

@@ -57,11 +57,11 @@ function unaryMethod(channel: Channel, definition: MethodDefinition, info: Metho
   const encoder = new MessageEncoder(definition.requestType);
   const decode = (source: Buffer, start: number, end: number) =>
     decodeMessage(definition.responseType, source, start, end);
-  return (request: unknown, given?: CallOptions, list?: unknown) =>
+  return (request: unknown, userOptions?: CallOptions, list?: unknown) =>
     new Promise((resolve, reject) => {
       // `requests.map(client.method)` passes the index and the array as extra arguments, which are
       // not options.
-      const options = Array.isArray(list) ? noOptions : optionsOf(given);
+      const options = Array.isArray(list) ? noOptions : optionsOf(userOptions);
       const message = encoder.encode(request);
       const listener = new UnaryListener(decode, options, resolve, reject);
       listener.begin(channel.start(info, options, listener), message);

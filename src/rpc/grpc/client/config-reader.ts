@@ -19,9 +19,9 @@ export class ConfigReader {
    * Throws a StatusError INVALID_ARGUMENT about the field `name`, or about this object if `name` is
    * "".
    */
-  fail(name: string, why: string): never {
+  fail(name: string, reason: string): never {
     const path = this.#path + (this.#path !== "" && name !== "" ? "." : "") + name;
-    const text = `Cannot use the service config: ${path === "" ? "it" : path} ${why}`;
+    const text = `Cannot use the service config: ${path === "" ? "it" : path} ${reason}`;
     throw new StatusError(Status.INVALID_ARGUMENT, text);
   }
 
@@ -31,12 +31,12 @@ export class ConfigReader {
 
   values(name: string): readonly unknown[] {
     const list = this.#get(name) ?? [];
-    return Array.isArray(list) ? list : this.#refuse(name, "a list");
+    return Array.isArray(list) ? list : this.#failExpected(name, "a list");
   }
 
   /** Returns a reader for each object in a list field. A missing field counts as an empty list. */
   list(name: string): ConfigReader[] {
-    return this.values(name).map((one, i) => new ConfigReader(one, `${this.#join(name)}[${i}]`));
+    return this.values(name).map((item, i) => new ConfigReader(item, `${this.#join(name)}[${i}]`));
   }
 
   object(name: string): ConfigReader | undefined {
@@ -47,26 +47,26 @@ export class ConfigReader {
   text(name: string): string | undefined {
     const value = this.#get(name);
     if (value === undefined || typeof value === "string") return value;
-    return this.#refuse(name, "a string");
+    return this.#failExpected(name, "a string");
   }
 
   boolean(name: string): boolean | undefined {
     const value = this.#get(name);
     if (value === undefined || typeof value === "boolean") return value;
-    return this.#refuse(name, "true or false");
+    return this.#failExpected(name, "true or false");
   }
 
   number(name: string, min: number, max = Number.MAX_VALUE): number {
     const value = this.#get(name);
     if (typeof value === "number" && value >= min && value <= max) return value;
     const range = max === Number.MAX_VALUE ? `of at least ${min}` : `between ${min} and ${max}`;
-    return this.#refuse(name, `a number ${range}`);
+    return this.#failExpected(name, `a number ${range}`);
   }
 
   count(name: string, min: number): number {
     const value = this.#get(name);
     if (Number.isSafeInteger(value) && (value as number) >= min) return value as number;
-    return this.#refuse(name, `an integer of at least ${min}`);
+    return this.#failExpected(name, `an integer of at least ${min}`);
   }
 
   /**
@@ -78,7 +78,7 @@ export class ConfigReader {
     if (value === undefined) return undefined;
     const bytes = typeof value === "string" && /^\d+$/.test(value) ? Number(value) : value;
     if (Number.isSafeInteger(bytes) && (bytes as number) >= 0) return bytes as number;
-    return this.#refuse(name, "a number of bytes");
+    return this.#failExpected(name, "a number of bytes");
   }
 
   durationMs(name: string): number | undefined {
@@ -87,13 +87,13 @@ export class ConfigReader {
     const match = typeof value === "string" && /^(\d{0,12}(?:\.\d{0,9})?)s$/.exec(value);
     const seconds = match && match[1] !== "" && match[1] !== "." ? Number(match[1]) : Number.NaN;
     return Number.isNaN(seconds)
-      ? this.#refuse(name, 'a duration such as "1.5s"')
+      ? this.#failExpected(name, 'a duration such as "1.5s"')
       : seconds * 1_000;
   }
 
   /** Reads a required duration that must be greater than zero. */
   delayMs(name: string): number {
-    return this.durationMs(name) || this.#refuse(name, 'a positive duration such as "1.5s"');
+    return this.durationMs(name) || this.#failExpected(name, 'a positive duration such as "1.5s"');
   }
 
   #get(name: string): unknown {
@@ -105,9 +105,9 @@ export class ConfigReader {
     return this.#path === "" ? name : `${this.#path}.${name}`;
   }
 
-  #refuse(name: string, wanted: string): never {
+  #failExpected(name: string, expected: string): never {
     const value = this.#get(name);
     const found = value === undefined ? "is missing" : `is ${JSON.stringify(value)}`;
-    return this.fail(name, `${found}, but must be ${wanted}`);
+    return this.fail(name, `${found}, but must be ${expected}`);
   }
 }

@@ -32,12 +32,12 @@ export interface ConnectionsOptions {
    * Keeps the process alive even without calls, as long as the channel is neither idle nor closed.
    */
   readonly holdsProcess: boolean;
-  readonly pendingCallsMax: number;
+  readonly maxPendingCalls: number;
   /** Allows call credentials on connections without TLS. */
   readonly allowsPlainCredentials: boolean;
   readonly onStateChange: (state: ChannelState) => void;
   /** Called after the resolver reports a result or a failure. */
-  readonly onResolverNews: () => void;
+  readonly onResolverUpdate: () => void;
 }
 
 export interface ConnectionsDependencies {
@@ -47,7 +47,7 @@ export interface ConnectionsDependencies {
   readonly startResolver: StartResolver;
 }
 
-export const tooManyText = "too many calls are waiting for a connection";
+export const tooManyPendingText = "too many calls are waiting for a connection";
 
 export class Connections {
   /** The resolver's service config, or else the channel's default. */
@@ -55,7 +55,7 @@ export class Connections {
   /** True once the resolver has reported endpoints, which also determines `serviceConfig`. */
   isResolved = false;
   /** True if the channel is closed and its grace period has expired. */
-  isCutOff = false;
+  isGraceExpired = false;
   /**
    * Keeps the process alive while a call or a wait is pending. The channel's sockets and timers are
    * unreferenced and do not.
@@ -63,7 +63,7 @@ export class Connections {
   readonly hold = new ProcessKeepAlive();
   readonly #options: ConnectionsOptions;
   readonly #dependencies: ConnectionsDependencies;
-  readonly #givenConfig: CheckedServiceConfig | undefined;
+  readonly #defaultConfig: CheckedServiceConfig | undefined;
   readonly #pending = new Set<ClientCall>();
   readonly #subchannels: Subchannels;
   #balancer: Balancer;
@@ -71,7 +71,7 @@ export class Connections {
    * The choices that selected the current balancer, as JSON. The balancer is replaced only when
    * they change.
    */
-  #balancerPlan: string;
+  #balancerKey: string;
   #resolver: Resolver | undefined;
   /**
    * The current resolver's listener. Events for any other listener come from a closed resolver and
@@ -79,7 +79,7 @@ export class Connections {
    */
   #listener: ResolverListener | undefined;
   /** True if a connection was requested before the first resolution. */
-  #isWanted = false;
+  #isConnectRequested = false;
   #failure = "";
   #state: ChannelState = "IDLE";
   readonly #history: StateHistory;
@@ -94,11 +94,11 @@ export class Connections {
     this.#options = options;
     this.#dependencies = dependencies;
     const { serviceConfig } = options;
-    this.#givenConfig =
+    this.#defaultConfig =
       serviceConfig === undefined ? undefined : new CheckedServiceConfig(serviceConfig);
-    this.serviceConfig = this.#givenConfig;
-    const choices = this.#balancerChoices(this.#givenConfig);
-    this.#balancerPlan = JSON.stringify(choices);
+    this.serviceConfig = this.#defaultConfig;
+    const choices = this.#balancerChoices(this.#defaultConfig);
+    this.#balancerKey = JSON.stringify(choices);
     this.#balancer = chooseBalancer(choices, options.balancers, dependencies);
     this.#lastUseMs = dependencies.clock.now();
     this.#history = new StateHistory(dependencies.clock);
@@ -121,19 +121,21 @@ export class Connections {
   }
 
   /** Why calls are waiting, for use in deadline and cancellation errors. */
-  get obstacle(): string {
+  get waitReason(): string {
     const known = this.#subchannels.lastError || this.#failure;
     if (known !== "") return known;
     if (!this.isResolved) return "the name has not been resolved yet";
-    const tried = [...this.#subchannels].find((one) => one.state === "CONNECTING");
-    if (tried === undefined) return "the balancer has not picked a connection";
-    return `still connecting to ${endpointText(tried.endpoint)}`;
+    const connecting = [...this.#subchannels].find(
+      (subchannel) => subchannel.state === "CONNECTING",
+    );
+    if (connecting === undefined) return "the balancer has not picked a connection";
+    return `still connecting to ${endpointText(connecting.endpoint)}`;
   }
 
   connect(): void {
     if (this.#state === "SHUTDOWN") return;
     this.#lastUseMs = this.#dependencies.clock.now();
-    this.#isWanted = !this.isResolved;
+    this.#isConnectRequested = !this.isResolved;
     if (this.#resolver === undefined) inRootContext(() => this.#startResolver());
     if (this.isResolved) this.#balancer.connect();
     this.#update();
@@ -171,15 +173,15 @@ export class Connections {
       if (this.#resolver === undefined) this.connect();
       return;
     }
-    if (this.#pending.size >= this.#options.pendingCallsMax) {
-      call.finishLater(Status.RESOURCE_EXHAUSTED, tooManyText);
+    if (this.#pending.size >= this.#options.maxPendingCalls) {
+      call.finishLater(Status.RESOURCE_EXHAUSTED, tooManyPendingText);
       return;
     }
     this.#pending.add(call);
     // An earlier call has already started the reconnection. Rescanning the queue for every new call
     // would take quadratic time.
-    const isUnderWay = this.#pending.size > 1 && this.#resolver !== undefined;
-    if (isUnderWay && this.#state === "TRANSIENT_FAILURE") return;
+    const isReconnecting = this.#pending.size > 1 && this.#resolver !== undefined;
+    if (isReconnecting && this.#state === "TRANSIENT_FAILURE") return;
     for (const subchannel of this.#subchannels) subchannel.checkUsable();
     this.connect();
   }
@@ -194,7 +196,7 @@ export class Connections {
       this.#balancer.stop();
     }
     const cutOff = (): void => {
-      this.isCutOff = true;
+      this.isGraceExpired = true;
       this.#subchannels.cutOff();
     };
     const timer = this.#dependencies.clock.setTimer(graceMs, cutOff);
@@ -264,9 +266,9 @@ export class Connections {
       // A factory written in plain JavaScript may return a promise, or an object that has no
       // `close`.
       if (resolver instanceof Promise) resolver.catch((error) => listener.onFailed(textOf(error)));
-      const own = typeof resolver?.close === "function" ? resolver : deafResolver;
-      if (this.#listener === listener) this.#resolver = own;
-      else invokeCallback(() => own.close());
+      const usable = typeof resolver?.close === "function" ? resolver : noopResolver;
+      if (this.#listener === listener) this.#resolver = usable;
+      else invokeCallback(() => usable.close());
     } catch (error) {
       this.#onResolveFailed(textOf(error));
     }
@@ -282,7 +284,7 @@ export class Connections {
   #onResolveFailed(reason: string): void {
     this.#failure = `name resolution failed: ${reason}`;
     this.#update();
-    this.#options.onResolverNews();
+    this.#options.onResolverUpdate();
   }
 
   #onResolved(resolution: Resolution): void {
@@ -292,7 +294,7 @@ export class Connections {
       return;
     }
     this.#failure = endpoints.length === 0 ? "name resolution found no endpoints" : "";
-    const isActive = this.#isWanted || this.#balancer.state !== "IDLE";
+    const isActive = this.#isConnectRequested || this.#balancer.state !== "IDLE";
     try {
       this.#useConfig(serviceConfig);
     } catch (error) {
@@ -304,21 +306,21 @@ export class Connections {
     this.#balancer.update([...this.#subchannels]);
     this.#subchannels.retire(removed);
     if (isActive) this.#balancer.connect();
-    this.#isWanted = false;
+    this.#isConnectRequested = false;
     this.#update();
-    this.#options.onResolverNews();
+    this.#options.onResolverUpdate();
   }
 
   #useConfig(config: ServiceConfig | StatusError | undefined): void {
     if (config instanceof StatusError) throw config;
-    const checked = config === undefined ? this.#givenConfig : new CheckedServiceConfig(config);
+    const checked = config === undefined ? this.#defaultConfig : new CheckedServiceConfig(config);
     const choices = this.#balancerChoices(checked);
-    const plan = JSON.stringify(choices);
-    if (plan !== this.#balancerPlan) {
+    const key = JSON.stringify(choices);
+    if (key !== this.#balancerKey) {
       const balancer = chooseBalancer(choices, this.#options.balancers, this.#dependencies);
       this.#balancer.stop();
       this.#balancer = balancer;
-      this.#balancerPlan = plan;
+      this.#balancerKey = key;
     }
     this.serviceConfig = checked;
   }
@@ -387,7 +389,7 @@ export class Connections {
       this.#idleTimer = undefined;
       if (this.#state === "IDLE" || this.#state === "SHUTDOWN") return;
       const idleMs = clock.now() - this.#lastUseMs;
-      if (this.#activeCalls === 0 && idleMs >= idleTimeoutMs) this.#rest();
+      if (this.#activeCalls === 0 && idleMs >= idleTimeoutMs) this.#enterIdle();
       else wait(this.#activeCalls > 0 ? idleTimeoutMs : idleTimeoutMs - idleMs);
     };
     const wait = (delayMs: number) => {
@@ -396,7 +398,7 @@ export class Connections {
     wait(idleTimeoutMs);
   }
 
-  #rest(): void {
+  #enterIdle(): void {
     this.#stopResolver();
     this.#balancer.stop();
     for (const subchannel of this.#subchannels) subchannel.disconnect();
@@ -407,7 +409,7 @@ export class Connections {
 const plainCredentialsText =
   "cannot send call credentials over a connection without TLS: use TLS, or set allowPlainCredentials on a trusted network";
 
-const deafResolver: Resolver = { resolveNow() {}, close() {} };
+const noopResolver: Resolver = { resolveNow() {}, close() {} };
 
 function isInUse(state: ChannelState): boolean {
   return state !== "IDLE" && state !== "SHUTDOWN";

@@ -29,7 +29,7 @@ export interface ConnectorOptions {
  * Servers put long messages and error details in trailers, so the client allows a header list to be
  * as large as a message.
  */
-const answerLimits: Http2Options = { headerListBytesMax: 4 << 20, continuationsMax: 1_024 };
+const responseLimits: Http2Options = { headerListBytesMax: 4 << 20, continuationsMax: 1_024 };
 
 export function createConnector(
   options: ConnectorOptions,
@@ -63,21 +63,20 @@ export function createConnector(
           : { path: endpoint.path }),
         tls: tlsFor(endpoint, options, authority),
         signal,
-        http2Options: { ...answerLimits, ...withHighWater(http2Options, streamHighWaterBytes) },
+        http2Options: { ...responseLimits, ...withHighWater(http2Options, streamHighWaterBytes) },
         unref: true,
       },
       wrapped,
       { host, network: networkFor(endpoint) },
     );
     session.context = endpoint;
-    const giveUp = () =>
-      session.destroy(signal.reason instanceof Error ? signal.reason : undefined);
-    if (signal.aborted) giveUp();
-    signal.addEventListener("abort", giveUp, { once: true });
+    const abort = () => session.destroy(signal.reason instanceof Error ? signal.reason : undefined);
+    if (signal.aborted) abort();
+    signal.addEventListener("abort", abort, { once: true });
     try {
       return await ready;
     } finally {
-      signal.removeEventListener("abort", giveUp);
+      signal.removeEventListener("abort", abort);
     }
   };
 }

@@ -6,9 +6,9 @@ import type { StatusCode } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import type { Metadata } from "../metadata.ts";
 import type { CallReport, ClientCallListener, MethodInfo } from "../types.ts";
-import { PassingListener } from "./forwarding-listener.ts";
+import { ForwardingListener } from "./forwarding-listener.ts";
 
-export class FinishListener extends PassingListener {
+export class FinishListener extends ForwardingListener {
   /** The call, set as soon as it has started. */
   call: { readonly attempts: number } = { attempts: 0 };
   readonly #method: MethodInfo;

@@ -5,7 +5,7 @@ import type { StatusCode } from "../../../base/status.ts";
 import type { Metadata } from "../metadata.ts";
 import type { ClientCallListener } from "../types.ts";
 
-export class PassingListener implements ClientCallListener {
+export class ForwardingListener implements ClientCallListener {
   readonly #listener: ClientCallListener;
 
   constructor(listener: ClientCallListener) {

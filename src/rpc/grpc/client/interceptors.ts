@@ -12,17 +12,17 @@ import type {
   MethodInfo,
   StartCall,
 } from "../types.ts";
-import { checkedOptions, checkedWithNotes } from "./call-options.ts";
-import { isQuiet, type OwnListener } from "./caller-context-listener.ts";
-import { PassingListener } from "./forwarding-listener.ts";
+import { checkedOptions, checkedOptionsWithExtras } from "./call-options.ts";
+import { type InternalListener, isQuiet } from "./caller-context-listener.ts";
+import { ForwardingListener } from "./forwarding-listener.ts";
 
 /**
  * The key under which the caller's own listener travels through the interceptors in the call
  * options.
  */
-const waits = Symbol("waits");
+const callerListener = Symbol("waits");
 
-type MarkedOptions = CallOptions & { readonly [waits]?: FirstEnd };
+type OptionsWithListener = CallOptions & { readonly [callerListener]?: EndOnceListener };
 
 /**
  * Starts a call. `outermost` is the caller's own listener when `listener` may belong to an
@@ -42,16 +42,16 @@ export type StartInnermost = (
 export function intercepted(
   interceptors: readonly ClientInterceptor[],
   innermost: StartInnermost,
-  hasOwnBalancers = false,
+  hasCustomBalancers = false,
 ): StartCall {
   if (interceptors.length === 0) {
-    const checked = hasOwnBalancers ? checkedWithNotes : checkedOptions;
+    const checked = hasCustomBalancers ? checkedOptionsWithExtras : checkedOptions;
     return (method, options, listener) => innermost(method, checked(options), listener);
   }
   let start: StartCall = (method, options, listener) => {
-    const outermost = (options as MarkedOptions | undefined)?.[waits];
-    const call = innermost(method, checkedWithNotes(options), listener, outermost);
-    if (outermost !== undefined) outermost.begun = call;
+    const outermost = (options as OptionsWithListener | undefined)?.[callerListener];
+    const call = innermost(method, checkedOptionsWithExtras(options), listener, outermost);
+    if (outermost !== undefined) outermost.startedCall = call;
     return call;
   };
   for (const interceptor of interceptors.toReversed()) {
@@ -61,8 +61,11 @@ export function intercepted(
     throw new StatusError(Status.INVALID_ARGUMENT, text);
   }
   return (method, options, listener) => {
-    const outermost = new FirstEnd(listener);
-    const marked: MarkedOptions = { ...checkedWithNotes(options), [waits]: outermost };
+    const outermost = new EndOnceListener(listener);
+    const marked: OptionsWithListener = {
+      ...checkedOptionsWithExtras(options),
+      [callerListener]: outermost,
+    };
     try {
       const call = start(method, marked, outermost);
       if (typeof call?.halfClose === "function") return call;
@@ -74,17 +77,17 @@ export function intercepted(
     } catch (error) {
       // The caller has no handle to the call, so it would stay open forever. Defer the
       // cancellation, so that the caller sees the original error instead.
-      queueMicrotask(() => outermost.begun?.cancel());
+      queueMicrotask(() => outermost.startedCall?.cancel());
       throw error;
     }
   };
 }
 
 /** Forwards all events, but only the first `onEnd`. */
-class FirstEnd extends PassingListener implements OwnListener {
+class EndOnceListener extends ForwardingListener implements InternalListener {
   readonly isQuiet: boolean;
   /** The call that the interceptors started most recently. */
-  begun: ReturnType<StartCall> | undefined;
+  startedCall: ReturnType<StartCall> | undefined;
   #hasEnded = false;
 
   constructor(listener: ClientCallListener) {

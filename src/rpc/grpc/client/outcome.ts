@@ -24,7 +24,7 @@ export interface Outcome {
  * The trailers of a call whose status is reported as UNKNOWN because the server sent a nonstandard
  * code. `code` holds that code.
  */
-export class OddStatusTrailers extends Metadata {
+export class NonstandardStatusTrailers extends Metadata {
   readonly code: number;
 
   constructor(code: number, trailers: Metadata) {
@@ -35,7 +35,7 @@ export class OddStatusTrailers extends Metadata {
 }
 
 /** Returns an outcome that the client decided itself, without trailers from a server. */
-export function ownOutcome(code: StatusCode, message: string): Outcome {
+export function localOutcome(code: StatusCode, message: string): Outcome {
   return { code, message, trailers: new Metadata() };
 }
 
@@ -70,11 +70,11 @@ export function outcomeOfTrailers(headers: HeaderList): Outcome {
   const text = findHeader(headers, "grpc-message");
   const code = status === "0" ? Status.OK : parseStatusCode(status);
   const message = text ? decodeStatusMessage(text) : "";
-  const isOdd = code === Status.UNKNOWN && status !== "2" && /^-?\d{1,9}$/.test(status);
+  const isNonstandard = code === Status.UNKNOWN && status !== "2" && /^-?\d{1,9}$/.test(status);
   return {
     code,
     message,
-    trailers: isOdd ? new OddStatusTrailers(Number(status), trailers) : trailers,
+    trailers: isNonstandard ? new NonstandardStatusTrailers(Number(status), trailers) : trailers,
   };
 }
 

@@ -18,7 +18,7 @@ export type Environment = Readonly<Record<string, string | undefined>>;
  */
 const grpcVariables = ["grpc_proxy", "GRPC_PROXY"];
 const generalVariables = ["https_proxy", "HTTPS_PROXY", "http_proxy"];
-const exceptionVariables = ["no_grpc_proxy", "no_proxy", "NO_PROXY"];
+const noProxyVariables = ["no_grpc_proxy", "no_proxy", "NO_PROXY"];
 
 /**
  * Returns options for a channel to an internal service. Only grpc_proxy applies to it, because a
@@ -35,7 +35,7 @@ export class ProxyChoice {
    * meant for local gRPC servers.
    */
   readonly #isGeneral: boolean = false;
-  readonly #exceptions: readonly string[] = [];
+  readonly #noProxy: readonly string[] = [];
 
   /**
    * Throws a StatusError INVALID_ARGUMENT if the option or grpc_proxy is not the URL of an HTTP
@@ -48,8 +48,8 @@ export class ProxyChoice {
     if (!text) return;
     if (option === undefined) {
       this.#isGeneral = generalVariables.includes(variable);
-      const exceptions = environment[firstSet(exceptionVariables)];
-      this.#exceptions = exceptions?.toLowerCase().match(/[^\s,]+/g) ?? [];
+      const noProxy = environment[firstSet(noProxyVariables)];
+      this.#noProxy = noProxy?.toLowerCase().match(/[^\s,]+/g) ?? [];
     }
     const source = option === undefined ? variable : "the proxy option";
     this.#proxy = parseProxy(text.trim(), source);
@@ -57,15 +57,15 @@ export class ProxyChoice {
     // Ignore it.
     if (this.#proxy !== undefined || this.#isGeneral) return;
     // Do not quote the value, because it may contain a password.
-    const fault = `Cannot use ${source}: it must be http://host:port or https://host:port`;
-    throw new StatusError(Status.INVALID_ARGUMENT, fault);
+    const message = `Cannot use ${source}: it must be http://host:port or https://host:port`;
+    throw new StatusError(Status.INVALID_ARGUMENT, message);
   }
 
   covers({ host, port, path, serverName }: Endpoint): boolean {
     if (this.#proxy === undefined || path !== undefined) return false;
     // A remote proxy would interpret a local address as its own machine.
     if (this.#isGeneral && isLocalHost(host) && !isLocalHost(this.#proxy.host)) return false;
-    return !this.#exceptions.some(
+    return !this.#noProxy.some(
       (entry) => matches(entry, host, port) || matches(entry, serverName, port),
     );
   }

@@ -67,17 +67,17 @@ export class RequestHeaders {
    * headers, which both ends can cache.
    */
   #timeoutOf(deadlineMs: number): string {
-    const leftMs = deadlineMs - this.#clock.now();
-    return formatTimeout(leftMs > coarseFromMs ? Math.ceil(leftMs) : leftMs);
+    const remainingMs = deadlineMs - this.#clock.now();
+    return formatTimeout(remainingMs > coarseFromMs ? Math.ceil(remainingMs) : remainingMs);
   }
 
   #common(path: string, session: ClientHttp2Session): MethodHeaders {
-    let ofSession = this.#bySession.get(session);
-    if (ofSession === undefined) {
-      ofSession = new Map();
-      this.#bySession.set(session, ofSession);
+    let byMethod = this.#bySession.get(session);
+    if (byMethod === undefined) {
+      byMethod = new Map();
+      this.#bySession.set(session, byMethod);
     }
-    let headers = ofSession.get(path);
+    let headers = byMethod.get(path);
     if (headers === undefined) {
       const plain = prepareHeaders([
         ":method",
@@ -98,7 +98,7 @@ export class RequestHeaders {
         acceptEncoding,
       ]);
       headers = { plain, timed: new Map(), lastTimeout: "" };
-      if (ofSession.size < maxMethods) ofSession.set(path, headers);
+      if (byMethod.size < maxMethods) byMethod.set(path, headers);
     }
     return headers;
   }

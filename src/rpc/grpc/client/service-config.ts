@@ -56,7 +56,7 @@ export interface MethodConfig {
 }
 
 /** A validated retry or hedging policy. */
-export interface RepeatPolicy {
+export interface AttemptPolicy {
   readonly attemptsMax: number;
   /** Status codes after which another attempt is allowed. */
   readonly codes: ReadonlySet<StatusCode>;
@@ -72,7 +72,7 @@ export interface MethodRules {
   readonly waitForReady: boolean | undefined;
   readonly maxSendBytes: number | undefined;
   readonly maxReceiveBytes: number | undefined;
-  readonly repeat: RepeatPolicy | undefined;
+  readonly attemptPolicy: AttemptPolicy | undefined;
 }
 
 /** A validated service config. */
@@ -129,11 +129,11 @@ function readRules(config: ConfigReader): MethodRules {
     waitForReady: config.boolean("waitForReady"),
     maxSendBytes: config.bytes("maxRequestMessageBytes"),
     maxReceiveBytes: config.bytes("maxResponseMessageBytes"),
-    repeat: retry ? readRetry(retry) : hedging && readHedging(hedging),
+    attemptPolicy: retry ? readRetry(retry) : hedging && readHedging(hedging),
   };
 }
 
-function readRetry(policy: ConfigReader): RepeatPolicy {
+function readRetry(policy: ConfigReader): AttemptPolicy {
   const codes = readCodes(policy, "retryableStatusCodes");
   if (codes.size === 0) policy.fail("retryableStatusCodes", "must list at least one status code");
   return {
@@ -149,7 +149,7 @@ function readRetry(policy: ConfigReader): RepeatPolicy {
   };
 }
 
-function readHedging(policy: ConfigReader): RepeatPolicy {
+function readHedging(policy: ConfigReader): AttemptPolicy {
   return {
     attemptsMax: Math.min(attemptsMax, policy.count("maxAttempts", 2)),
     codes: readCodes(policy, "nonFatalStatusCodes"),
@@ -181,10 +181,10 @@ function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (error) {
-    const why = errorText(error);
+    const reason = errorText(error);
     throw new StatusError(
       Status.INVALID_ARGUMENT,
-      `Cannot use the service config: it is not valid JSON: ${why}`,
+      `Cannot use the service config: it is not valid JSON: ${reason}`,
     );
   }
 }

@@ -10,7 +10,7 @@ import type { Clock, Timer } from "../../../io/time/clock.ts";
 import type { ClientHandler, ClientHttp2Session } from "../../http2/types.ts";
 import { ErrorCode } from "../../http2/types.ts";
 import {
-  type ConnectionMark,
+  type ConnectionRecord,
   type ConnectionStatistics,
   connectionStatistics,
 } from "../connection-statistics.ts";
@@ -75,7 +75,7 @@ export class Subchannel {
   #session: ClientHttp2Session | undefined;
   #connectedMs = 0;
   /** All open sessions, including those that are draining. */
-  readonly #sessions = new Map<ClientHttp2Session, ConnectionMark>();
+  readonly #sessions = new Map<ClientHttp2Session, ConnectionRecord>();
   #lastConnectionId = 0;
   #keepaliveTimeMs: number;
   #attempt: AbortController | undefined;
@@ -157,9 +157,9 @@ export class Subchannel {
     if (this.#state !== "IDLE") return;
     const { clock } = this.#dependencies;
     const connect = () => void inRootContext(() => this.#connect());
-    const pauseMs = this.#connectedMs + stableMs - clock.now();
-    if (this.#quickLosses < maxQuickLosses || pauseMs <= 0) return connect();
-    this.#backoffTimer = clock.setTimer(pauseMs, connect, { unref: true });
+    const delayMs = this.#connectedMs + stableMs - clock.now();
+    if (this.#quickLosses < maxQuickLosses || delayMs <= 0) return connect();
+    this.#backoffTimer = clock.setTimer(delayMs, connect, { unref: true });
     this.#change("CONNECTING");
   }
 
@@ -228,12 +228,12 @@ export class Subchannel {
     const attempt = new AbortController();
     this.#attempt = attempt;
     this.#change("CONNECTING");
-    const giveUp = () => attempt.abort(new Error("timeout"));
-    const timer = clock.setTimer(this.#options.connectTimeoutMs, giveUp, { unref: true });
+    const abort = () => attempt.abort(new Error("timeout"));
+    const timer = clock.setTimer(this.#options.connectTimeoutMs, abort, { unref: true });
     // The handler may be called before the connector returns the session.
-    let lostBecause: string | undefined;
+    let lossReason: string | undefined;
     const onLost = (session: unknown, reason: string) => {
-      lostBecause ??= reason;
+      lossReason ??= reason;
       if (this.#session === session) this.#onLost();
     };
     const handler: ClientHandler = {
@@ -250,9 +250,9 @@ export class Subchannel {
     };
     try {
       const session = await connector(this.endpoint, handler, attempt.signal);
-      if (this.#attempt !== attempt || lostBecause !== undefined || session.closed) {
+      if (this.#attempt !== attempt || lossReason !== undefined || session.closed) {
         session.destroy();
-        if (this.#attempt === attempt) throw new Error(lostBecause ?? "connection closed");
+        if (this.#attempt === attempt) throw new Error(lossReason ?? "connection closed");
         return;
       }
       this.#attempt = undefined;
@@ -274,7 +274,7 @@ export class Subchannel {
     this.#session = session;
     // Keepalive continues while the connection drains, so that its remaining calls fail if the
     // server disappears.
-    const keepalive = this.#watch(session);
+    const keepalive = this.#startKeepalive(session);
     const id = ++this.#lastConnectionId;
     this.#sessions.set(session, { id, openedMs: this.#connectedMs, keepalive });
     void session.whenClosed.then(() => {
@@ -284,7 +284,7 @@ export class Subchannel {
     this.#change("READY");
   }
 
-  #watch(session: ClientHttp2Session): Keepalive | undefined {
+  #startKeepalive(session: ClientHttp2Session): Keepalive | undefined {
     const { keepalive } = this.#options;
     if (keepalive === undefined) return undefined;
     const options = { ...keepalive, timeMs: this.#keepaliveTimeMs };
@@ -296,10 +296,10 @@ export class Subchannel {
     this.#lastError = `connection error: cannot connect to ${endpointText(this.endpoint)}: ${reason}`;
     const { random } = this.#dependencies;
     const delayMs = backoffDelayMs(this.#options.backoff, this.#failures++, random);
-    const onOver = (): void => {
+    const onBackoffEnd = (): void => {
       if (this.#state === "TRANSIENT_FAILURE") this.#change("IDLE");
     };
-    this.#backoffTimer = this.#dependencies.clock.setTimer(delayMs, onOver, { unref: true });
+    this.#backoffTimer = this.#dependencies.clock.setTimer(delayMs, onBackoffEnd, { unref: true });
     this.#change("TRANSIENT_FAILURE");
   }
 

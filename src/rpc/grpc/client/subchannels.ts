@@ -5,7 +5,7 @@
 import type { ConnectionStatistics } from "../connection-statistics.ts";
 import type { ResolvedEndpoint } from "../resolver/resolver.ts";
 import { textOf } from "../rpc-error.ts";
-import { type Endpoint, endpointText, namedEndpoint, parseTargets } from "../target.ts";
+import { type Endpoint, endpointText, parseTargets, withAuthority } from "../target.ts";
 import type { ChannelState } from "../types.ts";
 import type { StateHistoryStatistics } from "./state-history.ts";
 import { Subchannel, type SubchannelDependencies, type SubchannelOptions } from "./subchannel.ts";
@@ -41,7 +41,7 @@ export class Subchannels {
   #byAddress: ReadonlyMap<string, Subchannel> = new Map();
   /** Subchannels that were removed from the list but still have calls in flight. */
   readonly #retired = new Set<Subchannel>();
-  #unreadable = "";
+  #addressError = "";
   #lastId = 0;
 
   constructor(
@@ -61,8 +61,8 @@ export class Subchannels {
 
   /** A subchannel's connection error, or else the error for an invalid address, or else "". */
   get lastError(): string {
-    const errors = [...this].map((one) => one.lastError);
-    return errors.findLast((text) => text !== "") ?? this.#unreadable;
+    const errors = [...this].map((subchannel) => subchannel.lastError);
+    return errors.findLast((text) => text !== "") ?? this.#addressError;
   }
 
   /**
@@ -70,7 +70,7 @@ export class Subchannels {
    */
   update(endpoints: readonly ResolvedEndpoint[]): Subchannel[] {
     const next = new Map<string, Subchannel>();
-    this.#unreadable = "";
+    this.#addressError = "";
     for (const endpoint of endpoints.slice(0, maxEndpoints)) this.#add(endpoint, next);
     const removed = [...this.#byAddress].filter(([address]) => !next.has(address));
     this.#byAddress = next;
@@ -86,29 +86,30 @@ export class Subchannels {
 
   /** Retires every subchannel, and resolves when the calls in flight have ended. */
   async retireAll(): Promise<void> {
-    await Promise.all([...this, ...this.#retired].map((one) => one.retire()));
+    await Promise.all([...this, ...this.#retired].map((subchannel) => subchannel.retire()));
   }
 
   cutOff(): void {
-    for (const one of [...this, ...this.#retired]) one.cutOff();
+    for (const subchannel of [...this, ...this.#retired]) subchannel.cutOff();
   }
 
   statistics(): SubchannelStatistics[] {
     const { clock } = this.#dependencies;
     const bootMs = clock.wallNow() - clock.now();
-    return [...this, ...this.#retired].map((one) => ({
-      id: one.id,
-      address: endpointText(one.endpoint),
-      state: one.state,
-      weight: one.traits.weight,
-      callsStarted: one.callsStarted,
-      callsSucceeded: one.callsSucceeded,
-      callsFailed: one.callsFailed,
-      lastCallStartedMs: one.callsStarted === 0 ? undefined : bootMs + one.lastCallStartedMs,
-      activeCalls: one.activeCalls,
-      lastError: one.lastError,
-      connections: one.connections,
-      ...one.history.statistics(),
+    return [...this, ...this.#retired].map((subchannel) => ({
+      id: subchannel.id,
+      address: endpointText(subchannel.endpoint),
+      state: subchannel.state,
+      weight: subchannel.traits.weight,
+      callsStarted: subchannel.callsStarted,
+      callsSucceeded: subchannel.callsSucceeded,
+      callsFailed: subchannel.callsFailed,
+      lastCallStartedMs:
+        subchannel.callsStarted === 0 ? undefined : bootMs + subchannel.lastCallStartedMs,
+      activeCalls: subchannel.activeCalls,
+      lastError: subchannel.lastError,
+      connections: subchannel.connections,
+      ...subchannel.history.statistics(),
     }));
   }
 
@@ -121,7 +122,7 @@ export class Subchannels {
       subchannel ??= this.#open(address, authority);
     } catch (error) {
       // One invalid entry in a service registry must not make the other endpoints unusable.
-      this.#unreadable = textOf(error);
+      this.#addressError = textOf(error);
       return;
     }
     subchannel.traits = { weight: weight > 0 && weight < 1e9 ? weight : 1, attributes };
@@ -130,7 +131,7 @@ export class Subchannels {
 
   #open(address: string, authority: string | undefined): Subchannel {
     const parsed = parseTargets(address)[0] as Endpoint;
-    const endpoint = authority === undefined ? parsed : namedEndpoint(parsed, authority);
+    const endpoint = authority === undefined ? parsed : withAuthority(parsed, authority);
     return new Subchannel(
       ++this.#lastId,
       endpoint,

@@ -19,7 +19,7 @@ import type {
   WriteOptions,
 } from "../types.ts";
 import { writeRules } from "./call-options.ts";
-import type { OwnListener } from "./caller-context-listener.ts";
+import type { InternalListener } from "./caller-context-listener.ts";
 import type { Channel } from "./channel.ts";
 import { writeOnly } from "./unary-listener.ts";
 
@@ -78,7 +78,7 @@ export class TypedClientStream
       resume: () => this.#call.resume(),
       onAbandoned: () => this.#call.cancel(),
     });
-    const listener: OwnListener = {
+    const listener: InternalListener = {
       isQuiet: options.onHeaders === undefined && options.onTrailers === undefined,
       onHeaders: (headers) => this.#onHeaders(headers),
       onMessage: (message, start, end) => this.#onMessage(message, start, end),
@@ -98,11 +98,11 @@ export class TypedClientStream
     return this.#responses;
   }
 
-  write(request: unknown, given?: WriteOptions): Promise<void> {
-    const options = given && writeRules.read(given);
-    if (this.#ended) return this.#writeLate();
+  write(request: unknown, userOptions?: WriteOptions): Promise<void> {
+    const options = userOptions && writeRules.read(userOptions);
+    if (this.#ended) return this.#writeAfterCallEnded();
     if (this.#isHalfClosed) {
-      return refused(new RpcError(Status.FAILED_PRECONDITION, "Cannot write after end()"));
+      return rejection(new RpcError(Status.FAILED_PRECONDITION, "Cannot write after end()"));
     }
     const bytes = this.#encoder.encode(request);
     if (this.#call.write(bytes, 0, bytes.length, options)) return written;
@@ -123,11 +123,11 @@ export class TypedClientStream
     this.#call.cancel();
   }
 
-  #writeLate(): Promise<void> {
-    if (this.#error !== undefined) return refused(this.#error);
+  #writeAfterCallEnded(): Promise<void> {
+    if (this.#error !== undefined) return rejection(this.#error);
     const isRead = this.#definition.responseStream && this.#responses.isExhausted;
     if (isRead || ++this.#droppedWrites > maxDroppedWrites) {
-      return refused(new RpcError(Status.CANCELLED, "the call has ended"));
+      return rejection(new RpcError(Status.CANCELLED, "the call has ended"));
     }
     // Resolve on the next event loop turn. Otherwise a loop of writes would starve the event loop.
     return new Promise((resolve) => setImmediate(resolve));
@@ -179,6 +179,6 @@ export class TypedClientStream
   }
 }
 
-function refused(error: RpcError): Promise<void> {
+function rejection(error: RpcError): Promise<void> {
   return markHandled(Promise.reject(error));
 }

@@ -5,9 +5,9 @@ import { Status, type StatusCode } from "../../../base/status.ts";
 import type { Metadata } from "../metadata.ts";
 import { RpcError, statusOfError } from "../rpc-error.ts";
 import type { CallOptions, ClientCallHandle } from "../types.ts";
-import type { OwnListener } from "./caller-context-listener.ts";
+import type { InternalListener } from "./caller-context-listener.ts";
 
-export class UnaryListener<Response> implements OwnListener {
+export class UnaryListener<Response> implements InternalListener {
   readonly #decode: (source: Buffer, start: number, end: number) => Response;
   readonly #options: CallOptions;
   readonly #resolve: (response: Response) => void;

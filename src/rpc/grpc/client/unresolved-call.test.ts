@@ -8,36 +8,36 @@ import type { CallReport, ClientCallListener } from "../types.ts";
 import type { ChannelOptions } from "./channel.ts";
 import type { ServiceConfig } from "./service-config.ts";
 
-let world: MemoryServices;
+let services: MemoryServices;
 let listener: ResolverListener;
 
 beforeEach(() => {
-  world = new MemoryServices();
+  services = new MemoryServices();
 });
-afterEach(() => world.close());
+afterEach(() => services.close());
 
 const list: ResolverFactory = (_target, itsListener) => {
   listener = itsListener;
   return { resolveNow() {}, close() {} };
 };
 const open = (options: ChannelOptions = {}) =>
-  world.open("list:x", { resolvers: { list }, ...options });
+  services.open("list:x", { resolvers: { list }, ...options });
 const resolve = (methodConfig: ServiceConfig["methodConfig"] = []) =>
   listener.onResolved({ endpoints: [{ address: "a:1" }], serviceConfig: { methodConfig } });
 
 describe("a call that starts before the name is resolved", () => {
   it("uses the timeout from the resolver's service config", async () => {
-    world.serve("a:1", () => {});
+    services.serve("a:1", () => {});
     const answer = ask(open());
     resolve([{ name: [{}], timeout: "2s" }]);
     await settle();
-    world.clock.advance(2_100);
+    services.clock.advance(2_100);
     expect(await answer).toBe("DEADLINE_EXCEEDED");
   });
 
   it("uses the resolver's retry policy and reports its attempts", async () => {
     let calls = 0;
-    world.serve("a:1", (call) => {
+    services.serve("a:1", (call) => {
       calls++;
       if (calls === 1) call.fail(Status.ABORTED, "not yet");
       else answerText(call, "yes");
@@ -53,7 +53,7 @@ describe("a call that starts before the name is resolved", () => {
     } as const;
     resolve([{ name: [{}], retryPolicy }]);
     await settle();
-    world.clock.advance(20);
+    services.clock.advance(20);
     expect(await answer).toBe("yes");
     expect(reports).toMatchObject([{ code: 0, attempts: 2 }]);
   });
@@ -62,8 +62,8 @@ describe("a call that starts before the name is resolved", () => {
     const answer = ask(open());
     resolve([{ name: [{}], waitForReady: true }]);
     await settle();
-    world.serve("a:1");
-    world.clock.advance(2_000);
+    services.serve("a:1");
+    services.clock.advance(2_000);
     expect(await answer).toBe("a:1");
   });
 
@@ -74,7 +74,7 @@ describe("a call that starts before the name is resolved", () => {
     const stopped = ask(channel, { signal: stop.signal });
     const left = ask(channel);
     expect(channel.statistics()).toMatchObject({ callsStarted: 3, callsWaiting: 3 });
-    world.clock.advance(200);
+    services.clock.advance(200);
     expect(await late).toBe("DEADLINE_EXCEEDED");
     stop.abort();
     expect(await stopped).toBe("CANCELLED");
@@ -86,17 +86,17 @@ describe("a call that starts before the name is resolved", () => {
   });
 
   it("counts the wait for the resolver against its timeout", async () => {
-    world.serve("a:1", () => {});
+    services.serve("a:1", () => {});
     const answer = ask(open(), { timeoutMs: 1_000 });
-    world.clock.advance(900);
+    services.clock.advance(900);
     resolve();
     await settle();
-    world.clock.advance(150);
+    services.clock.advance(150);
     expect(await answer).toBe("DEADLINE_EXCEEDED");
   });
 
   it("fails when resolution fails, unless it waits for ready", async () => {
-    world.serve("a:1", () => {});
+    services.serve("a:1", () => {});
     const channel = open();
     const [hasty, patient] = [ask(channel), ask(channel, { waitForReady: true })];
     listener.onFailed("the registry is away");
@@ -108,7 +108,7 @@ describe("a call that starts before the name is resolved", () => {
     expect(channel.statistics().callsWaiting).toBe(2);
     resolve([{ name: [{}], timeout: "2s" }]);
     await settle();
-    world.clock.advance(2_100);
+    services.clock.advance(2_100);
     expect(await Promise.all([patient, second])).toEqual([
       "DEADLINE_EXCEEDED",
       "DEADLINE_EXCEEDED",
@@ -119,7 +119,7 @@ describe("a call that starts before the name is resolved", () => {
     const channel = open({ pendingCallsMax: 1 });
     const first = ask(channel);
     expect(await ask(channel)).toBe("RESOURCE_EXHAUSTED");
-    world.serve("a:1");
+    services.serve("a:1");
     resolve();
     expect(await first).toBe("a:1");
     expect(channel.statistics()).toMatchObject({ callsSucceeded: 1, callsFailed: 1 });
@@ -134,7 +134,7 @@ describe("a call that starts before the name is resolved", () => {
       onDrain: () => events.push("drain"),
       onEnd: (code) => events.push(`end ${code}`),
     };
-    world.serve("a:1", (call, message) => call.reply(message, 0, message.length));
+    services.serve("a:1", (call, message) => call.reply(message, 0, message.length));
     const call = channel.rawStream("/t.T/Ask", itsListener);
     expect(call.write(Buffer.from("four"), 0, 4)).toBe(false);
     call.halfClose();
@@ -146,9 +146,9 @@ describe("a call that starts before the name is resolved", () => {
 });
 
 it("starts connecting synchronously when the target is a literal address", async () => {
-  world.serve("10.0.0.1:80");
+  services.serve("10.0.0.1:80");
   for (const target of ["10.0.0.1:80", ["10.0.0.1:80"], "ipv4:10.0.0.1:80"]) {
-    const channel = world.open(target);
+    const channel = services.open(target);
     const answer = ask(channel);
     expect(channel.state).toBe("CONNECTING");
     expect(channel.statistics().subchannels[0]?.state).toBe("CONNECTING");

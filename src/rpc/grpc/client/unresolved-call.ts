@@ -20,18 +20,18 @@ import type { ClientCall } from "./client-call.ts";
 export interface UnresolvedCallDependencies {
   readonly deadlines: DeadlineWheel;
   readonly streamHighWaterBytes: number;
-  obstacle(): string;
+  waitReason(): string;
   /** Starts the real call. */
   start(options: CallOptions): StartedCall;
   /**
    * Called once if the call ends before the real call starts, just before the listener is notified.
    */
-  onGivenUp(code: StatusCode): void;
+  onAborted(code: StatusCode): void;
 }
 
 export type StartedCall = ClientCallHandle & Pick<ClientCall, "attempts">;
 
-interface Written {
+interface BufferedWrite {
   readonly source: Uint8Array;
   readonly start: number;
   readonly end: number;
@@ -39,18 +39,18 @@ interface Written {
 }
 
 export class UnresolvedCall implements ClientCallHandle, WatchedCall {
-  readonly isPatient: boolean;
+  readonly waitsForReady: boolean;
   readonly #options: CallOptions;
   readonly #listener: ClientCallListener;
   readonly #dependencies: UnresolvedCallDependencies;
   readonly #deadlineMs: number;
   readonly #watch: CallWatch;
   #call: StartedCall | undefined;
-  #written: Written[] = [];
+  #written: BufferedWrite[] = [];
   #writtenBytes = 0;
   #halfClosed = false;
   #isPaused = false;
-  #isDrainOwed = false;
+  #needsDrain = false;
   #ended = false;
 
   /**
@@ -60,20 +60,20 @@ export class UnresolvedCall implements ClientCallHandle, WatchedCall {
   constructor(
     options: CallOptions,
     deadlineMs: number,
-    isPatient: boolean,
+    waitsForReady: boolean,
     listener: ClientCallListener,
     dependencies: UnresolvedCallDependencies,
   ) {
     this.#options = options;
     this.#deadlineMs = deadlineMs;
-    this.isPatient = isPatient;
+    this.waitsForReady = waitsForReady;
     this.#listener = listener;
     this.#dependencies = dependencies;
     this.#watch = new CallWatch(this, deadlineMs, options.signal, dependencies.deadlines);
   }
 
-  get obstacle(): string {
-    return this.#dependencies.obstacle();
+  get waitReason(): string {
+    return this.#dependencies.waitReason();
   }
 
   get peer(): Peer | undefined {
@@ -91,13 +91,13 @@ export class UnresolvedCall implements ClientCallHandle, WatchedCall {
     this.#call = call;
     if (this.#isPaused) call.pause();
     let isFull = false;
-    for (const { source, start, end, options: how } of this.#written) {
-      isFull = !call.write(source, start, end, how);
+    for (const { source, start, end, options: writeOptions } of this.#written) {
+      isFull = !call.write(source, start, end, writeOptions);
     }
     this.#written = [];
     if (this.#halfClosed) call.halfClose();
     // If the real call is applying backpressure, it will call `onDrain` itself.
-    if (this.#isDrainOwed && !isFull) this.#listener.onDrain();
+    if (this.#needsDrain && !isFull) this.#listener.onDrain();
   }
 
   write(source: Uint8Array, start: number, end: number, options?: WriteOptions): boolean {
@@ -105,8 +105,8 @@ export class UnresolvedCall implements ClientCallHandle, WatchedCall {
     if (this.#ended || this.#halfClosed) return true;
     this.#written.push({ source, start, end, options });
     this.#writtenBytes += end - start;
-    this.#isDrainOwed = this.#writtenBytes > this.#dependencies.streamHighWaterBytes;
-    return !this.#isDrainOwed;
+    this.#needsDrain = this.#writtenBytes > this.#dependencies.streamHighWaterBytes;
+    return !this.#needsDrain;
   }
 
   halfClose(): void {
@@ -135,7 +135,7 @@ export class UnresolvedCall implements ClientCallHandle, WatchedCall {
     this.#ended = true;
     this.#written = [];
     this.#watch.stop();
-    this.#dependencies.onGivenUp(code);
+    this.#dependencies.onAborted(code);
     this.#listener.onEnd(code, message, new UnsentTrailers());
   }
 }

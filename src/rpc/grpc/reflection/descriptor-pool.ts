@@ -42,13 +42,15 @@ export class DescriptorPool {
   addAll(inits: readonly FileInit[]): void {
     const names = new Map<string, string>();
     const added: FileDescriptorProto[] = [];
-    for (const given of inits.map(makeFile)) {
-      const known = this.#sameAs(given);
-      const name = known?.name ?? unusedName(given.name, (one) => this.#files.has(one));
-      names.set(given.name, name);
+    for (const original of inits.map(makeFile)) {
+      const known = this.#findEquivalent(original);
+      const name = known?.name ?? unusedName(original.name, (one) => this.#files.has(one));
+      names.set(original.name, name);
       if (known !== undefined) continue;
       // Rename a copy, because the generated code still uses the original descriptor.
-      const file = Object.assign(Object.create(Object.getPrototypeOf(given)), given, { name });
+      const file = Object.assign(Object.create(Object.getPrototypeOf(original)), original, {
+        name,
+      });
       this.#add(file);
       added.push(file);
     }
@@ -61,16 +63,19 @@ export class DescriptorPool {
    * declares all of its symbols, or a file of the same name that shares some symbols, provided that
    * all of its services are known.
    */
-  #sameAs(file: FileDescriptorProto): FileDescriptorProto | undefined {
-    const homeOf = ({ name }: { name: string }) =>
+  #findEquivalent(file: FileDescriptorProto): FileDescriptorProto | undefined {
+    const declaringFileOf = ({ name }: { name: string }) =>
       this.#symbols.get(file.package === "" ? name : `${file.package}.${name}`);
-    const homes = new Set(
-      [...file.messageType, ...file.enumType, ...file.service, ...file.extension].map(homeOf),
+    const declaringFiles = new Set(
+      [...file.messageType, ...file.enumType, ...file.service, ...file.extension].map(
+        declaringFileOf,
+      ),
     );
-    const namesake = this.#files.get(file.name);
-    if (homes.size === 1) return [...homes][0];
-    return homes.size === 0 || (homes.has(namesake) && file.service.every(homeOf))
-      ? namesake
+    const sameName = this.#files.get(file.name);
+    if (declaringFiles.size === 1) return [...declaringFiles][0];
+    return declaringFiles.size === 0 ||
+      (declaringFiles.has(sameName) && file.service.every(declaringFileOf))
+      ? sameName
       : undefined;
   }
 

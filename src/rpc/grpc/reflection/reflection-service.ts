@@ -29,9 +29,9 @@ const optionRules = grpcOptionRules<ReflectionOptions>("ReflectionService", {
   descriptors: Kind.either(descriptorSet, Kind.listOf(descriptorSet)),
 });
 
-type Answer = NonNullable<ServerReflectionResponse["messageResponse"]>;
+type ReflectionResponse = NonNullable<ServerReflectionResponse["messageResponse"]>;
 
-const olderDefinition = {
+const v1alphaDefinition = {
   ...ServerReflectionDefinition,
   fullName: "grpc.reflection.v1alpha.ServerReflection",
 } as const;
@@ -57,7 +57,7 @@ export class ReflectionService {
       serverReflectionInfo: (requests) => this.#answerAll(requests),
     };
     server.addService(ServerReflectionDefinition, handlers);
-    server.addService<typeof olderDefinition>(olderDefinition, handlers);
+    server.addService<typeof v1alphaDefinition>(v1alphaDefinition, handlers);
   }
 
   async *#answerAll(requests: AsyncIterable<ServerReflectionRequest>) {
@@ -98,31 +98,35 @@ export class ReflectionService {
     return pool;
   }
 
-  #answer(pool: DescriptorPool, request: ServerReflectionRequest, sent: Set<string>): Answer {
-    const question = request.messageRequest;
-    switch (question?.$case) {
+  #answer(
+    pool: DescriptorPool,
+    request: ServerReflectionRequest,
+    sent: Set<string>,
+  ): ReflectionResponse {
+    const query = request.messageRequest;
+    switch (query?.$case) {
       case "listServices": {
         const names = this.#server?.serviceNames() ?? [];
         const service = [...names].sort().map((name) => ({ name }));
         return { $case: "listServicesResponse", value: { service } };
       }
       case "fileByFilename": {
-        const file = pool.fileOf(question.value);
-        return this.#files(pool, file, sent, `file ${question.value}`);
+        const file = pool.fileOf(query.value);
+        return this.#files(pool, file, sent, `file ${query.value}`);
       }
       case "fileContainingSymbol": {
-        const file = pool.fileWith(question.value);
-        return this.#files(pool, file, sent, `symbol ${question.value}`);
+        const file = pool.fileWith(query.value);
+        return this.#files(pool, file, sent, `symbol ${query.value}`);
       }
       case "fileContainingExtension": {
-        const { containingType, extensionNumber } = question.value;
+        const { containingType, extensionNumber } = query.value;
         const file = pool.fileWithExtension(containingType, extensionNumber);
         return this.#files(pool, file, sent, `extension ${extensionNumber} of ${containingType}`);
       }
       case "allExtensionNumbersOfType": {
-        const extensionNumber = pool.extensionsOf(question.value);
-        if (extensionNumber === undefined) return notFound(`message ${question.value}`);
-        const value = { baseTypeName: question.value, extensionNumber: [...extensionNumber] };
+        const extensionNumber = pool.extensionsOf(query.value);
+        if (extensionNumber === undefined) return notFound(`message ${query.value}`);
+        const value = { baseTypeName: query.value, extensionNumber: [...extensionNumber] };
         return { $case: "allExtensionNumbersResponse", value };
       }
       default:
@@ -137,18 +141,18 @@ export class ReflectionService {
     pool: DescriptorPool,
     file: ReturnType<DescriptorPool["fileOf"]>,
     sent: Set<string>,
-    what: string,
-  ): Answer {
-    if (file === undefined) return notFound(what);
+    subject: string,
+  ): ReflectionResponse {
+    if (file === undefined) return notFound(subject);
     const fileDescriptorProto = pool.encodeWithImports(file, sent);
     return { $case: "fileDescriptorResponse", value: { fileDescriptorProto } };
   }
 }
 
-function notFound(what: string): Answer {
-  return failure(Status.NOT_FOUND, `the server has no descriptor for ${what}`);
+function notFound(subject: string): ReflectionResponse {
+  return failure(Status.NOT_FOUND, `the server has no descriptor for ${subject}`);
 }
 
-function failure(errorCode: StatusCode, errorMessage: string): Answer {
+function failure(errorCode: StatusCode, errorMessage: string): ReflectionResponse {
   return { $case: "errorResponse", value: { errorCode, errorMessage } };
 }

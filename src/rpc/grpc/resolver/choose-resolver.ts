@@ -16,7 +16,7 @@ import { DnsResolver, type DnsResolverOptions } from "./dns-resolver.ts";
 import type { Resolver, ResolverListener, Resolvers, ResolverWorld } from "./resolver.ts";
 
 /** Starts a resolver that reports to `listener`. */
-export type StartResolver = (listener: ResolverListener, world: ResolverWorld) => Resolver;
+export type StartResolver = (listener: ResolverListener, dependencies: ResolverWorld) => Resolver;
 
 export interface ChooseResolverOptions {
   /** Custom resolvers, which take precedence over the built-in schemes. */
@@ -53,9 +53,9 @@ export function chooseResolver(
   const scheme = uri?.scheme ?? "";
   const custom = Object.hasOwn(options.resolvers ?? {}, scheme) && options.resolvers?.[scheme];
   if (uri !== undefined && custom) {
-    return (listener, world) => custom(uri, listener, world);
+    return (listener, dependencies) => custom(uri, listener, dependencies);
   }
-  const endpoints = parseTargetsOr(target, options.resolvers);
+  const endpoints = parseBuiltInTarget(target, options.resolvers);
   const [first] = endpoints;
   if (
     first === undefined ||
@@ -66,11 +66,11 @@ export function chooseResolver(
     return fixed(endpoints.map(targetText));
   }
   const { dns = {}, hostNames = systemHostNames, textRecords = createTextRecords() } = options;
-  return (listener, world) =>
-    new DnsResolver(first, dns, { ...world, hostNames, textRecords }, listener);
+  return (listener, dependencies) =>
+    new DnsResolver(first, dns, { ...dependencies, hostNames, textRecords }, listener);
 }
 
-function parseTargetsOr(target: string, resolvers: Resolvers | undefined) {
+function parseBuiltInTarget(target: string, resolvers: Resolvers | undefined) {
   try {
     return parseTargets(target, defaultPort);
   } catch (error) {

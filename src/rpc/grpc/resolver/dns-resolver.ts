@@ -42,9 +42,9 @@ export class DnsResolver implements Resolver {
   readonly #config: DnsServiceConfig | undefined;
   #timer: Timer | undefined;
   #dueMs = 0;
-  #askedMs = 0;
+  #lastLookupMs = 0;
   #failures = 0;
-  #isAsking = false;
+  #isResolving = false;
   #isClosed = false;
 
   /**
@@ -62,15 +62,15 @@ export class DnsResolver implements Resolver {
     this.#dependencies = dependencies;
     this.#listener = listener;
     if (options.serviceConfig) this.#config = new DnsServiceConfig(endpoint.host, dependencies);
-    void this.#ask();
+    void this.#resolve();
   }
 
   resolveNow(): void {
     // While lookups are failing, the backoff decides when to try again.
-    if (this.#isAsking || this.#failures > 0) return;
+    if (this.#isResolving || this.#failures > 0) return;
     const minIntervalMs = this.#options.minIntervalMs ?? 30_000;
-    const earliestMs = this.#askedMs + minIntervalMs;
-    if (earliestMs < this.#dueMs) this.#askAt(earliestMs);
+    const earliestMs = this.#lastLookupMs + minIntervalMs;
+    if (earliestMs < this.#dueMs) this.#resolveAt(earliestMs);
   }
 
   close(): void {
@@ -79,11 +79,11 @@ export class DnsResolver implements Resolver {
     this.#config?.close();
   }
 
-  async #ask(): Promise<void> {
+  async #resolve(): Promise<void> {
     const { clock, hostNames, random } = this.#dependencies;
     const { host } = this.#endpoint;
-    this.#isAsking = true;
-    this.#askedMs = clock.now();
+    this.#isResolving = true;
+    this.#lastLookupMs = clock.now();
     let addresses: readonly string[] = [];
     let reason = "the lookup returned no addresses";
     const configRead = this.#config?.refresh();
@@ -93,19 +93,19 @@ export class DnsResolver implements Resolver {
     } catch (error) {
       reason = errorText(error);
     }
-    this.#isAsking = false;
+    this.#isResolving = false;
     if (this.#isClosed) return;
     if (addresses.length > 0) {
       this.#failures = 0;
-      this.#askAt(clock.now() + (this.#options.refreshMs ?? 60_000));
-      this.#tell(addresses);
+      this.#resolveAt(clock.now() + (this.#options.refreshMs ?? 60_000));
+      this.#report(addresses);
       return;
     }
-    this.#askAt(clock.now() + backoffDelayMs(connectionBackoff, this.#failures++, random));
+    this.#resolveAt(clock.now() + backoffDelayMs(connectionBackoff, this.#failures++, random));
     this.#listener.onFailed(`cannot look up the name ${host}: ${reason}`);
   }
 
-  #tell(addresses: readonly string[]): void {
+  #report(addresses: readonly string[]): void {
     const { authority } = this.#endpoint;
     const endpoints = [...new Set(addresses)].slice(0, maxAddresses).map((host) => ({
       address: targetText({ ...this.#endpoint, host }),
@@ -115,11 +115,11 @@ export class DnsResolver implements Resolver {
     this.#listener.onResolved({ endpoints, ...(serviceConfig && { serviceConfig }) });
   }
 
-  #askAt(dueMs: number): void {
+  #resolveAt(dueMs: number): void {
     const { clock } = this.#dependencies;
     this.#timer?.cancel();
     this.#dueMs = dueMs;
     const delayMs = Math.max(0, dueMs - clock.now());
-    this.#timer = clock.setTimer(delayMs, () => void this.#ask(), { unref: true });
+    this.#timer = clock.setTimer(delayMs, () => void this.#resolve(), { unref: true });
   }
 }

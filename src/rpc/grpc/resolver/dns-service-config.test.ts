@@ -9,14 +9,14 @@ import type { ServiceConfig } from "../client/service-config.ts";
 import { ask, MemoryServices } from "../testing/memory-services.ts";
 import { chooseServiceConfig } from "./dns-service-config.ts";
 
-let world: MemoryServices;
+let services: MemoryServices;
 const closers: (() => void)[] = [];
 
 beforeEach(() => {
-  world = new MemoryServices();
+  services = new MemoryServices();
 });
 afterEach(async () => {
-  await world.close();
+  await services.close();
   for (const close of closers.splice(0)) close();
 });
 
@@ -47,8 +47,8 @@ async function serveTexts(texts: Record<string, string>) {
 
 /** Encodes a TXT record for the queried name, split into strings of at most 255 bytes. */
 function textRecord(text: string): Buffer {
-  const pieces = text.match(/.{1,255}/gs) ?? [""];
-  const data = Buffer.concat(pieces.map((one) => Buffer.from([one.length, ...Buffer.from(one)])));
+  const strings = text.match(/.{1,255}/gs) ?? [""];
+  const data = Buffer.concat(strings.map((one) => Buffer.from([one.length, ...Buffer.from(one)])));
   const head = Buffer.from([
     0xc0,
     12,
@@ -96,7 +96,7 @@ async function callShop(record: string | undefined, options: ChannelOptions) {
   const texts = record === undefined ? {} : { "_grpc_config.shop": record };
   const textRecords = await serveTexts(texts);
   let calls = 0;
-  world.serve("10.0.0.1:80", (call) => {
+  services.serve("10.0.0.1:80", (call) => {
     calls++;
     if (calls === 1) call.fail(14, "not yet");
     else call.reply(Buffer.from("yes"), 0, 3);
@@ -105,7 +105,7 @@ async function callShop(record: string | undefined, options: ChannelOptions) {
     addressesOf: async () => ["10.0.0.1"],
     namesOf: () => Promise.reject(new Error("not asked for")),
   };
-  const channel = world.open("shop:80", options, { hostNames, textRecords });
+  const channel = services.open("shop:80", options, { hostNames, textRecords });
   const answer = ask(channel);
   await vi.waitFor(() => expect(calls).toBeGreaterThan(0), patience);
   let isOver = false;
@@ -113,7 +113,7 @@ async function callShop(record: string | undefined, options: ChannelOptions) {
     isOver = true;
   });
   await vi.waitFor(() => {
-    world.clock.advance(10);
+    services.clock.advance(10);
     expect(isOver).toBe(true);
   }, patience);
   return { answer: await answer, calls, channel };

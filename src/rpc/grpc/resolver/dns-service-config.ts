@@ -25,7 +25,7 @@ export interface DnsServiceConfigDependencies {
 }
 
 /** Maximum time that resolved addresses wait for the TXT lookup. */
-const patienceMs = 5_000;
+const lookupTimeoutMs = 5_000;
 const attribute = "grpc_config=";
 /** The `clientLanguage` value for Node.js clients. */
 const language = "node";
@@ -55,7 +55,7 @@ export class DnsServiceConfig {
     const { clock, textRecords } = this.#dependencies;
     const attempt = new AbortController();
     this.#attempt = attempt;
-    const timer = clock.setTimer(patienceMs, () => attempt.abort());
+    const timer = clock.setTimer(lookupTimeoutMs, () => attempt.abort());
     try {
       const records = await textRecords.textsOf(this.#name, attempt.signal);
       this.value = chooseServiceConfig(records, this.#client);
@@ -82,8 +82,8 @@ export function chooseServiceConfig(
   const record = records.find((text) => text.startsWith(attribute));
   if (record === undefined) return undefined;
   const choices = parseList(record.slice(attribute.length));
-  const fitting = choices.map(readChoice).find((choice) => choice.fits(client));
-  return fitting?.serviceConfig;
+  const matching = choices.map(readChoice).find((choice) => choice.matches(client));
+  return matching?.serviceConfig;
 }
 
 function readChoice(value: unknown, index: number) {
@@ -97,7 +97,7 @@ function readChoice(value: unknown, index: number) {
   return {
     // The channel validates the config when it applies it.
     serviceConfig: config?.value as ServiceConfig,
-    fits: (client: ConfigClient) =>
+    matches: (client: ConfigClient) =>
       (languages.length === 0 || languages.some((one) => String(one).toLowerCase() === language)) &&
       (hostNames.length === 0 || hostNames.includes(client.hostName)) &&
       client.percentile < percentage,

@@ -14,17 +14,17 @@ import {
 } from "../testing/memory-services.ts";
 import type { CallReport, ClientCallListener, RawUnaryCall } from "../types.ts";
 
-let world: MemoryServices;
+let services: MemoryServices;
 /** The calls that the server has received. */
 let calls: RawUnaryCall[];
 let messages: string[];
 
 beforeEach(() => {
-  world = new MemoryServices();
+  services = new MemoryServices();
   calls = [];
   messages = [];
 });
-afterEach(() => world.close());
+afterEach(() => services.close());
 
 const fail =
   (code: StatusCode, pushback?: string): Answer =>
@@ -38,13 +38,17 @@ const succeed: Answer = (call) => answerText(call, "done");
 const hang: Answer = () => {};
 
 function open(config: Partial<MethodConfig>, rest: Partial<ServiceConfig>, ...answers: Answer[]) {
-  world.serve("a:1", (call, message) => {
+  services.serve("a:1", (call, message) => {
     calls.push(call);
     messages.push(message.toString());
     (answers[calls.length - 1] ?? (answers.at(-1) as Answer))(call, message);
   });
   const serviceConfig = { methodConfig: [{ name: [{}], ...config }], ...rest };
-  return world.open(["a:1"], { serviceConfig, retryBytesPerCallMax: 1_000, retryBytesMax: 1_500 });
+  return services.open(["a:1"], {
+    serviceConfig,
+    retryBytesPerCallMax: 1_000,
+    retryBytesMax: 1_500,
+  });
 }
 
 const retryPolicy = {
@@ -63,7 +67,7 @@ const hedgingPolicy = {
 /** Advances the clock and waits for the resulting traffic to be delivered. */
 async function pass(ms: number): Promise<void> {
   await settle();
-  world.clock.advance(ms);
+  services.clock.advance(ms);
   await settle();
 }
 
@@ -227,7 +231,7 @@ describe("hedging", () => {
  */
 function openUpload(initialBackoff: `${number}s`) {
   const received: string[] = [];
-  const server = new GrpcServer({}, { clock: world.clock });
+  const server = new GrpcServer({}, { clock: services.clock });
   server.addService(UploadDefinition, {
     async up(requests) {
       received.push("attempt");
@@ -237,10 +241,10 @@ function openUpload(initialBackoff: `${number}s`) {
       return Buffer.concat(parts);
     },
   });
-  world.add("up:1", server);
+  services.add("up:1", server);
   const policy = { ...retryPolicy, initialBackoff };
   const serviceConfig = { methodConfig: [{ name: [{}], retryPolicy: policy }] };
-  const channel = world.open(["up:1"], { serviceConfig, retryBytesPerCallMax: 1_000 });
+  const channel = services.open(["up:1"], { serviceConfig, retryBytesPerCallMax: 1_000 });
   return { client: createClient(UploadDefinition, channel), received };
 }
 

@@ -11,8 +11,8 @@ import type { RetryThrottle } from "../../retry/retry-throttle.ts";
 import { withDeadline } from "../client/call-options.ts";
 import { CallWatch, cancelledText, type WatchedCall } from "../client/call-watch.ts";
 import type { ClientCall } from "../client/client-call.ts";
-import { type Outcome, ownOutcome } from "../client/outcome.ts";
-import type { RepeatPolicy } from "../client/service-config.ts";
+import { localOutcome, type Outcome } from "../client/outcome.ts";
+import type { AttemptPolicy } from "../client/service-config.ts";
 import type { DeadlineWheel } from "../deadline-wheel.ts";
 import { Metadata } from "../metadata.ts";
 import type {
@@ -24,13 +24,13 @@ import type {
 } from "../types.ts";
 import { Attempt, type AttemptOwner } from "./attempt.ts";
 
-export interface RepeatWorld {
+export interface RetryingCallDependencies {
   readonly clock: Clock;
   readonly random: () => number;
   readonly deadlines: DeadlineWheel;
   /** The retry buffer budget that all of the channel's calls share. */
-  readonly keptBytes: ByteBudget;
-  readonly keptBytesPerCallMax: number;
+  readonly retryBuffer: ByteBudget;
+  readonly maxRetryBytesPerCall: number;
   readonly throttle: RetryThrottle | undefined;
   /** Starts an attempt. */
   start(options: CallOptions, listener: ClientCallListener): ClientCall;
@@ -38,33 +38,33 @@ export interface RepeatWorld {
   onFinished(code: StatusCode): void;
 }
 
-interface KeptMessage {
+interface BufferedMessage {
   readonly source: Uint8Array;
   readonly start: number;
   readonly end: number;
   readonly compress: boolean;
 }
 
-export class RepeatedCall implements ClientCallHandle, AttemptOwner, WatchedCall {
-  readonly #policy: RepeatPolicy;
+export class RetryingCall implements ClientCallHandle, AttemptOwner, WatchedCall {
+  readonly #policy: AttemptPolicy;
   readonly #options: CallOptions;
   readonly #deadlineMs: number;
   readonly #listener: ClientCallListener;
-  readonly #world: RepeatWorld;
+  readonly #dependencies: RetryingCallDependencies;
   readonly #live = new Set<Attempt>();
   #committed: Attempt | undefined;
   /** Messages buffered for further attempts, until the call commits. */
-  #kept: KeptMessage[] = [];
-  #keptBytes = 0;
+  #buffered: BufferedMessage[] = [];
+  #bufferedBytes = 0;
   readonly #retries: Retries;
   /**
    * True once the retry buffer limit is exceeded. The call then commits to a running attempt, or to
    * the next one.
    */
-  #isOverfull = false;
+  #isBufferExceeded = false;
   #halfClosed = false;
   #isPaused = false;
-  #isDrainOwed = false;
+  #needsDrain = false;
   #ended = false;
   /** The final status, if it arrived while the call was paused. */
   #outcome: Outcome | undefined;
@@ -74,18 +74,18 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner, WatchedCall
   #lastFailure = "";
 
   constructor(
-    policy: RepeatPolicy,
+    policy: AttemptPolicy,
     options: CallOptions,
     deadlineMs: number,
     listener: ClientCallListener,
-    world: RepeatWorld,
+    dependencies: RetryingCallDependencies,
   ) {
     this.#policy = policy;
     this.#options = options;
     this.#deadlineMs = deadlineMs;
     this.#listener = listener;
-    this.#world = world;
-    this.#retries = new Retries(policy, world);
+    this.#dependencies = dependencies;
+    this.#retries = new Retries(policy, dependencies);
   }
 
   /** Number of attempts started. */
@@ -97,13 +97,13 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner, WatchedCall
     return (this.#committed ?? this.#latest)?.call.peer;
   }
 
-  get obstacle(): string {
-    return this.#live.size === 0 ? this.#lastFailure : (this.#latest?.call.obstacle ?? "");
+  get waitReason(): string {
+    return this.#live.size === 0 ? this.#lastFailure : (this.#latest?.call.waitReason ?? "");
   }
 
   begin(): void {
     const { signal } = this.#options;
-    this.#watch = new CallWatch(this, this.#deadlineMs, signal, this.#world.deadlines);
+    this.#watch = new CallWatch(this, this.#deadlineMs, signal, this.#dependencies.deadlines);
     if (!signal?.aborted) this.#startAttempt();
   }
 
@@ -113,13 +113,13 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner, WatchedCall
       return this.#committed.call.write(source, start, end, options);
     }
     const compress = options?.compress ?? true;
-    this.#keep({ source, start, end, compress });
+    this.#buffer({ source, start, end, compress });
     const live = [...this.#live];
     for (const attempt of live) attempt.write(source, start, end, compress);
     const [first] = live;
-    if (this.#isOverfull && first !== undefined) this.#commit(first);
-    this.#isDrainOwed = live.length === 0 || live.some((attempt) => attempt.isFull);
-    return !this.#isDrainOwed;
+    if (this.#isBufferExceeded && first !== undefined) this.#commit(first);
+    this.#needsDrain = live.length === 0 || live.some((attempt) => attempt.isFull);
+    return !this.#needsDrain;
   }
 
   halfClose(): void {
@@ -133,14 +133,14 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner, WatchedCall
   }
 
   abort(code: StatusCode, message: string): void {
-    this.#finish(ownOutcome(code, message));
+    this.#finish(localOutcome(code, message));
   }
 
   /**
    * Prevents further attempts. Attempts in flight may still finish, and if there are none, the call
    * is cancelled.
    */
-  stopRepeating(reason: string): void {
+  stopRetrying(reason: string): void {
     this.#retries.stop();
     if (this.#live.size === 0) this.cancel(reason);
   }
@@ -166,22 +166,24 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner, WatchedCall
   }
 
   onAttemptDrain(): void {
-    if (this.#committed !== undefined) this.#isDrainOwed = true;
+    if (this.#committed !== undefined) this.#needsDrain = true;
     this.#checkDrain();
   }
 
   onAttemptEnd(attempt: Attempt, code: StatusCode, message: string, trailers: Metadata): void {
     this.#live.delete(attempt);
     this.#lastFailure = message;
-    const { throttle } = this.#world;
-    const isRepeatable = code !== Status.OK && this.#policy.codes.has(code);
+    const { throttle } = this.#dependencies;
+    const isRetryable = code !== Status.OK && this.#policy.codes.has(code);
     const pushbackMs = readPushback(trailers);
     if (code === Status.OK) throttle?.onSuccess();
-    else if (isRepeatable || pushbackMs === "never") throttle?.onFailure();
+    else if (isRetryable || pushbackMs === "never") throttle?.onFailure();
     if (pushbackMs === "never") this.#retries.stop();
-    const isFinal = !isRepeatable || attempt === this.#committed;
-    if (!isFinal && this.#mayRepeat()) {
-      this.#repeatAfter(this.#retries.nextDelayMs(pushbackMs === "never" ? undefined : pushbackMs));
+    const isFinal = !isRetryable || attempt === this.#committed;
+    if (!isFinal && this.#mayRetry()) {
+      this.#scheduleAttempt(
+        this.#retries.nextDelayMs(pushbackMs === "never" ? undefined : pushbackMs),
+      );
     } else if (isFinal || this.#live.size === 0) {
       this.#end({ code, message, trailers });
     }
@@ -190,17 +192,17 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner, WatchedCall
   #startAttempt(): void {
     const attempt = new Attempt(this);
     this.#latest = attempt;
-    attempt.call = this.#world.start(this.#attemptOptions(), attempt);
+    attempt.call = this.#dependencies.start(this.#attemptOptions(), attempt);
     this.#live.add(attempt);
-    for (const { source, start, end, compress } of this.#kept) {
+    for (const { source, start, end, compress } of this.#buffered) {
       attempt.write(source, start, end, compress);
     }
     if (this.#halfClosed) attempt.call.halfClose();
-    if (this.#isOverfull) this.#commit(attempt);
-    if (this.#policy.backoff === undefined && this.#mayRepeat()) {
-      this.#repeatAfter(this.#policy.hedgingDelayMs);
+    if (this.#isBufferExceeded) this.#commit(attempt);
+    if (this.#policy.backoff === undefined && this.#mayRetry()) {
+      this.#scheduleAttempt(this.#policy.hedgingDelayMs);
     }
-    if (this.#isDrainOwed) queueMicrotask(() => this.#checkDrain());
+    if (this.#needsDrain) queueMicrotask(() => this.#checkDrain());
   }
 
   #attemptOptions(): CallOptions {
@@ -213,31 +215,32 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner, WatchedCall
     return { ...options, metadata };
   }
 
-  #mayRepeat(): boolean {
+  #mayRetry(): boolean {
     return this.#committed === undefined && this.#retries.hasMore;
   }
 
-  #repeatAfter(delayMs: number): void {
+  #scheduleAttempt(delayMs: number): void {
     this.#timer?.cancel();
-    this.#timer = this.#world.clock.setTimer(delayMs, () => {
+    this.#timer = this.#dependencies.clock.setTimer(delayMs, () => {
       // A hedged attempt may have been throttled or stopped since it was scheduled. If no attempt
       // is running, this one must start, or the call would never end.
-      if (this.#live.size > 0 && !this.#mayRepeat()) return;
+      if (this.#live.size > 0 && !this.#mayRetry()) return;
       this.#retries.count();
       this.#startAttempt();
     });
   }
 
-  #keep(message: KeptMessage): void {
-    this.#kept.push(message);
-    if (this.#isOverfull) return;
+  #buffer(message: BufferedMessage): void {
+    this.#buffered.push(message);
+    if (this.#isBufferExceeded) return;
     const bytes = message.end - message.start;
-    const { keptBytes, keptBytesPerCallMax } = this.#world;
-    if (this.#keptBytes + bytes <= keptBytesPerCallMax && keptBytes.tryAcquire(bytes)) {
-      this.#keptBytes += bytes;
+    const { retryBuffer: keptBytes, maxRetryBytesPerCall: keptBytesPerCallMax } =
+      this.#dependencies;
+    if (this.#bufferedBytes + bytes <= keptBytesPerCallMax && keptBytes.tryAcquire(bytes)) {
+      this.#bufferedBytes += bytes;
       return;
     }
-    this.#isOverfull = true;
+    this.#isBufferExceeded = true;
   }
 
   /** Commits the call to `attempt`, cancels the other attempts and frees the retry buffer. */
@@ -248,9 +251,9 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner, WatchedCall
     this.#live.delete(attempt);
     this.#dropAll();
     this.#live.add(attempt);
-    this.#forgetKept();
+    this.#releaseBuffer();
     if (this.#isPaused) attempt.call.pause();
-    if (this.#isDrainOwed) queueMicrotask(() => this.#checkDrain());
+    if (this.#needsDrain) queueMicrotask(() => this.#checkDrain());
   }
 
   #dropAll(): void {
@@ -259,16 +262,16 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner, WatchedCall
     for (const attempt of live) attempt.drop();
   }
 
-  #forgetKept(): void {
-    this.#kept = [];
-    this.#world.keptBytes.release(this.#keptBytes);
-    this.#keptBytes = 0;
+  #releaseBuffer(): void {
+    this.#buffered = [];
+    this.#dependencies.retryBuffer.release(this.#bufferedBytes);
+    this.#bufferedBytes = 0;
   }
 
   #checkDrain(): void {
-    if (!this.#isDrainOwed || this.#ended || this.#live.size === 0) return;
+    if (!this.#needsDrain || this.#ended || this.#live.size === 0) return;
     for (const attempt of this.#live) if (attempt.isFull) return;
-    this.#isDrainOwed = false;
+    this.#needsDrain = false;
     this.#listener.onDrain();
   }
 
@@ -292,8 +295,8 @@ export class RepeatedCall implements ClientCallHandle, AttemptOwner, WatchedCall
     this.#timer?.cancel();
     this.#watch?.stop();
     this.#dropAll();
-    this.#forgetKept();
-    this.#world.onFinished(code);
+    this.#releaseBuffer();
+    this.#dependencies.onFinished(code);
     this.#listener.onEnd(code, message, trailers);
   }
 }

@@ -10,7 +10,7 @@ import { type Disk, systemDisk } from "../../../io/disk/disk.ts";
 import type { FileInit } from "../../../wire/file-descriptors.ts";
 import { grpcOptionRules } from "../option-kinds.ts";
 import type { MessageType, MethodDefinition, ServiceDefinition } from "../types.ts";
-import { GivenMessages } from "./outgoing-messages.ts";
+import { OutgoingMessages } from "./outgoing-messages.ts";
 import { describeFiles } from "./parsed-descriptors.ts";
 import { cannotLoad, ProtoFinder } from "./proto-finder.ts";
 import { type ParsedProto, ProtoSource } from "./proto-source.ts";
@@ -121,10 +121,10 @@ export function loadProto(
 ): Promise<LoadedProto>;
 export async function loadProto(
   files: string | URL | readonly (string | URL)[],
-  given: LoadProtoOptions = {},
+  userOptions: LoadProtoOptions = {},
   { disk = systemDisk }: { readonly disk?: Disk } = {},
 ): Promise<LoadedProto> {
-  const options = optionRules.read(given);
+  const options = optionRules.read(userOptions);
   const paths = [files].flat().map(pathOf);
   // Import protobufjs lazily, because most programs use generated code and never need it.
   const { default: library } = await import("protobufjs");
@@ -144,7 +144,7 @@ class ParsedServices implements LoadedProto {
   readonly services: ReadonlyMap<string, LoadedService>;
   readonly #parsed: ParsedProto;
   readonly #protobuf: typeof protobuf;
-  readonly #given: GivenMessages;
+  readonly #outgoing: OutgoingMessages;
   readonly #received: ReceivedMessages;
   readonly #types = new Map<protobuf.Type, MessageType<LoadedMessage>>();
   #files: readonly FileInit[] | undefined;
@@ -153,7 +153,7 @@ class ParsedServices implements LoadedProto {
     this.#parsed = parsed;
     this.#protobuf = library;
     const isAlwaysPlain = options.wellKnown === "plain";
-    this.#given = new GivenMessages(
+    this.#outgoing = new OutgoingMessages(
       { unknownFields: options.unknownFields ?? "warn", isAlwaysPlain },
       library,
     );
@@ -169,8 +169,8 @@ class ParsedServices implements LoadedProto {
   service(name: string): LoadedService {
     const exact = this.services.get(name);
     if (exact !== undefined) return exact;
-    const ending = [...this.services.values()].filter((one) => one.fullName.endsWith(`.${name}`));
-    if (ending.length === 1) return ending[0] as LoadedService;
+    const bySuffix = [...this.services.values()].filter((one) => one.fullName.endsWith(`.${name}`));
+    if (bySuffix.length === 1) return bySuffix[0] as LoadedService;
     const known = [...this.services.keys()].join(", ") || "none";
     throw new StatusError(
       Status.NOT_FOUND,
@@ -219,9 +219,9 @@ class ParsedServices implements LoadedProto {
     if (known !== undefined) return known;
     const codec: MessageType<LoadedMessage> = {
       encode: (message) =>
-        type.encode(message instanceof type.ctor ? message : this.#given.read(type, message)),
+        type.encode(message instanceof type.ctor ? message : this.#outgoing.read(type, message)),
       decode: (bytes) => this.#received.decode(type, bytes),
-      fromPartial: (partial) => this.#given.read(type, partial),
+      fromPartial: (partial) => this.#outgoing.read(type, partial),
     };
     this.#types.set(type, codec);
     return codec;

@@ -29,7 +29,7 @@ const sources = {
 /** Returns a function that encodes a message and decodes it again. */
 async function echoOf(name: string, options: LoadProtoOptions = {}) {
   const type = (await loadProto(Object.keys(sources), { sources, ...options })).message(name);
-  return (given: unknown) => type.decode(type.encode(type.fromPartial(given)).finish());
+  return (input: unknown) => type.decode(type.encode(type.fromPartial(input)).finish());
 }
 
 const echo = await echoOf("t.All");
@@ -52,7 +52,7 @@ describe.each([false, true])("with keepCase %s", (keepCase) => {
 
   it("forwards a received message unchanged, directly or through JSON", async () => {
     const send = await echoOf("t.All", { keepCase });
-    const came = send({
+    const received = send({
       struct: json,
       value: null,
       at: new Date(5),
@@ -60,14 +60,14 @@ describe.each([false, true])("with keepCase %s", (keepCase) => {
       box: 0,
       size: 2n ** 64n - 1n,
     });
-    expect(send(came)).toEqual(came);
-    expect(send(JSON.parse(JSON.stringify(came)))).toEqual(came);
+    expect(send(received)).toEqual(received);
+    expect(send(JSON.parse(JSON.stringify(received)))).toEqual(received);
   });
 
   it("round-trips plain values", async () => {
     const send = await echoOf("t.All", { keepCase, wellKnown: "plain" });
     const any = { "@type": "type.googleapis.com/google.protobuf.Struct", value: json };
-    const given = {
+    const input = {
       struct: json,
       value: [1, null],
       at: new Date(-1),
@@ -75,7 +75,7 @@ describe.each([false, true])("with keepCase %s", (keepCase) => {
       mask: ["a.b"],
       any,
     };
-    expect(send(given)).toMatchObject(given);
+    expect(send(input)).toMatchObject(input);
   });
 });
 
@@ -111,8 +111,8 @@ it.each<[object, object]>([
   ],
   [{ street: "", box: 3 }, { target: "box" }],
   [Object.create({ small: 4 }), { small: 4 }],
-])("sends %o", (given, arrives) => {
-  expect(echo(given)).toMatchObject(arrives);
+])("sends %o", (input, expected) => {
+  expect(echo(input)).toMatchObject(expected);
 });
 
 const circle: Record<string, unknown> = {};
@@ -145,8 +145,8 @@ it.each<[unknown, string]>([
   [circle, "circular reference"],
   [{ struct: circle }, "circular reference"],
   [[{ small: 1 }], "t.All is All and cannot be an Array"],
-])("rejects %o", (given, text) => {
-  expect(() => echo(given)).toThrow(text);
+])("rejects %o", (input, text) => {
+  expect(() => echo(input)).toThrow(text);
 });
 
 it("treats keys such as __proto__ and constructor as ordinary data", async () => {
@@ -168,8 +168,8 @@ it("warns once about an unknown field, or rejects it if configured to", async ()
 });
 
 it("serializes 64-bit integers as JSON strings at any depth", () => {
-  const came = plain({ all: [{ large: 2n ** 60n }], totals: { a: 1 }, steps: [2], maybe: 3 });
-  expect(JSON.parse(JSON.stringify(came))).toMatchObject({
+  const received = plain({ all: [{ large: 2n ** 60n }], totals: { a: 1 }, steps: [2], maybe: 3 });
+  expect(JSON.parse(JSON.stringify(received))).toMatchObject({
     all: [{ large: "1152921504606846976" }],
     totals: { a: "1" },
     steps: ["2"],
@@ -179,17 +179,17 @@ it("serializes 64-bit integers as JSON strings at any depth", () => {
 
 it("exposes proto2 defaults, but sends them only once they are set", async () => {
   const send = await echoOf("t.Old");
-  const came = send({});
-  expect([came.page, came.mood, String(came.magic), came.most, came.bare]).toEqual([
-    10,
-    "GLAD",
-    "abcd",
-    -5n,
-    undefined,
-  ]);
-  expect(Object.keys(send(came))).toEqual([]);
-  came.page = 0;
-  expect(send(came)).toEqual({ page: 0 });
+  const received = send({});
+  expect([
+    received.page,
+    received.mood,
+    String(received.magic),
+    received.most,
+    received.bare,
+  ]).toEqual([10, "GLAD", "abcd", -5n, undefined]);
+  expect(Object.keys(send(received))).toEqual([]);
+  received.page = 0;
+  expect(send(received)).toEqual({ page: 0 });
   expect(() => send({ mood: 7 })).toThrow("t.Old.mood is Mood and cannot be 7");
   const holder = await echoOf("t.Holder");
   expect(() => holder({})).toThrow("t.Holder.old is required");

@@ -4,20 +4,20 @@
 
 import { types } from "node:util";
 import type protobuf from "protobufjs";
-import { checkDepth, Misfit, misfit, within } from "./field-mismatch.ts";
+import { checkDepth, FieldMismatch, mismatch, prependPath } from "./field-mismatch.ts";
 import { enumReader, scalarReader } from "./scalar-reader.ts";
 import {
   anyName,
+  ConvertedFields,
   isPlainObject,
   isRecord,
   type LoadedMessage,
-  MadeFields,
   type PlainForm,
   plainFormOf,
   valueName,
 } from "./well-known.ts";
 
-export interface GivenSettings {
+export interface OutgoingOptions {
   readonly unknownFields: "warn" | "refuse" | "ignore";
   /**
    * If true, an object for a Struct or Value is always treated as plain data, even if it looks like
@@ -45,22 +45,22 @@ interface Plan {
   readonly Message: new () => LoadedMessage;
   readonly fields: ReadonlyMap<string, FieldPlan>;
   /** Properties that are not fields but are allowed and ignored. */
-  readonly passed: ReadonlySet<string>;
+  readonly ignored: ReadonlySet<string>;
   /** The oneofs that have several members, with the members sorted by field number. */
   readonly oneofs: readonly { readonly name: string; readonly members: readonly string[] }[];
   readonly requiredMessages: readonly string[];
   readonly plainForm: PlainForm | undefined;
   readonly isAny: boolean;
-  unknownFields: GivenSettings["unknownFields"];
+  unknownFields: OutgoingOptions["unknownFields"];
 }
 
-export class GivenMessages {
-  readonly #settings: GivenSettings;
+export class OutgoingMessages {
+  readonly #options: OutgoingOptions;
   readonly #protobuf: typeof protobuf;
   readonly #plans = new Map<protobuf.Type, Plan>();
 
-  constructor(settings: GivenSettings, library: typeof protobuf) {
-    this.#settings = settings;
+  constructor(options: OutgoingOptions, library: typeof protobuf) {
+    this.#options = options;
     this.#protobuf = library;
   }
 
@@ -68,11 +68,11 @@ export class GivenMessages {
    * Converts a value to a message of `type`. A message that was already converted is returned
    * unchanged. Throws a TypeError that names the first invalid field.
    */
-  read(type: protobuf.Type, given: unknown): LoadedMessage {
+  read(type: protobuf.Type, input: unknown): LoadedMessage {
     try {
-      return this.#message(this.#planOf(type), given, 0);
+      return this.#message(this.#planOf(type), input, 0);
     } catch (error) {
-      if (!(error instanceof Misfit)) throw error;
+      if (!(error instanceof FieldMismatch)) throw error;
       throw new TypeError(`${type.fullName.slice(1)}${error.path} ${error.message}`);
     }
   }
@@ -81,29 +81,29 @@ export class GivenMessages {
     const { type, Message } = plan;
     if ((value as object | undefined)?.constructor === Message) return value as LoadedMessage;
     checkDepth(depth);
-    const given = this.#fieldsOf(plan, value, depth);
-    const isPlain = isPlainObject(given);
-    if (!isPlain && !isRecord(given)) throw misfit(type.name, value);
+    const input = this.#fieldsOf(plan, value, depth);
+    const isPlain = isPlainObject(input);
+    if (!isPlain && !isRecord(input)) throw mismatch(type.name, value);
     const message: LoadedMessage = new Message();
     // A class instance may have getters and unrelated properties, so look up only the known field
     // names on it.
-    for (const key of isPlain ? Object.keys(given) : namesIn(given, plan)) {
-      const inner = given[key];
+    for (const key of isPlain ? Object.keys(input) : namesIn(input, plan)) {
+      const inner = input[key];
       const field = plan.fields.get(key);
       if (inner === undefined || (inner === null && !field?.takesNull)) continue;
       try {
         if (field === undefined) onUnknown(plan, key, inner);
         else if (
           key === field.name ||
-          !Object.hasOwn(given, field.name) ||
-          given[field.name] === undefined
+          !Object.hasOwn(input, field.name) ||
+          input[field.name] === undefined
         )
           message[field.name] = field.read(inner, depth);
       } catch (error) {
-        throw within(`.${key}`, error);
+        throw prependPath(`.${key}`, error);
       }
     }
-    checkWhole(plan, message, given);
+    checkRequiredAndOneofs(plan, message, input);
     return message;
   }
 
@@ -111,10 +111,10 @@ export class GivenMessages {
     if (isAny && isRecord(value) && "@type" in value) return this.#packed(type, value, depth);
     if (plainForm === undefined) return value;
     const isFields =
-      value instanceof MadeFields ||
-      (!this.#settings.isAlwaysPlain && isRecord(value) && plainForm.isFields?.(value));
+      value instanceof ConvertedFields ||
+      (!this.#options.isAlwaysPlain && isRecord(value) && plainForm.isFields?.(value));
     const fields = isFields ? value : plainForm.toFields(value, depth);
-    return fields instanceof MadeFields ? fields.fields : fields;
+    return fields instanceof ConvertedFields ? fields.fields : fields;
   }
 
   /**
@@ -129,7 +129,9 @@ export class GivenMessages {
     const name = String(url).replace(/^.*\//, "");
     const type = any.lookup(name, this.#protobuf.Type) as protobuf.Type | null;
     if (type === null)
-      throw new Misfit(`has the @type ${JSON.stringify(name)}, which no loaded file defines`);
+      throw new FieldMismatch(
+        `has the @type ${JSON.stringify(name)}, which no loaded file defines`,
+      );
     const isWrapped =
       "value" in fields && (type === any || plainFormOf(type.fullName) !== undefined);
     return {
@@ -146,13 +148,13 @@ export class GivenMessages {
 
   #makePlan(type: protobuf.Type): Plan {
     const fields = new Map<string, FieldPlan>();
-    const passed = new Set(["$type", "$typeName", ...type.oneofsArray.map(({ name }) => name)]);
+    const ignored = new Set(["$type", "$typeName", ...type.oneofsArray.map(({ name }) => name)]);
     for (const field of type.fieldsArray) {
       const { name, protoName = name, jsonName = name } = field;
       const takesNull = !field.repeated && !field.map && field.resolvedType?.fullName === valueName;
       const plan = { name, read: this.#readerOf(field), takesNull };
       for (const alias of [protoName, jsonName])
-        if (!fields.has(alias) && !passed.has(alias)) fields.set(alias, plan);
+        if (!fields.has(alias) && !ignored.has(alias)) fields.set(alias, plan);
       fields.set(name, plan);
     }
     const plainForm = plainFormOf(type.fullName);
@@ -160,7 +162,7 @@ export class GivenMessages {
     const plan: Plan = {
       type,
       fields,
-      passed,
+      ignored,
       plainForm,
       isAny,
       Message: type.ctor,
@@ -175,7 +177,7 @@ export class GivenMessages {
         .map(({ name }) => name),
       // In an Any or a well-known type, an unknown property means that the value itself is in an
       // unsupported form. Ignoring it would lose the value.
-      unknownFields: isAny || plainForm ? "refuse" : this.#settings.unknownFields,
+      unknownFields: isAny || plainForm ? "refuse" : this.#options.unknownFields,
     };
     this.#plans.set(type, plan);
     return plan;
@@ -200,35 +202,36 @@ function namesIn(instance: LoadedMessage, plan: Plan): string[] {
 }
 
 function onUnknown(plan: Plan, name: string, value: unknown): void {
-  if (plan.unknownFields === "ignore" || plan.passed.has(name) || typeof value === "function")
+  if (plan.unknownFields === "ignore" || plan.ignored.has(name) || typeof value === "function")
     return;
   const { fullName, fieldsArray } = plan.type;
   const known = fieldsArray.map((field) => field.name).join(", ") || "none";
   const advice = plan.isAny ? '. Use "@type" to name the type of the packed message' : "";
   const text = `is not a field of ${fullName.slice(1)} (fields: ${known})${advice}`;
-  if (plan.unknownFields === "refuse") throw new Misfit(text);
+  if (plan.unknownFields === "refuse") throw new FieldMismatch(text);
   plan.unknownFields = "ignore";
   process.emitWarning(
     `${JSON.stringify(name)} ${text}. It is not sent. See the unknownFields option of loadProto`,
   );
 }
 
-function checkWhole(plan: Plan, message: LoadedMessage, given: LoadedMessage): void {
+function checkRequiredAndOneofs(plan: Plan, message: LoadedMessage, input: LoadedMessage): void {
   for (const name of plan.requiredMessages) {
-    if (!Object.hasOwn(message, name)) throw within(`.${name}`, new Misfit("is required"));
+    if (!Object.hasOwn(message, name))
+      throw prependPath(`.${name}`, new FieldMismatch("is required"));
   }
   for (const { name, members } of plan.oneofs) {
     let earlier: string | undefined;
     for (const member of members) {
       if (!Object.hasOwn(message, member)) continue;
       if (earlier !== undefined)
-        throw within(
+        throw prependPath(
           `.${name}`,
-          new Misfit(`is a oneof, so ${earlier} and ${member} cannot both be set`),
+          new FieldMismatch(`is a oneof, so ${earlier} and ${member} cannot both be set`),
         );
       // The last member wins. An earlier one may be dropped if it is empty, or if it is the member
       // that a received message had before the caller modified it.
-      if (message[member] && given[name] !== member) earlier = member;
+      if (message[member] && input[name] !== member) earlier = member;
     }
   }
 }
@@ -237,7 +240,7 @@ function checked(type: string, read: (value: unknown) => unknown): Reader {
   const advice = type === "bytes" ? "pass a Uint8Array or a base64 string" : undefined;
   return (value) => {
     const result = value === undefined || value === null ? undefined : read(value);
-    if (result === undefined) throw misfit(type, value, advice);
+    if (result === undefined) throw mismatch(type, value, advice);
     return result;
   };
 }
@@ -248,11 +251,11 @@ function listReader(read: Reader): Reader {
     // Treat false as an empty list, so that `condition && items` works.
     if (value === false) return list;
     if (typeof value !== "object" || !(Symbol.iterator in (value as object)))
-      throw misfit("repeated", value, "pass an array");
+      throw mismatch("repeated", value, "pass an array");
     try {
       for (const item of value as Iterable<unknown>) list.push(read(item, depth));
     } catch (error) {
-      throw within(`[${list.length}]`, error);
+      throw prependPath(`[${list.length}]`, error);
     }
     return list;
   };
@@ -270,13 +273,13 @@ function mapReader(keyType: string, read: Reader): Reader {
     const map: LoadedMessage = Object.create(noProperties);
     if (value === false) return map;
     const asMap = !isRecord(value) && types.isMap(value) ? value : undefined;
-    if (!asMap && !isRecord(value)) throw misfit("a map", value, "pass an object or a Map");
+    if (!asMap && !isRecord(value)) throw mismatch("a map", value, "pass an object or a Map");
     for (const key of asMap ? [...asMap.keys()] : Object.keys(value as object)) {
       const item = asMap ? asMap.get(key) : (value as LoadedMessage)[key as string];
       try {
         if (item !== undefined) map[readKey(key, depth) as string] = read(item, depth);
       } catch (error) {
-        throw within(`[${JSON.stringify(String(key))}]`, error);
+        throw prependPath(`[${JSON.stringify(String(key))}]`, error);
       }
     }
     return map;

@@ -70,7 +70,7 @@ it.each([
   const compiled = decodeFileSet(execFileSync(buf, ["build", folder, ...flags, "-o", "-"]));
   const asJson = (file: FileInit) => toJson(FileDescriptorProtoSchema, makeFile(file));
   for (const keepCase of [false, true]) {
-    const told = (await loadProto(path, { keepCase })).service("S").files?.();
-    expect(told?.map(asJson)).toEqual(compiled.map(asJson));
+    const described = (await loadProto(path, { keepCase })).service("S").files?.();
+    expect(described?.map(asJson)).toEqual(compiled.map(asJson));
   }
 });

@@ -185,14 +185,14 @@ class FileWriter {
     return this.#options({ ...options, features: Object.fromEntries(own) });
   }
 
-  #options(given: Readonly<Record<string, unknown>> = {}): { options?: object } {
+  #options(declared: Readonly<Record<string, unknown>> = {}): { options?: object } {
     const { camelCase } = this.#protobuf.util;
-    const features = Object.entries(given.features ?? {})
+    const features = Object.entries(declared.features ?? {})
       .map(([name, value]) => [camelCase(name), featureValues[name]?.[value]])
       .filter(([, number]) => number !== undefined);
     const options = keptOptions
-      .filter((name) => name in given)
-      .map((name) => [camelCase(name), given[name]]);
+      .filter((name) => name in declared)
+      .map((name) => [camelCase(name), declared[name]]);
     if (features.length > 0) options.push(["features", Object.fromEntries(features)]);
     return options.length > 0 ? { options: Object.fromEntries(options) } : {};
   }
@@ -272,12 +272,12 @@ function defaultText({ options, long, bytes, typeDefault }: protobuf.Field): str
  * Converts reserved names and ranges. `endOffset` is 1 for messages, whose ranges have an exclusive
  * end, and 0 for enums.
  */
-function reservedOf(reserved: readonly (number[] | string)[] | undefined, beyond: number) {
+function reservedOf(reserved: readonly (number[] | string)[] | undefined, endOffset: number) {
   const reservedName = (reserved ?? []).filter((one) => typeof one === "string");
   const ranges = (reserved ?? []).filter((one) => typeof one !== "string");
   const reservedRange = ranges.map(([start, end]) => ({
     start: start as number,
-    end: (end as number) + beyond,
+    end: (end as number) + endOffset,
   }));
   return { reservedName, reservedRange };
 }

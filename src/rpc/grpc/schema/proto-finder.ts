@@ -7,7 +7,7 @@ import { Status, StatusError } from "../../../base/status.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
 import { readAt, withFile } from "../../../io/disk/with-file.ts";
 
-export interface FinderSettings {
+export interface FinderOptions {
   readonly includeFolders: readonly string[] | undefined;
   /** File contents keyed by path. They take precedence over files on disk. */
   readonly sources: Readonly<Record<string, string>>;
@@ -23,14 +23,14 @@ const maxFileBytes = 64 * 1024 * 1024;
 
 export class ProtoFinder {
   readonly #folders: readonly string[];
-  readonly #areFoldersGuessed: boolean;
+  readonly #usesDefaultFolders: boolean;
   readonly #sources: ReadonlyMap<string, string>;
   readonly #disk: Disk;
 
   /** `paths` lists the files passed to `loadProto`. */
-  constructor(paths: readonly string[], { includeFolders, sources }: FinderSettings, disk: Disk) {
+  constructor(paths: readonly string[], { includeFolders, sources }: FinderOptions, disk: Disk) {
     this.#folders = includeFolders ?? [...new Set(paths.map((path) => dirname(path)))];
-    this.#areFoldersGuessed = includeFolders === undefined;
+    this.#usesDefaultFolders = includeFolders === undefined;
     this.#sources = new Map(Object.entries(sources).map(([path, text]) => [resolve(path), text]));
     this.#disk = disk;
   }
@@ -40,7 +40,7 @@ export class ProtoFinder {
    * `loadProto`.
    */
   async find(wanted: string, importer: string | undefined): Promise<FoundFile | undefined> {
-    for (const [folder, path] of this.#places(wanted, importer)) {
+    for (const [folder, path] of this.#candidates(wanted, importer)) {
       if (!(await this.#has(path))) continue;
       const isFromAbove = importer !== undefined && !isInside(this.#folders, folder);
       return { path, name: nameIn(isFromAbove ? [folder] : this.#folders, path) };
@@ -50,18 +50,18 @@ export class ProtoFinder {
 
   /** Builds the error for a file that `find` did not find. */
   async notFound(wanted: string, importer: string | undefined): Promise<StatusError> {
-    const what = importer === undefined ? wanted : `${wanted} (imported by ${importer})`;
-    for (const [, path] of this.#places(wanted, importer)) {
+    const subject = importer === undefined ? wanted : `${wanted} (imported by ${importer})`;
+    for (const [, path] of this.#candidates(wanted, importer)) {
       const names = await this.#disk.list(dirname(path)).catch(() => []);
       const similar = names.find((name) => name.toLowerCase() === basename(path).toLowerCase());
       if (similar)
         return cannotLoad(
-          what,
+          subject,
           `found only ${join(dirname(path), similar)}, which differs in letter case`,
         );
     }
     const folders = this.#folders.join(", ") || "any include folder";
-    return cannotLoad(what, `it is not in ${folders}. Add its directory to includeFolders`);
+    return cannotLoad(subject, `it is not in ${folders}. Add its directory to includeFolders`);
   }
 
   async read(path: string): Promise<Buffer> {
@@ -86,7 +86,7 @@ export class ProtoFinder {
     return this.#sources.has(resolve(path)) || this.#disk.exists(path).catch(() => false);
   }
 
-  #places(wanted: string, importer: string | undefined): [folder: string, path: string][] {
+  #candidates(wanted: string, importer: string | undefined): [folder: string, path: string][] {
     if (isAbsolute(wanted)) return [[dirname(wanted), wanted]];
     return this.#foldersFor(wanted, importer).map((folder) => [folder, join(folder, wanted)]);
   }
@@ -94,31 +94,31 @@ export class ProtoFinder {
   #foldersFor(wanted: string, importer: string | undefined): readonly string[] {
     const folders = this.#folders;
     if (importer === undefined)
-      return this.#areFoldersGuessed ? [".", ...folders] : [...folders, "."];
+      return this.#usesDefaultFolders ? [".", ...folders] : [...folders, "."];
     if (wanted.startsWith("google/protobuf/")) return folders;
     const beside = dirname(importer);
     if (/^\.\.?\//.test(wanted)) return [beside, ...folders];
-    if (!this.#areFoldersGuessed) return [...folders, beside];
+    if (!this.#usesDefaultFolders) return [...folders, beside];
     // When files come from several directory trees, each file's imports resolve in its own tree
     // first.
     const own = folders.filter((folder) => isInside([folder], importer));
-    return [...new Set([...own, ...folders, ...upFrom(beside)])];
+    return [...new Set([...own, ...folders, ...withAncestors(beside)])];
   }
 }
 
-export function cannotLoad(what: string, why: string): StatusError {
-  return new StatusError(Status.INVALID_ARGUMENT, `Cannot load ${what}: ${why}`);
+export function cannotLoad(subject: string, reason: string): StatusError {
+  return new StatusError(Status.INVALID_ARGUMENT, `Cannot load ${subject}: ${reason}`);
 }
 
-function upFrom(folder: string): string[] {
+function withAncestors(folder: string): string[] {
   const above = join(folder, "..");
-  return resolve(above) === resolve(folder) ? [folder] : [folder, ...upFrom(above)];
+  return resolve(above) === resolve(folder) ? [folder] : [folder, ...withAncestors(above)];
 }
 
 function isInside(folders: readonly string[], path: string): boolean {
   return folders
     .map((folder) => relative(folder, path))
-    .some((way) => !way.startsWith("..") && !isAbsolute(way));
+    .some((relativePath) => !relativePath.startsWith("..") && !isAbsolute(relativePath));
 }
 
 function nameIn(folders: readonly string[], path: string): string {

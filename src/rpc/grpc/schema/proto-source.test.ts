@@ -9,7 +9,7 @@ import { type LoadedProto, loadProto } from "./load-proto.ts";
 /**
  * Writes the files to a temporary directory, and returns a function that maps their names to paths.
  */
-function lay(files: Record<string, string | Buffer>) {
+function writeFiles(files: Record<string, string | Buffer>) {
   const folder = mkdtempSync(join(tmpdir(), "portal-protos-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   for (const [name, content] of Object.entries(files)) {
@@ -28,7 +28,7 @@ const importsOf = (loaded: LoadedProto) =>
   Object.fromEntries(filesOf(loaded).map(({ name, dependency }) => [name, dependency]));
 
 it("loads a file once, even if it is imported through different paths and links", async () => {
-  const at = lay({
+  const at = writeFiles({
     "main.proto": proto(service, "./common/city.proto", "common/a.proto", "link/city.proto"),
     "common/a.proto": proto("", "city.proto", "../common/city.proto", "common/city.proto"),
     "common/city.proto": city,
@@ -42,7 +42,7 @@ it("loads a file once, even if it is imported through different paths and links"
 });
 
 it("finds imports in ancestor directories, unless includeFolders is set", async () => {
-  const at = lay({
+  const at = writeFiles({
     "shop/v1/main.proto": proto(service, "geo/v1/city.proto"),
     "geo/v1/city.proto": city,
   });
@@ -56,7 +56,7 @@ it("distinguishes files with the same name, whether loaded together or separatel
     [`${name}/service.proto`, proto(`package ${name}; ${service}`, "types.proto")],
     [`${name}/types.proto`, proto(`package ${name}; message City {}`)],
   ]);
-  const paths = ["a/service.proto", "b/service.proto"].map(lay(Object.fromEntries(files)));
+  const paths = ["a/service.proto", "b/service.proto"].map(writeFiles(Object.fromEntries(files)));
   expect([...(await loadProto(paths)).services.keys()]).toEqual(["a.S", "b.S"]);
   const pool = new DescriptorPool();
   for (const path of paths) pool.addAll(filesOf(await loadProto(path)));
@@ -75,7 +75,7 @@ it("reads files with different encodings and line endings", async () => {
     ansi: Buffer.from(text, "latin1"),
     large: `${text}${"// filler\n".repeat(120_000)}`,
   };
-  for (const path of Object.keys(saved).map(lay(saved))) {
+  for (const path of Object.keys(saved).map(writeFiles(saved))) {
     expect(filesOf(await loadProto(path))).toMatchObject([
       { syntax: "proto3", messageType: [{ name: "City" }] },
     ]);
@@ -83,7 +83,7 @@ it("reads files with different encodings and line endings", async () => {
 });
 
 it("reports why a file cannot be loaded", async () => {
-  const at = lay({ "main.proto": "/* one\ntwo */\nmessage {}", "sub/city.proto": city });
+  const at = writeFiles({ "main.proto": "/* one\ntwo */\nmessage {}", "sub/city.proto": city });
   await expect(loadProto(at("main.proto"))).rejects.toThrow("line 3");
   await expect(loadProto(at("sub"))).rejects.toThrow("it is a directory");
   await expect(loadProto(at("main.proto"), { includeFolder: "sub" } as object)).rejects.toThrow(

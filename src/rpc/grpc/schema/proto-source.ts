@@ -80,13 +80,13 @@ export class ProtoSource {
     return wanted;
   }
 
-  async #read({ path, name: wished }: FoundFile): Promise<ParsedFile> {
+  async #read({ path, name: preferred }: FoundFile): Promise<ParsedFile> {
     if (this.#byName.size >= maxFiles)
       throw cannotLoad(path, `the limit of ${maxFiles} files has been reached`);
     const text = parseTextFile(await this.#finder.read(path), path, withoutComments);
-    const twin = this.#byText.get(text) ?? this.#versionOf(wished, text);
-    if (twin !== undefined) return twin;
-    const name = unusedName(wished, (one) => this.#byName.has(one));
+    const duplicate = this.#byText.get(text) ?? this.#versionOf(preferred, text);
+    if (duplicate !== undefined) return duplicate;
+    const name = unusedName(preferred, (one) => this.#byName.has(one));
     const {
       package: packageName = "",
       imports = [],
@@ -114,7 +114,7 @@ export class ProtoSource {
   #versionOf(name: string, text: string): ParsedFile | undefined {
     const known = this.#byName.get(name);
     if (known === undefined) return undefined;
-    const declared = declaredBeside(this.#parse(name, text, new this.#protobuf.Root()));
+    const declared = packageDeclarations(this.#parse(name, text, new this.#protobuf.Root()));
     return declared.some((one) => this.#root.lookup(one.fullName)?.filename === name)
       ? known
       : undefined;
@@ -129,7 +129,7 @@ export class ProtoSource {
       const parsed = parse(text, root, { keepCase: this.#keepCase });
       // The parser loses the file name after the first reserved name in a file with an edition, so
       // restore it.
-      for (const one of declaredBeside(parsed)) one.filename ??= name;
+      for (const one of packageDeclarations(parsed)) one.filename ??= name;
       return parsed;
     } catch (error) {
       throw cannotLoad(name, (error as Error).message);
@@ -140,7 +140,7 @@ export class ProtoSource {
 }
 
 /** Returns everything declared so far in the parsed file's package. */
-function declaredBeside({
+function packageDeclarations({
   root,
   package: packageName,
 }: protobuf.IParserResult): protobuf.ReflectionObject[] {
@@ -151,9 +151,9 @@ function declaredBeside({
  * Returns `preferred` if that name is free, and otherwise prefixes it with a numbered directory,
  * such as "2/".
  */
-export function unusedName(wished: string, isTaken: (name: string) => boolean): string {
-  let name = wished;
-  for (let count = 2; isTaken(name); count++) name = `${count}/${wished}`;
+export function unusedName(preferred: string, isTaken: (name: string) => boolean): string {
+  let name = preferred;
+  for (let count = 2; isTaken(name); count++) name = `${count}/${preferred}`;
   return name;
 }
 

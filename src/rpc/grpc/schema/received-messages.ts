@@ -6,7 +6,7 @@ import type protobuf from "protobufjs";
 import { checkDepth } from "./field-mismatch.ts";
 import { anyName, type LoadedMessage, plainFormOf } from "./well-known.ts";
 
-export interface ReceivedSettings {
+export interface ReceivedOptions {
   readonly longs: "bigint" | "number" | "string";
   readonly namesEnums: boolean;
   /** If true, well-known types are converted to plain values. */
@@ -20,20 +20,20 @@ interface Plan {
    * Non-enumerable properties to define where the message has no value of that name. They can be
    * read but are not sent.
    */
-  readonly unlisted: (readonly [name: string, PropertyDescriptor])[];
+  readonly nonEnumerable: (readonly [name: string, PropertyDescriptor])[];
   readonly messages: protobuf.Field[];
   readonly toPlain: ((message: LoadedMessage, depth: number) => unknown) | undefined;
 }
 
 export class ReceivedMessages {
-  readonly #settings: ReceivedSettings;
+  readonly #options: ReceivedOptions;
   readonly #protobuf: typeof protobuf;
   readonly #longOf: (digits: string) => unknown;
   readonly #conversion: protobuf.IConversionOptions;
   readonly #plans = new Map<protobuf.Type, Plan>();
 
-  constructor(settings: ReceivedSettings, library: typeof protobuf) {
-    this.#settings = settings;
+  constructor(settings: ReceivedOptions, library: typeof protobuf) {
+    this.#options = settings;
     this.#protobuf = library;
     const longs = { bigint: BigInt, number: Number, string: String }[settings.longs];
     this.#longOf = longs;
@@ -57,7 +57,8 @@ export class ReceivedMessages {
   }
 
   #complete(type: protobuf.Type, message: LoadedMessage, depth: number): unknown {
-    const { defaults, unlisted, messages, toPlain } = this.#plans.get(type) ?? this.#makePlan(type);
+    const { defaults, nonEnumerable, messages, toPlain } =
+      this.#plans.get(type) ?? this.#makePlan(type);
     for (const [name, value] of defaults) if (isMissing(message[name])) message[name] = value;
     for (const { name, repeated, map, resolvedType } of messages) {
       const value = message[name];
@@ -72,32 +73,38 @@ export class ReceivedMessages {
           value[key] = this.#complete(inner, value[key], depth + 1);
     }
     if (toPlain !== undefined) return toPlain(message, depth);
-    for (const [name, property] of unlisted)
+    for (const [name, property] of nonEnumerable)
       if (isMissing(message[name])) Object.defineProperty(message, name, property);
     return message;
   }
 
   #makePlan(type: protobuf.Type): Plan {
-    const plan: Plan = { defaults: [], unlisted: [], messages: [], toPlain: this.#plainOf(type) };
+    const plan: Plan = {
+      defaults: [],
+      nonEnumerable: [],
+      messages: [],
+      toPlain: this.#plainOf(type),
+    };
     for (const field of type.fieldsArray) {
       const { name, options = {} } = field;
       if (field.resolvedType instanceof this.#protobuf.Type) plan.messages.push(field);
       else if (!field.map && !field.repeated && !field.hasPresence)
         plan.defaults.push([name, this.#defaultOf(field)]);
       else if (options.default !== undefined && field.partOf === null)
-        plan.unlisted.push([name, untilSet(name, this.#defaultOf(field))]);
-      if (options.secondName !== undefined) plan.unlisted.push([options.secondName, sameAs(name)]);
+        plan.nonEnumerable.push([name, defaultProperty(name, this.#defaultOf(field))]);
+      if (options.secondName !== undefined)
+        plan.nonEnumerable.push([options.secondName, aliasProperty(name)]);
     }
     const isLong = ({ long, resolvedType }: protobuf.Field) =>
       long || /^U?Int64Value$/.test(resolvedType?.name ?? "");
-    if (this.#settings.longs === "bigint" && type.fieldsArray.some(isLong))
-      plan.unlisted.push(["toJSON", jsonProperty]);
+    if (this.#options.longs === "bigint" && type.fieldsArray.some(isLong))
+      plan.nonEnumerable.push(["toJSON", jsonProperty]);
     this.#plans.set(type, plan);
     return plan;
   }
 
   #plainOf(type: protobuf.Type): Plan["toPlain"] {
-    if (!this.#settings.isAlwaysPlain) return undefined;
+    if (!this.#options.isAlwaysPlain) return undefined;
     if (type.fullName !== anyName) return plainFormOf(type.fullName)?.toPlain;
     return (any, depth) => {
       const url: string = any.typeUrl ?? any.type_url;
@@ -125,7 +132,7 @@ export class ReceivedMessages {
     if (field.long) return this.#longOf(String(field.typeDefault));
     // Use the declared default directly, because protobufjs would decode it as base64.
     if (field.bytes) return Buffer.from(field.options?.default ?? "");
-    if (this.#settings.namesEnums && field.resolvedType instanceof this.#protobuf.Enum) {
+    if (this.#options.namesEnums && field.resolvedType instanceof this.#protobuf.Enum) {
       return field.resolvedType.valuesById[field.typeDefault];
     }
     return field.typeDefault;
@@ -142,7 +149,7 @@ function isMissing(value: unknown): boolean {
   return value === undefined || typeof value === "function";
 }
 
-function untilSet(name: string, declared: unknown): PropertyDescriptor {
+function defaultProperty(name: string, declared: unknown): PropertyDescriptor {
   return {
     configurable: true,
     get: () => declared,
@@ -152,7 +159,7 @@ function untilSet(name: string, declared: unknown): PropertyDescriptor {
   };
 }
 
-function sameAs(name: string): PropertyDescriptor {
+function aliasProperty(name: string): PropertyDescriptor {
   return {
     configurable: true,
     get(this: LoadedMessage) {

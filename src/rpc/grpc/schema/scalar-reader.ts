@@ -13,9 +13,9 @@ export type ScalarReader = (value: unknown) => unknown;
 
 export function scalarReader(type: string): ScalarReader {
   const isUnsigned = /^(uint|fixed)/.test(type);
-  if (type.endsWith("32")) return smallInteger(isUnsigned ? 0 : -(2 ** 31));
-  if (type.endsWith("64")) return largeInteger(isUnsigned);
-  return { string: textOf, bytes: bytesOf, bool: truthOf, float: floatOf }[type] ?? numberOf;
+  if (type.endsWith("32")) return int32Reader(isUnsigned ? 0 : -(2 ** 31));
+  if (type.endsWith("64")) return int64Reader(isUnsigned);
+  return { string: textOf, bytes: bytesOf, bool: booleanOf, float: floatOf }[type] ?? numberOf;
 }
 
 /**
@@ -25,8 +25,8 @@ export function scalarReader(type: string): ScalarReader {
 export function enumReader(type: protobuf.Enum): ScalarReader {
   // protobufjs's type declarations omit the features that it resolves from the syntax and options.
   const isOpen = (type as { _features?: { enum_type?: string } })._features?.enum_type !== "CLOSED";
-  return (given) => {
-    const value = typeof given === "string" && /^-?\d+$/.test(given) ? Number(given) : given;
+  return (input) => {
+    const value = typeof input === "string" && /^-?\d+$/.test(input) ? Number(input) : input;
     if (typeof value === "string")
       return Object.hasOwn(type.values, value) ? type.values[value] : undefined;
     const fits =
@@ -54,14 +54,14 @@ function floatOf(value: unknown): number | undefined {
  * Returns a reader for 32-bit integers. Like the 64-bit reader, it truncates fractions, so that
  * `Date.now() / 1000` works.
  */
-function smallInteger(least: number): ScalarReader {
+function int32Reader(min: number): ScalarReader {
   return (value) => {
     const whole = Math.trunc(numberOf(value) ?? Number.NaN);
-    return whole >= least && whole < least + 2 ** 32 ? whole : undefined;
+    return whole >= min && whole < min + 2 ** 32 ? whole : undefined;
   };
 }
 
-function largeInteger(isUnsigned: boolean): ScalarReader {
+function int64Reader(isUnsigned: boolean): ScalarReader {
   return (value) => {
     const small = typeof value === "bigint" ? Number(value) : value;
     if (Number.isSafeInteger(small)) return isUnsigned && (small as number) < 0 ? undefined : small;
@@ -126,7 +126,7 @@ function bytesOf(value: unknown): Uint8Array | undefined {
   return isBase64 ? Buffer.from(value, "base64") : undefined;
 }
 
-function truthOf(value: unknown): boolean | undefined {
+function booleanOf(value: unknown): boolean | undefined {
   if (typeof value === "boolean") return value;
   if (typeof value === "function" || types.isPromise(value)) return undefined;
   return value !== "false" && value !== "0" && Boolean(value);

@@ -2,7 +2,7 @@
 // Date, or Struct and object.
 
 import { types } from "node:util";
-import { checkDepth, misfit, within } from "./field-mismatch.ts";
+import { checkDepth, mismatch, prependPath } from "./field-mismatch.ts";
 
 /** A message loaded at run time, as a plain object of its fields. */
 // biome-ignore lint/suspicious/noExplicitAny: field types are unknown until the file is loaded
@@ -102,7 +102,7 @@ const forms = new Map(
  * Marks fields that were converted from a plain value, so that they are not mistaken for a plain
  * value again.
  */
-export class MadeFields {
+export class ConvertedFields {
   readonly fields: LoadedMessage;
 
   constructor(fields: LoadedMessage) {
@@ -116,18 +116,18 @@ const [firstSecond, endSecond] = [-62_135_596_800, 253_402_300_800];
 
 function timestampOf(value: unknown): unknown {
   // Objects from date libraries expose their time through `toJSON`.
-  const given =
+  const input =
     isRecord(value) && !("seconds" in value && typeof value.seconds !== "function")
       ? jsonOf(value)
       : value;
-  if (isRecord(given)) return given;
+  if (isRecord(input)) return input;
   const [, time, fraction = "", zone] =
-    (typeof given === "string" && pointInTime.exec(given)) || [];
-  const ms = types.isDate(given) ? given.getTime() : time ? Date.parse(time + zone) : Number.NaN;
+    (typeof input === "string" && pointInTime.exec(input)) || [];
+  const ms = types.isDate(input) ? input.getTime() : time ? Date.parse(time + zone) : Number.NaN;
   const seconds = Math.floor(ms / 1000);
   if (seconds >= firstSecond && seconds < endSecond)
     return { seconds, nanos: (ms - seconds * 1000) * 1e6 + nanosOf(fraction) };
-  throw misfit(
+  throw mismatch(
     "a Timestamp",
     value,
     'pass a valid Date, "2030-01-31T12:00:00Z" or { seconds, nanos }',
@@ -138,7 +138,8 @@ function durationOf(value: unknown): unknown {
   if (isRecord(value)) return value;
   const [, sign, seconds, fraction = ""] =
     (typeof value === "string" && /^(-?)(\d+)(?:\.(\d{1,9}))?s$/.exec(value)) || [];
-  if (seconds === undefined) throw misfit("a Duration", value, 'pass "1.5s" or { seconds, nanos }');
+  if (seconds === undefined)
+    throw mismatch("a Duration", value, 'pass "1.5s" or { seconds, nanos }');
   return { seconds: sign + seconds, nanos: (sign ? -1 : 1) * nanosOf(fraction) };
 }
 
@@ -146,44 +147,44 @@ function nanosOf(fraction: string): number {
   return Number(fraction.padEnd(9, "0"));
 }
 
-function structOf(given: unknown, depth: number): MadeFields {
-  const value = jsonOf(given);
-  if (!types.isMap(value) && !isRecord(value)) throw misfit("a Struct", given, "pass an object");
-  const fields = new Map<unknown, MadeFields>();
+function structOf(input: unknown, depth: number): ConvertedFields {
+  const value = jsonOf(input);
+  if (!types.isMap(value) && !isRecord(value)) throw mismatch("a Struct", input, "pass an object");
+  const fields = new Map<unknown, ConvertedFields>();
   for (const [name, inner] of types.isMap(value) ? value : Object.entries(value)) {
     try {
       if (inner !== undefined) fields.set(name, jsonValueOf(inner, depth + 1));
     } catch (error) {
-      throw within(`.${name}`, error);
+      throw prependPath(`.${name}`, error);
     }
   }
-  return new MadeFields({ fields });
+  return new ConvertedFields({ fields });
 }
 
-function listOf(items: Iterable<unknown>, depth: number): MadeFields {
+function listOf(items: Iterable<unknown>, depth: number): ConvertedFields {
   const values = Array.from(items, (item, index) => {
     try {
       return jsonValueOf(item, depth + 1);
     } catch (error) {
-      throw within(`[${index}]`, error);
+      throw prependPath(`[${index}]`, error);
     }
   });
-  return new MadeFields({ values });
+  return new ConvertedFields({ values });
 }
 
-function jsonValueOf(given: unknown, depth: number): MadeFields {
+function jsonValueOf(input: unknown, depth: number): ConvertedFields {
   checkDepth(depth);
-  const value = jsonOf(given);
-  if (value === null || value === undefined) return new MadeFields({ nullValue: 0 });
-  if (typeof value === "string") return new MadeFields({ stringValue: value });
-  if (typeof value === "boolean") return new MadeFields({ boolValue: value });
+  const value = jsonOf(input);
+  if (value === null || value === undefined) return new ConvertedFields({ nullValue: 0 });
+  if (typeof value === "string") return new ConvertedFields({ stringValue: value });
+  if (typeof value === "boolean") return new ConvertedFields({ boolValue: value });
   if (Number.isFinite(value) || (typeof value === "bigint" && Number.isSafeInteger(Number(value))))
-    return new MadeFields({ numberValue: value });
+    return new ConvertedFields({ numberValue: value });
   if (Array.isArray(value) || types.isSet(value))
-    return new MadeFields({ listValue: listOf(value, depth + 1) });
+    return new ConvertedFields({ listValue: listOf(value, depth + 1) });
   if (isRecord(value) || types.isMap(value))
-    return new MadeFields({ structValue: structOf(value, depth + 1) });
-  throw misfit("a JSON value", given);
+    return new ConvertedFields({ structValue: structOf(value, depth + 1) });
+  throw mismatch("a JSON value", input);
 }
 
 /**

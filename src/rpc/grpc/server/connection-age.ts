@@ -17,7 +17,7 @@ export interface ConnectionLimits {
 }
 
 /** The longest delay that a timer supports. */
-const foreverMs = 0x7fffffff;
+const maxTimerMs = 0x7fffffff;
 const jitter = 0.1;
 
 /** Enforces the age and idle limits on one session until `stop` is called. */
@@ -39,7 +39,7 @@ export class ConnectionAge {
     if (maxConnectionAgeMs !== undefined) {
       this.#watchAge(maxConnectionAgeMs * (1 + jitter * (2 * random() - 1)));
     }
-    if (maxConnectionIdleMs !== undefined) this.#watchUse(maxConnectionIdleMs);
+    if (maxConnectionIdleMs !== undefined) this.#watchIdle(maxConnectionIdleMs);
   }
 
   stop(): void {
@@ -55,14 +55,14 @@ export class ConnectionAge {
       if (framesSent === 0 && activeStreams === 0) this.#watchAge(limitMs);
       else this.#end();
     };
-    this.#ageTimer = this.#clock.setTimer(Math.min(limitMs, foreverMs), check, { unref: true });
+    this.#ageTimer = this.#clock.setTimer(Math.min(limitMs, maxTimerMs), check, { unref: true });
   }
 
   /**
    * Polls for activity instead of recording every call. An idle connection may therefore outlive
    * the limit by a quarter.
    */
-  #watchUse(limitMs: number): void {
+  #watchIdle(limitMs: number): void {
     const check = (): void => {
       const session = this.#session;
       const nowMs = this.#clock.now();
@@ -71,16 +71,16 @@ export class ConnectionAge {
         this.#lastUseMs = nowMs;
       }
       if (nowMs - this.#lastUseMs >= limitMs) this.#end();
-      else this.#watchUse(limitMs);
+      else this.#watchIdle(limitMs);
     };
-    const delayMs = Math.min(Math.max(limitMs / 4, 1), foreverMs);
+    const delayMs = Math.min(Math.max(limitMs / 4, 1), maxTimerMs);
     this.#idleTimer = this.#clock.setTimer(delayMs, check, { unref: true });
   }
 
   #end(): void {
     this.stop();
     void this.#session.shutdown(
-      Math.min(this.#limits.maxConnectionAgeGraceMs ?? foreverMs, foreverMs),
+      Math.min(this.#limits.maxConnectionAgeGraceMs ?? maxTimerMs, maxTimerMs),
     );
   }
 }

@@ -19,7 +19,7 @@ export class HandlerErrors {
    * Emits a process warning for the error. An AssertionError is rethrown instead, which terminates
    * the process.
    */
-  readonly tell = (
+  readonly report = (
     error: unknown,
     method: Pick<MethodInfo, "path">,
     statusMessage = "internal error",

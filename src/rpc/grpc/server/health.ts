@@ -40,7 +40,7 @@ export class HealthService {
     checkArgument("The status of a service", Kind.oneOf(...Object.keys(wireStatus)), status);
     if (this.#shutDown || this.#statuses.get(service) === status) return;
     this.#statuses.set(service, status);
-    this.#tell(service);
+    this.#notifyWatchers(service);
   }
 
   getStatus(service: string): ServingStatus | undefined {
@@ -54,7 +54,7 @@ export class HealthService {
   shutdown(): void {
     for (const service of this.#statuses.keys()) this.setStatus(service, "NOT_SERVING");
     this.#shutDown = true;
-    for (const service of [...this.#watchers.keys()]) this.#tell(service);
+    for (const service of [...this.#watchers.keys()]) this.#notifyWatchers(service);
   }
 
   #check(service: string): ServingStatus {
@@ -75,11 +75,11 @@ export class HealthService {
 
   /** Yields the current status and then each change. Rapid changes may be coalesced. */
   async *#watch(service: string, context: CallContext) {
-    let told: ServingStatus | undefined;
+    let lastSent: ServingStatus | undefined;
     while (!context.signal.aborted) {
       const status = this.#statuses.get(service) ?? "SERVICE_UNKNOWN";
-      if (status !== told) {
-        told = status;
+      if (status !== lastSent) {
+        lastSent = status;
         yield { status: toWire(status) };
       } else if (this.#shutDown) {
         throw new StatusError(Status.UNAVAILABLE, "the server is shutting down");
@@ -106,7 +106,7 @@ export class HealthService {
     });
   }
 
-  #tell(service: string): void {
+  #notifyWatchers(service: string): void {
     for (const watcher of [...(this.#watchers.get(service) ?? [])]) watcher();
   }
 }

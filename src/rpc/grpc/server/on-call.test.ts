@@ -123,8 +123,8 @@ describe("onCall", () => {
   });
 
   it("applies backpressure to the handler, and reports a cancelled stream to the interceptor", async () => {
-    let made = 0;
-    const heard: unknown[] = [];
+    let produced = 0;
+    const errors: unknown[] = [];
     let isClosed = false;
     const client = await open(
       [
@@ -132,7 +132,7 @@ describe("onCall", () => {
           try {
             return await next();
           } catch (error) {
-            heard.push(error);
+            errors.push(error);
             throw error;
           }
         },
@@ -141,7 +141,7 @@ describe("onCall", () => {
         async *down() {
           try {
             for (;;) {
-              made++;
+              produced++;
               yield "x".repeat(100_000);
             }
           } finally {
@@ -157,16 +157,16 @@ describe("onCall", () => {
     let before = -1;
     await vi.waitFor(
       () => {
-        const isStill = before === made;
-        before = made;
+        const isStill = before === produced;
+        before = produced;
         expect(isStill).toBe(true);
       },
       { ...patience, interval: 200 },
     );
-    expect(made).toBeLessThan(1_000);
+    expect(produced).toBeLessThan(1_000);
     stream.cancel();
-    await vi.waitFor(() => expect(heard.length).toBe(1), patience);
-    expect(heard[0]).toMatchObject({ code: Status.CANCELLED });
+    await vi.waitFor(() => expect(errors.length).toBe(1), patience);
+    expect(errors[0]).toMatchObject({ code: Status.CANCELLED });
     await vi.waitFor(() => expect(isClosed).toBe(true), patience);
   });
 });

@@ -43,7 +43,10 @@ export function onCall(intercept: CallInterceptor): ServerInterceptor {
     wrap(method, handler) {
       const streamsRequests = method.kind === "client-stream" || method.kind === "bidi";
       const call = (request: unknown, context: CallContext, hooks: MessageHooks | undefined) =>
-        handler(hooks?.request ? changed(request, hooks, streamsRequests) : request, context);
+        handler(
+          hooks?.request ? applyRequestHook(request, hooks, streamsRequests) : request,
+          context,
+        );
       if (method.kind === "unary" || method.kind === "client-stream") {
         return (request, context) =>
           interceptReply(intercept, method, context, (hooks) => call(request, context, hooks));
@@ -54,12 +57,12 @@ export function onCall(intercept: CallInterceptor): ServerInterceptor {
   };
 }
 
-function changed(request: unknown, hooks: MessageHooks, isStream: boolean): unknown {
+function applyRequestHook(request: unknown, hooks: MessageHooks, isStream: boolean): unknown {
   if (!isStream) return hooks.request?.(request);
-  return changeAll(request as AsyncIterable<unknown>, hooks);
+  return mapRequests(request as AsyncIterable<unknown>, hooks);
 }
 
-async function* changeAll(requests: AsyncIterable<unknown>, hooks: MessageHooks) {
+async function* mapRequests(requests: AsyncIterable<unknown>, hooks: MessageHooks) {
   for await (const request of requests) yield hooks.request?.(request);
 }
 
@@ -75,9 +78,9 @@ async function interceptReply(
     if (hooks?.response) reply = hooks.response(reply);
     return reply;
   };
-  const given = await intercept(context, (hooks) => markHandled(next(hooks)));
-  const answer = given ?? reply;
-  if (answer !== undefined) return answer;
+  const returned = await intercept(context, (hooks) => markHandled(next(hooks)));
+  const response = returned ?? reply;
+  if (response !== undefined) return response;
   const text = `an interceptor of ${method.name} produced no response: call next() or return a message`;
   throw new StatusError(Status.INTERNAL, text);
 }
@@ -92,17 +95,17 @@ function interceptReplies(
   run: (hooks: MessageHooks | undefined) => unknown,
 ): AsyncIterable<unknown> {
   const { signal } = context;
-  let whenWanted: Promise<void> | undefined;
-  let onWanted = (): void => {};
+  let whenResumed: Promise<void> | undefined;
+  let onResumed = (): void => {};
   const replies = new MessageQueue<unknown>({
     pause() {
-      whenWanted = new Promise((resolve) => {
-        onWanted = resolve;
+      whenResumed = new Promise((resolve) => {
+        onResumed = resolve;
       });
     },
     resume() {
-      whenWanted = undefined;
-      onWanted();
+      whenResumed = undefined;
+      onResumed();
     },
     // This happens only when the call is cancelled, which the signal already reports.
     onAbandoned() {},
@@ -114,7 +117,7 @@ function interceptReplies(
         const result = await orAborted(iterator.next(), signal);
         if (result.done) return undefined;
         replies.push(hooks?.response ? hooks.response(result.value) : result.value, 0);
-        if (whenWanted !== undefined) await orAborted(whenWanted, signal);
+        if (whenResumed !== undefined) await orAborted(whenResumed, signal);
       }
     } catch (error) {
       abandon(iterator);

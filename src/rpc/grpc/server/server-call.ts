@@ -11,7 +11,12 @@ import type { Clock } from "../../../io/time/clock.ts";
 import { headerListBytes } from "../../http2/header-rules.ts";
 import { prepareHeaders } from "../../http2/prepared-headers.ts";
 import type { HeaderList, Http2Session, Http2Stream, StreamReceiver } from "../../http2/types.ts";
-import { acceptsEncoding, compressedFrame, expandMessage, parseEncoding } from "../compression.ts";
+import {
+  acceptsEncoding,
+  compressedFrame,
+  decompressMessage,
+  parseEncoding,
+} from "../compression.ts";
 import type { DeadlineEntry, DeadlineWheel } from "../deadline-wheel.ts";
 import { causeTrailer } from "../failure-cause.ts";
 import { Metadata, type MetadataLike } from "../metadata.ts";
@@ -28,7 +33,7 @@ import type {
 } from "../types.ts";
 import type { CallHead, MethodStats, RegisteredMethod } from "./method-table.ts";
 import type { SlowCalls } from "./slow-calls.ts";
-import { limitOfClient, statusHeaders, tooMuchMetadataText } from "./status-headers.ts";
+import { clientHeaderLimit, statusHeaders, tooMuchMetadataText } from "./status-headers.ts";
 
 /** State and settings shared by all calls of a server. */
 export interface ServerCore {
@@ -297,16 +302,16 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
   }
 
   /** Decompresses a request message. On failure, it ends the call and returns undefined. */
-  protected expand(source: Buffer, start: number, end: number): Buffer | undefined {
-    const expanded = expandMessage(
+  protected decompress(source: Buffer, start: number, end: number): Buffer | undefined {
+    const decompressed = decompressMessage(
       this.head.encoding,
       source,
       start,
       end,
       this.core.maxReceiveMessageBytes,
     );
-    if (Buffer.isBuffer(expanded)) return expanded;
-    this.failCall(expanded.code, expanded.message);
+    if (Buffer.isBuffer(decompressed)) return decompressed;
+    this.failCall(decompressed.code, decompressed.message);
     return undefined;
   }
 
@@ -346,10 +351,10 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
       return;
     }
     const context = this.#context ?? new AsyncResource("PortalCall", contextOptions);
-    context.runInAsyncScope(this.#runAndKeep<Self, Args>, this, run, self, args);
+    context.runInAsyncScope(this.#runAndCaptureContext<Self, Args>, this, run, self, args);
   }
 
-  #runAndKeep<Self, Args extends unknown[]>(
+  #runAndCaptureContext<Self, Args extends unknown[]>(
     run: (this: Self, ...args: Args) => void,
     self: Self,
     args: Args,
@@ -393,7 +398,7 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
   }
 
   #limitFor(metadata: HeaderList): number {
-    return limitOfClient(this.stream.session.peerHeaderListBytesMax, this.headers, metadata);
+    return clientHeaderLimit(this.stream.session.peerHeaderListBytesMax, this.headers, metadata);
   }
 
   #onDeadline(): void {
@@ -426,10 +431,10 @@ export abstract class ServerCallBase implements ServerCall, StreamReceiver {
   #cancel(code: StatusCode, reason: string): void {
     if (this.#phase !== "open") return;
     this.#phase = "cancelled";
-    this.inContext(this.#tellCancelled, this, code, reason);
+    this.inContext(this.#notifyCancelled, this, code, reason);
   }
 
-  #tellCancelled(code: StatusCode, reason: string): void {
+  #notifyCancelled(code: StatusCode, reason: string): void {
     this.#settle(code, reason);
     this.#extras?.abort?.abort(new StatusError(code, reason));
     this.onCancelled();

@@ -5,16 +5,16 @@ import { withoutNullish } from "../../../base/options/option-rules.ts";
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
 import type { Http2Session, SessionEvents } from "../../http2/types.ts";
 import {
-  type ConnectionMark,
+  type ConnectionRecord,
   type ConnectionStatistics,
   connectionStatistics,
 } from "../connection-statistics.ts";
 import {
-  completeKeepalive,
   Keepalive,
   type KeepaliveOptions,
   PingEnforcement,
   type PingPolicy,
+  withKeepaliveDefaults,
 } from "../keepalive.ts";
 import { ConnectionAge, type ConnectionLimits } from "./connection-age.ts";
 
@@ -32,7 +32,7 @@ export interface ConnectionOptions extends ConnectionLimits {
 }
 
 /** The server's state for one connection. */
-interface ConnectionState extends ConnectionMark {
+interface ConnectionState extends ConnectionRecord {
   readonly enforcement: PingEnforcement;
   readonly keepalive: Keepalive;
   readonly age: ConnectionAge;
@@ -56,7 +56,9 @@ export class ServerConnections implements SessionEvents {
 
   /** Starts managing a new connection. */
   add(session: Http2Session): void {
-    const keepalive = completeKeepalive(this.#options.keepalive ?? { permitWithoutStream: true });
+    const keepalive = withKeepaliveDefaults(
+      this.#options.keepalive ?? { permitWithoutStream: true },
+    );
     const pingPolicy = { ...defaultPingPolicy, ...withoutNullish(this.#options.pingPolicy) };
     const clock = this.#clock;
     this.#lastId++;

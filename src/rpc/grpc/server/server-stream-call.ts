@@ -16,13 +16,13 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
   readonly #reader: MessageReader;
   /** The single request of a server-streaming call. It is delivered when the client half-closes. */
   #single: Buffer | undefined;
-  #isQuiet = false;
+  #skipsContext = false;
   #paused = false;
   #reading = false;
   #inputEnded = false;
-  #halfCloseTold = false;
+  #halfCloseDelivered = false;
   /** True if `write` returned false and `onDrain` has not been called since. */
-  #drainOwed = false;
+  #needsDrain = false;
 
   constructor(core: ServerCore, stream: Http2Stream, head: CallHead) {
     super(core, stream, head);
@@ -45,7 +45,7 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
         throw new TypeError("A stream opener must return its handler synchronously, not a promise");
       }
       this.#handler = handler;
-      this.#isQuiet = handler?.isQuiet === true;
+      this.#skipsContext = handler?.isQuiet === true;
     } catch (error) {
       this.failWith(error);
     }
@@ -69,12 +69,12 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
   }
 
   override onWritable(): void {
-    if (!this.#drainOwed || !this.isOpen) return;
-    this.#drainOwed = false;
-    this.inContext(this.#tellDrained, this);
+    if (!this.#needsDrain || !this.isOpen) return;
+    this.#needsDrain = false;
+    this.inContext(this.#notifyDrain, this);
   }
 
-  #tellDrained(): void {
+  #notifyDrain(): void {
     try {
       this.guard(this.#handler?.onDrain());
     } catch (error) {
@@ -164,7 +164,7 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
    */
   #read(): void {
     if (this.#reading || this.#handler === undefined) return;
-    if (this.core.sharesContext || this.#isQuiet) this.#deliver();
+    if (this.core.sharesContext || this.#skipsContext) this.#deliver();
     else this.inContext(this.#deliver, this);
     if (this.isOpen) this.stream.consume(this.#reader.takeCredit());
   }
@@ -175,7 +175,7 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
       while (this.isOpen && !this.#paused && this.#reader.next()) this.#onMessage();
       if (this.isOpen) this.#afterRead();
     } catch (error) {
-      if (this.#isQuiet) this.inContext(this.failWith, this, error);
+      if (this.#skipsContext) this.inContext(this.failWith, this, error);
       else this.failWith(error);
     } finally {
       this.#reading = false;
@@ -187,11 +187,11 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
     let { message, start, end } = reader;
     this.messageCompressed = reader.compressed;
     if (reader.compressed) {
-      const expanded = this.expand(message, start, end);
-      if (expanded === undefined) return;
-      message = expanded;
+      const decompressed = this.decompress(message, start, end);
+      if (decompressed === undefined) return;
+      message = decompressed;
       start = 0;
-      end = expanded.length;
+      end = decompressed.length;
     }
     if (this.method.kind !== "server-stream") {
       this.countReceived(end - start);
@@ -210,12 +210,12 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
       this.failCall(reader.failure.code, reader.failure.message);
       return;
     }
-    if (!this.#inputEnded || this.#paused || this.#halfCloseTold) return;
+    if (!this.#inputEnded || this.#paused || this.#halfCloseDelivered) return;
     if (reader.isMidMessage) {
       this.failCall(Status.INTERNAL, "unexpected EOF in a request message");
       return;
     }
-    this.#halfCloseTold = true;
+    this.#halfCloseDelivered = true;
     if (this.method.kind === "server-stream") this.#deliverSingle();
     if (this.isOpen) this.guard(this.#handler?.onHalfClose());
   }
@@ -241,7 +241,7 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
 
   #afterWrite(): boolean {
     if (this.stream.bufferedBytes <= this.core.streamHighWaterBytes) return true;
-    this.#drainOwed = true;
+    this.#needsDrain = true;
     return false;
   }
 }

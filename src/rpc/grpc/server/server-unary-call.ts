@@ -66,7 +66,7 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
       return;
     }
     if (this.stream.session.overLimit) {
-      this.fail(Status.RESOURCE_EXHAUSTED, tooMuchUnread);
+      this.fail(Status.RESOURCE_EXHAUSTED, tooMuchUnreadText);
       return;
     }
     if (!this.beginAnswer(Status.OK, "")) return;
@@ -85,7 +85,7 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
     if (length > limit) {
       this.fail(Status.RESOURCE_EXHAUSTED, tooLongToSendText(length, limit));
     } else if (this.stream.session.overLimit) {
-      this.fail(Status.RESOURCE_EXHAUSTED, tooMuchUnread);
+      this.fail(Status.RESOURCE_EXHAUSTED, tooMuchUnreadText);
     }
     if (!this.isOpen) return false;
     this.countSent(1, length);
@@ -147,7 +147,7 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
         this.failCall(Status.UNIMPLEMENTED, "received more than one message for a unary call");
         return;
       }
-      this.#message = this.#keep(reader);
+      this.#message = this.#takeMessage(reader);
       if (this.#message !== undefined && !endStream) this.beginWaiting(this.#message);
       if (!this.isOpen) return;
     }
@@ -176,10 +176,10 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
    * Returns the reader's message in its own buffer. Returns undefined if decompression fails, which
    * ends the call.
    */
-  #keep(reader: MessageReader): Buffer | undefined {
+  #takeMessage(reader: MessageReader): Buffer | undefined {
     const { message, start, end } = reader;
     this.messageCompressed = reader.compressed;
-    if (reader.compressed) return this.expand(message, start, end);
+    if (reader.compressed) return this.decompress(message, start, end);
     if (start === 0 && end === message.length) return message;
     return Buffer.from(message.subarray(start, end));
   }
@@ -189,7 +189,7 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
     // Check the output limit again here, because all requests from one socket read are admitted
     // before the first is answered.
     if (this.stream.session.overLimit) {
-      this.failCall(Status.RESOURCE_EXHAUSTED, tooMuchUnread);
+      this.failCall(Status.RESOURCE_EXHAUSTED, tooMuchUnreadText);
       return;
     }
     if (this.account !== undefined) {
@@ -220,4 +220,4 @@ export class ServerUnaryCall extends ServerCallBase implements RawUnaryCall {
 const noBytes = Buffer.alloc(0);
 /** A quarter of the buffered output at which a connection is over its limit. */
 const congestedBytes = 16 * 1024 * 1024;
-const tooMuchUnread = "the client has too many unread response bytes on this connection";
+const tooMuchUnreadText = "the client has too many unread response bytes on this connection";

@@ -77,7 +77,7 @@ export class GrpcServer {
   readonly #services = new Map<string, ServiceDefinition>();
   readonly #core: ServerCore;
   readonly #interceptors: readonly ServerInterceptor[];
-  readonly #beginners: readonly ServerInterceptor[];
+  readonly #beginInterceptors: readonly ServerInterceptor[];
   readonly #options: GrpcServerOptions;
   readonly #dependencies: GrpcServerDependencies;
   readonly #listeners = new Set<Listener>();
@@ -91,11 +91,11 @@ export class GrpcServer {
   /** The parsed headers of the last request. The next request usually has the same header list. */
   #lastHead: CallHead | undefined;
 
-  constructor(given: GrpcServerOptions = {}, dependencies: GrpcServerDependencies = {}) {
-    const options = withoutNullish(serverRules.read(given));
-    this.#expectsTls = Boolean((given as GrpcListenOptions | null)?.tls);
+  constructor(userOptions: GrpcServerOptions = {}, dependencies: GrpcServerDependencies = {}) {
+    const options = withoutNullish(serverRules.read(userOptions));
+    this.#expectsTls = Boolean((userOptions as GrpcListenOptions | null)?.tls);
     const clock = dependencies.clock ?? systemClock;
-    const onHandlerError = options.onHandlerError ?? new HandlerErrors(clock).tell;
+    const onHandlerError = options.onHandlerError ?? new HandlerErrors(clock).report;
     this.#options = options;
     this.#dependencies = dependencies;
     this.#core = {
@@ -115,7 +115,9 @@ export class GrpcServer {
     this.#connections = new ServerConnections(options, dependencies);
     this.sessionEvents = this.#connections;
     this.#interceptors = options.interceptors ?? [];
-    this.#beginners = this.#interceptors.filter((interceptor) => interceptor.begin !== undefined);
+    this.#beginInterceptors = this.#interceptors.filter(
+      (interceptor) => interceptor.begin !== undefined,
+    );
   }
 
   /**
@@ -132,7 +134,7 @@ export class GrpcServer {
       throw new Error(`Cannot register service ${service.fullName}: it is already registered`);
     }
     const byName = handlers as Record<string, AnyHandler | undefined>;
-    refuseStrayHandlers(service, byName);
+    checkHandlers(service, byName);
     this.#services.set(service.fullName, service);
     for (const [key, method] of Object.entries(service.methods)) {
       const info = describeMethod(service, method);
@@ -246,15 +248,15 @@ export class GrpcServer {
    * connections too.
    */
   acceptor(options: Pick<GrpcListenOptions, "http2Options"> = {}): Acceptor {
-    const made = acceptor(this.#listenOptions(options), this.#dependencies);
-    this.#acceptors.add(made);
-    return made;
+    const created = acceptor(this.#listenOptions(options), this.#dependencies);
+    this.#acceptors.add(created);
+    return created;
   }
 
-  #listenOptions(given: GrpcListenOptions): ListenOptions {
-    checkArgument("The options of listen()", Kind.object, given ?? {});
-    const options = withoutNullish(listenRules.read(given));
-    if (this.#expectsTls && given?.tls === undefined) {
+  #listenOptions(userOptions: GrpcListenOptions): ListenOptions {
+    checkArgument("The options of listen()", Kind.object, userOptions ?? {});
+    const options = withoutNullish(listenRules.read(userOptions));
+    if (this.#expectsTls && userOptions?.tls === undefined) {
       throw new StatusError(
         Status.INVALID_ARGUMENT,
         "Cannot listen: tls is not a server option, so pass it to listen()",
@@ -342,7 +344,7 @@ export class GrpcServer {
       const call = new ServerUnaryCall(this.#core, stream, head);
       const { admission } = this.#core;
       if (admission !== undefined && !call.enter(admission)) return call;
-      if (this.#beginners.length > 0) this.#beginInContext(call);
+      if (this.#beginInterceptors.length > 0) this.#beginInContext(call);
       if (endStream) call.onNoInput();
       return call;
     }
@@ -350,7 +352,7 @@ export class GrpcServer {
     const call = new ServerStreamCall(this.#core, stream, head);
     const { admission } = this.#core;
     if (admission !== undefined && !call.enter(admission)) return call;
-    if (this.#beginners.length > 0) this.#beginInContext(call);
+    if (this.#beginInterceptors.length > 0) this.#beginInContext(call);
     if (call.isOpen) call.open();
     if (endStream) call.onNoInput();
     return call;
@@ -362,7 +364,7 @@ export class GrpcServer {
   }
 
   #begin(call: ServerUnaryCall | ServerStreamCall): void {
-    for (const interceptor of this.#beginners) {
+    for (const interceptor of this.#beginInterceptors) {
       try {
         const observer = interceptor.begin?.(call);
         if (observer) call.observe(checkedObserver(observer));
@@ -390,7 +392,7 @@ function checkedObserver(observer: CallObserver): CallObserver {
  * Throws if a handler is not a function or matches no method, so that a typo is found at startup.
  * Class instances may have other members, so only plain objects are checked for extra names.
  */
-function refuseStrayHandlers(
+function checkHandlers(
   service: ServiceDefinition,
   handlers: Readonly<Record<string, AnyHandler | undefined>>,
 ): void {
@@ -398,25 +400,27 @@ function refuseStrayHandlers(
     if (handlers[name]) checkArgument(`The handler ${name}`, Kind.function, handlers[name]);
   }
   if (Object.getPrototypeOf(handlers) !== Object.prototype) return;
-  const stray = Object.keys(handlers).find((name) => !Object.hasOwn(service.methods, name));
-  if (stray === undefined) return;
+  const unknownName = Object.keys(handlers).find((name) => !Object.hasOwn(service.methods, name));
+  if (unknownName === undefined) return;
   const known = Object.keys(service.methods).join(", ");
   const name = service.fullName;
-  throw new Error(`Cannot register service ${name}: it has no method ${stray} (methods: ${known})`);
+  throw new Error(
+    `Cannot register service ${name}: it has no method ${unknownName} (methods: ${known})`,
+  );
 }
 
 /**
  * Wraps a user callback that is invoked from socket events. It runs in its own async context. If it
  * throws, the wrapper emits a process warning and returns `fallback`.
  */
-function guarded<Question, Answer>(
-  ask: ((question: Question) => Answer) | undefined,
-  fallback: Answer,
+function guarded<Argument, Result>(
+  callback: ((argument: Argument) => Result) | undefined,
+  fallback: Result,
 ) {
-  if (ask === undefined) return undefined;
-  return (question: Question): Answer => {
+  if (callback === undefined) return undefined;
+  return (argument: Argument): Result => {
     try {
-      return inOwnContext(ask, undefined, question);
+      return inOwnContext(callback, undefined, argument);
     } catch (error) {
       emitAsWarning(error);
       return fallback;

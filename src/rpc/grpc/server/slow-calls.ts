@@ -23,10 +23,10 @@ const exactBelowMs = 20;
 export class SlowCalls {
   readonly #options: SlowCallOptions;
   readonly #clock: Clock;
-  #turnMs = 0;
-  #isOfThisTurn = false;
-  readonly #endTurn = () => {
-    this.#isOfThisTurn = false;
+  #cachedMs = 0;
+  #isCached = false;
+  readonly #invalidate = () => {
+    this.#isCached = false;
   };
 
   constructor(options: SlowCallOptions, clock: Clock) {
@@ -36,12 +36,12 @@ export class SlowCalls {
 
   /** Returns the approximate time, cached for the current event loop turn. */
   now(): number {
-    if (!this.#isOfThisTurn) {
-      this.#isOfThisTurn = true;
-      this.#turnMs = this.#clock.now();
-      setImmediate(this.#endTurn);
+    if (!this.#isCached) {
+      this.#isCached = true;
+      this.#cachedMs = this.#clock.now();
+      setImmediate(this.#invalidate);
     }
-    return this.#turnMs;
+    return this.#cachedMs;
   }
 
   /** Measures a call that is ending, and reports it if it was slow. */

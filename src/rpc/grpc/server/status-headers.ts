@@ -12,7 +12,7 @@ import { encodeStatusMessage } from "../status-text.ts";
  * Maximum message size for clients that advertise no limit. node:http2 closes the connection when
  * it receives a much longer value.
  */
-const maxUnnamedTextBytes = 60_000;
+const defaultMaxTextBytes = 60_000;
 /** The trailers are dropped before the status message is truncated below this size. */
 const minTextBytes = 512;
 
@@ -31,31 +31,31 @@ export function statusHeaders(
   const text = code === Status.OK ? "" : encodeStatusMessage(String(message ?? ""));
   const usedBytes = headerListBytes(text === "" ? head : [...head, "grpc-message", ""]);
   const trailerBytes = headerListBytes(trailers);
-  const roomBytes = limitBytes - usedBytes - trailerBytes;
-  if (trailerBytes > 0 && roomBytes < Math.min(text.length, minTextBytes)) {
+  const availableBytes = limitBytes - usedBytes - trailerBytes;
+  if (trailerBytes > 0 && availableBytes < Math.min(text.length, minTextBytes)) {
     const note = tooMuchMetadataText(usedBytes + trailerBytes, limitBytes);
     return code === Status.OK
       ? statusHeaders(before, Status.RESOURCE_EXHAUSTED, note, [], limitBytes)
       : statusHeaders(before, code, `${message} (trailers dropped: ${note})`, [], limitBytes);
   }
   if (text === "") return [...head, ...trailers];
-  const maxBytes = Number.isFinite(limitBytes) ? roomBytes : maxUnnamedTextBytes;
-  return [...head, "grpc-message", shortened(text, maxBytes), ...trailers];
+  const maxBytes = Number.isFinite(limitBytes) ? availableBytes : defaultMaxTextBytes;
+  return [...head, "grpc-message", truncate(text, maxBytes), ...trailers];
 }
 
 /**
  * Returns the size limit for a header list that contains `metadata`. grpc-js advertises no limit,
  * but its nghttp2 rejects values above 64 KiB on the wire, and the call then hangs forever.
  */
-export function limitOfClient(
-  namedBytes: number,
+export function clientHeaderLimit(
+  advertisedBytes: number,
   request: HeaderList,
   metadata: HeaderList,
 ): number {
   const isTooLong = (text: string) => text.length > 65_536 && huffmanLength(text) > 65_536;
-  if (!metadata.some(isTooLong)) return namedBytes;
+  if (!metadata.some(isTooLong)) return advertisedBytes;
   const isGrpcJs = findHeader(request, "user-agent")?.includes("grpc-node-js/");
-  return isGrpcJs && !Number.isFinite(namedBytes) ? 65_536 : namedBytes;
+  return isGrpcJs && !Number.isFinite(advertisedBytes) ? 65_536 : advertisedBytes;
 }
 
 export function tooMuchMetadataText(bytes: number, limitBytes: number): string {
@@ -66,7 +66,7 @@ export function tooMuchMetadataText(bytes: number, limitBytes: number): string {
  * Truncates a percent-encoded message without splitting an escape or a UTF-8 character. Some
  * clients would otherwise leave the whole message undecoded.
  */
-function shortened(text: string, maxBytes: number): string {
+function truncate(text: string, maxBytes: number): string {
   if (text.length <= maxBytes) return text;
   const mark = "... (truncated)";
   let end = Math.max(0, maxBytes - mark.length);

@@ -122,7 +122,7 @@ class TypedStream implements RawStreamHandler {
     this.#cancelled = true;
     this.#requests?.finish(new StatusError(Status.CANCELLED, "the call was cancelled"));
     // Defer this, so that a handler that is waiting for a request receives the error above first.
-    queueMicrotask(() => this.#leaveReplies());
+    queueMicrotask(() => this.#closeReplies());
     this.#onDrained?.();
   }
 
@@ -139,7 +139,7 @@ class TypedStream implements RawStreamHandler {
       else this.#send(await result);
       if (!this.#cancelled) call.end(Status.OK, "");
     } catch (error) {
-      this.#leaveReplies();
+      this.#closeReplies();
       this.#endWithError(call, error);
     }
   }
@@ -165,7 +165,7 @@ class TypedStream implements RawStreamHandler {
     }
   }
 
-  #leaveReplies(): void {
+  #closeReplies(): void {
     if (this.#replies !== undefined) abandon(this.#replies);
     this.#replies = undefined;
   }

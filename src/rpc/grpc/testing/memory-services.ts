@@ -62,8 +62,14 @@ export class MemoryServices implements Network {
       this.#random = (this.#random * 48_271) % 0x7fff_ffff;
       return this.#random / 0x7fff_ffff;
     };
-    const world = { clock: this.clock, network: this, random, environment: {}, ...dependencies };
-    const channel = new Channel(target, options, world);
+    const allDependencies = {
+      clock: this.clock,
+      network: this,
+      random,
+      environment: {},
+      ...dependencies,
+    };
+    const channel = new Channel(target, options, allDependencies);
     this.#channels.push(channel);
     return channel;
   }
