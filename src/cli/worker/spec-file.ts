@@ -64,7 +64,8 @@ async function read<Content>(file: string, io: CliIo, parse: (text: string) => C
   } catch (error) {
     if (error instanceof EncodingError) throw badArguments(error.message);
     if (!(error instanceof ImportError)) throw error;
-    throw badArguments(error.message.includes(file) ? error.message : `${file}: ${error.message}`);
+    const namesFile = error.path !== undefined && resolve(error.path) === resolve(file);
+    throw badArguments(namesFile ? error.message : `${file}: ${error.message}`);
   }
 }
 

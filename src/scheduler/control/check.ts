@@ -14,12 +14,12 @@ export function check<Schema extends z.ZodType>(
   input: unknown,
   what: string,
 ): z.output<Schema> {
-  const result = schema.safeParse(input, { reportInput: false });
+  const result = schema.safeParse(input, { reportInput: true });
   if (result.success) return result.data;
   throw wrongInput(result.error, what);
 }
 
-export function wrongInput(error: z.ZodError, what: string): ControlError {
+function wrongInput(error: z.ZodError, what: string): ControlError {
   const fields = error.issues.flatMap((issue) => wrongFields(issue, [])).slice(0, maxFields);
   const sentences = fields.map(({ field, message }) => (field ? `${field}: ${message}` : message));
   return new ControlError("invalid", `${what} is not right: ${sentences.join("; ")}`, { fields });
@@ -59,10 +59,15 @@ function misses(issues: readonly Issue[]): number {
 function plainMessage(issue: Issue): string {
   switch (issue.code) {
     case "invalid_type": {
-      const received = /received (\w+)/.exec(issue.message)?.[1];
-      if (received === "undefined") return "is missing";
-      if (received === "NaN") return `must be ${nouns[issue.expected] ?? issue.expected}`;
-      return `must be ${nouns[issue.expected] ?? issue.expected}, not ${nouns[received ?? ""] ?? received}`;
+      const { input, expected } = issue;
+      if (input === undefined) return "is missing";
+      const requirement = `must be ${nouns[expected] ?? expected}`;
+      // NaN and fractions are numbers too, so naming their type would not help.
+      if (typeof input === "number" && (expected === "number" || expected === "int")) {
+        return requirement;
+      }
+      const received = input === null ? "null" : Array.isArray(input) ? "array" : typeof input;
+      return `${requirement}, not ${nouns[received] ?? received}`;
     }
     case "invalid_value":
       return `must be ${issue.values.map((value) => JSON.stringify(value)).join(" or ")}`;

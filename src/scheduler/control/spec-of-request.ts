@@ -43,18 +43,23 @@ function checkSense({ name, kind, run, schedule, dependsOn }: RequestedSpec): vo
   if (kind === "service") {
     throw wrong("kind", 'must be "job" for what runs by a schedule: a service never ends');
   }
+  checkSchedule(schedule);
+}
+
+function checkSchedule(schedule: NonNullable<WorkerSpec["schedule"]>): void {
+  // The expression is tried in UTC first, so that a later failure can only come from the time zone.
   try {
-    if (nextRunAt(schedule, Date.now()) === undefined) {
-      throw wrong("schedule.cron", `"${schedule.cron}" never comes`);
-    }
+    nextRunAt({ ...schedule, timeZone: "UTC" }, Date.now());
   } catch (error) {
-    if (error instanceof ControlError) throw error;
-    const text = errorText(error);
-    if (/timezone/i.test(text)) {
-      throw wrong("schedule.timeZone", `"${schedule.timeZone}" is none; one is "Europe/Berlin"`);
-    }
-    throw wrong("schedule.cron", text.replace(/^CronPattern: /, ""));
+    throw wrong("schedule.cron", errorText(error).replace(/^CronPattern: /, ""));
   }
+  let next: number | undefined;
+  try {
+    next = nextRunAt(schedule, Date.now());
+  } catch {
+    throw wrong("schedule.timeZone", `"${schedule.timeZone}" is none; one is "Europe/Berlin"`);
+  }
+  if (next === undefined) throw wrong("schedule.cron", `"${schedule.cron}" never comes`);
 }
 
 function wrong(field: string, message: string): ControlError {

@@ -89,6 +89,7 @@ describe("an instance", () => {
       phase: "backoff",
       exitCode: 3,
       message: "ended with exit code 3; starts again in 500 ms",
+      backoffCause: "ended with exit code 3",
     });
     await world.advance(10_000);
     const [first = 0, ...later] = startedAt;

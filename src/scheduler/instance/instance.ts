@@ -97,7 +97,7 @@ export class ProcessInstance implements Instance {
     this.#policy = new RestartPolicy(options.spec.restart, dependencies.random);
     this.#logs = new InstanceLogs(options, dependencies, (bytes) => {
       const message = `the disk is full: ${describeBytes(bytes)} of its log had no room`;
-      if (!host.left.aborted) this.#set({ message });
+      if (!host.left.aborted) this.#set({ message, backoffCause: undefined });
     });
     this.ended = new Promise((resolve) => {
       this.#settleEnded = resolve;
@@ -220,7 +220,8 @@ export class ProcessInstance implements Instance {
     const message = `${end.message}; starts again in ${describeMs(delayMs)}`;
     const { clock } = this.#dependencies;
     this.#pause = new AutoResetEvent(clock, this.#host.left);
-    this.#set({ phase: "backoff", message, restartAt: Math.round(clock.wallNow() + delayMs) });
+    const restartAt = Math.round(clock.wallNow() + delayMs);
+    this.#set({ phase: "backoff", message, backoffCause: end.message, restartAt });
     await this.#pause.wait(delayMs);
     if (this.#wants("run") && !end.isMachines) this.#set({ restarts: this.#facts.restarts + 1 });
   }
@@ -246,6 +247,7 @@ export class ProcessInstance implements Instance {
       progress: undefined,
       startedAt: undefined,
       restartAt: undefined,
+      backoffCause: undefined,
       isDone: undefined,
       lacksResources: undefined,
     });

@@ -245,6 +245,8 @@ export const stateRecordSchema = z.object({
   lastLines,
   /** During `backoff`: the time of the next start. */
   restartAt: time.optional(),
+  /** During `backoff`: why the last process exited. Unlike `message`, it omits the delay. Earlier agents do not write it. */
+  backoffCause: z.string().optional(),
   /** True if the process exited with code 0 and will not be restarted. */
   isDone: z.boolean().optional(),
   /** With phase `failed`: the machine lacked the memory or disk space to start it, so the program did not run. */

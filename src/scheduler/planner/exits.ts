@@ -68,7 +68,7 @@ export function recordExits(
   }
   for (const exit of exits) {
     const again = `\`portal worker restart ${worker.name}\` starts it again`;
-    planning.say(worker.name, `${describeExit(worker.name, exit)}; ${again}.`);
+    planning.addSlotReason(worker.name, exit.slot, `${exitPredicate(exit)}; ${again}`);
     const placed = worker.slots.get(exit.slot);
     if (!placed) continue;
     const stored = worker.setbacks.get(exit.slot)?.value;
@@ -78,9 +78,13 @@ export function recordExits(
 }
 
 /** For example: "demo/0 failed on agent a (exit code 3) and stays down, as its restart policy requires". */
-export function describeExit(worker: string, { slot, agent, message, succeeded }: Exit): string {
+export function describeExit(worker: string, exit: Exit): string {
+  return `${instanceId(worker, exit.slot)} ${exitPredicate(exit)}`;
+}
+
+function exitPredicate({ agent, message, succeeded }: Exit): string {
   const what = `${succeeded ? "finished" : "failed"} on agent ${agent}${message && ` (${message})`}`;
-  return `${instanceId(worker, slot)} ${what} and stays down, as its restart policy requires`;
+  return `${what} and stays down, as its restart policy requires`;
 }
 
 function store(planning: Planning, { worker, order }: Placed, exit: Exit): void {

@@ -2,7 +2,6 @@
 // agent is allowed to finish.
 
 import { keys } from "../model/keys.ts";
-import { instanceId } from "../model/names.ts";
 import { isCurrent } from "../model/records.ts";
 import type { Result } from "./picture.ts";
 import type { Planning } from "./planning.ts";
@@ -32,7 +31,7 @@ export function reviewJob(planning: Planning, staff: Staff): Vacancy[] {
     const result = done.get(slot);
     if (result && !result.succeeded) {
       const again = `\`portal worker restart ${worker.name}\` runs it again`;
-      planning.say(worker.name, `${instanceId(worker.name, slot)} has failed; ${again}.`);
+      planning.addSlotReason(worker.name, slot, `has failed; ${again}`);
     }
     const placed = worker.slots.get(slot);
     if (result || placed?.claim || placed?.order) continue;

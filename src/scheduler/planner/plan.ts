@@ -10,7 +10,7 @@ import { reviewJob } from "./jobs.ts";
 import { clearLeftovers } from "./leftovers.ts";
 import { reviewAccesses } from "./lost-agents.ts";
 import type { Picture, WorkerPicture } from "./picture.ts";
-import { type Action, type Now, Planning } from "./planning.ts";
+import { type Action, type Now, Planning, type SlotReason } from "./planning.ts";
 import { reviewSchedule } from "./schedules.ts";
 import { replaceStale, reviewService } from "./services.ts";
 import { staffToPlan } from "./serving.ts";
@@ -23,6 +23,8 @@ export interface Plan {
   readonly actions: readonly Action[];
   /** Sentences that explain why each worker is not in its desired state, most important first. */
   readonly reasons: ReadonlyMap<string, readonly string[]>;
+  /** The reasons that concern a single slot, by worker. */
+  readonly slotReasons: ReadonlyMap<string, readonly SlotReason[]>;
   /** When to plan again even if nothing changes, on the clock of `Now.ms`. Infinity means never. */
   readonly lookAgainMs: number;
   /**
@@ -65,8 +67,8 @@ export function plan(picture: Picture, now: Now): Plan {
     reviewDeployment(planning, staff);
   }
   reviewAccesses(planning);
-  const { actions, reasons, lookAgainMs, needs, asksWhoIsLetIn } = planning;
-  return { actions, reasons, lookAgainMs, needs: [...needs], asksWhoIsLetIn };
+  const { actions, reasons, slotReasons, lookAgainMs, needs, asksWhoIsLetIn } = planning;
+  return { actions, reasons, slotReasons, lookAgainMs, needs: [...needs], asksWhoIsLetIn };
 }
 
 function isService({ spec }: Staff): boolean {

@@ -30,6 +30,13 @@ export interface Action {
   readonly event?: Omit<EventRecord, "at">;
 }
 
+/** Why one slot of a worker is not in its desired state. */
+export interface SlotReason {
+  readonly slot: string;
+  /** The reason without the instance's id and without a final period. */
+  readonly detail: string;
+}
+
 const maxReasons = 20;
 
 export class Planning {
@@ -40,6 +47,7 @@ export class Planning {
   /** Keys that must be read before planning can finish. */
   readonly needs = new Set<string>();
   readonly reasons = new Map<string, string[]>();
+  readonly slotReasons = new Map<string, SlotReason[]>();
   /** Whether a decision depends on `Now.anonymousSinceMs`. */
   asksWhoIsLetIn = false;
   lookAgainMs = Number.POSITIVE_INFINITY;
@@ -63,6 +71,14 @@ export class Planning {
     const reasons = this.reasons.get(worker);
     if (reasons === undefined) this.reasons.set(worker, [text]);
     else if (reasons.length < maxReasons && !reasons.includes(text)) reasons.push(text);
+  }
+
+  /** Records a reason about one slot. The sentence is the instance's id followed by `predicate`. */
+  addSlotReason(worker: string, slot: string, predicate: string, detail = predicate): void {
+    this.say(worker, `${instanceId(worker, slot)} ${predicate}.`);
+    const reasons = this.slotReasons.get(worker) ?? [];
+    if (reasons.length < maxReasons) reasons.push({ slot, detail });
+    this.slotReasons.set(worker, reasons);
   }
 
   /** Requests another plan at the given time, even if nothing changes. */

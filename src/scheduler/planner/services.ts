@@ -87,10 +87,7 @@ function freeSlots(planning: Planning, staff: Staff, missing: number): Vacancy[]
       const seconds = Math.ceil((readyAtMs - planning.now.ms) / 1000);
       const { agent, message } = setback.value;
       const why = `it failed on agent ${agent}${message && ` (${message})`}`;
-      planning.say(
-        worker.name,
-        `${instanceId(worker.name, slot)} waits up to ${seconds} s: ${why}.`,
-      );
+      planning.addSlotReason(worker.name, slot, `waits up to ${seconds} s: ${why}`);
     } else {
       vacancies.push({ staff, slot, avoid: setback?.value.agent });
     }
@@ -249,6 +246,6 @@ export function replace(planning: Planning, staff: Staff, placed: Placed): boole
   }
   const why = planning.machines.obstacle(wish);
   const what = machine.isDrained ? "leave its agent, which is drained" : "be replaced";
-  planning.say(worker.name, `${instanceId(worker.name, slot)} can not ${what}: ${why}.`);
+  planning.addSlotReason(worker.name, slot, `can not ${what}: ${why}`);
   return false;
 }

@@ -144,7 +144,7 @@ function releaseLost(planning: Planning, of: WorkerPicture, placed: Placed): voi
   const why = whyKept(planning, of, agent);
   if (why !== undefined) {
     planning.wakeAt(planning.now.ms + lookForLostMs);
-    planning.say(worker, `${instanceId(worker, slot)} was on agent ${agent}, ${why}.`);
+    planning.addSlotReason(worker, slot, `was on agent ${agent}, ${why}`);
     return;
   }
   const { key, createRevision } = kept.entry;
@@ -162,7 +162,7 @@ function releaseLost(planning: Planning, of: WorkerPicture, placed: Placed): voi
       message: `${instanceId(worker, slot)} is lost with agent ${agent}, and gets a new place`,
     },
   });
-  planning.say(worker, `${instanceId(worker, slot)} was on agent ${agent}, which is lost.`);
+  planning.addSlotReason(worker, slot, `was on agent ${agent}, which is lost`);
 }
 
 const lookForLostMs = 2_000;

@@ -60,7 +60,7 @@ export function fillVacancies(planning: Planning, vacancies: Vacancy[]): void {
     } else {
       staff.unplaced++;
       const why = planning.machines.obstacle(wish);
-      planning.say(staff.worker.name, `${instanceId(wish.worker, vacancy.slot)} waits: ${why}.`);
+      planning.addSlotReason(staff.worker.name, vacancy.slot, `waits: ${why}`, why);
     }
   }
 }

@@ -131,6 +131,8 @@ export const instanceViewSchema = z
     lastLines,
     /** During `backoff`: the time of the next start. */
     restartAt: time.optional(),
+    /** During `backoff`: why the last process exited. Unlike `message`, it omits the delay. */
+    backoffCause: z.string().optional(),
     /** True if the process exited with code 0 and will not be restarted. */
     isDone: z.boolean().optional(),
     /** With phase `failed`: the machine lacked the memory or disk space to start it. */
@@ -219,6 +221,13 @@ export const workerViewSchema = z
      * rollback comes last. Empty if the worker is healthy.
      */
     problems: z.array(z.string()),
+    /**
+     * The entries of `problems` that are about instances in `backoff`, for clients that show a countdown. `index` is the
+     * position in `problems`, and `text` is that entry without the delay.
+     */
+    backoffs: z
+      .array(z.object({ index: z.number().int(), text: z.string(), restartAt: time }))
+      .optional(),
     /** Last log lines of the failure behind `problems`, or of the last run if it failed. */
     lastWords: lastWordsSchema.optional(),
     /** For jobs and schedules: the last 20 runs, newest first. */

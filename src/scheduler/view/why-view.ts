@@ -7,7 +7,7 @@ import { explain, type Now } from "../planner/plan.ts";
 import type { Store } from "../store/store.ts";
 import type { EventView, WhyView, WorkerView } from "../transfer/api.ts";
 import { eventView } from "./history-view.ts";
-import { workerView } from "./worker-view.ts";
+import { isTrouble, workerView } from "./worker-view.ts";
 
 const eventsShown = 20;
 
@@ -43,12 +43,11 @@ export function whyReasons(picture: Picture, view: WorkerView, now: Now): string
   return explained.length > 0 ? explained : reasonsOf(view);
 }
 
-export function reasonsOf(view: WorkerView): string[] {
+function reasonsOf(view: WorkerView): string[] {
   const { problems, instances, status, ready, wanted } = view;
   const waiting = instances
-    .filter((instance) => !instance.ready && instance.message !== "")
-    .map(({ id, message }) => `${id}: ${message}`)
-    .filter((text) => !problems.some((problem) => problem.endsWith(text.slice(text.indexOf(":")))));
+    .filter((instance) => !instance.ready && instance.message !== "" && !isTrouble(instance))
+    .map(({ id, message }) => `${id}: ${message}`);
   const reasons = [...problems, ...waiting];
   if (reasons.length > 0) return reasons;
   const last = view.runs?.find(({ endedAt }) => endedAt !== undefined);

@@ -68,6 +68,18 @@ test("combines instances with the same problem into one entry", () => {
   ]);
 });
 
+test("lists the cause and restart time of a backoff, unless an earlier agent omitted the cause", () => {
+  const state = { phase: "backoff", ready: false, message: "any wording", restartAt: now + 500 };
+  const viewWith = (more: object) =>
+    view(worker({ count: 1 }), agent("a1"), ...instance("0", { ...state, ...more }));
+  expect(viewWith({ backoffCause: "crashed" })).toMatchObject({
+    problems: ["demo/0: any wording"],
+    backoffs: [{ index: 0, text: "demo/0: crashed", restartAt: now + 500 }],
+  });
+  expect(viewWith({})?.problems).toEqual(["demo/0: any wording"]);
+  expect(viewWith({})?.backoffs).toBeUndefined();
+});
+
 test("suggests that the store may be rejecting a lost agent", () => {
   const [claim, order] = instance("0", {}) as [Entry, Entry];
   const message = (...others: Entry[]) =>

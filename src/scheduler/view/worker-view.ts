@@ -41,13 +41,13 @@ export function workerViews(
 ): WorkerView[] {
   // Plan lazily and at most once, because the plan is only needed to explain unplaced instances.
   let planned: Plan | undefined;
+  const getPlan = () => {
+    planned ??= plan(picture, { ms: now, wallMs: now });
+    return planned;
+  };
   return [...names].sort().flatMap((name) => {
-    const reasons = () => {
-      planned ??= plan(picture, { ms: now, wallMs: now });
-      return planned.reasons.get(name) ?? [];
-    };
     const worker = picture.workers.get(name);
-    return (worker && viewOf(picture, worker, now, reasons)) ?? [];
+    return (worker && viewOf(picture, worker, now, getPlan)) ?? [];
   });
 }
 
@@ -55,7 +55,7 @@ function viewOf(
   picture: Picture,
   worker: WorkerPicture,
   now: number,
-  reasons: () => readonly string[],
+  getPlan: () => Plan,
 ): WorkerView | undefined {
   const { name, written, slots } = worker;
   const bySlotName = new Map<string, InstanceView>();
@@ -76,7 +76,7 @@ function viewOf(
     spec.kind === "job" ? empty : empty.slice(0, Math.max(0, wanted.length - instances.length));
   const stuck = new Set<string>();
   for (const slot of missing.slice(0, waitingShown)) {
-    const { message, isStuck } = whyWaiting(picture, name, slot, reasons);
+    const { message, isStuck } = whyWaiting(picture, name, slot, getPlan);
     const instance = waitingInstance(name, slot, message);
     if (isStuck) stuck.add(instance.id);
     instances.push(instance);
@@ -95,7 +95,7 @@ function viewOf(
     ready: instances.filter(({ ready }) => ready).length,
     ...(deployment && { deployment }),
     instances,
-    problems: problemsOf(picture, worker, record, instances, stuck),
+    ...problemsOf(picture, worker, record, instances, stuck),
     ...(spec.schedule && !stopped && { nextRunAt: dueAt(spec.schedule, now) }),
     ...((spec.kind === "job" || spec.schedule) && {
       runs: runViews(instances, worker.results.values()).slice(0, runsShown),
@@ -203,15 +203,14 @@ function whyWaiting(
   picture: Picture,
   name: string,
   slot: string,
-  askPlan: () => readonly string[],
+  getPlan: () => Plan,
 ): { readonly message: string; readonly isStuck: boolean } {
   if (picture.agents.size === 0) return { message: "there is no agent", isStuck: false };
-  const reasons = askPlan();
+  const { reasons, slotReasons } = getPlan();
+  const ofSlots = slotReasons.get(name) ?? [];
   // If several slots wait for the same reason, the planner names only one of them.
-  const own =
-    reasons.find((reason) => reason.startsWith(`${instanceId(name, slot)} `)) ??
-    reasons.find((reason) => reason.startsWith(`${name}/`));
-  const text = own?.replace(/^\S+ (?:waits: )?/, "") ?? reasons[0] ?? "gets a place in a moment";
+  const own = ofSlots.find((reason) => reason.slot === slot) ?? ofSlots[0];
+  const text = own?.detail ?? reasons.get(name)?.[0] ?? "gets a place in a moment";
   return { message: text.replace(/\.$/, ""), isStuck: own !== undefined };
 }
 
@@ -222,7 +221,7 @@ function problemsOf(
   { generation }: WorkerRecord,
   instances: readonly InstanceView[],
   stuck: ReadonlySet<string>,
-): string[] {
+): Pick<WorkerView, "problems" | "backoffs"> {
   const problems: string[] = [];
   const unmet = blockingDependency(picture, worker);
   if (unmet?.hasFailed) problems.push(`Generation ${generation} is blocked: ${unmet.text}`);
@@ -230,21 +229,29 @@ function problemsOf(
   if (deployment?.state === "failed" && deployment.generation === generation) {
     problems.push(withReason(`Generation ${generation} failed`, deployment.message));
   }
-  const byMessage = new Map<string, string[]>();
+  const byMessage = new Map<string, InstanceView[]>();
   for (const instance of instances) {
     const { id, message } = instance;
     if (!isTrouble(instance) && !stuck.has(id)) continue;
     const text = message || `is ${instance.phase}`;
-    byMessage.set(text, [...(byMessage.get(text) ?? []), id]);
+    byMessage.set(text, [...(byMessage.get(text) ?? []), instance]);
   }
-  for (const [message, ids] of byMessage) problems.push(`${someOf(ids)}: ${message}`);
+  const backoffs: WorkerView["backoffs"] = [];
+  for (const [message, group] of byMessage) {
+    const ids = someOf(group.map(({ id }) => id));
+    const { backoffCause, restartAt } = group[0] ?? {};
+    if (backoffCause !== undefined && restartAt !== undefined) {
+      backoffs.push({ index: problems.length, text: `${ids}: ${backoffCause}`, restartAt });
+    }
+    problems.push(`${ids}: ${message}`);
+  }
   const isWaiting = instances.some(({ phase }) => phase === "waiting");
   if (isWaiting && picture.agents.size === 0) {
     problems.push("There is no agent to run it: start one with `portal agent`");
   } else if (isWaiting && [...picture.agents.keys()].every((name) => picture.drains.has(name))) {
     problems.push("All agents are drained: `portal agents drain <name> --off` lets one have work");
   }
-  return problems;
+  return { problems, ...(backoffs.length > 0 && { backoffs }) };
 }
 
 function rollBackNote({ deployment, generation }: Omit<WorkerView, "status">): string[] {
@@ -256,7 +263,8 @@ function withReason(what: string, why: string): string {
   return why === "" ? what : `${what}: ${why}`;
 }
 
-function isTrouble({ phase }: InstanceView): boolean {
+/** Whether the instance's message is included in its worker's `problems`. */
+export function isTrouble({ phase }: InstanceView): boolean {
   return phase === "failed" || phase === "backoff" || phase === "lost";
 }
 

@@ -27,6 +27,13 @@ export interface Imported {
 /** Why a file, or one program in it, can not be taken. */
 export class ImportError extends Error {
   override readonly name = "ImportError";
+  /** The file that the message already names, if any. */
+  readonly path: string | undefined;
+
+  constructor(message: string, path?: string) {
+    super(message);
+    this.path = path;
+  }
 }
 
 /** Settings that have no counterpart, and what to say of them; null: they mean nothing here. The first match counts. */

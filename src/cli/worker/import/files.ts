@@ -11,7 +11,7 @@ export const maxFileBytes = 4 * 1024 * 1024;
 export function readBytes(path: string): Uint8Array | undefined {
   const bytes = readUpTo(maxFileBytes + 1, path);
   if (!bytes || bytes.length <= maxFileBytes) return bytes;
-  throw new ImportError(`${path} is longer than 4 MiB`);
+  throw new ImportError(`${path} is longer than 4 MiB`, path);
 }
 
 export function beginningOf(path: string): string {
@@ -29,7 +29,7 @@ function readUpTo(maxBytes: number, path: string): Buffer | undefined {
     }
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
-    throw new ImportError(`cannot read ${path}: ${(error as Error).message}`);
+    throw new ImportError(`cannot read ${path}: ${(error as Error).message}`, path);
   } finally {
     if (file !== undefined) closeSync(file);
   }

@@ -145,7 +145,10 @@ function readSections(path: string, text: string, into: Map<string, Section>): v
       last = { key: line.slice(0, at).trim().toLowerCase(), depth };
       settings[last.key] = line.slice(at + 1).trim();
     } else {
-      throw new ImportError(`line ${index + 1} of ${path} is no [section] and no key=value in one`);
+      throw new ImportError(
+        `line ${index + 1} of ${path} is no [section] and no key=value in one`,
+        path,
+      );
     }
   }
 }

@@ -7,7 +7,7 @@ import { Pill } from "../parts/pill.tsx";
 import { phaseTone, phaseWord } from "./phases.ts";
 import { ReasonRow } from "./reason-row.tsx";
 import { slotName } from "./slot-names.ts";
-import { countingDown } from "./troubles.ts";
+import { messageOf } from "./troubles.ts";
 
 interface InstanceTableProps {
   readonly instances: readonly InstanceView[];
@@ -92,7 +92,7 @@ function InstanceRow(props: { readonly instance: InstanceView; readonly of: "wor
       </tr>
       <ReasonRow
         columns={of === "worker" ? 8 : 7}
-        reasons={[countingDown(instance.message, instance, Date.now())]}
+        reasons={[messageOf(instance, Date.now())]}
         lastLines={instance.ready ? undefined : instance.lastLines}
       />
     </>

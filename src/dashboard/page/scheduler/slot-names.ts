@@ -21,10 +21,9 @@ export function withoutName(sentence: string, worker: string | undefined): strin
       return slot.startsWith("at-") ? `the run of ${withShortTimes(slot)}` : `instance ${slot}`;
     },
   );
-  // Other sentences may begin with a name, which keeps its letters.
-  return shorter.replace(/^(?=(?:instance|the|started|stopping) )./, (first) =>
-    first.toUpperCase(),
-  );
+  // A name keeps its letter case, even at the start of a sentence.
+  if (worker === undefined || shorter.startsWith(`${worker} `)) return shorter;
+  return shorter.charAt(0).toUpperCase() + shorter.slice(1);
 }
 
 function withTimes(text: string, format: (at: number) => string): string {

@@ -20,10 +20,12 @@ export function reasonsOf(worker: WorkerView, now: number): string[] {
 }
 
 function sentencesOf(worker: WorkerView, now: number): string[] {
-  const { problems, instances } = worker;
+  const { problems, backoffs, instances } = worker;
   if (problems.length > 0) {
-    const about = (problem: string) => instances.find(({ id }) => id === problem.split(/[,:]/)[0]);
-    return problems.map((problem) => countingDown(problem, about(problem), now));
+    return problems.map((problem, index) => {
+      const backoff = backoffs?.find((one) => one.index === index);
+      return backoff ? withCountdown(backoff.text, backoff.restartAt, now) : problem;
+    });
   }
   const last = lastRunOf(worker);
   if (last?.state === "failed" && !worker.stopped) return [`The last run failed: ${last.message}`];
@@ -33,16 +35,18 @@ function sentencesOf(worker: WorkerView, now: number): string[] {
     : [];
 }
 
-/** The agent's sentence says how long the pause was when it began. */
-export function countingDown(
-  text: string,
-  instance: InstanceView | undefined,
-  now: number,
-): string {
-  if (instance?.restartAt === undefined) return text;
-  const leftMs = instance.restartAt - now;
-  const when = leftMs < 500 ? "now" : `in ${formatDuration(leftMs)}`;
-  return text.replace(/starts again in [\d.]+ \w+/, `starts again ${when}`);
+/**
+ * Returns the instance's message, with a live countdown during a backoff. Earlier agents report no `backoffCause`, so
+ * their message is shown unchanged, with the full length of the delay.
+ */
+export function messageOf({ message, backoffCause, restartAt }: InstanceView, now: number): string {
+  if (backoffCause === undefined || restartAt === undefined) return message;
+  return withCountdown(backoffCause, restartAt, now);
+}
+
+function withCountdown(cause: string, restartAt: number, now: number): string {
+  const leftMs = restartAt - now;
+  return `${cause}; starts again ${leftMs < 500 ? "now" : `in ${formatDuration(leftMs)}`}`;
 }
 
 /** The newest that has ended. */
