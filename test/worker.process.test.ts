@@ -59,6 +59,7 @@ async function start(spec: Omit<WorkerSpecInput, "name">) {
     {
       left: new AbortController().signal,
       changed: () => undefined,
+      warn: () => undefined,
       mayBegin: () => true,
       send: (message) => channel.send(message),
     },

@@ -320,6 +320,7 @@ export class Assignment {
         changed: () => {
           if (this.#instance === instance) this.#changed();
         },
+        warn: (message) => this.#dependencies.log.warn(`${this.id}: ${message}`),
         mayBegin: () => !this.endsWhenCutOff || this.#dependencies.isSafe(),
         send: (message) => this.#channel?.send(message),
       },

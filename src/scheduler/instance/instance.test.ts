@@ -1,5 +1,6 @@
 // Tests the lifecycle of an instance with a manual clock and fake processes.
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
+import type { ControlGroup } from "../../io/process/control-groups.ts";
 import { resourceExhausted } from "../../io/testing/memory-processes.ts";
 import { InstanceWorld } from "./testing/instance-world.ts";
 
@@ -211,6 +212,22 @@ describe("an instance", () => {
     expect(service.instance.facts).toMatchObject({ phase: "failed", lacksResources: true });
     expect(service.outcome()?.message).toMatch(/no space left on device$/);
     expect(batch.instance.facts.phase).toBe("backoff");
+  });
+
+  test("runs and reports the cause when it cannot join its control group", async () => {
+    const world = new InstanceWorld();
+    const group: Partial<ControlGroup> = {
+      add: () => Promise.reject(new Error("EACCES: permission denied")),
+      remove: vi.fn(),
+    };
+    world.controlGroups = { ...world.controlGroups, create: async () => group as ControlGroup };
+    const { instance } = await world.create({ resources: { memoryBytesMax: 100 << 20 } });
+    instance.start();
+    await world.advance(2_000);
+    const message = expect.stringMatching(/control group \(EACCES: permission denied\).*limits/);
+    expect(instance.facts).toMatchObject({ phase: "running", ready: true, message });
+    expect(world.warnings).toEqual([message]);
+    expect(group.remove).toHaveBeenCalledOnce();
   });
 
   test("is restarted when it exceeds its memory limit", async () => {

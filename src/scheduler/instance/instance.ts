@@ -11,7 +11,7 @@ import { describeBytes, describeMs } from "./describe.ts";
 import type { HealthListener } from "./health.ts";
 import { hideSecrets } from "./hide-secrets.ts";
 import { InstanceLogs } from "./instance-logs.ts";
-import { type LaunchDependencies, launch, mayEnd } from "./launch.ts";
+import { type LaunchDependencies, type Launched, launch, mayEnd } from "./launch.ts";
 import type { LogKeeperDependencies } from "./log-keeper.ts";
 import type { RunProbe } from "./probes.ts";
 import { RestartPolicy } from "./restart-policy.ts";
@@ -256,7 +256,7 @@ export class ProcessInstance implements Instance {
       ...this.#dependencies,
       logs: this.#logs,
     }).then(
-      ({ record, held }) => this.#follow(record, surroundings, held),
+      (launched) => this.#follow(launched.record, surroundings, launched),
       (error) => {
         const { code, message } = toStartError(error);
         return {
@@ -269,15 +269,16 @@ export class ProcessInstance implements Instance {
     );
   }
 
-  /** `held`: it is new, and waits to begin. */
+  /** Supervises one run until it exits. The third argument is present for a new run, whose process is still held. */
   async #follow(
     record: RunRecord,
     surroundings: Surroundings,
-    held?: HeldProcess,
+    { held, warning }: Partial<Launched> = {},
   ): Promise<Ending | undefined> {
     const { pid, startedAt, readySince, restarts } = record;
     const ready = readySince !== undefined;
     const isNew = held !== undefined;
+    if (warning !== undefined) this.#host.warn(warning);
     this.#machineRetries = 0;
     this.#logs.noteRun(record, isNew);
     this.#set({
@@ -291,7 +292,11 @@ export class ProcessInstance implements Instance {
     });
     const run = this.#own(record, held);
     const world = { ...this.#dependencies, run, runProbe: this.#probesIn(surroundings) };
-    const vitals = new Vitals({ spec: this.#options.spec, record, isNew }, this.#listener, world);
+    const vitals = new Vitals(
+      { spec: this.#options.spec, record, isNew, warning },
+      this.#listener,
+      world,
+    );
     this.#current = { run, vitals };
     if (held && this.#wants("run") && this.#host.mayBegin()) held.release();
     else if (held) run.endWithin(0);

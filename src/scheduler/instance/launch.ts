@@ -1,6 +1,7 @@
 // Starts the processes of an instance. The program is held back until run.json names it, so no
 // program ever runs without a record.
 
+import { errorText } from "../../base/error-text.ts";
 import { installation } from "../../io/installation.ts";
 import type { ControlGroup, ControlGroups } from "../../io/process/control-groups.ts";
 import type { CommandOptions, HeldProcess, Processes } from "../../io/process/processes.ts";
@@ -26,6 +27,8 @@ export interface LaunchDependencies {
 export interface Launched {
   readonly record: RunRecord;
   readonly held: HeldProcess;
+  /** A message for the user if the process runs outside the control group that was created for it. */
+  readonly warning: string | undefined;
 }
 
 /**
@@ -51,7 +54,7 @@ export async function launch(
     ...(mayEnd(spec) && { statusPath: files.statusPath }),
   });
   try {
-    const controlGroup = await limit(options, held.pid, dependencies.controlGroups);
+    const { controlGroup, warning } = await limit(options, held.pid, dependencies.controlGroups);
     const record: RunRecord = {
       worker,
       slot,
@@ -71,7 +74,7 @@ export async function launch(
       logPositions,
     };
     await files.writeRun(record);
-    return { record, held };
+    return { record, held, warning };
   } catch (error) {
     processes.signalGroup(held.pid, "SIGKILL");
     throw error;
@@ -83,20 +86,25 @@ export function mayEnd(spec: WorkerSpec): boolean {
   return spec.kind === "job" || restartPolicy(spec) !== "always";
 }
 
+/**
+ * Moves the process into a control group with the worker's limits. A failure does not prevent the start, because the
+ * agent can still enforce the memory limit by polling.
+ */
 async function limit(
   { spec, worker, slot }: InstanceOptions,
   pid: number,
   controlGroups: ControlGroups,
-): Promise<ControlGroup | undefined> {
+): Promise<{ readonly controlGroup?: ControlGroup | undefined; readonly warning?: string }> {
   const { memoryBytesMax, cpuMax } = spec.resources;
   const name = controlGroupName({ worker, slot, pid });
   const group = await controlGroups.create(name, { memoryBytesMax, cpuMax });
   try {
     await group?.add(pid);
-    return group;
-  } catch {
+    return { controlGroup: group };
+  } catch (error) {
     await group?.remove();
-    return undefined;
+    const failure = `cannot move the process into its control group (${errorText(error)})`;
+    return { warning: `${failure}, so the kernel does not enforce its CPU and memory limits` };
   }
 }
 

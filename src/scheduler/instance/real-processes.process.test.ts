@@ -34,7 +34,13 @@ function create(shell: string, more: Partial<WorkerSpecInput> = {}, given?: stri
   const left = new AbortController();
   const instance = createInstance(
     { ...order, spec, environment: { COLOR: "red" }, folder },
-    { left: left.signal, changed: () => undefined, mayBegin: () => true, send: () => undefined },
+    {
+      left: left.signal,
+      changed: () => undefined,
+      warn: () => undefined,
+      mayBegin: () => true,
+      send: () => undefined,
+    },
   );
   created.push(instance);
   return {

@@ -95,6 +95,8 @@ export interface InstanceHost {
   readonly left: AbortSignal;
   /** Called after `facts` has changed. */
   changed(): void;
+  /** Logs a problem that does not stop the instance. */
+  warn(message: string): void;
   /**
    * Called just before a program starts. Returns false if the slot may have been reassigned. An
    * agent that was paused notices that only when its timers fire, and an overdue restart could fire

@@ -13,6 +13,8 @@ export interface VitalsOptions {
   readonly record: RunRecord;
   /** False if the run was adopted from an earlier agent. */
   readonly isNew: boolean;
+  /** Shown as the instance's message while it is ready. */
+  readonly warning?: string | undefined;
 }
 
 export interface VitalsDependencies extends HealthDependencies {
@@ -43,17 +45,19 @@ export class Vitals {
   readonly #listener: HealthListener;
   readonly #dependencies: VitalsDependencies;
   readonly #beganMs: number;
+  readonly #warning: string | undefined;
   #record: RunRecord;
   #whyUnwell = "";
   #last: { readonly atMs: number; readonly cpuMs: number; readonly cpuUsed: number };
 
   constructor(
-    { spec, record, isNew }: VitalsOptions,
+    { spec, record, isNew, warning }: VitalsOptions,
     listener: HealthListener,
     dependencies: VitalsDependencies,
   ) {
     this.#spec = spec;
     this.#record = record;
+    this.#warning = warning;
     this.#listener = listener;
     this.#dependencies = dependencies;
     this.#beganMs = dependencies.clock.now();
@@ -125,6 +129,7 @@ export class Vitals {
   }
 
   #unenforced(): string {
+    if (this.#warning !== undefined) return this.#warning;
     if (this.#spec.resources.cpuMax === undefined || this.#record.cgroup !== undefined) return "";
     return "cpuMax is not enforced: the agent may not make control groups here";
   }

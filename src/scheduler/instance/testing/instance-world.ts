@@ -42,6 +42,8 @@ export class InstanceWorld {
   readonly processes = new MemoryProcesses(this);
   /** The value that `InstanceHost.mayBegin` returns. */
   isSafe = true;
+  controlGroups = noControlGroups;
+  readonly warnings: string[] = [];
   /** The network that probes use. By default it refuses all connections. */
   network: Network = {
     listen: () => Promise.reject(new Error("not here")),
@@ -66,7 +68,7 @@ export class InstanceWorld {
     await this.disk.makeFolder("/i");
     const create = createInstances(
       { environment: { PATH: "/bin", PORTAL_PASSWORD: "no" }, threadRunner: ["threads"] },
-      { ...machine, controlGroups: noControlGroups, random: () => 0 },
+      { ...machine, controlGroups: this.controlGroups, random: () => 0 },
     );
     const history: InstanceFacts[] = [];
     const sent: AgentMessage[] = [];
@@ -85,6 +87,7 @@ export class InstanceWorld {
     const instance = create(options, {
       left: left.signal,
       changed: () => history.push(instance.facts),
+      warn: (message) => this.warnings.push(message),
       mayBegin: () => this.isSafe,
       send: (message) => sent.push(message),
     });
