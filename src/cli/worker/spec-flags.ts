@@ -3,6 +3,7 @@
 
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
+import type { WorkerSpec } from "../../scheduler/model/worker-spec.ts";
 import type { CreateRequest } from "../../scheduler/transfer/api.ts";
 import { parseDurationMs } from "../duration.ts";
 import { badArguments } from "../exit-code.ts";
@@ -44,6 +45,12 @@ export interface SpecFlags {
   readonly update?: "stop-first" | "start-first";
   readonly maxParallel?: number;
 }
+
+/** Requires an entry for every field of `Group`, so that a new field does not compile until it has a flag or `noFlag`. */
+type EveryField<Group> = Readonly<Record<keyof NonNullable<Group>, unknown>>;
+
+/** Marks a field that has no flag. It can be set in a worker file, or with `portal worker set NAME field=value`. */
+const noFlag = undefined;
 
 type Parse = (text: string, before?: never) => unknown;
 
@@ -125,33 +132,67 @@ export function settingsOfFlags(
     : readyTcp
       ? { tcp: readyTcp }
       : readyMessage && { message: "ready" as const };
-  const request = {
+  const request: EveryField<Omit<WorkerSpec, "name" | "run">> = {
     kind: flags.job || schedule !== undefined ? "job" : undefined,
     count: flags.count,
     schedule:
-      schedule && defined({ cron: schedule, timeZone: flags.timeZone, overlap: flags.overlap }),
+      schedule &&
+      group<"schedule">({
+        cron: schedule,
+        timeZone: flags.timeZone,
+        overlap: flags.overlap,
+        makeUpMs: noFlag,
+      }),
     directory: flags.cwd && resolve(flags.cwd),
     user: flags.runAs,
     environment: flags.env && withOwn(flags.env, env),
     secrets: flags.secret,
     configuration: flags.config,
-    resources: defined({
+    resources: group<"resources">({
       cpu: flags.cpu,
       cpuMax: flags.cpuMax,
       memoryBytes: flags.memory,
       memoryBytesMax: flags.memoryMax,
     }),
-    placement: defined({ labels: flags.label, apartFrom: apart ? [name] : undefined }),
+    placement: group<"placement">({
+      labels: flags.label,
+      strategy: noFlag,
+      apartFrom: apart ? [name] : undefined,
+    }),
     dependsOn: flags.dependsOn,
     priority: flags.priority,
-    restart: flags.restart && { policy: flags.restart },
-    checks: defined({
+    restart: group<"restart">({
+      policy: flags.restart,
+      attempts: noFlag,
+      windowMs: noFlag,
+      minDelayMs: noFlag,
+      maxDelayMs: noFlag,
+    }),
+    checks: group<"checks">({
+      start: noFlag,
+      startTimeoutMs: noFlag,
       ready: ready && { probe: ready },
       live: liveHttp && { probe: { http: liveHttp } },
     }),
-    stop: defined({ timeoutMs: flags.stopTimeout, wholeGroup: flags.stopWholeGroup }),
-    logs: defined({ stderrApart: flags.stderrApart }),
-    update: defined({ order: flags.update, maxParallel: flags.maxParallel }),
+    stop: group<"stop">({
+      signal: noFlag,
+      timeoutMs: flags.stopTimeout,
+      wholeGroup: flags.stopWholeGroup,
+    }),
+    logs: group<"logs">({
+      maxBytes: noFlag,
+      files: noFlag,
+      stderrApart: flags.stderrApart,
+      localOnly: noFlag,
+    }),
+    update: group<"update">({
+      order: flags.update,
+      maxParallel: flags.maxParallel,
+      healthyMs: noFlag,
+      deadlineMs: noFlag,
+      rollBack: noFlag,
+    }),
+    whenCutOff: noFlag,
   };
   return defined(request) ?? {};
 }
@@ -178,6 +219,10 @@ function withOwn(pairs: Pairs, env: Readonly<Record<string, string | undefined>>
     return [name, own];
   });
   return Object.fromEntries(values);
+}
+
+function group<Name extends keyof WorkerSpec>(fields: EveryField<WorkerSpec[Name]>) {
+  return defined(fields);
 }
 
 function defined(

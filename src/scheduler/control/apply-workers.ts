@@ -6,16 +6,11 @@
 
 import { prefixes } from "../model/keys.ts";
 import { workerRecordSchema } from "../model/records.ts";
+import { needsGeneration } from "../model/spec-changes.ts";
 import type { RequestedSpec, WorkerSpec } from "../model/worker-spec.ts";
 import { recordOf } from "../store/record.ts";
 import type { Store } from "../store/store.ts";
-import {
-  type Author,
-  type Changed,
-  createWorker,
-  needsGeneration,
-  replaceWorker,
-} from "./worker-changes.ts";
+import { type Author, type Changed, createWorker, replaceWorker } from "./worker-changes.ts";
 
 export interface WorkerToApply {
   readonly spec: RequestedSpec;

@@ -17,6 +17,7 @@ import {
   type WorkerRecord,
   workerRecordSchema,
 } from "../model/records.ts";
+import { needsGeneration, specsDiffer } from "../model/spec-changes.ts";
 import { describeExcess } from "../model/worker-size.ts";
 import { type RequestedSpec, type WorkerSpec, withCount } from "../model/worker-spec.ts";
 import { recordOf } from "../store/record.ts";
@@ -67,11 +68,6 @@ const maxAttempts = 8;
 /** Whether the request describes the worker as it is. An omitted count matches every count. */
 export function matchesSpec(requested: RequestedSpec, current: WorkerSpec): boolean {
   return isDeepStrictEqual(withCount(requested, current), current);
-}
-
-/** Whether changing one specification into the other starts a new generation. */
-export function needsGeneration(a: RequestedSpec, b: RequestedSpec): boolean {
-  return !isDeepStrictEqual({ ...a, count: 0 }, { ...b, count: 0 });
 }
 
 /**
@@ -274,7 +270,7 @@ async function change(
     const { spec = before.spec, stopped = before.stopped, again = false } = next;
     const { reason = "changed" } = next;
     const runsAnew = again || needsGeneration(spec, before.spec);
-    const isSame = !runsAnew && stopped === before.stopped && spec.count === before.spec.count;
+    const isSame = !runsAnew && stopped === before.stopped && !specsDiffer(spec, before.spec);
     if (isSame) return { ...found, isNew: false };
     const generation = before.generation + (runsAnew ? 1 : 0);
     const record: WorkerRecord = {

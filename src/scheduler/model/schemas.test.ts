@@ -44,6 +44,28 @@ test("the page about the worker file names every field", () => {
   expect(fields.filter((field) => !text.includes(`\`${field}\``))).toEqual([]);
 });
 
+// Planners of earlier releases ignore a worker whose record has an unknown field. A new default would put that field into
+// every record, so this list must not grow.
+test("only the released fields have a default", () => {
+  const schedule = { cron: "* * * * *" };
+  const checks = { ready: { probe: { message: "ready" } } };
+  const spec = workerSpecSchema.parse({ name: "demo", run: { module: "a.js" }, schedule, checks });
+  const keysOf = (value: unknown): string =>
+    Object.entries(value ?? {})
+      .map(([key, inner]) => (typeof inner === "object" ? `${key}(${keysOf(inner)})` : key))
+      .join(" ");
+  expect(keysOf(spec)).toBe(
+    [
+      "name kind run(module arguments() threadCount) count schedule(cron timeZone overlap makeUpMs)",
+      "environment() secrets() configuration() resources(cpu memoryBytes)",
+      "placement(labels() strategy apartFrom()) priority dependsOn()",
+      "checks(startTimeoutMs ready(probe(message) intervalMs timeoutMs failures))",
+      "restart(attempts windowMs minDelayMs maxDelayMs) stop(signal timeoutMs)",
+      "update(order maxParallel healthyMs deadlineMs rollBack) logs(maxBytes files) whenCutOff",
+    ].join(" "),
+  );
+});
+
 test("each kind has a JSON schema", () => {
   for (const kind of Object.keys(recordSchemas)) {
     expect(jsonSchemaOf(kind)).toMatchObject({ type: "object" });
