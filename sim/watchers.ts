@@ -111,7 +111,7 @@ export class WatchClient {
       return true;
     };
     return {
-      measuredBytesMax: 0,
+      maxMeasuredBytes: 0,
       deliver: (run, from, to) => take(run, from, to, true),
       deliverPart: (run, _, isLast) => take(run, 0, run.count, isLast),
       compacted: (compactRevision) => {

@@ -10,7 +10,7 @@ import { MetaKey } from "../../store/member/apply/state-machine.ts";
 import { Membership } from "../../store/member/membership/membership.ts";
 import { verifyFileHash } from "../../store/member/snapshot/file-hash.ts";
 import { checkStartRevision } from "../../store/member/snapshot/revision-limits.ts";
-import { readMarks } from "../../store/mvcc/import-export/history-export.ts";
+import { readMetadata } from "../../store/mvcc/import-export/history-export.ts";
 import { KeyCounts } from "../../store/mvcc/tables/key-counts.ts";
 import type { TableName, Tables } from "../../store/storage/backend.ts";
 import { DatabaseDamagedError } from "../../store/storage/errors.ts";
@@ -45,7 +45,7 @@ export async function checkArchive(disk: Disk, path: string): Promise<ArchiveRep
 }
 
 function contentsOf(tables: Tables) {
-  const { revision, scheduledCompaction } = readMarks(tables);
+  const { revision, scheduledCompaction } = readMetadata(tables);
   const { clusterVersion } = new Membership(tables.get("meta", latin1Bytes(MetaKey.members)));
   return {
     revision,

@@ -236,7 +236,7 @@ async function replay(store: Store, log: WalRecovered, source: string): Promise<
     const applying = stateMachine.apply(entry, entry.term);
     if (isUnfinished(applying)) runSteps(applying);
     index = entry.index;
-    if (store.isBacklogged || store.overlayBytes > replayFlushBytes) await store.flush(index);
+    if (store.isBacklogged || store.memtableBytes > replayFlushBytes) await store.flush(index);
   }
   if (index > 0 && !membership.get(log.nodeId) && !membership.isRemoved(log.nodeId)) {
     throw new StatusError(

@@ -8,7 +8,7 @@ import { Status, StatusError } from "../../base/status.ts";
 import { withFile } from "../../io/disk/with-file.ts";
 import { oldHeapBytes } from "../../io/runtime/heap-size.ts";
 import type { Member } from "../../wire/generated/rpc.ts";
-import { readMarks } from "../mvcc/import-export/history-export.ts";
+import { readMetadata } from "../mvcc/import-export/history-export.ts";
 import { Store, type StoreOptions } from "../mvcc/store.ts";
 import type { Entry, HardState } from "../raft/types.ts";
 import type { Backend } from "../storage/backend.ts";
@@ -280,7 +280,7 @@ function begin(
 
 function appliedOf(backend: Backend): { readonly index: number; readonly term: number } {
   const getMeta = (key: string) => backend.get("meta", latin1Bytes(key));
-  return { index: readMarks(backend).consistentIndex, term: appliedTermOf({ getMeta }) };
+  return { index: readMetadata(backend).consistentIndex, term: appliedTermOf({ getMeta }) };
 }
 
 /**

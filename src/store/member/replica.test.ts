@@ -376,7 +376,7 @@ describe("limits", () => {
       if (outcomes.byTicket.get(i)?.ok === false) refused++;
     }
     expect(refused).toBeGreaterThan(20);
-    expect(world.replica.store.overlayBytes).toBeLessThan(4096 * 16 + 4000);
+    expect(world.replica.store.memtableBytes).toBeLessThan(4096 * 16 + 4000);
     world.database.commitError = undefined;
     await world.pass(300);
     await world.put("again", "1");

@@ -13,7 +13,7 @@ test.each([
   }
   const deleting = world.delete("k/", "k0");
   while (!store.openTxn) await turns(1);
-  while (store.openTxn && store.overlayBytes < 80_000) await world.pass(50);
+  while (store.openTxn && store.memtableBytes < 80_000) await world.pass(50);
   expect(store.openTxn).toBeDefined();
   await Promise.all([deleting, world.put("other", "v"), world.pass(2000, 50)]);
   expect([world.get("other"), world.replica.alarms()]).toEqual(["v", []]);

@@ -74,18 +74,18 @@ export class SpaceGate {
         message: `portal: too many leases: this member's memory allows ${this.#maxLeases}; revoke some, or attach several keys to each lease`,
       };
     }
-    if (this.#store.hasFullKeyGroup) {
+    if (this.#store.hasFullFoldedRow) {
       const keys = keysPutBy(field, message, start, end);
-      if (!keys.every((key) => this.#store.hasRoomFor(latin1(key)))) return keyGroupFull;
+      if (!keys.every((key) => this.#store.canPutKey(latin1(key)))) return keyGroupFull;
     }
     const { disk } = this.#housekeeping;
     const refusal = disk.isDatabaseFull ? EtcdErrors.noSpace : EtcdErrors.tooManyRequests;
     // A backlog stops the applier until a flush succeeds, and linearizable reads wait for the applier. While flushes fail,
     // writes are therefore refused early, with a margin for those in flight.
-    if (disk.hasFlushFailed && this.#store.overlayBytes > this.#store.backlogBytesMax / 2) {
+    if (disk.hasFlushFailed && this.#store.memtableBytes > this.#store.maxBacklogBytes / 2) {
       return refusal;
     }
-    const excessBytes = this.#store.overlayBytes - this.#maxOverlayBytes;
+    const excessBytes = this.#store.memtableBytes - this.#maxOverlayBytes;
     // An excess that comes from one large delete does not mean that flushes are falling behind.
     if (excessBytes <= 0 || excessBytes <= this.#store.longCommandBytes) return undefined;
     return refusal;

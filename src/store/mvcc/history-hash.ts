@@ -5,7 +5,7 @@
 import type { Steps } from "../../base/async/steps.ts";
 import { copyRange, writeUint64 } from "../../base/bytes.ts";
 import { updateCrc32c } from "../../base/encoding/crc32c.ts";
-import { Garbage } from "./compaction/garbage-list.ts";
+import { GarbageList } from "./compaction/garbage-list.ts";
 import { type ChangeVisitor, walkHistory } from "./history.ts";
 import type { KeySpan } from "./key-span.ts";
 import type { Page } from "./reader.ts";
@@ -83,13 +83,13 @@ export class HashWalk {
   readonly #state: StoreState;
   readonly #finishedCompaction: () => number;
   /** The revision to hash up to. 0 means the current revision when the walk starts. */
-  readonly #asked: number;
+  readonly #requestedRevision: number;
   #backend: StoreState["backend"];
   #compactRevision = 0;
   #revision = 0;
-  #keepsSome = false;
+  #hasLiveKeys = false;
   #searching: Steps<boolean> | undefined;
-  #gone = new DeadVersions();
+  #dead = new DeadVersions();
   #hasher = new HistoryHasher();
   #isCollecting = true;
   #main = 0;
@@ -97,9 +97,9 @@ export class HashWalk {
   #restarts = 0;
   result: KeyValueHash | { readonly error: "compacted" } | undefined;
 
-  constructor(state: StoreState, asked: number, finishedCompaction: () => number) {
+  constructor(state: StoreState, requestedRevision: number, finishedCompaction: () => number) {
     this.#state = state;
-    this.#asked = asked;
+    this.#requestedRevision = requestedRevision;
     this.#finishedCompaction = finishedCompaction;
     this.#backend = state.backend;
     this.#begin();
@@ -132,7 +132,7 @@ export class HashWalk {
   #search(steps: Steps<boolean>): void {
     const step = steps.next();
     if (!step.done) return;
-    this.#keepsSome = step.value;
+    this.#hasLiveKeys = step.value;
     this.#searching = undefined;
   }
 
@@ -140,13 +140,13 @@ export class HashWalk {
     const { backend, compactRevision, currentRevision } = this.#state;
     this.#backend = backend;
     this.#compactRevision = compactRevision;
-    if (this.#asked > 0 && this.#asked < compactRevision) {
+    if (this.#requestedRevision > 0 && this.#requestedRevision < compactRevision) {
       this.result = { error: "compacted" };
       return;
     }
-    this.#revision = this.#asked > 0 ? this.#asked : currentRevision;
+    this.#revision = this.#requestedRevision > 0 ? this.#requestedRevision : currentRevision;
     this.#searching = isAnyLive(this.#state, this.#revision);
-    this.#gone = new DeadVersions();
+    this.#dead = new DeadVersions();
     this.#hasher = new HistoryHasher();
     this.#isCollecting = true;
     this.#main = this.#finishedCompaction();
@@ -162,9 +162,9 @@ export class HashWalk {
     const isDone = this.#walk((change) => {
       // etcd omits the versions that a compaction at `revision` would remove, unless that would
       // leave no key at all.
-      if (change.main > compactRevision && !this.#keepsSome) return false;
+      if (change.main > compactRevision && !this.#hasLiveKeys) return false;
       const replaced = change.replaced();
-      if (replaced && replaced.main <= compactRevision) this.#gone.add(replaced);
+      if (replaced && replaced.main <= compactRevision) this.#dead.add(replaced);
       return true;
     });
     if (!isDone) return;
@@ -177,7 +177,7 @@ export class HashWalk {
     const compactRevision = this.#compactRevision;
     const isDone = this.#walk((change, source, start, end) => {
       const { main, sub, isTombstone } = change;
-      if (main <= compactRevision && (isTombstone || this.#gone.has(main, sub))) return true;
+      if (main <= compactRevision && (isTombstone || this.#dead.has(main, sub))) return true;
       this.#hasher.add(main, sub, isTombstone, source, start, end);
       return true;
     });
@@ -192,12 +192,12 @@ export class HashWalk {
   #walk(visit: (...change: Parameters<ChangeVisitor>) => boolean): boolean {
     let changes = 0;
     let bytes = 0;
-    let isCut = false;
+    let isStepOver = false;
     const step: ChangeVisitor = (change, source, start, end) => {
       if (changes === changesPerStep || bytes >= bytesPerStep) {
         this.#main = change.main;
         this.#sub = change.sub;
-        isCut = true;
+        isStepOver = true;
         return false;
       }
       changes++;
@@ -205,7 +205,7 @@ export class HashWalk {
       return visit(change, source, start, end);
     };
     walkHistory(this.#state, this.#main, this.#revision, step, this.#sub);
-    return !isCut;
+    return !isStepOver;
   }
 }
 
@@ -224,7 +224,7 @@ export function* isAnyLive(state: StoreState, revision: number): Steps<boolean> 
 
 /** The versions that an unfinished compaction will remove. There can be more than a Set holds. */
 class DeadVersions {
-  readonly #garbage = new Garbage();
+  readonly #garbage = new GarbageList();
   #rest: Iterator<Location, undefined> | undefined;
   #next: Location | undefined;
 

@@ -5,7 +5,7 @@ import { KeyValueView } from "../../wire/key-value.ts";
 import type { Backend } from "../storage/backend.ts";
 import type { ValueSource } from "./memtable/change.ts";
 import { Change, type Event, EventType, encodeDeleted } from "./memtable/change.ts";
-import type { Generation } from "./memtable/memtable.ts";
+import type { Memtable } from "./memtable/memtable.ts";
 import type { StoreState } from "./store-state.ts";
 import { ChunkReader, maxChunkBytes } from "./tables/history-chunk.ts";
 import { unpackChunk } from "./tables/packed-chunk.ts";
@@ -81,25 +81,25 @@ export function walkHistory(
   visit: ChangeVisitor,
   firstSub = 0,
 ): void {
-  let goesOn = true;
+  let shouldContinue = true;
   const visitChunk = (chunk: ChunkReader): boolean => {
-    while (goesOn && chunk.next()) {
+    while (shouldContinue && chunk.next()) {
       if (chunk.main < firstMain || (chunk.main === firstMain && chunk.sub < firstSub)) continue;
       const source = chunk.source as Buffer;
-      goesOn =
+      shouldContinue =
         chunk.main <= lastMain &&
         visit(chunk, source, chunk.keyValueStart, chunk.keyValueEnd) !== false;
     }
-    return goesOn;
+    return shouldContinue;
   };
   const visitChange = (change: Change): boolean => {
-    goesOn =
+    shouldContinue =
       change.main <= lastMain && visit(change, change.slab, change.start, change.end) !== false;
-    return goesOn;
+    return shouldContinue;
   };
   walkChunks(state.backend, chunkKeyOf(state.backend, firstMain, firstSub), lastMain, visitChunk);
-  for (const generation of state.reader.generations.toReversed()) {
-    if (goesOn) walkGeneration(generation, firstMain, firstSub, visitChange, visitChunk);
+  for (const memtable of state.reader.memtables.toReversed()) {
+    if (shouldContinue) walkMemtable(memtable, firstMain, firstSub, visitChange, visitChunk);
   }
 }
 
@@ -107,15 +107,15 @@ export function walkHistory(
  * Visits a memtable's Change objects and the chunks of its packed deletes in revision order, until
  * a visitor returns false.
  */
-function walkGeneration(
-  generation: Generation,
+function walkMemtable(
+  memtable: Memtable,
   firstMain: number,
   firstSub: number,
   visitChange: (change: Change) => boolean,
   visitChunk: (chunk: ChunkReader) => boolean,
 ): void {
-  const { changes, packed } = generation;
-  let changeAt = generation.indexOf(firstMain, firstSub);
+  const { changes, packed } = memtable;
+  let changeAt = memtable.indexOf(firstMain, firstSub);
   for (let blockAt = packed?.indexOf(firstMain, firstSub) ?? 0; ; blockAt++) {
     const block = packed?.blocks[blockAt];
     for (; changeAt < changes.length; changeAt++) {

@@ -20,6 +20,6 @@ export function isBelow(key: string, end: string | undefined): boolean {
   return end === undefined || key < end;
 }
 
-export function lesserEnd(a: string | undefined, b: string | undefined): string | undefined {
+export function minEnd(a: string | undefined, b: string | undefined): string | undefined {
   return a !== undefined && isBelow(a, b) ? a : b;
 }

@@ -7,7 +7,7 @@
 // without ever getting a hit.
 
 import { hashText } from "../../base/text/hash-text.ts";
-import type { Generation } from "./memtable/memtable.ts";
+import type { Memtable } from "./memtable/memtable.ts";
 
 /** Estimated heap size of an entry, excluding its key and value. */
 const entryOverheadBytes = 160;
@@ -15,7 +15,7 @@ const entryOverheadBytes = 160;
  * If a flush changed more keys than this, the whole cache is cleared, because removing them one by
  * one would block the event loop.
  */
-const maxDroppedKeys = 30_000;
+const maxInvalidatedKeys = 30_000;
 /**
  * Size of the doorkeeper, a bitmap of recently read keys. It is cleared when one bit in sixteen is
  * set, which is about as many keys as the cache holds.
@@ -68,8 +68,8 @@ export class ReadCache {
   }
 
   /** Invalidates the keys that a flushed memtable changed. */
-  drop({ newest: changed, packed }: Pick<Generation, "newest" | "packed">): void {
-    if (packed || changed.size > maxDroppedKeys) {
+  invalidate({ newest: changed, packed }: Pick<Memtable, "newest" | "packed">): void {
+    if (packed || changed.size > maxInvalidatedKeys) {
       this.#young.clear();
       this.#old.clear();
       this.#youngBytes = 0;

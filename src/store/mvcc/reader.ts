@@ -10,10 +10,10 @@ import { emptyBytes } from "../../base/bytes.ts";
 import type { SortedKeys } from "../../base/collections/sorted-keys.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import type { Backend } from "../storage/backend.ts";
-import { isBelow, type KeySpan, lesserEnd } from "./key-span.ts";
+import { isBelow, type KeySpan, minEnd } from "./key-span.ts";
 import type { ValueSource } from "./memtable/change.ts";
 import { Change } from "./memtable/change.ts";
-import type { Generation } from "./memtable/memtable.ts";
+import type { Memtable } from "./memtable/memtable.ts";
 import type { PackedDelete } from "./memtable/packed-deletes.ts";
 import { CurrentTable } from "./tables/current-table.ts";
 import { successor } from "./tables/folded-keys.ts";
@@ -25,16 +25,16 @@ import {
   revisionKeyBytes,
   writeRevisionKey,
 } from "./tables/row-codec.ts";
-import { type Version, VersionsTable } from "./tables/versions-table.ts";
+import { type KeyVersion, VersionsTable } from "./tables/versions-table.ts";
 
 /**
  * A live version of a key. It is a KeyMeta if its create revision, version and lease are known
  * without reading history.
  */
-export type Found = KeyMeta | Version;
+export type LiveVersion = KeyMeta | KeyVersion;
 
 /** Returns false to end the walk. */
-export type Visitor = (key: string, found: Found) => boolean | undefined;
+export type Visitor = (key: string, found: LiveVersion) => boolean | undefined;
 
 /** Receives an encoded KeyValue at source[start, end), which is valid only during the call. */
 export type BytesVisitor = (source: Buffer, start: number, end: number) => void;
@@ -48,7 +48,7 @@ export function copyInto(kvs: Uint8Array[]): BytesVisitor {
  */
 export interface Page {
   readonly keys: string[];
-  readonly found: Found[];
+  readonly found: LiveVersion[];
   /** The part of the span that remains to be read, or undefined if there is none. */
   readonly rest: KeySpan | undefined;
 }
@@ -60,13 +60,13 @@ export class Reader implements ValueSource {
   readonly versions: VersionsTable;
   readonly #backend: Backend;
   readonly #chunk = new ChunkReader();
-  readonly #kept = Buffer.alloc(maxChunkBytes);
+  readonly #cachedChunk = Buffer.alloc(maxChunkBytes);
   readonly #chunkKey = Buffer.alloc(revisionKeyBytes);
   /**
    * All memtables, newest first: the active one, then the immutable ones that are waiting to be
    * flushed.
    */
-  generations: readonly Generation[] = [];
+  memtables: readonly Memtable[] = [];
   /** Changes after this revision are hidden, because they belong to a paused transaction. */
   horizon = Number.POSITIVE_INFINITY;
 
@@ -84,7 +84,7 @@ export class Reader implements ValueSource {
   }
 
   /** Returns the version of `key` that was live at revision `main`. */
-  metaAt(key: string, main: number): Found | undefined {
+  metaAt(key: string, main: number): LiveVersion | undefined {
     const change = this.#changeAt(key, main);
     if (change) return change.isTombstone ? undefined : change;
     const current = this.current.get(key);
@@ -98,7 +98,7 @@ export class Reader implements ValueSource {
     for (let span: KeySpan | undefined = { start, end }; span; ) {
       const { keys, found, rest }: Page = this.page(span, walkPageKeys);
       for (let i = 0; i < keys.length; i++) {
-        if (visit(keys[i] as string, found[i] as Found) === false) return;
+        if (visit(keys[i] as string, found[i] as LiveVersion) === false) return;
       }
       span = rest;
     }
@@ -110,20 +110,20 @@ export class Reader implements ValueSource {
    */
   page({ start, end }: KeySpan, limit: number, main?: number): Page {
     const keys: string[] = [];
-    const found: Found[] = [];
+    const found: LiveVersion[] = [];
     if (!isBelow(start, end)) return { keys, found, rest: undefined };
     const stored = this.current.page(start, end, limit);
-    const storedEnd = lesserEnd(stored.next, end);
+    const storedEnd = minEnd(stored.next, end);
     const earlier =
       main === undefined ? undefined : this.versions.page(start, storedEnd, main, limit);
-    const merge = new PageMerge(stored.keys, lesserEnd(earlier?.next, storedEnd));
+    const merge = new PageMerge(stored.keys, minEnd(earlier?.next, storedEnd));
     if (earlier) merge.addOverlay(earlier.keys, Number.POSITIVE_INFINITY);
     for (const changed of this.#changedKeys()) {
       merge.addOverlay(changed.slice(start, merge.bound, limit), limit);
     }
     const last = main ?? this.horizon;
     for (let key = merge.next(); key !== undefined; key = merge.next()) {
-      const change = merge.isElsewhere ? this.#changeAt(key, last) : undefined;
+      const change = merge.isInOverlay ? this.#changeAt(key, last) : undefined;
       const meta = merge.backendIndex >= 0 ? stored.metas[merge.backendIndex] : undefined;
       if (!change && meta && meta.main <= last) found.push(meta);
       else {
@@ -160,7 +160,7 @@ export class Reader implements ValueSource {
    * Returns a version's full metadata. For an earlier version, this reads its KeyValue from
    * history.
    */
-  numbersOf(found: Found): KeyMeta {
+  metaOf(found: LiveVersion): KeyMeta {
     if ("create" in found) return found;
     const kv = new KeyValueView();
     this.loadInto(found, (source, start, end) => kv.read(source, start, end));
@@ -181,7 +181,7 @@ export class Reader implements ValueSource {
    * Passes the encoded KeyValue of an existing version to `visit` without copying it. Returns its
    * length.
    */
-  loadInto(found: Found, visit: BytesVisitor): number {
+  loadInto(found: LiveVersion, visit: BytesVisitor): number {
     if (found instanceof Change) {
       visit(found.slab, found.start, found.end);
       return found.end - found.start;
@@ -193,7 +193,7 @@ export class Reader implements ValueSource {
   }
 
   /** Discards the cached chunk, which may still contain changes that compaction has removed. */
-  forgetChunk(): void {
+  invalidateChunk(): void {
     this.#chunk.reset(emptyBytes, 0, 0, 0, 0);
   }
 
@@ -206,24 +206,29 @@ export class Reader implements ValueSource {
     const { main, sub, chunkMain, chunkSub } = location;
     const chunk = this.#chunk;
     const isSame = chunk.chunkMain === chunkMain && chunk.chunkSub === chunkSub;
-    if (isSame && chunk.source === this.#kept) {
+    if (isSame && chunk.source === this.#cachedChunk) {
       if (chunk.find(main, sub) || chunk.rewind().find(main, sub)) return true;
     }
     writeRevisionKey(this.#chunkKey, 0, chunkMain, chunkSub);
     const stored = this.#backend.view("history", this.#chunkKey);
     if (!stored) return false;
-    const keeps = isSame && stored.length <= maxChunkBytes;
-    const bytes = unpackChunk(stored, chunkMain, this.#kept, keeps ? undefined : location);
-    if (keeps && bytes === stored) this.#kept.set(stored.subarray(0, stored.length));
+    const shouldCache = isSame && stored.length <= maxChunkBytes;
+    const bytes = unpackChunk(
+      stored,
+      chunkMain,
+      this.#cachedChunk,
+      shouldCache ? undefined : location,
+    );
+    if (shouldCache && bytes === stored) this.#cachedChunk.set(stored.subarray(0, stored.length));
     return chunk
-      .reset(keeps ? this.#kept : bytes, 0, bytes.length, chunkMain, chunkSub)
+      .reset(shouldCache ? this.#cachedChunk : bytes, 0, bytes.length, chunkMain, chunkSub)
       .find(main, sub);
   }
 
   /** Returns sorted lists that together contain every key changed in a memtable. */
   #changedKeys(): Pick<SortedKeys, "slice" | "sliceDescending">[] {
     const lists = [];
-    for (const { keys, packed } of this.generations) {
+    for (const { keys, packed } of this.memtables) {
       lists.push(keys);
       if (packed) for (const layer of packed.layers) lists.push(layer);
     }
@@ -232,8 +237,8 @@ export class Reader implements ValueSource {
 
   #changeBy(location: Location): Change | undefined {
     if (location instanceof Change) return location;
-    for (const generation of this.generations) {
-      const change = generation.find(location.main, location.sub);
+    for (const memtable of this.memtables) {
+      const change = memtable.find(location.main, location.sub);
       if (change) return change;
     }
     return undefined;
@@ -246,8 +251,8 @@ export class Reader implements ValueSource {
 
   /** Returns the newest change to `key` at or before revision `main` in any memtable. */
   #changeAt(key: string, main: number): Change | PackedDelete | undefined {
-    for (const generation of this.generations) {
-      const change = generation.changeAt(key, main);
+    for (const memtable of this.memtables) {
+      const change = memtable.changeAt(key, main);
       if (change) return change;
     }
     return undefined;
@@ -264,7 +269,7 @@ class PageMerge {
   /** Position in the backend's page of the last key returned, or -1 if that page lacks the key. */
   backendIndex = -1;
   /** Whether the last key returned is in a list other than the backend's page. */
-  isElsewhere = false;
+  isInOverlay = false;
   readonly #lists: (readonly string[])[];
   readonly #at: number[];
 
@@ -295,12 +300,12 @@ class PageMerge {
     }
     if (least === undefined || (this.bound !== undefined && least >= this.bound)) return undefined;
     this.backendIndex = -1;
-    this.isElsewhere = false;
+    this.isInOverlay = false;
     for (let i = 0; i < lists.length; i++) {
       const at = this.#at[i] as number;
       if ((lists[i] as string[])[at] !== least) continue;
       if (i === 0) this.backendIndex = at;
-      else this.isElsewhere = true;
+      else this.isInOverlay = true;
       this.#at[i] = at + 1;
     }
     return least;

@@ -34,9 +34,9 @@
 //    briefly point to removed changes, but no permitted read selects those entries.
 
 import type { Backend } from "../storage/backend.ts";
-import { Generation, type StagedRow } from "./memtable/memtable.ts";
-import { KeyZones } from "./range/zone-map.ts";
-import { type Found, Reader } from "./reader.ts";
+import { Memtable, type StagedRow } from "./memtable/memtable.ts";
+import { ZoneMap } from "./range/zone-map.ts";
+import { type LiveVersion, Reader } from "./reader.ts";
 import { KeyCounts } from "./tables/key-counts.ts";
 
 /**
@@ -49,7 +49,7 @@ export class StoreState {
   backend: Backend;
   reader: Reader;
   counts: KeyCounts;
-  zones: KeyZones;
+  zones: ZoneMap;
   /** Number of keys that one step of a long operation processes. */
   readonly stepKeys: number;
   currentRevision: number;
@@ -71,9 +71,9 @@ export class StoreState {
   /** All changes up to this revision are in the backend. */
   flushedRevision: number;
   onLeaseChange: LeaseChangeListener | undefined;
-  active: Generation;
+  active: Memtable;
   /** The memtables that are waiting to be flushed, oldest first. */
-  closed: ClosedGeneration[] = [];
+  immutable: ImmutableMemtable[] = [];
   readonly #maxFoldedBytes: number;
 
   constructor(
@@ -88,14 +88,14 @@ export class StoreState {
     this.backend = backend;
     this.reader = new Reader(backend, this.#maxFoldedBytes);
     this.counts = new KeyCounts(backend);
-    this.zones = new KeyZones(this.stepKeys / 4);
+    this.zones = new ZoneMap(this.stepKeys / 4);
     this.currentRevision = revision;
     this.visibleRevision = revision;
     this.intactRevision = compactRevision;
     this.flushedRevision = revision;
     this.compactRevision = compactRevision;
-    this.active = new Generation(this.reader);
-    this.reader.generations = [this.active];
+    this.active = new Memtable(this.reader);
+    this.reader.memtables = [this.active];
   }
 
   /** Switches to another database and discards all memtables. */
@@ -103,35 +103,35 @@ export class StoreState {
     this.backend = backend;
     this.reader = new Reader(backend, this.#maxFoldedBytes);
     this.counts = new KeyCounts(backend);
-    this.zones = new KeyZones(this.stepKeys / 4);
+    this.zones = new ZoneMap(this.stepKeys / 4);
     this.currentRevision = revision;
     this.visibleRevision = revision;
     this.intactRevision = compactRevision;
     this.flushedRevision = revision;
     this.compactRevision = compactRevision;
-    this.closed = [];
-    this.active = new Generation(this.reader);
-    this.reader.generations = [this.active];
+    this.immutable = [];
+    this.active = new Memtable(this.reader);
+    this.reader.memtables = [this.active];
   }
 
   /**
    * Makes the active memtable immutable and starts a new one. `index` is the last log entry that it
    * reflects.
    */
-  turn(index: number): void {
-    const generation = this.active;
+  rotate(index: number): void {
+    const memtable = this.active;
     this.counts.balance((start, end, visit) => this.reader.walk(start, end, visit));
     const counts = this.counts.takeChanged();
-    this.closed.push({ generation, counts, index, revision: this.currentRevision });
-    this.active = new Generation(this.reader);
-    this.#list();
+    this.immutable.push({ memtable, counts, index, revision: this.currentRevision });
+    this.active = new Memtable(this.reader);
+    this.#updateReader();
   }
 
   /**
    * Returns the revision to pass to `Reader.page`. It is undefined for the visible revision, which
    * lets the reader skip the `versions` table.
    */
-  ifPast(revision: number): number | undefined {
+  pastRevision(revision: number): number | undefined {
     return revision === this.visibleRevision ? undefined : revision;
   }
 
@@ -139,19 +139,19 @@ export class StoreState {
    * Revalidates a version that `reader` found in an earlier step. If the store has since adopted
    * another database, the version has a different location and is looked up again.
    */
-  refind(reader: Reader, key: string, found: Found, revision: number): Found {
-    return reader === this.reader ? found : (this.reader.metaAt(key, revision) as Found);
+  relocate(reader: Reader, key: string, found: LiveVersion, revision: number): LiveVersion {
+    return reader === this.reader ? found : (this.reader.metaAt(key, revision) as LiveVersion);
   }
 
   /** Drops the oldest immutable memtable, which is now in the backend. */
   dropOldest(): void {
-    this.closed.shift();
-    this.#list();
+    this.immutable.shift();
+    this.#updateReader();
   }
 
-  #list(): void {
-    const closed = this.closed.map(({ generation }) => generation).reverse();
-    this.reader.generations = [this.active, ...closed];
+  #updateReader(): void {
+    const immutable = this.immutable.map(({ memtable }) => memtable).reverse();
+    this.reader.memtables = [this.active, ...immutable];
   }
 }
 
@@ -159,8 +159,8 @@ export class StoreState {
  * A memtable that is waiting to be flushed, with the changed counts, log index and revision at the
  * time of its rotation.
  */
-export interface ClosedGeneration {
-  readonly generation: Generation;
+export interface ImmutableMemtable {
+  readonly memtable: Memtable;
   readonly counts: readonly StagedRow[];
   readonly index: number;
   readonly revision: number;

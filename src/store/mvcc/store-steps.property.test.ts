@@ -46,10 +46,10 @@ class World {
     );
     this.#store.onLargeRevision = () => this.#hub.publishFromHistory();
     this.#hub = new WatchHub(this.#store, {
-      runBytesMax: 100,
+      maxRunBytes: 100,
       chunkBytes: 100,
-      cohortWatchersMax: 3,
-      ...(seed % 2 === 0 && { responseBytesMax: 50, heldBytesMax: 2000, partBytes: 30 }),
+      maxCohortWatchers: 3,
+      ...(seed % 2 === 0 && { maxResponseBytes: 50, maxHeldBytes: 2000, partBytes: 30 }),
     });
     this.#store.onEvents = (batch) => this.#hub.publish(batch);
     this.#store.onManyEvents = (batch, stepKeys) => this.#hub.prepare(batch, stepKeys);
@@ -103,7 +103,7 @@ class World {
     }
     const range = { ...this.#drawRange(), revision: 0 };
     const own = yield* this.#scan(range);
-    yield* this.#store.announce() ?? [];
+    yield* this.#store.prepareEvents() ?? [];
     const before = this.#store.currentRevision;
     expect(txn.end()).toBe(this.#model.execute(operations).revision);
     const { events } = this.#store.eventsSince(before + 1, Number.POSITIVE_INFINITY) as EventChunk;
@@ -206,7 +206,7 @@ class World {
         prevKv: true,
       },
       {
-        measuredBytesMax: this.#random.pick([0, 1e6]),
+        maxMeasuredBytes: this.#random.pick([0, 1e6]),
         deliver: take,
         deliverPart: (run) => take(run, 0, run.count),
         compacted: () => {

@@ -126,7 +126,7 @@ describe("Store", () => {
     await expect(store.flush(3)).rejects.toThrow(StatusError);
     backend.isFull = false;
     expect(await store.flush(3)).toBe(3);
-    expect(store.overlayBytes).toBe(0);
+    expect(store.memtableBytes).toBe(0);
     const other = Store.open({}, { backend });
     expect([textOf(other, "a"), textOf(other, "b")]).toEqual(["2", "2"]);
     expect(other.range({ key: bytes("a"), revision: 2 })).toMatchObject({ count: 1 });

@@ -12,10 +12,10 @@ import { runSteps, type Steps } from "../../base/async/steps.ts";
 import { asBuffer, latin1Bytes } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoint.ts";
 import type { Backend, BackendSnapshot, TableName } from "../storage/backend.ts";
-import { Compactor } from "./compaction/mvcc-compactor.ts";
+import { MvccCompactor } from "./compaction/mvcc-compactor.ts";
 import { type EventsResult, eventsSince, walkHistory } from "./history.ts";
 import { HashWalk, HistoryHasher, type KeyValueHash } from "./history-hash.ts";
-import { readMarks, type StoreMarks } from "./import-export/history-export.ts";
+import { readMetadata, type StoreMetadata } from "./import-export/history-export.ts";
 import type { Change, EventBatch } from "./memtable/change.ts";
 import { flushBatch, metaKeys, uint64 } from "./memtable/flush.ts";
 import type {
@@ -67,7 +67,7 @@ const maxDeleteLayers = 16;
 /** The shares of the heap that unflushed changes and one row of folded keys may take. */
 const backlogHeapShare = 1 / 4;
 const foldedHeapShare = 1 / 16;
-const maxFewChanges = 8;
+const maxUnpreparedChanges = 8;
 /** Maximum number of hash walks in progress that other callers can join. */
 const maxSharedWalks = 16;
 
@@ -77,15 +77,15 @@ export class Store {
   readonly #state: StoreState;
   readonly #txn: WriteTxn;
   readonly #options: StoreOptions;
-  #compactor: Compactor;
+  #compactor: MvccCompactor;
   #cache: ReadCache;
   #consistentIndex: number;
   readonly #hashWalks = new Map<number, HashWalk>();
   readonly #flushes = new SerialQueue();
-  #flushesUnderWay = 0;
-  #isAnnounced = false;
-  readonly #writeWaiters: (() => void)[] = [];
-  readonly #held = new Set<{ readonly revision: number }>();
+  #pendingFlushes = 0;
+  #hasPreparedEvents = false;
+  readonly #txnWaiters: (() => void)[] = [];
+  readonly #holds = new Set<{ readonly revision: number }>();
   /**
    * Receives the events of a large command before it ends, to do most of the work of `onEvents` in
    * steps.
@@ -116,19 +116,19 @@ export class Store {
 
   private constructor(options: StoreOptions, backend: Backend) {
     this.#options = options;
-    const marks = readMarks(backend);
-    this.#consistentIndex = marks.consistentIndex;
+    const metadata = readMetadata(backend);
+    this.#consistentIndex = metadata.consistentIndex;
     const { stepKeys = stepKeysDefault } = options;
     const { packAfterBytes = stepKeys * packAfterBytesPerStepKey } = options;
     this.#state = new StoreState(
       backend,
-      marks.revision,
-      marks.scheduledCompaction,
+      metadata.revision,
+      metadata.scheduledCompaction,
       stepKeys,
       this.heapBytes * foldedHeapShare,
     );
     this.#txn = new WriteTxn(this.#state, packAfterBytes, (changes) => this.#finish(changes));
-    this.#compactor = this.#openCompactor(marks);
+    this.#compactor = this.#openCompactor(metadata);
     this.#cache = this.#openCache();
   }
 
@@ -140,21 +140,21 @@ export class Store {
   adopt(backend: Backend): void {
     assert(!this.#txn.isOpen, "cannot adopt a database during a write transaction");
     assert(!this.isFlushing, "cannot adopt a database during a flush");
-    const marks = readMarks(backend);
+    const metadata = readMetadata(backend);
     assert(
-      marks.consistentIndex >= this.#consistentIndex,
+      metadata.consistentIndex >= this.#consistentIndex,
       "cannot adopt a database with an older index",
     );
     backend.onDamage = this.#state.backend.onDamage;
-    this.#state.adopt(backend, marks.revision, marks.scheduledCompaction);
-    this.#consistentIndex = marks.consistentIndex;
-    this.#compactor = this.#openCompactor(marks);
+    this.#state.adopt(backend, metadata.revision, metadata.scheduledCompaction);
+    this.#consistentIndex = metadata.consistentIndex;
+    this.#compactor = this.#openCompactor(metadata);
     this.#cache = this.#openCache();
     this.onAdopted?.(backend);
   }
 
-  #openCompactor({ scheduledCompaction: scheduled, finishedCompaction: finished }: StoreMarks) {
-    const compactor = new Compactor(this.#state, finished, this.#options.compactionBatchLimit);
+  #openCompactor({ scheduledCompaction: scheduled, finishedCompaction: finished }: StoreMetadata) {
+    const compactor = new MvccCompactor(this.#state, finished, this.#options.compactionBatchLimit);
     if (scheduled > finished) compactor.schedule(scheduled, finished, false);
     return compactor;
   }
@@ -183,9 +183,9 @@ export class Store {
   }
 
   /** Estimated memory held by all memtables, in bytes. */
-  get overlayBytes(): number {
+  get memtableBytes(): number {
     let bytes = 0;
-    for (const generation of this.#state.reader.generations) bytes += generation.bytes;
+    for (const memtable of this.#state.reader.memtables) bytes += memtable.bytes;
     return bytes;
   }
 
@@ -193,19 +193,19 @@ export class Store {
     return this.#options.heapBytes ?? Number.POSITIVE_INFINITY;
   }
 
-  get backlogBytesMax(): number {
+  get maxBacklogBytes(): number {
     return this.heapBytes * backlogHeapShare;
   }
 
   /** Whether so much is waiting to be flushed that no further command should be applied until a flush has finished. */
   get isBacklogged(): boolean {
     let layers = 0;
-    for (const { packed } of this.#state.reader.generations) layers += packed?.layers.length ?? 0;
-    return layers > maxDeleteLayers || this.overlayBytes > this.backlogBytesMax;
+    for (const { packed } of this.#state.reader.memtables) layers += packed?.layers.length ?? 0;
+    return layers > maxDeleteLayers || this.memtableBytes > this.maxBacklogBytes;
   }
 
   /** Whether any folded row is full. If none is, `canPutKey` is true for every key. */
-  get hasFullKeyGroup(): boolean {
+  get hasFullFoldedRow(): boolean {
     return this.#state.reader.current.fullRows.size > 0;
   }
 
@@ -213,7 +213,7 @@ export class Store {
    * Long keys with the same first 950 bytes share one row, which is read and written as a whole (folded-keys.ts). Returns
    * false if the key is new and its row is too large for another key.
    */
-  hasRoomFor(keyText: string): boolean {
+  canPutKey(keyText: string): boolean {
     const { reader } = this.#state;
     const isFull = () => reader.current.fullRows.has(rowNameOf(keyText));
     // The lookup measures the row again, which matters after keys were deleted from it.
@@ -222,7 +222,7 @@ export class Store {
 
   /** The largest share of `memtableBytes` that a single paused transaction has added. */
   get longCommandBytes(): number {
-    return Math.max(...this.#state.reader.generations.map((one) => one.longCommandBytes));
+    return Math.max(...this.#state.reader.memtables.map((one) => one.longCommandBytes));
   }
 
   /** Number of changes in the active memtable. */
@@ -246,8 +246,8 @@ export class Store {
   }
 
   /** Whether a flush would write anything besides the consistent index. */
-  get dirty(): boolean {
-    return !this.#state.active.isEmpty || this.#state.closed.length > 0;
+  get isDirty(): boolean {
+    return !this.#state.active.isEmpty || this.#state.immutable.length > 0;
   }
 
   set onLeaseChange(listener: LeaseChangeListener | undefined) {
@@ -281,27 +281,28 @@ export class Store {
 
   /** Resolves after the open transaction has ended. Another one may have begun by then. */
   whenTxnEnded(): Promise<void> {
-    return new Promise((resolve) => this.#writeWaiters.push(resolve));
+    return new Promise((resolve) => this.#txnWaiters.push(resolve));
   }
 
   /**
    * Returns the steps that prepare a large transaction's watch events, to be run between its last
    * change and `end`. Returns undefined for a small transaction.
    */
-  announce(): Steps | undefined {
+  prepareEvents(): Steps | undefined {
     const { changes, revision } = this.#txn;
-    if (changes && changes.length <= Math.min(maxFewChanges, this.stepKeys)) return undefined;
-    return this.#announce(changes && { revision, events: changes });
+    if (changes && changes.length <= Math.min(maxUnpreparedChanges, this.stepKeys))
+      return undefined;
+    return this.#prepareEvents(changes && { revision, events: changes });
   }
 
   /** Whether the open transaction has prepared its events, so that only `end` remains. */
-  get isAnnounced(): boolean {
-    return this.#isAnnounced;
+  get hasPreparedEvents(): boolean {
+    return this.#hasPreparedEvents;
   }
 
-  *#announce(batch: EventBatch | undefined): Steps {
+  *#prepareEvents(batch: EventBatch | undefined): Steps {
     if (batch && this.onManyEvents) yield* this.onManyEvents(batch, this.stepKeys);
-    this.#isAnnounced = true;
+    this.#hasPreparedEvents = true;
     yield;
   }
 
@@ -338,9 +339,9 @@ export class Store {
 
   /** Starts a range read that the caller runs in steps. */
   scan(options: RangeOptions, point = this.point): RangeScan | RangeFailure {
-    const asked = options.revision ?? 0;
-    if (asked > point.revision) return { error: "future" };
-    const revision = asked <= 0 ? point.revision : asked;
+    const requested = options.revision ?? 0;
+    if (requested > point.revision) return { error: "future" };
+    const revision = requested <= 0 ? point.revision : requested;
     if (revision < point.compactRevision) return { error: "compacted" };
     return new RangeScan(this.#state, options, revision);
   }
@@ -351,8 +352,8 @@ export class Store {
    */
   hold(revision: number): () => void {
     const held = { revision };
-    this.#held.add(held);
-    return () => this.#held.delete(held);
+    this.#holds.add(held);
+    return () => this.#holds.delete(held);
   }
 
   /** Reads a range in one step and returns copies of its KeyValues. */
@@ -403,7 +404,7 @@ export class Store {
    */
   compactionStep(): boolean {
     const state = this.#state;
-    for (const { revision } of this.#held) if (revision < state.compactRevision) return true;
+    for (const { revision } of this.#holds) if (revision < state.compactRevision) return true;
     state.intactRevision = state.compactRevision;
     return this.#compactor.step();
   }
@@ -493,8 +494,8 @@ export class Store {
 
   getMeta(key: string): Uint8Array | undefined {
     const bytes = latin1Bytes(key);
-    for (const generation of this.#state.reader.generations) {
-      const row = generation.stagedRow("meta", bytes);
+    for (const memtable of this.#state.reader.memtables) {
+      const row = memtable.stagedRow("meta", bytes);
       if (row) return row.value;
     }
     return this.#state.backend.get("meta", bytes);
@@ -508,16 +509,16 @@ export class Store {
    */
   flush(index: number): Promise<number> {
     assert(!this.#txn.isOpen, "cannot flush during a write transaction");
-    const { closed, active } = this.#state;
+    const { immutable: closed, active } = this.#state;
     const covered = closed[closed.length - 1]?.index ?? this.#consistentIndex;
     assert(index >= covered, "the index of a flush must not decrease");
-    if (!active.isEmpty || index > covered) this.#state.turn(index);
-    this.#flushesUnderWay++;
-    return this.#flushes.run(() => this.#drain().finally(() => this.#flushesUnderWay--));
+    if (!active.isEmpty || index > covered) this.#state.rotate(index);
+    this.#pendingFlushes++;
+    return this.#flushes.run(() => this.#drain().finally(() => this.#pendingFlushes--));
   }
 
   get isFlushing(): boolean {
-    return this.#flushesUnderWay > 0;
+    return this.#pendingFlushes > 0;
   }
 
   /** Resolves when all flushes requested so far have succeeded or failed. */
@@ -532,13 +533,13 @@ export class Store {
 
   async #drain(): Promise<number> {
     const state = this.#state;
-    for (let oldest = state.closed[0]; oldest; oldest = state.closed[0]) {
-      const { generation, index, revision } = oldest;
+    for (let oldest = state.immutable[0]; oldest; oldest = state.immutable[0]) {
+      const { memtable, index, revision } = oldest;
       const onVisible = () => {
         state.dropOldest();
         state.flushedRevision = revision;
         this.#consistentIndex = index;
-        this.#cache.drop(generation);
+        this.#cache.invalidate(memtable);
       };
       failpoints.commitBeforePreCommitHook?.reachSync();
       const batch = await this.runSteps(flushBatch(state, oldest));
@@ -562,8 +563,8 @@ export class Store {
   }
 
   #finish(changes: readonly Change[] | undefined): void {
-    this.#isAnnounced = false;
-    while (this.#writeWaiters.length > 0) this.#writeWaiters.pop()?.();
+    this.#hasPreparedEvents = false;
+    while (this.#txnWaiters.length > 0) this.#txnWaiters.pop()?.();
     if (changes?.length === 0) return;
     const state = this.#state;
     state.currentRevision++;

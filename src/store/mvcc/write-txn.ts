@@ -133,7 +133,7 @@ export class WriteTxn {
     const previous = needsPrevious && replaced ? state.reader.load(replaced) : undefined;
     const sub = this.#changeCount;
     const change = state.active.put(keyText, source, start, end, this.#main, sub, lease, replaced);
-    this.#note(change);
+    this.#record(change);
     state.zones.notePut(keyText, change);
     if (!replaced) state.counts.add(keyText, 1);
     const oldLease = replaced ? replaced.lease : 0n;
@@ -260,7 +260,7 @@ export class WriteTxn {
    * Records a change. The array is created with its first element, because most commands make one
    * change and pushing to an empty array reserves space for many.
    */
-  #note(change: Change): void {
+  #record(change: Change): void {
     this.#state.visibleRevision = this.#main;
     this.#changeCount++;
     if (this.#changes === noChanges) this.#changes = [change];
@@ -309,8 +309,8 @@ export class WriteTxn {
   }
 
   #delete(keyText: string, replaced: KeyMeta): void {
-    this.#note(this.#state.active.delete(keyText, this.#main, this.#changeCount, replaced));
-    this.#noteGone(keyText, replaced);
+    this.#record(this.#state.active.delete(keyText, this.#main, this.#changeCount, replaced));
+    this.#recordDeletion(keyText, replaced);
   }
 
   #deletePacked(keys: readonly string[], metas: readonly KeyMeta[]): void {
@@ -320,10 +320,11 @@ export class WriteTxn {
     state.active.deletePacked(keys, this.#main, this.#changeCount, metas);
     state.visibleRevision = this.#main;
     this.#changeCount += keys.length;
-    for (let i = 0; i < keys.length; i++) this.#noteGone(keys[i] as string, metas[i] as KeyMeta);
+    for (let i = 0; i < keys.length; i++)
+      this.#recordDeletion(keys[i] as string, metas[i] as KeyMeta);
   }
 
-  #noteGone(keyText: string, replaced: KeyMeta): void {
+  #recordDeletion(keyText: string, replaced: KeyMeta): void {
     const state = this.#state;
     state.counts.add(keyText, -1);
     if (replaced.lease !== 0n) state.onLeaseChange?.(keyText, replaced.lease, 0n);

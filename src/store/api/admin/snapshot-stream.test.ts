@@ -11,7 +11,7 @@ import type { Listener } from "../../../rpc/http2/listener.ts";
 import { MaintenanceDefinition, type SnapshotResponse } from "../../../wire/generated/rpc.ts";
 import { buildDatabase } from "../../member/snapshot/build-database.ts";
 import { MemberWorld } from "../../member/testing/member-world.ts";
-import { readMarks } from "../../mvcc/import-export/history-export.ts";
+import { readMetadata } from "../../mvcc/import-export/history-export.ts";
 import { Store } from "../../mvcc/store.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
 import { MaintenanceService } from "./maintenance-service.ts";
@@ -91,7 +91,7 @@ test("the pieces make up the file, and the last one is its hash", async () => {
   await buildDatabase({ disk: world.disk, path, backend, clock: world.clock });
   const copy = Store.open({}, { backend });
   expect(copy.hashKv(0)).toEqual(world.replica.store.hashKv(0));
-  expect(readMarks(backend).consistentIndex).toBe(world.replica.appliedIndex);
+  expect(readMetadata(backend).consistentIndex).toBe(world.replica.appliedIndex);
 });
 
 test("a reader that stops reading holds up the reading, and leaves nothing when it goes", async () => {

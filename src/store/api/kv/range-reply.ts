@@ -242,7 +242,7 @@ class RangeReply {
   /** Starts a new chunk. Returns false if the memory budget does not allow it. */
   #takeChunk(size: number): boolean {
     const bytes = Math.max(chunkBytes, size + maxTailBytes);
-    if (!this.#scan.isOfOneKey) {
+    if (!this.#scan.isSingleKey) {
       if (this.#keptBytes + bytes > maxKeptBytes || !this.#long.hold(bytes)) return false;
       this.#keptBytes += bytes;
     }

@@ -14,7 +14,7 @@ const all = { key: "k", rangeEnd: "l", prevKv: true };
 
 /** The delete that `deleteAll` makes has 3 MB of previous values. */
 function open(options: WatchServiceOptions = {}) {
-  const bench = new Bench(options, { responseBytesMax: 100_000, partBytes: 80_000 });
+  const bench = new Bench(options, { maxResponseBytes: 100_000, partBytes: 80_000 });
   bench.history.apply(keys.map((key) => ({ key, value })));
   const deleteAll = () => bench.history.apply(keys.map((key) => ({ key })));
   return { bench, client: bench.open(), deleteAll };

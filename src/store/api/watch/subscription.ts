@@ -69,7 +69,7 @@ export class Subscription implements WatchSink {
     this.#fragment = fragment;
   }
 
-  get measuredBytesMax(): number {
+  get maxMeasuredBytes(): number {
     return this.#fragment ? 0 : this.#stream.responseLimit.bytesMax - responseHeadBytes;
   }
 
@@ -86,7 +86,7 @@ export class Subscription implements WatchSink {
     const stream = this.#stream;
     if (!stream.takes(this, run, 0, false)) return stream.holdBack(this);
     if (this.#sending === undefined) {
-      const fits = totalBytes <= this.measuredBytesMax;
+      const fits = totalBytes <= this.maxMeasuredBytes;
       const { bytesMax, beyond } = stream.responseLimit;
       if (!fits && !this.#fragment && beyond === "cancellation") {
         this.watcher?.cancel();

@@ -170,7 +170,7 @@ export class KvApplier {
    * Ends the transaction. Returns steps if there are too many watch events to prepare in one step.
    */
   #end(txn: WriteTxn): Steps<undefined> | undefined {
-    const announcing = this.#store.announce();
+    const announcing = this.#store.prepareEvents();
     if (announcing) return endAfter(announcing, txn);
     endTxn(txn);
     return undefined;

@@ -129,7 +129,7 @@ export class LeaseApplier {
     const store = this.#store;
     const txn = store.begin();
     yield* txn.deleteKeysInSteps(this.#lessor.keysOf(id));
-    const announcing = store.announce();
+    const announcing = store.prepareEvents();
     if (announcing) yield* announcing;
     this.#lessor.revoke(id);
     txn.end();

@@ -59,7 +59,7 @@ function trackBacklog(): () => number {
   let mostBytes = 0;
   const { begin } = Store.prototype;
   vi.spyOn(Store.prototype, "begin").mockImplementation(function (this: Store) {
-    mostBytes = Math.max(mostBytes, this.overlayBytes);
+    mostBytes = Math.max(mostBytes, this.memtableBytes);
     return begin.call(this);
   });
   return () => mostBytes;
@@ -83,7 +83,7 @@ test("many deletes in one batch wait for flushes instead of filling the heap", a
 test("a replay flushes as it goes, so it fits into a smaller heap than the one that wrote the log", async () => {
   const world = await filled(1e9);
   for (let prefix = 0; prefix < 40; prefix++) await world.replica.proposeAsync(...deleteOf(prefix));
-  expect(world.replica.store.overlayBytes).toBeGreaterThan(400_000);
+  expect(world.replica.store.memtableBytes).toBeGreaterThan(400_000);
   await world.crash();
   Object.assign(world.options, { heapBytes: 200_000 });
   const mostBytes = trackBacklog();

@@ -28,7 +28,7 @@ export class Quota {
   fits(field: CommandField, message: Uint8Array, start: number, end: number): boolean {
     // Count live data instead of file sizes, because later merges reclaim the deleted rows in the
     // files.
-    const used = this.#store.size().inUseBytes + this.#store.overlayBytes;
+    const used = this.#store.size().inUseBytes + this.#store.memtableBytes;
     // Skip decoding if the request would fit even if it consisted only of minimal puts.
     const maxPuts = 1 + (end - start) / smallestPutBytes;
     if (used + (end - start) + maxPuts * keyOverheadBytes < this.bytesMax) return true;

@@ -22,7 +22,7 @@ test.each([
   await store.whenFlushed();
   await world.pass(500);
   await store.whenFlushed();
-  expect(store.dirty).toBe(false);
+  expect(store.isDirty).toBe(false);
   expect((await world.reopen()).lessor.size).toBe(0);
   await world.close();
 });

@@ -42,7 +42,7 @@ export class LeaseRush {
     if (clock.now() >= this.#untilMs) return false;
     // Unflushed changes count against the quota, so use at most half of what is left of it.
     const roomBytes = (this.#quotaBytes - store.size().inUseBytes) / 2;
-    return store.overlayBytes < Math.min(this.#maxOverlayBytes, roomBytes);
+    return store.memtableBytes < Math.min(this.#maxOverlayBytes, roomBytes);
   }
 
   afterApply(): void {

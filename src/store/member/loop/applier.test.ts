@@ -65,7 +65,7 @@ describe.each(commands)("%s of many keys", (_, command) => {
     const slower = vi.spyOn(AppliedPoll.prototype, "isReadBefore").mockReturnValue(true);
     onTestFinished(() => slower.mockRestore());
     const { done } = await begin();
-    while (!world.replica.store.isAnnounced) await world.pass(50);
+    while (!world.replica.store.hasPreparedEvents) await world.pass(50);
     await world.pass(500, 50);
     expect(world.all()).toHaveLength(keys);
     await world.pass(600, 50);

@@ -131,7 +131,7 @@ export class Applier {
 
   /** Index of the paused entry if it has more than its last step left, and otherwise 0. */
   get unfinishedIndex(): number {
-    return this.#steps && !this.#parts.store.isAnnounced ? this.index + 1 : 0;
+    return this.#steps && !this.#parts.store.hasPreparedEvents ? this.index + 1 : 0;
   }
 
   /**
@@ -211,7 +211,7 @@ export class Applier {
    */
   #isHeld(): boolean {
     const { store, clock } = this.#parts;
-    if (!this.#steps || !store.isAnnounced) return false;
+    if (!this.#steps || !store.hasPreparedEvents) return false;
     const nowMs = clock.now();
     const tookMs = nowMs - this.#firstPauseMs;
     if (tookMs < (this.#pauseMs ?? heldFromMs)) return false;

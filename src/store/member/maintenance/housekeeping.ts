@@ -94,7 +94,7 @@ export class Housekeeping {
 
   /** Called once per flush interval. */
   tick(): void {
-    const hasWork = this.#store.dirty || this.#logRelease.isDue(this.#replica.appliedIndex);
+    const hasWork = this.#store.isDirty || this.#logRelease.isDue(this.#replica.appliedIndex);
     const isDue = (hasWork && this.#isFlushDue()) || this.#isLogLong();
     if ((isDue && !this.#rush.holdsFlush) || this.disk.hasFlushFailed) this.#flush();
     this.disk.tick();
@@ -114,7 +114,7 @@ export class Housekeeping {
   }
 
   #isMuchToFlush(): boolean {
-    const { pendingChanges, pendingKeys, overlayBytes } = this.#store;
+    const { pendingChanges, pendingKeys, memtableBytes: overlayBytes } = this.#store;
     const { flushChanges, flushBytes } = this.#options;
     return (
       pendingKeys >= maxFlushKeys || pendingChanges >= flushChanges || overlayBytes > flushBytes
@@ -127,7 +127,7 @@ export class Housekeeping {
     this.#compaction.stop();
     this.#delivery.stop();
     await this.#flushing;
-    if (!this.#store.dirty || this.#store.openTxn) return;
+    if (!this.#store.isDirty || this.#store.openTxn) return;
     // A failed flush must not prevent shutdown. The WAL still holds every change.
     try {
       await this.#store.flush(this.#replica.appliedIndex);

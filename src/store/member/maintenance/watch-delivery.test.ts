@@ -22,7 +22,7 @@ async function underLoad(windowBytes: number, valueBytes: number, writers: numbe
       return true;
     },
     deliverPart: () => expect.unreachable(),
-    measuredBytesMax: 0,
+    maxMeasuredBytes: 0,
     compacted: () => expect.unreachable(),
     caughtUp: () => {},
   };
@@ -105,7 +105,7 @@ test.each([
   "a %s watcher of a large revision delays a compaction for a limited time",
   async (_, parts, limitMs) => {
     const [history, clock, sink] = [new ArrayHistory(), new ManualClock(), new RecordingSink()];
-    const watchHub = new WatchHub(history, { responseBytesMax: 1, partBytes: 1 });
+    const watchHub = new WatchHub(history, { maxResponseBytes: 1, partBytes: 1 });
     history.onBatch = (batch) => watchHub.publish(batch);
     const delivery = new WatchDelivery({ watchHub, clock, raw: { commit: 0 } });
     onTestFinished(() => delivery.stop());

@@ -11,7 +11,7 @@ import { Lease } from "../../../wire/generated/lease.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import { memberJson } from "../../../wire/member-json.ts";
 import { LeaseKeyRows } from "../../lease/lease-key-rows.ts";
-import type { StoreMarks } from "../../mvcc/import-export/history-export.ts";
+import type { StoreMetadata } from "../../mvcc/import-export/history-export.ts";
 import { StoreImporter } from "../../mvcc/import-export/store-importer.ts";
 import type { Backend } from "../../storage/backend.ts";
 import { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
@@ -128,7 +128,7 @@ export async function buildDatabase(parts: BuildDatabaseDependencies): Promise<S
 async function readMeta(
   file: BboltFile,
   { point: promised, edit }: Pick<BuildDatabaseDependencies, "point" | "edit">,
-): Promise<{ readonly marks: StoreMarks; readonly point: SnapshotPoint }> {
+): Promise<{ readonly marks: StoreMetadata; readonly point: SnapshotPoint }> {
   const row = (name: string) => file.get(Bucket.meta, Buffer.from(name));
   const number = async (name: string): Promise<number> => {
     const bytes = await row(name);

@@ -8,7 +8,7 @@ import { Status, StatusError } from "../../../base/status.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
-import { readMarks } from "../../mvcc/import-export/history-export.ts";
+import { readMetadata } from "../../mvcc/import-export/history-export.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { Backend } from "../../storage/backend.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";
@@ -134,7 +134,7 @@ export class DatabaseInstaller {
 }
 
 function requireIndex(backend: Backend, { index }: SnapshotPoint): void {
-  const { consistentIndex } = readMarks(backend);
+  const { consistentIndex } = readMetadata(backend);
   if (consistentIndex === index) return;
   const message = `the archive was sent for entry ${index}, but holds data up to entry ${consistentIndex}`;
   throw new StatusError(Status.DATA_LOSS, message);

@@ -11,7 +11,7 @@
 
 import { join } from "node:path";
 import { Status, StatusError } from "../../../base/status.ts";
-import { readMarks } from "../../mvcc/import-export/history-export.ts";
+import { readMetadata } from "../../mvcc/import-export/history-export.ts";
 import type { Backend } from "../../storage/backend.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";
 
@@ -126,7 +126,7 @@ export async function indexOf(files: DatabaseFiles, path: string): Promise<numbe
   if (!(await files.exists(path))) return 0;
   const backend = await files.open(path);
   try {
-    return readMarks(backend).consistentIndex;
+    return readMetadata(backend).consistentIndex;
   } finally {
     await backend.close();
   }

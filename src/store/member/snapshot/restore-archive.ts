@@ -9,7 +9,7 @@ import { emptyBytes, latin1Bytes } from "../../../base/bytes.ts";
 import { withoutEnd } from "../../lease/lease.ts";
 import { leaseClockRows } from "../../lease/lessor.ts";
 import { ChunkWriter } from "../../mvcc/import-export/chunk-writer.ts";
-import { readMarks } from "../../mvcc/import-export/history-export.ts";
+import { readMetadata } from "../../mvcc/import-export/history-export.ts";
 import { metaKeys, uint64 } from "../../mvcc/memtable/flush.ts";
 import { type Backend, WriteBatch } from "../../storage/backend.ts";
 import { MetaKey } from "../apply/state-machine.ts";
@@ -32,7 +32,7 @@ export async function restoreArchive(
     "an archive can only be restored into an on-disk database",
   );
   await backend.readArchive(path);
-  const { revision, scheduledCompaction } = readMarks(backend);
+  const { revision, scheduledCompaction } = readMetadata(backend);
   checkStartRevision(revision);
   const batch = new WriteBatch();
   replaceCluster(backend, batch, edit);

@@ -12,7 +12,7 @@ import { Role } from "../../../wire/generated/auth.ts";
 import { encodeUser } from "../../auth/auth-rows.ts";
 import { withoutEnd } from "../../lease/lease.ts";
 import { Lessor } from "../../lease/lessor.ts";
-import { readMarks } from "../../mvcc/import-export/history-export.ts";
+import { readMetadata } from "../../mvcc/import-export/history-export.ts";
 import { Store } from "../../mvcc/store.ts";
 import type { Backend } from "../../storage/backend.ts";
 import { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
@@ -231,7 +231,7 @@ test("uses the log position that a snapshot was sent for, and rejects a file tha
   const backend = new MemoryBackend();
   const point: SnapshotPoint = { index: 160, term: 8, confState: { ...confState, voters: [1n] } };
   await buildDatabase({ disk: systemDisk, path, backend, clock, point });
-  expect(readMarks(backend).consistentIndex).toBe(160);
+  expect(readMetadata(backend).consistentIndex).toBe(160);
   expect(String(backend.get("meta", bytes(MetaKey.term)))).toBe("8");
   const early = buildDatabase({
     disk: systemDisk,
@@ -408,7 +408,7 @@ test("a crash at any step of an installation leaves the old state or the new one
     expect(databases.names()).toEqual(["/m/db"]);
     const backend = await databases.open("/m/db");
     if (loggedIndex > 0) expectEqualStates(backend, leader);
-    else expect(readMarks(backend)).toMatchObject({ consistentIndex: 40, revision: 2 });
+    else expect(readMetadata(backend)).toMatchObject({ consistentIndex: 40, revision: 2 });
     outcomes.push(loggedIndex > 0 ? "new" : "old");
     await snapshots.close();
     if (isDone) break;

@@ -10,8 +10,8 @@ import { TimeSlicer } from "../../../io/time/time-slicer.ts";
 import { withoutEnd } from "../../lease/lease.ts";
 import {
   HistoryExport,
-  readMarks,
-  type StoreMarks,
+  readMetadata,
+  type StoreMetadata,
 } from "../../mvcc/import-export/history-export.ts";
 import type { BackendSnapshot, TableName } from "../../storage/backend.ts";
 import { type BboltBucket, BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
@@ -64,7 +64,7 @@ export async function writeDatabaseFile(
   const writer = await BboltWriter.create({ disk, path });
   try {
     const pace = new TimeSlicer(clock, signal);
-    const marks = readMarks(snapshot);
+    const marks = readMetadata(snapshot);
     const meta = (key: string) => snapshot.get("meta", latin1Bytes(key));
     const membership = new Membership(meta(MetaKey.members));
     const point = pointOf(marks, meta, membership);
@@ -91,7 +91,7 @@ export async function writeArchiveFile(
 ): Promise<DatabaseFileFacts> {
   const { snapshot, disk, path, signal } = parts;
   if (snapshot.writeArchive === undefined) return writeDatabaseFile(parts);
-  const marks = readMarks(snapshot);
+  const marks = readMetadata(snapshot);
   const meta = (key: string) => snapshot.get("meta", latin1Bytes(key));
   const point = pointOf(marks, meta, new Membership(meta(MetaKey.members)));
   const sizeBytes = await snapshot.writeArchive(path, signal, disk);
@@ -100,7 +100,7 @@ export async function writeArchiveFile(
 
 /** Returns the log position and the Raft configuration that the database has applied. */
 function pointOf(
-  { consistentIndex }: StoreMarks,
+  { consistentIndex }: StoreMetadata,
   meta: (key: string) => Buffer | undefined,
   membership: Membership,
 ): SnapshotPoint {
@@ -112,7 +112,7 @@ function pointOf(
 }
 
 function metaRows(
-  marks: StoreMarks,
+  marks: StoreMetadata,
   { index, term, confState }: SnapshotPoint,
   clusterVersion: string,
 ): Row[] {

@@ -13,7 +13,7 @@ import { compareRevisions, type Location, RowArena, RowReader } from "../tables/
 const runLength = 1024;
 const maxLocationBytes = 8 + 5 + 8 + 5;
 
-export class Garbage {
+export class GarbageList {
   count = 0;
   readonly #arena = new RowArena();
   readonly #runs: Buffer[] = [];

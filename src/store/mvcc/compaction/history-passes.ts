@@ -14,8 +14,8 @@ import { HistoryHasher } from "../history-hash.ts";
 import { ChunkReader, maxChunkBytes } from "../tables/history-chunk.ts";
 import { isWorthPacking, packChunk, unpackChunk } from "../tables/packed-chunk.ts";
 import { type Location, revisionKey } from "../tables/row-codec.ts";
-import { byRevision, Garbage } from "./garbage-list.ts";
-import { bytesPerStep, type Removal, type Work } from "./removal-batcher.ts";
+import { byRevision, GarbageList } from "./garbage-list.ts";
+import { bytesPerStep, type RemovalBatcher, type Work } from "./removal-batcher.ts";
 
 export interface CompactedSpan {
   readonly revision: number;
@@ -32,7 +32,7 @@ type Age = "old" | "young" | "all";
 export class HistoryPasses {
   readonly #backend: Backend;
   readonly #span: CompactedSpan;
-  readonly #removal: Removal;
+  readonly #removal: RemovalBatcher;
   readonly #maxMarks: number;
   readonly #chunk = new ChunkReader();
   readonly #plain = Buffer.allocUnsafe(maxChunkBytes);
@@ -41,7 +41,7 @@ export class HistoryPasses {
    * `maxMarks` bounds memory: once that many versions are marked, they are swept before marking
    * continues.
    */
-  constructor(backend: Backend, span: CompactedSpan, removal: Removal, maxMarks: number) {
+  constructor(backend: Backend, span: CompactedSpan, removal: RemovalBatcher, maxMarks: number) {
     this.#backend = backend;
     this.#span = span;
     this.#removal = removal;
@@ -58,7 +58,7 @@ export class HistoryPasses {
   *drop(age: Age, onHash?: (hash: number) => void): Work {
     const { revision, previous } = this.#span;
     if (age === "old" && previous < 0) return;
-    let garbage = new Garbage();
+    let garbage = new GarbageList();
     const hasher = onHash && new HistoryHasher();
     const mark = (change: ChunkReader) => {
       const { main, sub, chunkMain, chunkSub, isTombstone } = change;
@@ -76,7 +76,7 @@ export class HistoryPasses {
       if (garbage.count < this.#maxMarks) continue;
       yield* this.#sweep(garbage);
       yield this.#removal.take();
-      garbage = new Garbage();
+      garbage = new GarbageList();
     }
     if (hasher) onHash(hasher.finish());
     yield* this.#sweep(garbage);
@@ -100,10 +100,10 @@ export class HistoryPasses {
     }
   }
 
-  *#sweep(garbage: Garbage): Work {
+  *#sweep(garbage: GarbageList): Work {
     const removal = this.#removal;
     for (const dead of garbage.byChunk()) {
-      if (removal.spend(dead.length, weightOf(this.#rewrite(dead)))) yield;
+      if (removal.charge(dead.length, weightOf(this.#rewrite(dead)))) yield;
       if (removal.isFull) yield removal.take();
     }
   }

@@ -12,14 +12,14 @@ import { failpoints } from "../../../base/failpoint.ts";
 import type { WriteBatch } from "../../storage/backend.ts";
 import { walkHistory } from "../history.ts";
 import { isAnyLive, type KeyValueHash } from "../history-hash.ts";
-import { readMarks } from "../import-export/history-export.ts";
+import { readMetadata } from "../import-export/history-export.ts";
 import { metaKeys, uint64 } from "../memtable/flush.ts";
 import type { StoreState } from "../store-state.ts";
 import { type CompactedSpan, HistoryPasses } from "./history-passes.ts";
-import { maxDropsPerStep, Removal, type Work } from "./removal-batcher.ts";
+import { maxDropsPerStep, RemovalBatcher, type Work } from "./removal-batcher.ts";
 import { dropVersions } from "./versions-pass.ts";
 
-const hashesKept = 10;
+const maxHashes = 10;
 /**
  * Multiplied by `stepKeys`, the number of versions marked before a sweep. With the default step,
  * that is two million versions in about 16 MB.
@@ -31,15 +31,15 @@ interface Job extends CompactedSpan {
    * False if the job resumes after a restart. Part of the history may then be gone already, so its
    * hash cannot be computed.
    */
-  readonly isWhole: boolean;
+  readonly canHash: boolean;
 }
 
-export class Compactor {
+export class MvccCompactor {
   /** The hashes computed by the most recent compactions, in revision order. */
   hashes: KeyValueHash[] = [];
   finishedRevision: number;
   readonly #state: StoreState;
-  readonly #removal: Removal;
+  readonly #removal: RemovalBatcher;
   /** Scheduled compactions, oldest first. The first is in progress while `#work` is set. */
   readonly #queue: Job[] = [];
   #work: Work | undefined;
@@ -55,11 +55,11 @@ export class Compactor {
   constructor(state: StoreState, finishedRevision: number, dropsPerStep = maxDropsPerStep) {
     this.#state = state;
     this.finishedRevision = finishedRevision;
-    this.#removal = new Removal(dropsPerStep);
+    this.#removal = new RemovalBatcher(dropsPerStep);
   }
 
-  schedule(revision: number, previous: number, isWhole: boolean): void {
-    this.#queue.push({ revision, previous, isWhole });
+  schedule(revision: number, previous: number, canHash: boolean): void {
+    this.#queue.push({ revision, previous, canHash });
   }
 
   get pending(): number {
@@ -99,7 +99,7 @@ export class Compactor {
    */
   #isFlushed({ revision }: Job): boolean {
     const { flushedRevision, backend } = this.#state;
-    return flushedRevision >= revision && readMarks(backend).scheduledCompaction >= revision;
+    return flushedRevision >= revision && readMetadata(backend).scheduledCompaction >= revision;
   }
 
   *#run(job: Job): Work {
@@ -109,16 +109,16 @@ export class Compactor {
     // etcd's compaction hash covers every revision since the previous compaction, plus only those
     // older versions that are still live. If the compaction keeps no version at all, the hash
     // covers everything.
-    const dropsOldFirst = job.isWhole && (yield* keepsAny(this.#state, job.revision));
+    const dropsOldFirst = job.canHash && (yield* keepsAny(this.#state, job.revision));
     if (dropsOldFirst) {
       yield* history.drop("old");
       yield removal.take();
     }
     const keepHash = (hash: number) => {
       const taken = { hash, revision: job.revision, compactRevision: job.previous };
-      this.hashes = [...this.hashes, taken].slice(-hashesKept);
+      this.hashes = [...this.hashes, taken].slice(-maxHashes);
     };
-    yield* history.drop(dropsOldFirst ? "young" : "all", job.isWhole ? keepHash : undefined);
+    yield* history.drop(dropsOldFirst ? "young" : "all", job.canHash ? keepHash : undefined);
     yield* dropVersions(reader, job.revision, removal);
     removal.batch.put("meta", metaKeys.finishedCompaction, uint64(job.revision));
     this.#isLastBatch = true;
@@ -128,7 +128,7 @@ export class Compactor {
   #commit(batch: WriteBatch, isLast: boolean): void {
     const { backend, reader } = this.#state;
     const onVisible = () => {
-      reader.forgetChunk();
+      reader.invalidateChunk();
       this.#batch = undefined;
       if (!isLast) return;
       this.finishedRevision = (this.#queue.shift() as Job).revision;

@@ -15,7 +15,7 @@ export const bytesPerStep = 16 * 1024;
 const stepsPerCommit = 256;
 const bytesPerCommit = 4 * 1024 * 1024;
 
-export class Removal {
+export class RemovalBatcher {
   batch = new WriteBatch();
   /** Number of versions removed from history. */
   dropped = 0;
@@ -28,7 +28,7 @@ export class Removal {
   }
 
   /** Charges work to the current step. Returns true if the step is now over. */
-  spend(drops: number, bytes: number): boolean {
+  charge(drops: number, bytes: number): boolean {
     this.#stepDrops += drops;
     this.#stepBytes += bytes;
     if (this.#stepDrops < this.#dropsPerStep && this.#stepBytes < bytesPerStep) return false;

@@ -7,11 +7,11 @@
 
 import type { Reader } from "../reader.ts";
 import { RowArena } from "../tables/row-codec.ts";
-import type { Version, VersionRows, VersionSection } from "../tables/versions-table.ts";
+import type { KeyVersion, VersionRows, VersionSection } from "../tables/versions-table.ts";
 import { byRevision } from "./garbage-list.ts";
-import { maxDropsPerStep, type Removal, type Work } from "./removal-batcher.ts";
+import { maxDropsPerStep, type RemovalBatcher, type Work } from "./removal-batcher.ts";
 
-export function* dropVersions(reader: Reader, revision: number, removal: Removal): Work {
+export function* dropVersions(reader: Reader, revision: number, removal: RemovalBatcher): Work {
   const arena = new RowArena();
   let lastName = "";
   for (let start: Buffer | undefined = Buffer.alloc(0); start; ) {
@@ -46,9 +46,9 @@ export function* dropVersions(reader: Reader, revision: number, removal: Removal
 function countDead(reader: Reader, { key, versions }: VersionSection, revision: number): number {
   const at = versions.findLastIndex(({ main }) => main <= revision);
   if (at < 0) return 0;
-  const last = versions[at] as Version;
+  const last = versions[at] as KeyVersion;
   if (last.isTombstone) return at + 1;
   if (at < versions.length - 1) return at;
-  const standing = reader.metaAt(key, revision);
-  return standing && byRevision(standing, last) === 0 ? at : at + 1;
+  const current = reader.metaAt(key, revision);
+  return current && byRevision(current, last) === 0 ? at : at + 1;
 }

@@ -1,7 +1,7 @@
 // Appends imported changes to history chunks, splitting them by the same rule as a memtable.
 
-import { maxChangeHeadBytes, maxChunkBytes, writeChangeHead } from "../tables/history-chunk.ts";
-import { isWorthPacking, packForeignChunk } from "../tables/packed-chunk.ts";
+import { maxChangeHeaderBytes, maxChunkBytes, writeChangeHeader } from "../tables/history-chunk.ts";
+import { isWorthPacking, packImportedChunk } from "../tables/packed-chunk.ts";
 import { type Location, revisionKey } from "../tables/row-codec.ts";
 
 interface ChunkRow {
@@ -34,9 +34,9 @@ export class ChunkWriter {
     replaced: Location | undefined,
   ): void {
     const size = end - start;
-    this.#reserve(size + maxChangeHeadBytes, main, sub);
+    this.#reserve(size + maxChangeHeaderBytes, main, sub);
     const slab = this.#slab;
-    this.#at = writeChangeHead(
+    this.#at = writeChangeHeader(
       slab,
       this.#at,
       this.chunkMain,
@@ -55,7 +55,7 @@ export class ChunkWriter {
     if (this.#at === this.#chunkStart) return;
     const plain = this.#slab.subarray(this.#chunkStart, this.#at);
     const packs = isWorthPacking(plain.length, this.#changes);
-    const value = packs ? packForeignChunk(plain, this.chunkMain) : plain;
+    const value = packs ? packImportedChunk(plain, this.chunkMain) : plain;
     this.#changes = 0;
     this.#chunks.push({ key: revisionKey(this.chunkMain, this.chunkSub), value });
     this.sizeBytes += plain.length;

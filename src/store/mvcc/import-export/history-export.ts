@@ -22,7 +22,7 @@ export const tombstoneMark = 0x74;
 export type RowVisitor = (key: Buffer, source: Buffer, start: number, end: number) => void;
 
 /** The values in the `meta` table that describe the state a database holds. */
-export interface StoreMarks {
+export interface StoreMetadata {
   /** Index of the last Raft log entry whose effects are in the database. */
   readonly consistentIndex: number;
   readonly revision: number;
@@ -34,7 +34,7 @@ export interface StoreMarks {
   readonly finishedCompaction: number;
 }
 
-export function readMarks(source: Pick<BackendSnapshot, "get">): StoreMarks {
+export function readMetadata(source: Pick<BackendSnapshot, "get">): StoreMetadata {
   const number = (key: Buffer, absent: number) => {
     const bytes = source.get("meta", key);
     return bytes ? readUint64(bytes, 0) : absent;

@@ -3,10 +3,10 @@
 
 import { mergeSorted } from "../../../base/collections/merge-sorted.ts";
 import type { KeyMeta } from "../tables/row-codec.ts";
-import { type Version, versionAt } from "../tables/versions-table.ts";
+import { type KeyVersion, versionAt } from "../tables/versions-table.ts";
 
 /** A key's newest change, and its earlier versions that have not been written yet. */
-export class ImportedKey implements KeyMeta, Version {
+export class ImportedKey implements KeyMeta, KeyVersion {
   readonly text: string;
   /** The key's live version in the database, if it has one. */
   readonly flushed: KeyMeta | undefined;
@@ -22,7 +22,7 @@ export class ImportedKey implements KeyMeta, Version {
    * Versions that were replaced or deleted, oldest first. The array is allocated lazily, because
    * most keys have none.
    */
-  #earlier: Version[] | undefined;
+  #earlier: KeyVersion[] | undefined;
 
   constructor(text: string, flushed: KeyMeta | undefined) {
     this.text = text;
@@ -43,13 +43,13 @@ export class ImportedKey implements KeyMeta, Version {
    * Returns the entries for the `versions` table. They include the newest change if it is a
    * tombstone, which is never a live version.
    */
-  takeEarlier(): readonly Version[] {
+  takeEarlier(): readonly KeyVersion[] {
     if (this.isTombstone) this.replace();
     return this.#earlier ?? none;
   }
 }
 
-const none: readonly Version[] = [];
+const none: readonly KeyVersion[] = [];
 
 /** Number of keys sorted at a time, which takes a millisecond or two. */
 const runKeys = 2048;

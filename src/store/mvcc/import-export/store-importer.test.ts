@@ -10,7 +10,7 @@ import { Store } from "../store.ts";
 import { StoreModel } from "../testing/store-model.ts";
 import { RecordingSink, runHub } from "../testing/watch-fakes.ts";
 import { WatchHub } from "../watch/watch-hub.ts";
-import { HistoryExport, readMarks } from "./history-export.ts";
+import { HistoryExport, readMetadata } from "./history-export.ts";
 import { StoreImporter } from "./store-importer.ts";
 
 const bytes = (text: string) => Buffer.from(text, "latin1");
@@ -115,7 +115,7 @@ async function copy(
   for (const [key, value] of rows) {
     if (importer.add(key, value, 0, value.length)) await importer.write();
   }
-  await importer.finish(readMarks(snapshot));
+  await importer.finish(readMetadata(snapshot));
   snapshot.close();
   return target;
 }
@@ -279,9 +279,9 @@ test("watchers get every event once when the store goes on from another database
         await leader.flush();
         const follower = Store.open({}, { backend: await copy(leader, 5, 500) });
         const hub = new WatchHub(follower, {
-          runBytesMax: 60,
+          maxRunBytes: 60,
           chunkBytes: 80,
-          cohortWatchersMax: 3,
+          maxCohortWatchers: 3,
         });
         follower.onEvents = (batch) => hub.publish(batch);
         const watchers = watches.map(({ back, isNow, stalls }) => {
@@ -365,7 +365,9 @@ test("refuses rows that can not be", async () => {
   expect(() => good.add(revision(2, 0), kv, 0, kv.length)).not.toThrow();
   expect(() => good.add(revision(2, 0), kv, 0, kv.length)).toThrow(/out of order/);
   expect(() => good.add(revision(1, 0), kv, 0, kv.length)).toThrow(/out of order/);
-  expect(() => importer().add(revision(3, 0), kv, 0, kv.length)).toThrow(/does not match its revision/);
+  expect(() => importer().add(revision(3, 0), kv, 0, kv.length)).toThrow(
+    /does not match its revision/,
+  );
   expect(() => importer().add(revision(2, 0), kv, 0, 2)).toThrow(/cannot be decoded/);
   expect(() => importer().add(Buffer.alloc(17), kv, 0, kv.length)).toThrow(/not a revision/);
   expect(() => importer().add(Buffer.alloc(3), kv, 0, kv.length)).toThrow(/not a revision/);

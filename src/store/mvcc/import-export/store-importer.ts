@@ -19,11 +19,16 @@ import { CountsBuilder } from "../tables/key-counts.ts";
 import { compareRevisions, type KeyMeta, RowArena } from "../tables/row-codec.ts";
 import { type VersionSection, VersionsTable } from "../tables/versions-table.ts";
 import { ChunkWriter } from "./chunk-writer.ts";
-import { exportedKeyBytes, type StoreMarks, tombstoneMark, underscore } from "./history-export.ts";
+import {
+  exportedKeyBytes,
+  type StoreMetadata,
+  tombstoneMark,
+  underscore,
+} from "./history-export.ts";
 import { ImportedKey, ImportedKeys } from "./imported-keys.ts";
 
 /** Default number of rows in a group, whose keys are sorted and written together. */
-const groupRowsDefault = 65_536;
+const defaultGroupRows = 65_536;
 /** A group keeps its keys on the heap, so a long key counts as one more row for every this many bytes. */
 const keyBytesPerRow = 256;
 /**
@@ -34,7 +39,7 @@ const maxCommitOperations = 4000;
 const maxCommitBytes = 2 * 1024 * 1024;
 const keysPerStep = 256;
 const chunkBytesPerWrite = 256 * 1024;
-const maxCommitsUnderWay = 2;
+const maxCommitsInFlight = 2;
 const countedKeysPerStep = 1024;
 
 export interface ImporterOptions {
@@ -67,13 +72,13 @@ export class StoreImporter {
   #sub = -1;
   #batch = new WriteBatch();
   #arena = new RowArena();
-  readonly #underWay: Promise<void>[] = [];
+  readonly #commitsInFlight: Promise<void>[] = [];
 
   /** `backend` must be empty. */
   constructor(backend: Backend, options: ImporterOptions) {
     this.#backend = backend;
     this.#options = options;
-    this.#groupRows = options.groupRows ?? groupRowsDefault;
+    this.#groupRows = options.groupRows ?? defaultGroupRows;
     this.#current = new CurrentTable(backend);
     this.#versions = new VersionsTable(backend);
   }
@@ -103,7 +108,7 @@ export class StoreImporter {
         imported = new ImportedKey(text, replaced);
         this.#keys.add(imported);
       }
-      this.#note(imported, view, isTombstone);
+      this.#recordChange(imported, view, isTombstone);
     }
     this.#rowsInGroup += 1 + Math.floor(text.length / keyBytesPerRow);
     return chunks.sizeBytes >= chunkBytesPerWrite || this.#rowsInGroup >= this.#groupRows;
@@ -127,19 +132,19 @@ export class StoreImporter {
    * Writes the remaining rows, the key counts and the metadata. Resolves when everything is
    * committed.
    */
-  async finish(marks: StoreMarks): Promise<void> {
+  async finish(metadata: StoreMetadata): Promise<void> {
     this.#chunks.close();
     await this.write();
     await this.#writeKeys();
     await this.#writeCounts();
-    const { scheduledCompaction: scheduled, finishedCompaction: finished } = marks;
+    const { scheduledCompaction: scheduled, finishedCompaction: finished } = metadata;
     const batch = this.#batch;
-    batch.put("meta", metaKeys.consistentIndex, uint64(marks.consistentIndex));
-    batch.put("meta", metaKeys.revision, uint64(revisionOf(marks, this.#main)));
+    batch.put("meta", metaKeys.consistentIndex, uint64(metadata.consistentIndex));
+    batch.put("meta", metaKeys.revision, uint64(revisionOf(metadata, this.#main)));
     if (scheduled >= 0) batch.put("meta", metaKeys.scheduledCompaction, uint64(scheduled));
     if (finished >= 0) batch.put("meta", metaKeys.finishedCompaction, uint64(finished));
     await this.#commit();
-    await this.#settle();
+    await this.#awaitCommits();
   }
 
   #readRevision(key: Uint8Array): void {
@@ -186,7 +191,7 @@ export class StoreImporter {
     return isTombstone || view.version > 1 ? this.#current.get(text) : undefined;
   }
 
-  #note(imported: ImportedKey, view: KeyValueView, isTombstone: boolean): void {
+  #recordChange(imported: ImportedKey, view: KeyValueView, isTombstone: boolean): void {
     imported.main = this.#main;
     imported.sub = this.#sub;
     imported.chunkMain = this.#chunks.chunkMain;
@@ -232,7 +237,7 @@ export class StoreImporter {
     this.#keys.clear();
     await this.#commit();
     // Wait for the commits, because the next group looks up the rows that this one wrote.
-    await this.#settle();
+    await this.#awaitCommits();
   }
 
   #writeFolded(name: string, keys: readonly ImportedKey[]): void {
@@ -252,15 +257,15 @@ export class StoreImporter {
   }
 
   #writeLease(key: ImportedKey): void {
-    const was = key.flushed ? key.flushed.lease : 0n;
-    const is = key.isTombstone ? 0n : key.lease;
-    if (was === is) return;
+    const oldLease = key.flushed ? key.flushed.lease : 0n;
+    const newLease = key.isTombstone ? 0n : key.lease;
+    if (oldLease === newLease) return;
     const { leaseKeys } = this.#options;
-    if (was !== 0n && leaseKeys.has(was)) {
-      this.#batch.delete("leaseKeys", leaseKeys.remove(was, key.text));
+    if (oldLease !== 0n && leaseKeys.has(oldLease)) {
+      this.#batch.delete("leaseKeys", leaseKeys.remove(oldLease, key.text));
     }
-    if (is === 0n || !leaseKeys.has(is)) return;
-    const { name, value } = leaseKeys.add(is, key.text);
+    if (newLease === 0n || !leaseKeys.has(newLease)) return;
+    const { name, value } = leaseKeys.add(newLease, key.text);
     this.#batch.put("leaseKeys", name, value);
   }
 
@@ -299,16 +304,17 @@ export class StoreImporter {
     if (this.#batch.rows > 0) {
       const committed = this.#backend.commit(this.#batch);
       committed.catch(() => {}); // the error surfaces when the promise is awaited
-      this.#underWay.push(committed);
+      this.#commitsInFlight.push(committed);
       this.#batch = new WriteBatch();
       this.#arena = new RowArena();
     }
-    while (this.#underWay.length >= maxCommitsUnderWay) await this.#underWay.shift();
+    while (this.#commitsInFlight.length >= maxCommitsInFlight) await this.#commitsInFlight.shift();
     await this.#options.pause();
   }
 
-  async #settle(): Promise<void> {
-    for (let oldest = this.#underWay.shift(); oldest; oldest = this.#underWay.shift()) await oldest;
+  async #awaitCommits(): Promise<void> {
+    for (let oldest = this.#commitsInFlight.shift(); oldest; oldest = this.#commitsInFlight.shift())
+      await oldest;
   }
 }
 
@@ -320,8 +326,14 @@ function liveOf(key: ImportedKey): ImportedKey | undefined {
  * Returns the store's revision after the import. Compaction may have removed the rows of the last
  * revision, but that revision must still never be reused.
  */
-function revisionOf(marks: StoreMarks, lastMain: number): number {
-  return Math.max(1, marks.revision, lastMain, marks.scheduledCompaction, marks.finishedCompaction);
+function revisionOf(metadata: StoreMetadata, lastMain: number): number {
+  return Math.max(
+    1,
+    metadata.revision,
+    lastMain,
+    metadata.scheduledCompaction,
+    metadata.finishedCompaction,
+  );
 }
 
 function badKey(key: Uint8Array, problem = "it is not a revision"): StatusError {

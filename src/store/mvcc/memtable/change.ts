@@ -17,7 +17,7 @@ export interface ValueSource {
 }
 
 /** The part of Memtable that a Change uses. */
-interface ChangeKeeper {
+interface ChangeOwner {
   readonly values: ValueSource;
   replacedBy(change: Change): Location | undefined;
 }
@@ -36,14 +36,14 @@ export class OpenChunk {
   readonly sub: number;
   readonly slab: Buffer;
   readonly start: number;
-  readonly generation: ChangeKeeper;
+  readonly memtable: ChangeOwner;
 
-  constructor(main: number, sub: number, slab: Buffer, start: number, generation: ChangeKeeper) {
+  constructor(main: number, sub: number, slab: Buffer, start: number, memtable: ChangeOwner) {
     this.main = main;
     this.sub = sub;
     this.slab = slab;
     this.start = start;
-    this.generation = generation;
+    this.memtable = memtable;
   }
 }
 
@@ -135,8 +135,8 @@ export class Change implements KeyMeta, Event {
     return this.chunk.slab;
   }
 
-  get generation(): ChangeKeeper {
-    return this.chunk.generation;
+  get memtable(): ChangeOwner {
+    return this.chunk.memtable;
   }
 
   get type(): 0 | 1 {
@@ -166,12 +166,12 @@ export class Change implements KeyMeta, Event {
 
   get prevKv(): Uint8Array | undefined {
     const replaced = this.replaced();
-    return replaced && this.generation.values.load(replaced);
+    return replaced && this.memtable.values.load(replaced);
   }
 
   /** Returns the location of the version that this change replaced. */
   replaced() {
-    return this.generation.replacedBy(this);
+    return this.memtable.replacedBy(this);
   }
 
   /**

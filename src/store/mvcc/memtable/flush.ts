@@ -33,15 +33,15 @@ import { mergeSorted } from "../../../base/collections/merge-sorted.ts";
 import { ascending } from "../../../base/collections/sorted-keys.ts";
 import { WriteBatch } from "../../storage/backend.ts";
 import type { Reader } from "../reader.ts";
-import type { ClosedGeneration, StoreState } from "../store-state.ts";
+import type { ImmutableMemtable, StoreState } from "../store-state.ts";
 import { encodeFolded, encodeMeta } from "../tables/current-table.ts";
 import { foldedKeyBytes, rowNameOf } from "../tables/folded-keys.ts";
 import type { Chunk } from "../tables/history-chunk.ts";
 import { isWorthPacking, packChunk } from "../tables/packed-chunk.ts";
 import { compareRevisions, type KeyMeta, RowArena, revisionKey } from "../tables/row-codec.ts";
-import { type Version, type VersionSection, versionAt } from "../tables/versions-table.ts";
+import { type KeyVersion, type VersionSection, versionAt } from "../tables/versions-table.ts";
 import type { Change } from "./change.ts";
-import type { Generation } from "./memtable.ts";
+import type { Memtable } from "./memtable.ts";
 import type { PackedDelete, PackedDeletes } from "./packed-deletes.ts";
 
 export const metaKeys = {
@@ -63,16 +63,16 @@ interface KeyUpdate extends VersionSection {
   readonly wasFlushed: boolean;
 }
 
-export function* flushBatch(state: StoreState, closed: ClosedGeneration): Steps<WriteBatch> {
-  const { generation, counts, index, revision } = closed;
+export function* flushBatch(state: StoreState, immutable: ImmutableMemtable): Steps<WriteBatch> {
+  const { memtable, counts, index, revision } = immutable;
   const batch = new WriteBatch();
   const work = new StepCounter(rowsPerStep);
-  for (const chunk of generation.chunks()) if (work.endsStep(addChunk(batch, chunk))) yield;
-  const { packed, leaseRows } = generation;
-  if (packed) batch.append(() => partsOf(state.reader, generation, packed));
-  else yield* addKeys(state.reader, batch, generation);
+  for (const chunk of memtable.chunks()) if (work.endsStep(addChunk(batch, chunk))) yield;
+  const { packed, leaseRows } = memtable;
+  if (packed) batch.append(() => partsOf(state.reader, memtable, packed));
+  else yield* addKeys(state.reader, batch, memtable);
   if (leaseRows.rows > 0) batch.append(() => [leaseRows]);
-  for (const rows of [counts, generation.staged.values()]) {
+  for (const rows of [counts, memtable.staged.values()]) {
     for (const { table, key, value } of rows) {
       if (value) batch.put(table, key, value);
       else batch.delete(table, key);
@@ -99,11 +99,11 @@ function addChunk(batch: WriteBatch, { main, sub, slab, start, end, changes }: C
 }
 
 /** Adds the rows of `current` and `versions` for a memtable without packed deletes. */
-function* addKeys(reader: Reader, batch: WriteBatch, generation: Generation): Steps {
+function* addKeys(reader: Reader, batch: WriteBatch, memtable: Memtable): Steps {
   const arena = new RowArena();
   const work = new StepCounter(rowsPerStep);
   const folded = new Map<string, KeyUpdate[]>();
-  for (const newest of generation.newest.values()) {
+  for (const newest of memtable.newest.values()) {
     if (work.endsStep()) yield;
     const update = updateOf(chainOf(newest));
     if (update.key.length < foldedKeyBytes) {
@@ -127,21 +127,17 @@ function* addKeys(reader: Reader, batch: WriteBatch, generation: Generation): St
  * Yields the history of the packed deletes, then the rows of `current` and of `versions` for all
  * keys of the memtable.
  */
-function* partsOf(
-  reader: Reader,
-  generation: Generation,
-  packed: PackedDeletes,
-): Iterable<WriteBatch> {
+function* partsOf(reader: Reader, memtable: Memtable, packed: PackedDeletes): Iterable<WriteBatch> {
   const arena = new RowArena();
   yield* inParts(packed.blocks, 1, (part, block) => {
     for (const chunk of block.chunks()) addChunk(part, chunk);
   });
-  yield* inParts(updatesByRow(generation, packed), rowsPerStep, (part, updates) => {
+  yield* inParts(updatesByRow(memtable, packed), rowsPerStep, (part, updates) => {
     const first = updates[0] as KeyUpdate;
     if (first.key.length < foldedKeyBytes) addCurrent(part, arena, arena.text(first.key), first);
     else addFoldedCurrent(reader, part, arena, rowNameOf(first.key), updates);
   });
-  yield* inParts(updatesByRow(generation, packed), rowsPerStep, (part, updates) => {
+  yield* inParts(updatesByRow(memtable, packed), rowsPerStep, (part, updates) => {
     addVersions(reader, part, arena, rowNameOf((updates[0] as KeyUpdate).key), updates);
   });
 }
@@ -170,8 +166,8 @@ function* inParts<Item>(
  * Yields the updates of all keys in key order, grouped by row name. A group has several updates
  * only if its keys are folded.
  */
-function* updatesByRow(generation: Generation, packed: PackedDeletes): Iterable<KeyUpdate[]> {
-  const sources = [changesInKeyOrder(generation), ...packed.layers];
+function* updatesByRow(memtable: Memtable, packed: PackedDeletes): Iterable<KeyUpdate[]> {
+  const sources = [changesInKeyOrder(memtable), ...packed.layers];
   const order = (a: AnyChange, b: AnyChange) =>
     ascending(a.keyText, b.keyText) || compareRevisions(a.main, a.sub, b.main, b.sub);
   let updates: KeyUpdate[] = [];
@@ -191,7 +187,7 @@ function* updatesByRow(generation: Generation, packed: PackedDeletes): Iterable<
   yield [...updates, updateOf(changes)];
 }
 
-function* changesInKeyOrder({ keys, newest }: Generation): Iterable<Change> {
+function* changesInKeyOrder({ keys, newest }: Memtable): Iterable<Change> {
   for (const key of keys.slice("", undefined, keys.size)) yield* chainOf(newest.get(key) as Change);
 }
 
@@ -210,7 +206,7 @@ function updateOf(changes: readonly AnyChange[]): KeyUpdate {
   const newest = changes[changes.length - 1] as AnyChange;
   // The memtable's first change replaced the version that the backend holds as current.
   const flushed = (changes[0] as AnyChange).replaced();
-  const versions: Version[] = flushed ? [versionAt(flushed, false)] : [];
+  const versions: KeyVersion[] = flushed ? [versionAt(flushed, false)] : [];
   for (const change of changes) if (change !== newest || change.isTombstone) versions.push(change);
   return { key: newest.keyText, versions, newest, wasFlushed: flushed !== undefined };
 }

@@ -12,9 +12,9 @@ import { type TableName, WriteBatch } from "../../storage/backend.ts";
 import {
   type Chunk,
   ChunkReader,
-  maxChangeHeadBytes,
+  maxChangeHeaderBytes,
   maxChunkBytes,
-  writeChangeHead,
+  writeChangeHeader,
 } from "../tables/history-chunk.ts";
 import { compareRevisions, type KeyMeta, type Location } from "../tables/row-codec.ts";
 import { Change, OpenChunk, type ValueSource } from "./change.ts";
@@ -34,7 +34,7 @@ const changeOverheadBytes = 256;
 /** Estimated overhead of one row in a WriteBatch. */
 const leaseRowOverheadBytes = 48;
 
-export class Generation {
+export class Memtable {
   readonly values: ValueSource;
   /** The newest entry of `changes` for each key. */
   readonly newest = new Map<string, Change>();
@@ -51,8 +51,8 @@ export class Generation {
   bytes = 0;
   /** The largest share of `bytes` that a single paused transaction has added. */
   longCommandBytes = 0;
-  readonly #closed: Chunk[] = [];
-  readonly #head = new ChunkReader();
+  readonly #closedChunks: Chunk[] = [];
+  readonly #headerReader = new ChunkReader();
   #slab: Buffer = noSlab;
   #at = 0;
   #chunk: OpenChunk;
@@ -86,7 +86,7 @@ export class Generation {
     const slab = this.#slab;
     const headStart = this.#at;
     const chunkMain = this.#chunk.main;
-    const start = writeChangeHead(slab, headStart, chunkMain, main, sub, false, replaced, size);
+    const start = writeChangeHeader(slab, headStart, chunkMain, main, sub, false, replaced, size);
     let at = writeKeyValueStart(slab, start, keyText, create, main, version, valueBytes);
     at = copyRange(source, valueStart, valueEnd, slab, at);
     this.#at = writeKeyValueEnd(slab, at, lease);
@@ -96,13 +96,13 @@ export class Generation {
 
   /** Appends a delete of the live version `replaced`. */
   delete(keyText: string, main: number, sub: number, replaced: KeyMeta): Change {
-    const older = replaced instanceof Change && replaced.generation === this ? replaced : undefined;
+    const older = replaced instanceof Change && replaced.memtable === this ? replaced : undefined;
     const size = keyValueSize(keyText.length, 0, 0, 0, 0, 0n);
     this.#reserve(size, main, sub);
     const slab = this.#slab;
     const headStart = this.#at;
     const chunkMain = this.#chunk.main;
-    const start = writeChangeHead(slab, headStart, chunkMain, main, sub, true, replaced, size);
+    const start = writeChangeHeader(slab, headStart, chunkMain, main, sub, true, replaced, size);
     this.#at = writeKeyValueStart(slab, start, keyText, 0, 0, 0, 0);
     return this.#add(keyText, main, sub, 0, 0, 0n, headStart, start, older);
   }
@@ -131,10 +131,12 @@ export class Generation {
   }
 
   stage(table: TableName, key: Buffer, value: Uint8Array | undefined): void {
-    const isOfLease = table === "lease" || table === "leaseKeys";
+    const isLeaseRow = table === "lease" || table === "leaseKeys";
     this.bytes +=
-      key.length + (value?.length ?? 0) + (isOfLease ? leaseRowOverheadBytes : changeOverheadBytes);
-    if (!isOfLease)
+      key.length +
+      (value?.length ?? 0) +
+      (isLeaseRow ? leaseRowOverheadBytes : changeOverheadBytes);
+    if (!isLeaseRow)
       this.staged.set(`${table}/${key.latin1Slice(0, key.length)}`, { table, key, value });
     else if (value) this.leaseRows.put(table, key, value);
     else this.leaseRows.delete(table, key);
@@ -147,7 +149,7 @@ export class Generation {
   /** Returns the chunks that hold `changes`, in revision order. Nothing may be added afterwards. */
   chunks(): readonly Chunk[] {
     this.#closeChunk();
-    return this.#closed;
+    return this.#closedChunks;
   }
 
   /** Returns the change with exactly this revision, if it is in `changes`. */
@@ -175,7 +177,7 @@ export class Generation {
    */
   replacedBy(change: Change): Location | undefined {
     const { slab, headStart, end, chunkMain, chunkSub } = change;
-    const head = this.#head.reset(slab, headStart, end, chunkMain, chunkSub);
+    const head = this.#headerReader.reset(slab, headStart, end, chunkMain, chunkSub);
     head.next();
     return head.replaced();
   }
@@ -213,7 +215,7 @@ export class Generation {
 
   /** Reserves space for a change in the open chunk, or starts a new chunk if it does not fit. */
   #reserve(keyValueBytes: number, main: number, sub: number): void {
-    const maxBytes = keyValueBytes + maxChangeHeadBytes;
+    const maxBytes = keyValueBytes + maxChangeHeaderBytes;
     const chunkStart = this.#chunk.start;
     const fitsChunk = this.#at - chunkStart + maxBytes <= maxChunkBytes;
     const fitsSlab = this.#at + maxBytes <= this.#slab.length;
@@ -231,7 +233,7 @@ export class Generation {
     if (this.#at === start) return;
     const changes = this.changes.length - this.#closedChanges;
     this.#closedChanges += changes;
-    this.#closed.push({ main, sub, slab, start, end: this.#at, changes });
+    this.#closedChunks.push({ main, sub, slab, start, end: this.#at, changes });
     this.#chunk = new OpenChunk(main, sub, slab, this.#at, this);
   }
 }

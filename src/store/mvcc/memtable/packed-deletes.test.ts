@@ -96,7 +96,7 @@ test("a large delete takes a few bytes per key and leaves its events to be read 
   store.onLargeRevision = () => calls.push(`large ${store.currentRevision}`);
   write(store, (txn) => txn.deleteRange(everything.key, everything.rangeEnd, false));
   expect(calls).toEqual(["large 4"]);
-  expect(store.overlayBytes).toBeLessThan(keys.length * 20);
+  expect(store.memtableBytes).toBeLessThan(keys.length * 20);
   const pieces = eventsInPieces(store, 4);
   expect(pieces.flat()).toHaveLength(keys.length);
   expect(Math.max(...pieces.map(({ length }) => length))).toBeLessThan(100);

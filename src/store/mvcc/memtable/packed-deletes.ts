@@ -18,15 +18,15 @@ import { keyValueSize, writeKeyValueStart } from "../../../wire/key-value.ts";
 import { isBelow } from "../key-span.ts";
 import {
   type Chunk,
-  maxChangeHeadBytes,
+  maxChangeHeaderBytes,
   maxChunkBytes,
-  writeChangeHead,
+  writeChangeHeader,
 } from "../tables/history-chunk.ts";
 import { compareRevisions, type Location, RowArena, RowReader } from "../tables/row-codec.ts";
-import type { Version } from "../tables/versions-table.ts";
+import type { KeyVersion } from "../tables/versions-table.ts";
 
 /** One decoded tombstone. It has the members of a Change that readers and the flush use for a delete. */
-export class PackedDelete implements Version {
+export class PackedDelete implements KeyVersion {
   readonly isTombstone = true;
   readonly keyText: string;
   readonly main: number;
@@ -92,7 +92,7 @@ export class DeleteBlock {
     const reader = new RowReader(source);
     // No key is longer than all key bytes of the block together.
     const key = Buffer.allocUnsafe(source.length);
-    const head = Buffer.allocUnsafe(maxChangeHeadBytes);
+    const head = Buffer.allocUnsafe(maxChangeHeaderBytes);
     const readKey = (shared: number): number => {
       const length = shared + reader.number();
       for (let at = shared; at < length; at++) key[at] = source[reader.at++] as number;
@@ -105,7 +105,7 @@ export class DeleteBlock {
       const keyText = key.latin1Slice(0, readKey(reader.number()));
       const replaced = readLocation(reader, main);
       const size = tombstoneSize(keyText);
-      const bytes = writeChangeHead(head, 0, main, main, sub, true, replaced, size) + size;
+      const bytes = writeChangeHeader(head, 0, main, main, sub, true, replaced, size) + size;
       if (chunkBytes + bytes > maxChunkBytes) [chunkSub, chunkBytes] = [sub, 0];
       chunkBytes += bytes;
       deletes.push(new PackedDelete(keyText, main, sub, chunkSub, replaced));
@@ -118,14 +118,14 @@ export class DeleteBlock {
     const { main } = this;
     const deletes = this.decode();
     let maxBytes = 0;
-    for (const { keyText } of deletes) maxBytes += maxChangeHeadBytes + tombstoneSize(keyText);
+    for (const { keyText } of deletes) maxBytes += maxChangeHeaderBytes + tombstoneSize(keyText);
     const slab = Buffer.allocUnsafe(maxBytes);
     const chunks: Chunk[] = [];
     let [start, end] = [0, 0];
     for (const [i, one] of deletes.entries()) {
       const { keyText, sub, chunkSub } = one;
       const size = tombstoneSize(keyText);
-      end = writeChangeHead(slab, end, main, main, sub, true, one.replaced(), size);
+      end = writeChangeHeader(slab, end, main, main, sub, true, one.replaced(), size);
       end = writeKeyValueStart(slab, end, keyText, 0, 0, 0, 0);
       if (deletes[i + 1]?.chunkSub === chunkSub) continue;
       chunks.push({ main, sub: chunkSub, slab, start, end, changes: sub + 1 - chunkSub });
@@ -143,7 +143,7 @@ export class DeleteLayer {
 
   /** Returns false and adds nothing if the block overlaps a block of this layer. */
   add(block: DeleteBlock): boolean {
-    const at = this.#firstReaching(block.firstKey);
+    const at = this.#findBlock(block.firstKey);
     const next = this.#blocks[at];
     if (next && next.firstKey <= block.lastKey) return false;
     this.#blocks.splice(at, 0, block);
@@ -151,7 +151,7 @@ export class DeleteLayer {
   }
 
   get(key: string): PackedDelete | undefined {
-    const block = this.#blocks[this.#firstReaching(key)];
+    const block = this.#blocks[this.#findBlock(key)];
     if (!block || key < block.firstKey) return undefined;
     const deletes = this.#decode(block);
     const at = partitionPoint(deletes, (one) => one.keyText < key);
@@ -161,7 +161,7 @@ export class DeleteLayer {
   /** Returns the first `limit` keys in [start, end), like `SortedKeys.slice`. */
   slice(start: string, end: string | undefined, limit: number): string[] {
     const keys: string[] = [];
-    for (let at = this.#firstReaching(start); keys.length < limit; at++) {
+    for (let at = this.#findBlock(start); keys.length < limit; at++) {
       const block = this.#blocks[at];
       if (!block || !isBelow(block.firstKey, end)) break;
       for (const { keyText } of this.#decode(block)) {
@@ -198,7 +198,7 @@ export class DeleteLayer {
   }
 
   /** Returns the position of the first block whose last key is at or above `key`. */
-  #firstReaching(key: string): number {
+  #findBlock(key: string): number {
     return partitionPoint(this.#blocks, (block) => block.lastKey < key);
   }
 }
@@ -260,20 +260,20 @@ function encodeBlock(
     longest = Math.max(longest, length);
   }
   // The worst case is far above the usual size, so the block is built here and then copied to the arena.
-  const draft = Buffer.allocUnsafe(maxBytes);
+  const scratch = Buffer.allocUnsafe(maxBytes);
   let [previous, current] = [Buffer.allocUnsafe(longest), Buffer.allocUnsafe(longest)];
   let previousLength = writeLatin1(previous, 0, lastKey);
-  let at = writeLatin1(draft, writeVarint(draft, 0, lastKey.length), lastKey);
+  let at = writeLatin1(scratch, writeVarint(scratch, 0, lastKey.length), lastKey);
   for (const [i, key] of keys.entries()) {
     const length = writeLatin1(current, 0, key);
     const shared = sharedBytes(previous, 0, current, 0, Math.min(previousLength, length));
-    at = writeVarint(draft, writeVarint(draft, at, shared), length - shared);
-    for (let from = shared; from < length; from++) draft[at++] = current[from] as number;
-    at = writeLocation(draft, at, main, replaced[i] as Location);
+    at = writeVarint(scratch, writeVarint(scratch, at, shared), length - shared);
+    for (let from = shared; from < length; from++) scratch[at++] = current[from] as number;
+    at = writeLocation(scratch, at, main, replaced[i] as Location);
     [previous, current, previousLength] = [current, previous, length];
   }
   const target = arena.reserve(at);
-  return arena.take(arena.offset + draft.copy(target, arena.offset, 0, at));
+  return arena.take(arena.offset + scratch.copy(target, arena.offset, 0, at));
 }
 
 function writeLocation(target: Buffer, at: number, byMain: number, location: Location): number {

@@ -15,7 +15,7 @@ import type { StoreState } from "../store-state.ts";
  * Maximum number of recent changes examined to adjust the counts to a past revision. Beyond this,
  * scanning the range is probably cheaper.
  */
-const maxChangesLookedAt = 2000;
+const maxRecentChanges = 2000;
 /**
  * Steps that the direct count runs alone before the count from outside joins the race. They are
  * enough for two typical edges.
@@ -29,10 +29,10 @@ const headStartSteps = 4;
 export function countKeys(state: StoreState, span: KeySpan, revision: number): Steps<number> {
   const within = countWithin(state, span, revision);
   const around = revision === state.visibleRevision && state.counts.countAround(span);
-  return around ? quickerOf(within, countFromOutside(state, span, revision, around)) : within;
+  return around ? race(within, countFromOutside(state, span, revision, around)) : within;
 }
 
-function* quickerOf(usual: Steps<number>, other: Steps<number>): Steps<number> {
+function* race(usual: Steps<number>, other: Steps<number>): Steps<number> {
   for (let steps = 0; ; steps++) {
     const step = (steps > headStartSteps && steps % 2 === 1 ? other : usual).next();
     if (step.done) return step.value;
@@ -53,11 +53,11 @@ function* countFromOutside(
 
 function countWithin(state: StoreState, span: KeySpan, revision: number): Steps<number> {
   const whole = state.counts.countWhole(span);
-  const gone = whole && goneSince(state, whole, revision);
-  if (!whole || gone === undefined) return countByReading(state, [span], revision, 0);
+  const delta = whole && countDeltaSince(state, whole, revision);
+  if (!whole || delta === undefined) return countByReading(state, [span], revision, 0);
   const edges: KeySpan[] = [{ start: span.start, end: whole.start }];
   if (whole.end !== undefined) edges.push({ start: whole.end, end: span.end });
-  return countByReading(state, edges, revision, whole.count + gone);
+  return countByReading(state, edges, revision, whole.count + delta);
 }
 
 /**
@@ -65,31 +65,31 @@ function countWithin(state: StoreState, span: KeySpan, revision: number): Steps<
  * too much has changed. This keeps a paginated listing at a fixed revision cheap, since each of its
  * pages needs the count.
  */
-function goneSince(state: StoreState, span: KeySpan, revision: number): number | undefined {
+function countDeltaSince(state: StoreState, span: KeySpan, revision: number): number | undefined {
   if (revision === state.visibleRevision) return 0;
   const changed = changedSince(state, revision);
   if (!changed) return undefined;
-  let gone = 0;
+  let delta = 0;
   for (const key of changed) {
     if (key < span.start || !isBelow(key, span.end)) continue;
-    if (state.reader.meta(key)) gone--;
-    if (state.reader.metaAt(key, revision)) gone++;
+    if (state.reader.meta(key)) delta--;
+    if (state.reader.metaAt(key, revision)) delta++;
   }
-  return gone;
+  return delta;
 }
 
 /** Returns the keys changed after `revision`, or undefined if there are too many changes. */
 function changedSince(state: StoreState, revision: number): ReadonlySet<string> | undefined {
-  if (state.currentRevision - revision > maxChangesLookedAt) return undefined;
+  if (state.currentRevision - revision > maxRecentChanges) return undefined;
   const keys = new Set<string>();
   const view = new KeyValueView();
   let count = 0;
   walkHistory(state, revision + 1, state.visibleRevision, (_, source, start, end) => {
     const { keyStart, keyEnd } = view.read(source, start, end);
     keys.add(source.latin1Slice(keyStart, keyEnd));
-    return ++count <= maxChangesLookedAt;
+    return ++count <= maxRecentChanges;
   });
-  return count <= maxChangesLookedAt ? keys : undefined;
+  return count <= maxRecentChanges ? keys : undefined;
 }
 
 function* countByReading(
@@ -101,7 +101,7 @@ function* countByReading(
   let count = known;
   for (const first of spans) {
     for (let span: KeySpan | undefined = first; span; ) {
-      const page: Page = state.reader.page(span, 2 * state.stepKeys, state.ifPast(revision));
+      const page: Page = state.reader.page(span, 2 * state.stepKeys, state.pastRevision(revision));
       count += page.keys.length;
       span = page.rest;
       if (span) yield;

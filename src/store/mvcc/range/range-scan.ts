@@ -5,7 +5,7 @@
 import type { Steps } from "../../../base/async/steps.ts";
 import { encodeKeyValueHead } from "../../../wire/key-value.ts";
 import { type KeySpan, spanOf } from "../key-span.ts";
-import type { BytesVisitor, Found, Page, Reader } from "../reader.ts";
+import type { BytesVisitor, LiveVersion, Page, Reader } from "../reader.ts";
 import type { StoreState } from "../store-state.ts";
 import {
   hasFilters,
@@ -41,7 +41,7 @@ export class RangeScan {
   #reader: Reader;
   #at = 0;
   /** Number of keys that the limit still allows. */
-  #left: number;
+  #remaining: number;
   #sort: RangeSort | undefined;
 
   constructor(state: StoreState, options: RangeOptions, revision: number) {
@@ -49,10 +49,10 @@ export class RangeScan {
     this.#options = options;
     this.revision = revision;
     this.#reader = state.reader;
-    this.#left = options.limit || Number.POSITIVE_INFINITY;
+    this.#remaining = options.limit || Number.POSITIVE_INFINITY;
   }
 
-  get isOfOneKey(): boolean {
+  get isSingleKey(): boolean {
     return !this.#options.rangeEnd?.length;
   }
 
@@ -66,7 +66,7 @@ export class RangeScan {
    * remove the revision, which `Store.hold` prevents.
    */
   *read(visit: BytesVisitor): Steps<RangeFailure | undefined> {
-    const steps = this.#page ? this.#handOver(visit) : this.#run(visit);
+    const steps = this.#page ? this.#emitAll(visit) : this.#run(visit);
     while (this.revision >= this.#state.intactRevision) {
       if (steps.next().done) return undefined;
       yield;
@@ -83,7 +83,7 @@ export class RangeScan {
     other.#page = this.#page;
     other.#reader = this.#reader;
     other.#at = this.#at;
-    other.#left = this.#left;
+    other.#remaining = this.#remaining;
     return other;
   }
 
@@ -96,15 +96,15 @@ export class RangeScan {
       this.count = yield* countKeys(state, span, this.revision);
       return;
     }
-    const wanted = sortTarget ? state.stepKeys : Math.max(minFirstPageKeys, this.#left + 1);
-    const first = this.#turnTo(span, Math.min(wanted, state.stepKeys));
-    const mayLeaveOut = first.rest && (limit || sortTarget);
-    const counting = mayLeaveOut ? countKeys(state, span, this.revision) : undefined;
+    const wanted = sortTarget ? state.stepKeys : Math.max(minFirstPageKeys, this.#remaining + 1);
+    const first = this.#readPage(span, Math.min(wanted, state.stepKeys));
+    const needsSeparateCount = first.rest && (limit || sortTarget);
+    const counting = needsSeparateCount ? countKeys(state, span, this.revision) : undefined;
     if (sortTarget) {
       this.#sort = new RangeSort(state, this.#options, this.revision);
       this.#page = yield* this.#sort.run(first);
     }
-    yield* this.#handOver(visit);
+    yield* this.#emitAll(visit);
     if (counting && (sortTarget || this.#page?.rest)) this.count = yield* counting;
   }
 
@@ -116,10 +116,10 @@ export class RangeScan {
     if (found && !this.#options.countOnly && this.#passes(found)) this.#emit(key, found, visit);
   }
 
-  #turnTo(span: KeySpan, keys: number): Page {
+  #readPage(span: KeySpan, keys: number): Page {
     const { sortOrder, sortTarget } = this.#options;
     const { reader } = this.#state;
-    const past = this.#state.ifPast(this.revision);
+    const past = this.#state.pastRevision(this.revision);
     const isBackwards = !sortTarget && sortOrder === SortOrder.descend;
     const page = isBackwards ? reader.lastPage(span, keys, past) : reader.page(span, keys, past);
     this.#page = page;
@@ -129,45 +129,45 @@ export class RangeScan {
     return page;
   }
 
-  *#handOver(visit: BytesVisitor): Steps {
+  *#emitAll(visit: BytesVisitor): Steps {
     for (let page = this.#page as Page; ; ) {
-      while (this.#handOverSome(page, visit)) yield;
+      while (this.#emitStep(page, visit)) yield;
       if (this.more || !page.rest) return;
       yield;
-      page = this.#turnTo(page.rest, this.#state.stepKeys);
+      page = this.#readPage(page.rest, this.#state.stepKeys);
     }
   }
 
   /** Emits one step's worth of keys. Returns true if the page has more to emit. */
-  #handOverSome({ keys, found }: Page, visit: BytesVisitor): boolean {
+  #emitStep({ keys, found }: Page, visit: BytesVisitor): boolean {
     const state = this.#state;
     const end = Math.min(keys.length, this.#at + state.stepKeys);
     for (let bytes = 0; this.#at < end && bytes < stepBytes; this.#at++) {
       const key = keys[this.#at] as string;
-      const one = state.refind(this.#reader, key, found[this.#at] as Found, this.revision);
+      const one = state.relocate(this.#reader, key, found[this.#at] as LiveVersion, this.revision);
       if (!this.#passes(one)) continue;
-      if (this.#left === 0) {
+      if (this.#remaining === 0) {
         this.more = true;
         return false;
       }
       bytes += this.#emit(key, one, visit);
-      this.#left--;
+      this.#remaining--;
     }
     return this.#at < keys.length;
   }
 
-  #passes(found: Found): boolean {
+  #passes(found: LiveVersion): boolean {
     if (!hasFilters(this.#options)) return true;
-    const numbers = this.#state.reader.numbersOf(found);
+    const numbers = this.#state.reader.metaOf(found);
     return mayPass(this.#options, numbers, numbers);
   }
 
   /** Passes one KeyValue to `visit` and returns its size. */
-  #emit(key: string, found: Found, visit: BytesVisitor): number {
+  #emit(key: string, found: LiveVersion, visit: BytesVisitor): number {
     const { reader } = this.#state;
     const { keysOnly, sortTarget } = this.#options;
     if (!keysOnly) return reader.loadInto(found, visit);
-    const { create, version, lease } = reader.numbersOf(found);
+    const { create, version, lease } = reader.metaOf(found);
     const head = encodeKeyValueHead(key, {
       createRevision: create,
       modRevision: found.main,

@@ -6,7 +6,7 @@ import { type Steps, sortInSteps } from "../../../base/async/steps.ts";
 import { ascending } from "../../../base/collections/sorted-keys.ts";
 import { KeyValueView } from "../../../wire/key-value.ts";
 import type { KeySpan } from "../key-span.ts";
-import type { Found, Page } from "../reader.ts";
+import type { LiveVersion, Page } from "../reader.ts";
 import type { StoreState } from "../store-state.ts";
 import type { KeyMeta } from "../tables/row-codec.ts";
 import { hasFilters, mayPass, type RangeOptions, SortOrder, SortTarget } from "./range.ts";
@@ -19,7 +19,7 @@ interface Rank {
 }
 
 interface Row extends Rank {
-  readonly found: Found;
+  readonly found: LiveVersion;
 }
 
 /** Estimated heap size of a row, excluding its key and value. */
@@ -66,8 +66,8 @@ export class RangeSort {
     yield* this.#take(first);
     const ranked = zones.map((zone) => ({ zone, key: zone.start, by: this.#bestOf(zone) }));
     for (const best of yield* sortInSteps(ranked, this.#compare)) {
-      if (this.#usesZones && this.#isBehind(best)) break;
-      if (mayPass(this.#options, best.zone.least, best.zone.most)) yield* this.#read(best.zone);
+      if (this.#usesZones && this.#isPastLimit(best)) break;
+      if (mayPass(this.#options, best.zone.min, best.zone.max)) yield* this.#read(best.zone);
     }
     yield* this.#sort();
     const page: Page = { keys: [], found: [], rest: undefined };
@@ -88,13 +88,13 @@ export class RangeSort {
    * Zones are neither used nor learned while a transaction is paused, because they must include its
    * changes and reads cannot see those.
    */
-  get #seesZones(): boolean {
+  get #canAccessZones(): boolean {
     return this.#usesZones && !Number.isFinite(this.#state.reader.horizon);
   }
 
   #zonesOf(span: KeySpan): Zone[] {
     const { zones, visibleRevision } = this.#state;
-    const isKnown = this.#seesZones && this.#revision === visibleRevision;
+    const isKnown = this.#canAccessZones && this.#revision === visibleRevision;
     return isKnown ? zones.within(span) : [unknownZone(span)];
   }
 
@@ -102,8 +102,12 @@ export class RangeSort {
     const state = this.#state;
     for (let span: KeySpan | undefined = zone; span && this.#unread > 0; ) {
       yield;
-      const page: Page = state.reader.page(span, state.stepKeys, state.ifPast(this.#revision));
-      if (this.#seesZones) this.#learn(span, page);
+      const page: Page = state.reader.page(
+        span,
+        state.stepKeys,
+        state.pastRevision(this.#revision),
+      );
+      if (this.#canAccessZones) this.#learn(span, page);
       yield* this.#take(page);
       span = page.rest;
     }
@@ -127,12 +131,12 @@ export class RangeSort {
     let bytes = 0;
     for (let i = 0; i < keys.length && this.#unread > 0; i++, this.#unread--) {
       const key = keys[i] as string;
-      const meta = this.#state.refind(reader, key, found[i] as Found, this.#revision);
-      const numbers = this.#state.reader.numbersOf(meta);
+      const meta = this.#state.relocate(reader, key, found[i] as LiveVersion, this.#revision);
+      const numbers = this.#state.reader.metaOf(meta);
       if (!mayPass(this.#options, numbers, numbers)) continue;
       const by = isByValue ? this.#valueOf(meta) : this.#numberOf(numbers);
       const row = { key, by, found: meta };
-      if (!this.#isBehind(row)) {
+      if (!this.#isPastLimit(row)) {
         this.#rows.push(row);
         this.heldBytes += bytesOf(row);
       }
@@ -158,11 +162,11 @@ export class RangeSort {
     return a.by < b.by === this.#isDescending ? 1 : -1;
   };
 
-  #isBehind(rank: Rank): boolean {
+  #isPastLimit(rank: Rank): boolean {
     return this.#last !== undefined && this.#compare(rank, this.#last) > 0;
   }
 
-  #bestOf({ least, most }: Zone): number {
+  #bestOf({ min: least, max: most }: Zone): number {
     return this.#numberOf(this.#isDescending ? most : least);
   }
 
@@ -172,7 +176,7 @@ export class RangeSort {
     return sortTarget === SortTarget.create ? create : main;
   }
 
-  #valueOf(found: Found): string {
+  #valueOf(found: LiveVersion): string {
     let value = "";
     this.#state.reader.loadInto(found, (source, start, end) => {
       const kv = new KeyValueView().read(source, start, end);

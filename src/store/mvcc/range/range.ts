@@ -59,10 +59,10 @@ export function hasFilters(options: RangeOptions): boolean {
 }
 
 /** Returns whether the filters could accept a key whose numbers are between `min` and `max`. */
-export function mayPass(options: RangeOptions, least: KeyNumbers, most: KeyNumbers): boolean {
+export function mayPass(options: RangeOptions, min: KeyNumbers, max: KeyNumbers): boolean {
   const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = options;
-  if (minModRevision && most.main < minModRevision) return false;
-  if (maxModRevision && least.main > maxModRevision) return false;
-  if (minCreateRevision && most.create < minCreateRevision) return false;
-  return !(maxCreateRevision && least.create > maxCreateRevision);
+  if (minModRevision && max.main < minModRevision) return false;
+  if (maxModRevision && min.main > maxModRevision) return false;
+  if (minCreateRevision && max.create < minCreateRevision) return false;
+  return !(maxCreateRevision && min.create > maxCreateRevision);
 }

@@ -8,7 +8,7 @@
 // Invariant: zones are sorted and do not overlap. A zone's minimum and maximum may be looser than
 // its keys, but never tighter.
 
-import { isBelow, type KeySpan, lesserEnd } from "../key-span.ts";
+import { isBelow, type KeySpan, minEnd } from "../key-span.ts";
 import type { KeyMeta } from "../tables/row-codec.ts";
 
 /** The fields by which a range request can sort or filter keys. */
@@ -16,8 +16,8 @@ export type KeyNumbers = Pick<KeyMeta, "main" | "create" | "version">;
 
 /** A range of keys with bounds on their numbers. In an empty zone, `min` is above `max`. */
 export interface Zone extends KeySpan {
-  readonly least: KeyNumbers;
-  readonly most: KeyNumbers;
+  readonly min: KeyNumbers;
+  readonly max: KeyNumbers;
 }
 
 const low: KeyNumbers = { main: 0, create: 0, version: 0 };
@@ -26,7 +26,7 @@ const high: KeyNumbers = { main: top, create: top, version: top };
 /** Enough zones for 30 million keys. At the limit, all zones are discarded and learned again. */
 const maxZones = 65_536;
 
-export class KeyZones {
+export class ZoneMap {
   /**
    * Zone objects are replaced instead of modified, so a read in progress keeps the zones of its own
    * revision.
@@ -45,7 +45,7 @@ export class KeyZones {
    */
   notePut(key: string, numbers: KeyNumbers): void {
     if (this.#zones.length === 0) return;
-    const at = this.#firstReaching(key);
+    const at = this.#findZone(key);
     const zone = this.#zones[at];
     if (zone && zone.start <= key) this.#zones[at] = widened(zone, [numbers]);
   }
@@ -54,34 +54,34 @@ export class KeyZones {
   learn({ start, end }: KeySpan, keys: readonly KeyNumbers[]): void {
     const zones = this.#zones;
     if (zones.length >= maxZones) zones.length = 0;
-    const from = this.#cutAt(start);
-    const to = end === undefined ? zones.length : this.#cutAt(end);
+    const from = this.#splitAt(start);
+    const to = end === undefined ? zones.length : this.#splitAt(end);
     const before = zones[from - 1];
     if (before?.end === start && keys.length < this.#minKeys) {
       zones.splice(from - 1, to - from + 1, widened({ ...before, end }, keys));
     } else {
-      zones.splice(from, to - from, widened({ start, end, least: high, most: low }, keys));
+      zones.splice(from, to - from, widened({ start, end, min: high, max: low }, keys));
     }
   }
 
   /** Returns zones that exactly cover `span`, in order. Gaps are filled with unbounded zones. */
   within(span: KeySpan): Zone[] {
     const found: Zone[] = [];
-    let at = this.#firstReaching(span.start);
+    let at = this.#findZone(span.start);
     let start: string | undefined = span.start;
     while (start !== undefined && isBelow(start, span.end)) {
       const next = this.#zones[at];
       const known: Zone | undefined = next && next.start <= start ? this.#zones[at++] : undefined;
-      const end = lesserEnd(known ? known.end : next?.start, span.end);
-      found.push({ start, end, least: known?.least ?? low, most: known?.most ?? high });
+      const end = minEnd(known ? known.end : next?.start, span.end);
+      found.push({ start, end, min: known?.min ?? low, max: known?.max ?? high });
       start = end;
     }
     return found;
   }
 
   /** Splits the zone that contains `key` at that key. Returns the number of zones below it. */
-  #cutAt(key: string): number {
-    const at = this.#firstReaching(key);
+  #splitAt(key: string): number {
+    const at = this.#findZone(key);
     const zone = this.#zones[at];
     if (!zone || zone.start >= key) return at;
     this.#zones.splice(at, 1, { ...zone, end: key }, { ...zone, start: key });
@@ -89,7 +89,7 @@ export class KeyZones {
   }
 
   /** Returns the index of the first zone that ends above `key`. */
-  #firstReaching(key: string): number {
+  #findZone(key: string): number {
     let from = 0;
     let to = this.#zones.length;
     while (from < to) {
@@ -103,19 +103,19 @@ export class KeyZones {
 
 /** Returns an unbounded zone, for a span whose keys are unknown. */
 export function unknownZone({ start, end }: KeySpan): Zone {
-  return { start, end, least: low, most: high };
+  return { start, end, min: low, max: high };
 }
 
 function widened(zone: Zone, keys: readonly KeyNumbers[]): Zone {
-  const least = { ...zone.least };
-  const most = { ...zone.most };
+  const min = { ...zone.min };
+  const max = { ...zone.max };
   for (const { main, create, version } of keys) {
-    least.main = Math.min(least.main, main);
-    least.create = Math.min(least.create, create);
-    least.version = Math.min(least.version, version);
-    most.main = Math.max(most.main, main);
-    most.create = Math.max(most.create, create);
-    most.version = Math.max(most.version, version);
+    min.main = Math.min(min.main, main);
+    min.create = Math.min(min.create, create);
+    min.version = Math.min(min.version, version);
+    max.main = Math.max(max.main, main);
+    max.create = Math.max(max.create, create);
+    max.version = Math.max(max.version, version);
   }
-  return { start: zone.start, end: zone.end, least, most };
+  return { start: zone.start, end: zone.end, min, max };
 }

@@ -22,7 +22,7 @@ import { type Location, RowReader } from "./row-codec.ts";
  */
 export const maxChunkBytes = 4080;
 /** Upper bound on the size of a change's header. */
-export const maxChangeHeadBytes = 64;
+export const maxChangeHeaderBytes = 64;
 
 /** A complete chunk in memory, at slab[start, end). */
 export interface Chunk {
@@ -37,7 +37,7 @@ export interface Chunk {
 const tombstoneFlag = 2;
 const replacesFlag = 1;
 
-export function writeChangeHead(
+export function writeChangeHeader(
   target: Uint8Array,
   at: number,
   chunkMain: number,

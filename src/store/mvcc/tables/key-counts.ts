@@ -25,7 +25,7 @@ export const maxBucketKeys = 2048;
  * write a `counts` row for nearly every key.
  */
 const maxLargeBucketKeys = 16_384;
-const bucketsWanted = 1024;
+const targetBucketCount = 1024;
 const splitKeysPerFlush = 16_384;
 /** Size of the buckets that an import creates, which lets them grow before their first split. */
 const builtBucketKeys = 1536;
@@ -110,7 +110,7 @@ export class KeyCounts {
   balance(list: KeyLister): void {
     const maxKeys = Math.min(
       maxLargeBucketKeys,
-      Math.max(maxBucketKeys, this.#total / bucketsWanted),
+      Math.max(maxBucketKeys, this.#total / targetBucketCount),
     );
     let splitKeys = 0;
     // Iterate backward, so that a split or join does not shift the buckets that are still to be

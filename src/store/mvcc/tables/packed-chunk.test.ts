@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
 import { LsmDatabaseFiles } from "../../storage/lsm/lsm-database-files.ts";
 import { ChunkWriter } from "../import-export/chunk-writer.ts";
-import { Generation } from "../memtable/memtable.ts";
+import { Memtable } from "../memtable/memtable.ts";
 import { Store } from "../store.ts";
 import { maxChunkBytes } from "./history-chunk.ts";
 import { packChunk, unpackChunk } from "./packed-chunk.ts";
@@ -22,7 +22,7 @@ test("a packed chunk comes back byte for byte, whole or change by change", () =>
   let packedChunks = 0;
   fc.assert(
     fc.property(fc.array(step, { maxLength: 80, size: "max" }), (steps) => {
-      const generation = new Generation({ load: () => undefined });
+      const generation = new Memtable({ load: () => undefined });
       let [main, sub] = [2, -1];
       for (const { key, value, lease, mainStep, subStep } of steps) {
         main += mainStep;
@@ -49,7 +49,7 @@ test("a packed chunk comes back byte for byte, whole or change by change", () =>
 });
 
 test("changes keep their exact revisions when old and new keys are more than 2^52 apart", () => {
-  const generation = new Generation({ load: () => undefined });
+  const generation = new Memtable({ load: () => undefined });
   const value = Buffer.from("v");
   let old = { main: 2, sub: 0, chunkMain: 2, chunkSub: 0, create: 2, version: 1, lease: 0n };
   for (let main = 2 ** 52 + 100; main < 2 ** 52 + 120; main += 2) {

@@ -15,7 +15,7 @@
 import { copyRange, emptyBytes, sharedBytes } from "../../../base/bytes.ts";
 import { writeVarint } from "../../../base/encoding/varint.ts";
 import { KeyValueView, keyValueSize, writeKeyHead, writeNumbers } from "../../../wire/key-value.ts";
-import { ChunkReader, maxChunkBytes, writeChangeHead } from "./history-chunk.ts";
+import { ChunkReader, maxChunkBytes, writeChangeHeader } from "./history-chunk.ts";
 import { type Location, RowReader } from "./row-codec.ts";
 
 /**
@@ -89,8 +89,8 @@ export function packChunk(plain: Buffer, chunkMain: number): Buffer {
   for (chunk.reset(plain, 0, plain.length, chunkMain, 0); chunk.next(); { main, sub } = chunk) {
     if (chunk.main > maxPackedRevision || !readKeyValue(plain)) return plain;
     const { keyStart, keyEnd } = keyValue;
-    const most = Math.min(firstBytes, keyEnd - keyStart);
-    const shared = sharedBytes(plain, firstStart, plain, keyStart, most);
+    const maxShared = Math.min(firstBytes, keyEnd - keyStart);
+    const shared = sharedBytes(plain, firstStart, plain, keyStart, maxShared);
     if (firstStart < 0) [firstStart, firstBytes] = [keyStart, keyEnd - keyStart];
     fields[Field.sharedKeyBytes] = shared;
     readHead(main, sub);
@@ -137,7 +137,7 @@ export function unpackChunk(
  * Like `packChunk`, but for imported KeyValues. Hashes cover their exact bytes, so a chunk that
  * does not survive a round trip stays plain.
  */
-export function packForeignChunk(plain: Buffer, chunkMain: number): Buffer {
+export function packImportedChunk(plain: Buffer, chunkMain: number): Buffer {
   const stored = packChunk(plain, chunkMain);
   return unpackChunk(stored, chunkMain, unpacked).equals(plain) ? stored : plain;
 }
@@ -216,7 +216,16 @@ function writeChange(
   const valueBytes = fields[Field.valueBytes];
   const tailBytes = fields[Field.tailBytes];
   const size = keyValueSize(keyBytes, create, modRevision, version, valueBytes, 0n) + tailBytes;
-  at = writeChangeHead(target, at, chunkMain, main, sub, version === 0, replaced(main, sub), size);
+  at = writeChangeHeader(
+    target,
+    at,
+    chunkMain,
+    main,
+    sub,
+    version === 0,
+    replaced(main, sub),
+    size,
+  );
   const { source, at: keyStart } = reader;
   const keyEnd = keyStart + keyBytes - shared;
   at = writeKeyHead(target, at, keyBytes);

@@ -25,7 +25,7 @@ import {
   writeRevisionKey,
 } from "./row-codec.ts";
 
-export interface Version extends Location {
+export interface KeyVersion extends Location {
   readonly isTombstone: boolean;
 }
 
@@ -33,20 +33,20 @@ export interface Version extends Location {
 export function versionAt(
   { main, sub, chunkMain, chunkSub }: Location,
   isTombstone: boolean,
-): Version {
+): KeyVersion {
   return { main, sub, chunkMain, chunkSub, isTombstone };
 }
 
 /** The versions that one row lists for one key. */
 export interface VersionSection {
   readonly key: string;
-  readonly versions: readonly Version[];
+  readonly versions: readonly KeyVersion[];
 }
 
 /** Keys in ascending order, each with the version that was current at the requested revision. */
 export interface VersionPage {
   readonly keys: string[];
-  readonly versions: ReadonlyMap<string, Version>;
+  readonly versions: ReadonlyMap<string, KeyVersion>;
   readonly next: string | undefined;
 }
 
@@ -64,7 +64,7 @@ export interface VersionRows {
 }
 
 /** Cost of skipping a row, relative to decoding a short one. */
-const passedRowWork = 1 / 16;
+const skippedRowWork = 1 / 16;
 const bytesPerRowWork = 256;
 
 export class VersionsTable {
@@ -75,11 +75,11 @@ export class VersionsTable {
   }
 
   /** Returns the newest version of `key` in this table at or before revision `main`. */
-  at(key: string, main: number): Version | undefined {
+  at(key: string, main: number): KeyVersion | undefined {
     const name = rowNameOf(key);
     const start = versionsKey(name, 0, 0);
     const end = versionsKey(name, main + 1, 0);
-    let found: Version | undefined;
+    let found: KeyVersion | undefined;
     // The rows of an unfolded key cover successive revisions, so the last row in the range holds
     // the answer.
     const newestFirst = { start, end, reverse: true, ...(!isFolded(name) && { limit: 1 }) };
@@ -96,7 +96,7 @@ export class VersionsTable {
    * about `limit` rows.
    */
   page(start: string, end: string | undefined, main: number, limit: number): VersionPage {
-    const found = new Map<string, Version>();
+    const found = new Map<string, KeyVersion>();
     let rows = 0;
     let lastName = "";
     let isComplete = true;
@@ -160,9 +160,9 @@ export class VersionsTable {
     let work = 0;
     scanRows(this.#backend, "versions", { start }, (row) => {
       const { keyLength, source, valueStart, valueEnd } = row;
-      const isPassed = row.isTombstone || mainOfKey(row.key, keyLength - revisionKeyBytes) > main;
-      work += passedRowWork;
-      if (isPassed && work < limit) return true;
+      const isSkipped = row.isTombstone || mainOfKey(row.key, keyLength - revisionKeyBytes) > main;
+      work += skippedRowWork;
+      if (isSkipped && work < limit) return true;
       const key = Buffer.allocUnsafe(keyLength);
       copyRange(row.key, 0, keyLength, key, 0);
       if (work >= limit) {
@@ -180,10 +180,10 @@ export class VersionsTable {
 }
 
 function latestAt(
-  versions: readonly Version[],
+  versions: readonly KeyVersion[],
   main: number,
-  found: Version | undefined,
-): Version | undefined {
+  found: KeyVersion | undefined,
+): KeyVersion | undefined {
   let latest = found;
   for (const version of versions) {
     if (version.main > main) break;
@@ -202,14 +202,14 @@ function rowsOf({ start, end }: KeySpan): ScanRange {
 }
 
 function firstKey(name: string, sections: readonly VersionSection[]): Buffer {
-  let first: Version | undefined;
+  let first: KeyVersion | undefined;
   for (const { versions } of sections) {
-    const candidate = versions[0] as Version;
+    const candidate = versions[0] as KeyVersion;
     if (!first || compareRevisions(candidate.main, candidate.sub, first.main, first.sub) < 0) {
       first = candidate;
     }
   }
-  return versionsKey(name, (first as Version).main, (first as Version).sub);
+  return versionsKey(name, (first as KeyVersion).main, (first as KeyVersion).sub);
 }
 
 function versionsKey(name: string, main: number, sub: number): Buffer {
@@ -243,7 +243,7 @@ function readSections(name: string, row: Buffer, start = 0, end = row.length): V
   while (reader.at < reader.end) {
     const key = name + reader.text(reader.number());
     const count = reader.number();
-    const versions = new Array<Version>(count);
+    const versions = new Array<KeyVersion>(count);
     for (let i = 0; i < count; i++) {
       const main = reader.number();
       const packed = reader.number();

@@ -132,7 +132,7 @@ export class RecordingSink implements WatchSink {
   compactedAt: number | undefined;
   caughtUpCalls = 0;
   onDeliver: (() => void) | undefined;
-  measuredBytesMax = 0;
+  maxMeasuredBytes = 0;
   /**
    * The parts of a large revision received so far. They are recorded as one delivery when the last
    * part arrives.
@@ -162,7 +162,7 @@ export class RecordingSink implements WatchSink {
     this.#parts.push(...eventsOf(run, 0, run.count));
     if (!isLast) return true;
     const bytes = Buffer.concat(this.#parts).length;
-    if (totalBytes !== bytes && (Number.isFinite(totalBytes) || bytes <= this.measuredBytesMax)) {
+    if (totalBytes !== bytes && (Number.isFinite(totalBytes) || bytes <= this.maxMeasuredBytes)) {
       throw new Error(`a revision of ${bytes} bytes was announced as ${totalBytes} bytes`);
     }
     this.#record(this.#parts.splice(0));

@@ -6,7 +6,7 @@
 
 import { assert } from "../../../base/assert.ts";
 import type { Steps } from "../../../base/async/steps.ts";
-import { Gathering, type GatheringLimits } from "./event-collector.ts";
+import { type CollectorLimits, EventCollector } from "./event-collector.ts";
 import type { EventRun, RunPool } from "./event-run.ts";
 import type { HeldHistory } from "./held-history.ts";
 import type { LargeRevision, PartLimits, RevisionPart } from "./large-revision.ts";
@@ -20,12 +20,12 @@ const maxStepBytes = 4 * 1024 * 1024;
 /** The fixed cost of serving one watcher, expressed in bytes. */
 const watcherBytes = 2048;
 
-export interface CatchUpLimits extends GatheringLimits, PartLimits {
+export interface CatchUpLimits extends CollectorLimits, PartLimits {
   /**
    * Maximum number of watchers that share one read of history. It does not apply if the read ends
    * inside a long revision.
    */
-  readonly cohortWatchersMax: number;
+  readonly maxCohortWatchers: number;
 }
 
 /**
@@ -81,11 +81,11 @@ export class CatchUp {
 
   *#serveCohort(first: Watcher): Steps {
     const { history, index, runs } = this.#host;
-    const { chunkBytes, cohortWatchersMax } = this.#limits;
+    const { chunkBytes, maxCohortWatchers } = this.#limits;
     const from = first.nextRevision;
     const chunk = history.eventsSince(from, chunkBytes, 0);
     if ("error" in chunk) {
-      for (const watcher of this.#select(from, history.compactRevision, cohortWatchersMax)) {
+      for (const watcher of this.#select(from, history.compactRevision, maxCohortWatchers)) {
         this.#endCompacted(watcher, 0);
       }
       return;
@@ -93,24 +93,24 @@ export class CatchUp {
     // The rest of the last revision may be millions of events, which must not be read again for every few watchers.
     const cohort = chunk.nextSub
       ? this.#select(from, chunk.nextRevision + 1, Number.POSITIVE_INFINITY)
-      : this.#select(from, Math.max(chunk.nextRevision, from + 1), cohortWatchersMax);
+      : this.#select(from, Math.max(chunk.nextRevision, from + 1), maxCohortWatchers);
     const groups = new Set(cohort.map(({ group }) => group));
-    const gathering = new Gathering(this.#limits, index, runs, (group) => groups.has(group));
-    const next = yield* gathering.addHistory(history, chunk, chunkBytes);
+    const collector = new EventCollector(this.#limits, index, runs, (group) => groups.has(group));
+    const next = yield* collector.addHistory(history, chunk, chunkBytes);
     assert(next > from, "a catch-up read must advance the revision");
     let bytes = 0;
     for (const watcher of cohort) {
       if (watcher.state !== "ready" || watcher.nextRevision >= next) continue;
       const { group } = watcher;
-      const lacking = gathering.lackingPrevious.get(group) ?? -1;
-      if (watcher.nextRevision <= lacking) this.#endCompacted(watcher, lacking + 1);
-      else bytes += this.#serve(watcher, gathering, next);
+      const missingRevision = collector.missingPrevious.get(group) ?? -1;
+      if (watcher.nextRevision <= missingRevision) this.#endCompacted(watcher, missingRevision + 1);
+      else bytes += this.#serve(watcher, collector, next);
       bytes += watcherBytes;
       if (bytes < maxStepBytes) continue;
       bytes = 0;
       yield;
     }
-    for (const run of gathering.runs.values()) runs.give(run);
+    for (const run of collector.runs.values()) runs.release(run);
   }
 
   /**
@@ -127,8 +127,8 @@ export class CatchUp {
   }
 
   /** Delivers one watcher's events for the revisions before `next`. Returns the bytes delivered. */
-  #serve(watcher: Watcher, gathering: Gathering, next: number): number {
-    const run = gathering.runs.get(watcher.group);
+  #serve(watcher: Watcher, collector: EventCollector, next: number): number {
+    const run = collector.runs.get(watcher.group);
     const from = run?.indexOf(watcher.nextRevision) ?? 0;
     let bytes = 0;
     if (run !== undefined && from < run.count) {
@@ -138,7 +138,7 @@ export class CatchUp {
       }
       bytes = this.#count(run, from);
     }
-    const large = gathering.large.get(watcher.group);
+    const large = collector.large.get(watcher.group);
     watcher.large = large;
     watcher.nextSub = large?.firstSub ?? 0;
     this.#advance(watcher, large?.revision ?? next);
@@ -149,7 +149,7 @@ export class CatchUp {
   #servePart(watcher: Watcher, large: LargeRevision): void {
     const { sink } = watcher;
     const { revision, unmeasuredSub, measuredBytes } = large;
-    const isMeasuring = unmeasuredSub !== undefined && measuredBytes < sink.measuredBytesMax;
+    const isMeasuring = unmeasuredSub !== undefined && measuredBytes < sink.maxMeasuredBytes;
     const part = this.#readPart(large, isMeasuring ? unmeasuredSub : watcher.nextSub);
     if (part === undefined) {
       this.#endCompacted(watcher, revision + 1);

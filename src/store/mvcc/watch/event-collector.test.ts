@@ -28,7 +28,7 @@ function catchUp(store: Store, key: string, startRevision: number, prevKv: boole
     {
       deliver: (_, from, to) => seen.responses.push(to - from) > 0,
       deliverPart: () => expect.unreachable(),
-      measuredBytesMax: 0,
+      maxMeasuredBytes: 0,
       compacted: (revision) => {
         seen.compactRevision = revision;
         return true;
@@ -80,7 +80,7 @@ test("the watchers of many keys share one pass over a long revision", () => {
   const store = open();
   const keys = Array.from({ length: 3000 }, (_, i) => `k${i}`);
   write(store, keys, "v");
-  const hub = new WatchHub(store, { cohortWatchersMax: 10, chunkBytes: 16 * 1024 });
+  const hub = new WatchHub(store, { maxCohortWatchers: 10, chunkBytes: 16 * 1024 });
   const reads = vi.spyOn(store, "eventsSince");
   const sinks = keys.slice(0, 500).map((key) => {
     const sink = new RecordingSink();
@@ -96,14 +96,14 @@ test.each(["live", "prepared", "history"])(
   "one value that many groups want is not held for all of them at once (%s)",
   (path) => {
     const store = open();
-    const hub = new WatchHub(store, { heldBytesMax: 30_000 });
+    const hub = new WatchHub(store, { maxHeldBytes: 30_000 });
     store.onEvents = (batch) => hub.publish(batch);
     store.onManyEvents = (batch) => hub.prepare(batch, 1);
     const put = () => {
       const txn = store.begin();
       txn.put(Buffer.from("k"), Buffer.alloc(10_000), 0n, false);
       for (let i = 0; i < 9; i++) txn.put(Buffer.from(`a${i}`), Buffer.alloc(0), 0n, false);
-      if (path === "prepared") runSteps(store.announce() as Steps);
+      if (path === "prepared") runSteps(store.prepareEvents() as Steps);
       txn.end();
     };
     if (path === "history") put();
@@ -155,7 +155,7 @@ test("a compaction right after a large revision cancels no watcher that was up t
 
 test("a watcher that waits behind another watcher's large revision survives a compaction", () => {
   const store = open();
-  const hub = new WatchHub(store, { responseBytesMax: 1 });
+  const hub = new WatchHub(store, { maxResponseBytes: 1 });
   store.onEvents = (batch) => hub.publish(batch);
   const [large, waiting] = [new RecordingSink(), new RecordingSink()];
   const spec = { key: Buffer.from("c"), rangeEnd: undefined, startRevision: 0 };

@@ -24,26 +24,26 @@ const maxAllBytes = 4 * 1024 * 1024;
  * counts as `matchCostBytes`.
  */
 const stepBytes = 512 * 1024;
-const lookBytes = 256;
+const matchCostBytes = 256;
 
-export interface GatheringLimits {
+export interface CollectorLimits {
   /** A run larger than this accepts no more events, even from the same revision. */
-  readonly responseBytesMax: number;
+  readonly maxResponseBytes: number;
   /** The same limit for all runs combined. */
-  readonly heldBytesMax: number;
+  readonly maxHeldBytes: number;
 }
 
-export class Gathering {
+export class EventCollector {
   readonly runs = new Map<WatchGroup, EventRun>();
   /**
    * Maps each group that needs a compacted previous value to the revision of the last such event.
    */
-  readonly lackingPrevious = new Map<WatchGroup, number>();
+  readonly missingPrevious = new Map<WatchGroup, number>();
   /** Groups that must get the last revision in parts. Their runs hold earlier revisions only. */
   readonly large = new Map<WatchGroup, LargeRevision>();
-  readonly #limits: GatheringLimits;
+  readonly #limits: CollectorLimits;
   readonly #index: WatchIndex;
-  readonly #isFor: (group: WatchGroup) => boolean;
+  readonly #includesGroup: (group: WatchGroup) => boolean;
   readonly #pool: RunPool;
   readonly #hits: WatchRange[] = [];
   #revision = 0;
@@ -52,15 +52,15 @@ export class Gathering {
   #work = 0;
 
   constructor(
-    limits: GatheringLimits,
+    limits: CollectorLimits,
     index: WatchIndex,
     pool: RunPool,
-    isFor: (group: WatchGroup) => boolean,
+    includesGroup: (group: WatchGroup) => boolean,
   ) {
     this.#limits = limits;
     this.#index = index;
     this.#pool = pool;
-    this.#isFor = isFor;
+    this.#includesGroup = includesGroup;
   }
 
   /**
@@ -93,12 +93,12 @@ export class Gathering {
   }
 
   #addOne(event: WatchableEvent): void {
-    this.#work += lookBytes;
+    this.#work += matchCostBytes;
     this.#index.find(event.keyText, this.#hits);
     for (let range = this.#hits.pop(); range; range = this.#hits.pop()) {
       for (const group of range.groups) {
-        this.#work += lookBytes;
-        if (group.wants(event) && this.#isFor(group)) this.#append(group, event);
+        this.#work += matchCostBytes;
+        if (group.wants(event) && this.#includesGroup(group)) this.#append(group, event);
       }
     }
   }
@@ -110,30 +110,26 @@ export class Gathering {
       return;
     }
     let run = this.runs.get(group);
-    const { responseBytesMax, heldBytesMax } = this.#limits;
-    if ((run?.sizeBytes ?? 0) > responseBytesMax || this.#bytes > heldBytesMax) {
-      this.#leaveForParts(group, run, event);
+    const { maxResponseBytes, maxHeldBytes } = this.#limits;
+    if ((run?.sizeBytes ?? 0) > maxResponseBytes || this.#bytes > maxHeldBytes) {
+      this.#markAsLarge(group, run, event);
       return;
     }
     if (!run) {
-      this.#work += 4 * lookBytes;
+      this.#work += 4 * matchCostBytes;
       run = this.#pool.take();
       this.runs.set(group, run);
     }
     const before = run.sizeBytes;
     const prevKv = group.prevKv ? event.prevKv : undefined;
-    if (group.prevKv && event.replaces && !prevKv) this.lackingPrevious.set(group, event.main);
+    if (group.prevKv && event.replaces && !prevKv) this.missingPrevious.set(group, event.main);
     run.append(event, event.main, prevKv);
     this.#work += run.sizeBytes - before;
     this.#bytes += run.sizeBytes - before;
     this.#isFull ||= run.sizeBytes > maxRunBytes || this.#bytes > maxAllBytes;
   }
 
-  #leaveForParts(
-    group: WatchGroup,
-    run: EventRun | undefined,
-    { main, sub }: WatchableEvent,
-  ): void {
+  #markAsLarge(group: WatchGroup, run: EventRun | undefined, { main, sub }: WatchableEvent): void {
     const large = new LargeRevision(
       group,
       main,

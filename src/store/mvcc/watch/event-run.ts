@@ -12,7 +12,7 @@ import type { WatchableEvent } from "./watch-event.ts";
  */
 const minBufferBytes = 64;
 /** A buffer that has grown beyond this size is released on reset instead of being reused. */
-const bufferBytesKept = 64 * 1024;
+const maxReusedBufferBytes = 64 * 1024;
 const maxIdleRuns = 64;
 
 const eventsTag = 0x5a; // WatchResponse.events = 11
@@ -40,7 +40,7 @@ export class EventRun {
    * may keep it instead of copying.
    */
   get isLarge(): boolean {
-    return this.buffer.length > bufferBytesKept;
+    return this.buffer.length > maxReusedBufferBytes;
   }
 
   get lastRevision(): number {
@@ -122,7 +122,7 @@ export class RunPool {
     return this.#idle.pop() ?? new EventRun();
   }
 
-  give(run: EventRun): void {
+  release(run: EventRun): void {
     run.reset();
     if (this.#idle.length < maxIdleRuns) this.#idle.push(run);
   }

@@ -13,7 +13,7 @@ import { assert } from "../../../base/assert.ts";
 import type { Steps } from "../../../base/async/steps.ts";
 import { latin1 } from "../../../base/bytes.ts";
 import { CatchUp, type CatchUpLimits } from "./catch-up.ts";
-import { Gathering } from "./event-collector.ts";
+import { EventCollector } from "./event-collector.ts";
 import { type EventRun, RunPool } from "./event-run.ts";
 import { FutureWatchers } from "./future-watchers.ts";
 import { HeldHistory } from "./held-history.ts";
@@ -42,15 +42,15 @@ export const responsesPerFlush = 2048;
  */
 export interface WatchHubLimits extends CatchUpLimits {
   /** A group's run that exceeds this size is delivered before the next revision is added to it. */
-  readonly runBytesMax: number;
+  readonly maxRunBytes: number;
 }
 
 const defaultLimits: WatchHubLimits = {
-  runBytesMax: 64 * 1024,
+  maxRunBytes: 64 * 1024,
   chunkBytes: 64 * 1024,
-  cohortWatchersMax: 512,
-  responseBytesMax: 4 * 1024 * 1024,
-  heldBytesMax: 32 * 1024 * 1024,
+  maxCohortWatchers: 512,
+  maxResponseBytes: 4 * 1024 * 1024,
+  maxHeldBytes: 32 * 1024 * 1024,
   partBytes: 256 * 1024,
 };
 
@@ -90,7 +90,7 @@ export class WatchHub {
    * The runs that `prepare` built for the next revision. Groups in `late` were created after it
    * started, and get that revision from history.
    */
-  #prepared: { readonly gathering: Gathering; readonly late: Set<WatchGroup> } | undefined;
+  #prepared: { readonly collector: EventCollector; readonly late: Set<WatchGroup> } | undefined;
 
   constructor(history: HoldableHistory, limits: Partial<WatchHubLimits> = {}) {
     this.history = new HeldHistory(history);
@@ -169,7 +169,7 @@ export class WatchHub {
     if (start < this.history.announcedCompactRevision) watcher.nextRevision = 0;
     this.#watchers++;
     if (start === 0 || start === this.#revision + 1) this.#join(watcher);
-    else if (start > this.#revision) this.#postpone(watcher);
+    else if (start > this.#revision) this.#addFuture(watcher);
     else this.#makeReady(watcher);
     return watcher;
   }
@@ -184,14 +184,14 @@ export class WatchHub {
     const isLong = events.length > stepKeys || this.#index.groupsWithPrevKv > 0;
     if (this.#watchers === 0 || !isLong) return;
     const late = new Set<WatchGroup>();
-    const gathering = new Gathering(
+    const collector = new EventCollector(
       this.#limits,
       this.#index,
       this.#runs,
       (group) => !late.has(group),
     );
-    this.#prepared = { gathering, late };
-    yield* gathering.add(events);
+    this.#prepared = { collector, late };
+    yield* collector.add(events);
   }
 
   /**
@@ -210,9 +210,9 @@ export class WatchHub {
     }
     if (prepared) {
       this.flush();
-      for (const group of prepared.late) this.#leaveBehind(group, batch.revision);
-      for (const group of prepared.gathering.large.keys()) this.#leaveBehind(group, batch.revision);
-      for (const [group, run] of prepared.gathering.runs) this.#beginRun(group, run);
+      for (const group of prepared.late) this.#unsyncGroup(group, batch.revision);
+      for (const group of prepared.collector.large.keys()) this.#unsyncGroup(group, batch.revision);
+      for (const [group, run] of prepared.collector.runs) this.#beginRun(group, run);
     } else for (const event of batch.events) this.#publishEvent(event, batch.revision);
     if (!prepared && this.#pendingBytes > maxPendingBytes) this.flush(responsesPerFlush);
     if (this.#dirty.length > 0) this.#signalWork();
@@ -240,8 +240,8 @@ export class WatchHub {
     assert(revision >= previous || this.#watchers === 0, "revisions must increase");
     this.#revision = revision;
     if (revision === previous) return;
-    for (const group of this.#index.groups) this.#leaveBehind(group, previous + 1);
-    for (const watcher of this.#future.take(previous, revision)) this.#defer(watcher);
+    for (const group of this.#index.groups) this.#unsyncGroup(group, previous + 1);
+    for (const watcher of this.#future.take(previous, revision)) this.#holdAndCatchUp(watcher);
   }
 
   /**
@@ -323,15 +323,15 @@ export class WatchHub {
 
   #append(group: WatchGroup, event: WatchableEvent, revision: number): void {
     let run = group.run;
-    const isFull = run !== undefined && run.sizeBytes > this.#limits.runBytesMax;
+    const isFull = run !== undefined && run.sizeBytes > this.#limits.maxRunBytes;
     if (isFull && run?.lastRevision !== revision) {
       this.#flushGroup(group);
       if (group.synced.length === 0) return;
       run = undefined;
     }
-    const { responseBytesMax, heldBytesMax } = this.#limits;
+    const { maxResponseBytes: responseBytesMax, maxHeldBytes: heldBytesMax } = this.#limits;
     if ((run?.sizeBytes ?? 0) > responseBytesMax || this.#pendingBytes > heldBytesMax) {
-      this.#leaveToHistory(group, revision);
+      this.#overflowToHistory(group, revision);
       return;
     }
     run ??= this.#beginRun(group, this.#runs.take());
@@ -344,7 +344,7 @@ export class WatchHub {
    * Handles a group whose events of the revision being published do not fit in memory. Delivers its
    * earlier events now, and leaves that revision to catch-up.
    */
-  #leaveToHistory(group: WatchGroup, revision: number): void {
+  #overflowToHistory(group: WatchGroup, revision: number): void {
     const { run } = group;
     if (run) {
       this.#pendingBytes -= run.sizeBytes;
@@ -353,7 +353,7 @@ export class WatchHub {
       if (run.count === 0) group.run = undefined;
     }
     this.#flushGroup(group);
-    this.#leaveBehind(group, revision);
+    this.#unsyncGroup(group, revision);
   }
 
   #beginRun(group: WatchGroup, run: EventRun): EventRun {
@@ -367,15 +367,15 @@ export class WatchHub {
    * Makes a group's synced watchers fall behind, so that they read from history starting at
    * `revision`.
    */
-  #leaveBehind({ synced }: WatchGroup, revision: number): void {
+  #unsyncGroup({ synced }: WatchGroup, revision: number): void {
     for (const watcher of synced.splice(0)) {
       watcher.slot = -1;
       watcher.nextRevision = revision;
-      this.#defer(watcher);
+      this.#holdAndCatchUp(watcher);
     }
   }
 
-  #defer(watcher: Watcher): void {
+  #holdAndCatchUp(watcher: Watcher): void {
     this.history.holdFor(watcher);
     this.#makeReady(watcher);
   }
@@ -405,7 +405,7 @@ export class WatchHub {
     }
     this.#delivering = undefined;
     if (this.#sweepNeeded) this.#sweep(group);
-    this.#runs.give(run);
+    this.#runs.release(run);
   }
 
   /** Removes the watchers that are no longer synced from `group.synced`. */
@@ -460,7 +460,7 @@ export class WatchHub {
     this.#signalWork();
   }
 
-  #postpone(watcher: Watcher): void {
+  #addFuture(watcher: Watcher): void {
     watcher.state = "future";
     this.#future.add(watcher);
   }

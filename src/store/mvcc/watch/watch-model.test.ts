@@ -219,7 +219,7 @@ class Run {
     const noPut = action.filter === "noPut";
     const noDelete = action.filter === "noDelete";
     const sink = new RecordingSink();
-    sink.measuredBytesMax = [0, 40, 1000][this.watched.length % 3] as number;
+    sink.maxMeasuredBytes = [0, 40, 1000][this.watched.length % 3] as number;
     const rangeEnd = end === undefined ? undefined : Buffer.from(end);
     const spec = { key: Buffer.from(start), rangeEnd, startRevision, noPut, noDelete };
     const watcher = subject.hub.watch({ ...spec, prevKv: action.prevKv }, sink);

@@ -46,7 +46,7 @@ export interface WatchSink {
    * Size up to which the hub measures a large revision before delivering its first part. Measuring
    * reads the revision an extra time, and 0 disables it.
    */
-  readonly measuredBytesMax: number;
+  readonly maxMeasuredBytes: number;
   /**
    * Reports that the watcher's next events have been compacted, which ends the watcher. Returns
    * false if the sink is full, and is then called again after `resume`.
