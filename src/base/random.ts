@@ -54,7 +54,7 @@ export class Random {
 
   /** Returns an integer in [0, limit). */
   below(limit: number): number {
-    assert(limit >= 1 && Number.isSafeInteger(limit), "the limit is an integer from 1");
+    assert(limit >= 1 && Number.isSafeInteger(limit), "the limit must be a positive integer");
     return Math.floor(this.float() * limit);
   }
 
@@ -69,7 +69,7 @@ export class Random {
   }
 
   pick<T>(items: readonly T[]): T {
-    assert(items.length > 0, "nothing to pick from");
+    assert(items.length > 0, "cannot pick from an empty array");
     return items[this.below(items.length)] as T;
   }
 

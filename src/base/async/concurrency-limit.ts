@@ -35,7 +35,7 @@ export class ConcurrencyLimit {
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted();
       if (this.#waiting.size >= this.#maxWaiting) {
-        const text = `${this.#maxWaiting} tasks are waiting already; try again later`;
+        const text = `${this.#maxWaiting} tasks are already waiting; try again later`;
         throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
       }
       const start = (): void => {

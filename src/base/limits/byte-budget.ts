@@ -24,6 +24,6 @@ export class ByteBudget {
 
   release(bytes: number): void {
     this.#usedBytes -= bytes;
-    assert(this.#usedBytes >= 0, "byte budget given back more than was taken");
+    assert(this.#usedBytes >= 0, "byte budget: released more bytes than were acquired");
   }
 }
