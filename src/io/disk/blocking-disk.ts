@@ -18,7 +18,7 @@ export const blockingDisk: Pick<Disk, "open"> = {
   async open(path, mode) {
     assert(
       mode === "read" || mode === "create-exclusive-durable",
-      "files are read or made anew here",
+      "the blocking disk only reads files or creates new ones",
     );
     const descriptor = fs.openSync(path, mode === "read" ? "r" : "wx+", 0o600);
     return {

@@ -74,7 +74,9 @@ export function dial(
 }
 
 export function abortReason(signal: AbortSignal | undefined): Error {
-  return signal?.reason instanceof Error ? signal.reason : new Error("connecting was given up");
+  return signal?.reason instanceof Error
+    ? signal.reason
+    : new Error("the connection attempt was aborted");
 }
 
 /**

@@ -106,7 +106,7 @@ class HeaderMeter {
     this.#receivedBytes += bytes;
     if (this.#receivedBytes <= uncountedHeaderBytes) return;
     if (this.#budget.tryAcquire(bytes)) this.#acquiredBytes += bytes;
-    else this.reject(503, "too many bytes of headers are under way; try again");
+    else this.reject(503, "too many bytes of headers are in flight; try again");
   }
 
   #release(): void {
