@@ -14,7 +14,7 @@ export interface EtcdError {
  * Returns the error for one of Portal's own limits. `setting` names the flag that raises the limit.
  */
 export function tooMuch(what: string, setting: string): EtcdError {
-  return etcdError(Status.RESOURCE_EXHAUSTED, `portal: ${what}: more are refused (see ${setting})`);
+  return etcdError(Status.RESOURCE_EXHAUSTED, `portal: limit reached: ${what} (see ${setting})`);
 }
 
 export const EtcdErrors = Object.freeze({

@@ -110,9 +110,7 @@ test("a thousand long ranges that nobody reads, and some that are read", async (
   // One more of the same client.
   const more = await ending(call(unread, "/etcdserverpb.KV/Range", bigRange).end());
   expect(more.status).toBe("8");
-  expect(more.message).toMatch(
-    /long ranges at work: more are refused \(see --limit-client-ranges\)/,
-  );
+  expect(more.message).toMatch(/long ranges in flight \(see --limit-client-ranges\)/);
   clearInterval(watch);
   await bystander.stop();
   expect(bystander.slowestMs).toBeLessThan(maxWaitMs);
@@ -171,8 +169,7 @@ test("a client that floods is refused what is too much; others are not", async (
     );
     for (const { status, message } of endings) {
       if (status === "0") counts.served += 1;
-      else if (message.endsWith("calls under way: more are refused (see --limit-client-calls)"))
-        counts.refused += 1;
+      else if (message.endsWith("calls in flight (see --limit-client-calls)")) counts.refused += 1;
       else throw new Error(`an answer of another kind: ${status} ${message}`);
     }
   }

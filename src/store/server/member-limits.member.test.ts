@@ -60,7 +60,7 @@ test("applies a prefix's write rate to puts and transactions, and reloads it whe
   });
   await kv.txn({ success: [operation("/slow/2"), operation("/fast/2")] });
   expect(await put("/slow/3")).toContain(
-    '0.001 writes per second under "/slow/" are used up: more are refused (see --limits-file)',
+    '0.001 writes per second under "/slow/" are used up (see --limits-file)',
   );
   await expect(kv.txn({ success: [operation("/slow/4")] })).rejects.toThrow("used up");
   expect(await put("/fast/3")).toBe("ok");
@@ -92,7 +92,8 @@ test("a key quota allows updates to existing keys, and deletions free it up", as
   for (const key of ["/app/1", "/app/2", "/app/3", "/app/1", "/other"]) {
     expect(await put(key), key).toBe("ok");
   }
-  const text = 'portal: the quota of 3 keys under "/app/" is used up: more are refused';
+  const text =
+    'portal: limit reached: the quota of 3 keys under "/app/" is used up (see --limits-file)';
   expect(await put("/app/4")).toContain(text);
   const two = ["/app/2", "/app/5"].map((key) => ({
     request: { $case: "requestPut" as const, value: { key: Buffer.from(key) } },

@@ -248,7 +248,7 @@ test("a client within this process, which keeps all it gets, is refused what the
   const outcomes = await Promise.allSettled([within(long).whole, within(long).whole]);
   const refusals = outcomes.filter((one) => one.status === "rejected");
   expect(refusals.map(({ reason }) => String(reason))).toEqual([
-    "Error: portal: a long reply that is kept whole finds no memory: more are refused (see --limit-range-bytes)",
+    "Error: portal: limit reached: not enough memory to buffer a long range response (see --limit-range-bytes)",
   ]);
   expect([long.heldBytes, long.count]).toEqual([0, 0]);
 });
@@ -270,7 +270,7 @@ test("too many long ranges of one client, or of all, are refused in clear words;
   const few = new LongRanges({ ...roomy, perClientMax: 2 });
   const running = [send(store, all, few), send(store, all, few)];
   await expect(send(store, all, few).whole).rejects.toThrow(
-    "portal: this client has 2 long ranges at work: more are refused (see --limit-client-ranges)",
+    "portal: limit reached: this client has 2 long ranges in flight (see --limit-client-ranges)",
   );
   await send(store, { ...all, limit: 10 }, few).whole;
   await Promise.all(running.map(({ whole }) => whole));
@@ -285,7 +285,7 @@ test("only a range that is sorted without a limit needs memory for all its keys"
   const store = storeWith(12_000, 1);
   const none = new LongRanges({ ...roomy, heldBytesMax: 0 });
   await expect(send(store, { ...all, sortOrder: 2, sortTarget: 3 }, none).whole).rejects.toThrow(
-    "sorted without a limit",
+    "sort a range that has no limit",
   );
   for (const more of [
     { sortOrder: 2 },

@@ -16,7 +16,7 @@ test("connections from one address are one client", () => {
   expect(accountOf(all, "[fd00::1]:1")).toBe(accountOf(all, "[fd00::1]:2"));
   expect([one.enter(), one.enter()]).toEqual([undefined, undefined]);
   expect(one.enter()).toBe(
-    "portal: this client has 2 calls under way: more are refused (see --limit-client-calls)",
+    "portal: limit reached: this client has 2 calls in flight (see --limit-client-calls)",
   );
   expect(accountOf(all, "10.0.0.2:1").enter()).toBeUndefined();
   one.leave(0);

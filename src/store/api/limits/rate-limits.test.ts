@@ -96,7 +96,7 @@ test("each user or client has a bucket of its own under a star, and refusals say
     limits.take([write("k")], user, "10.0.0.1", nowMs)?.message;
   expect(put("alice", 0)).toBeUndefined();
   expect(put("alice", 0)).toBe(
-    "portal: 1 writes per second of user alice are used up: more are refused (see --limits-file)",
+    "portal: limit reached: 1 writes per second of user alice are used up (see --limits-file)",
   );
   expect(put("bob", 0)).toBeUndefined();
   expect(put("", 0)).toBeUndefined();
