@@ -2,7 +2,7 @@
 // plain values and passes them to the requested command. It imports only the code that the command
 // needs.
 
-import type { ServerEnd, ServerIo, StartServer } from "./cli/server/server-command.ts";
+import type { ServerExit, ServerIo, StartServer } from "./cli/server/server-command.ts";
 import { toolName } from "./cli/tool-name.ts";
 import { installation } from "./io/installation.ts";
 import { closeDeadTerminalsOnExit, ignoresHangups } from "./io/runtime/hangup.ts";
@@ -44,7 +44,7 @@ async function serve(program: Program, argv: readonly string[]): Promise<void> {
   if (GOFAIL_HTTP || GOFAIL_FAILPOINTS) {
     const { serveFailpoints } = await import("./cli/server/failpoint-endpoint.ts");
     await serveFailpoints(process.env, {
-      die: () => process.kill(process.pid, "SIGKILL"),
+      kill: () => process.kill(process.pid, "SIGKILL"),
       write: (line) => process.stderr.write(line),
     });
   }
@@ -88,7 +88,7 @@ function processIo(): ServerIo {
       if (signal !== "SIGHUP" || !outlivesTerminal) process.on(signal, listener);
     },
     uptimeMs: () => process.uptime() * 1000,
-    tellReady: (facts) => process.send?.(facts, () => undefined),
+    notifyReady: (facts) => process.send?.(facts, () => undefined),
   };
 }
 
@@ -96,7 +96,7 @@ function processIo(): ServerIo {
  * Exits the process. If a signal stopped the server, the signal is raised again, because etcd's
  * parent processes expect that exit status.
  */
-function finish(end: ServerEnd): void {
+function finish(end: ServerExit): void {
   if ("exitCode" in end) process.exit(end.exitCode);
   // PID 1 in a container ignores signals for which it has no handler.
   if (process.pid === 1) process.exit(0);

@@ -82,8 +82,8 @@ export class Portal implements AsyncDisposable {
    * Starts a member and resolves once it is serving clients. Rejects with a ConfigError for invalid
    * settings, or with a StatusError if the member cannot start.
    */
-  static async start(given: PortalOptions = {}): Promise<Portal> {
-    const options = rules.read(given);
+  static async start(rawOptions: PortalOptions = {}): Promise<Portal> {
+    const options = rules.read(rawOptions);
     const url = `http://${options.listen ?? "127.0.0.1:0"}`;
     const texts = new Map<FlagName, string>([
       ["listen-client-urls", url],
@@ -97,7 +97,7 @@ export class Portal implements AsyncDisposable {
     const [
       { buildServerConfig },
       { startServer },
-      { checked, unknownFlag },
+      { checkFlagValue: checked, unknownFlag },
       { flags, isFlagName },
     ] = await Promise.all([
       import("./store/config/server-config.ts"),

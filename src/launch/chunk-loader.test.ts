@@ -20,7 +20,7 @@ function run(chunks: Record<string, string>, cache = new CodeCache(folder)) {
   const readChunk = (name: string) => Buffer.from(chunks[name] as string);
   const loader = new ChunkLoader({ folder }, { readChunk, require: (name) => `<${name}>`, cache });
   const result = loader.load("main");
-  loader.keep();
+  loader.saveCache();
   return { result, compiled: write.mock.calls.map(([name]) => name) };
 }
 

@@ -21,13 +21,13 @@ interface Module {
  * Delay before the cache is written. V8 compiles a function on its first call, so the delay lets
  * startup code get compiled.
  */
-const keepAfterMs = 1000;
+const saveDelayMs = 1000;
 
 export class ChunkLoader {
   readonly #folder: string;
   readonly #dependencies: ChunkLoaderDependencies;
   readonly #modules = new Map<string, Module>();
-  readonly #unkept: { name: string; source: Buffer; script: Script }[] = [];
+  readonly #uncached: { name: string; source: Buffer; script: Script }[] = [];
 
   /** `folder` becomes `__dirname` in the chunks. */
   constructor({ folder }: { readonly folder: string }, dependencies: ChunkLoaderDependencies) {
@@ -40,7 +40,7 @@ export class ChunkLoader {
    * has passed.
    */
   runMain(name: string): void {
-    process.once("exit", () => this.keep());
+    process.once("exit", () => this.saveCache());
     this.load(name);
   }
 
@@ -65,8 +65,8 @@ export class ChunkLoader {
   }
 
   /** Writes the compiled code of the chunks that were missing from the cache. */
-  keep(): void {
-    for (const { name, source, script } of this.#unkept.splice(0)) {
+  saveCache(): void {
+    for (const { name, source, script } of this.#uncached.splice(0)) {
       this.#dependencies.cache?.write(name, source, () => script.createCachedData());
     }
   }
@@ -81,8 +81,8 @@ export class ChunkLoader {
     const code = `(function (exports, require, module, __filename, __dirname) {${source}\n})`;
     const script = new Script(code, { filename, cachedData });
     if (cache !== undefined && (cachedData === undefined || script.cachedDataRejected)) {
-      if (this.#unkept.length === 0) setTimeout(() => this.keep(), keepAfterMs).unref();
-      this.#unkept.push({ name, source, script });
+      if (this.#uncached.length === 0) setTimeout(() => this.saveCache(), saveDelayMs).unref();
+      this.#uncached.push({ name, source, script });
     }
     return script;
   }

@@ -11,12 +11,12 @@ import zlib from "node:zlib";
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
-const sumBytes = 4;
+const checksumBytes = 4;
 const maxFileBytes = 32 * 1024 * 1024;
 
 export class CodeCache {
   readonly #folder: string;
-  #takesWrites = true;
+  #isWritable = true;
 
   constructor(folder: string) {
     this.#folder = folder;
@@ -29,7 +29,7 @@ export class CodeCache {
   static open(environment: Environment, programFolder?: string): CodeCache | undefined {
     // zlib.crc32 is missing in Node 21 to 22.1.
     if (environment.NODE_DISABLE_COMPILE_CACHE || zlib.crc32 === undefined) return undefined;
-    const folder = folderFor(environment, programFolder);
+    const folder = chooseDirectory(environment, programFolder);
     if (folder === undefined) return undefined;
     // Compiled code is valid for only one V8 version and set of flags, and servers use other flags
     // than clients.
@@ -42,8 +42,8 @@ export class CodeCache {
     try {
       const file = readOwnFile(join(this.#folder, name));
       if (file === undefined) return undefined;
-      const code = file.subarray(sumBytes);
-      return file.readUInt32LE(0) === sumOf(source, code) ? code : undefined;
+      const code = file.subarray(checksumBytes);
+      return file.readUInt32LE(0) === checksumOf(source, code) ? code : undefined;
     } catch {
       return undefined;
     }
@@ -54,37 +54,37 @@ export class CodeCache {
    * After one failure, later writes are skipped.
    */
   write(name: string, source: Buffer, compiled: () => Buffer): void {
-    if (!this.#takesWrites) return;
+    if (!this.#isWritable) return;
     const path = join(this.#folder, name);
     try {
       fs.mkdirSync(this.#folder, { recursive: true });
       const code = compiled();
-      const sum = Buffer.alloc(sumBytes);
-      sum.writeUInt32LE(sumOf(source, code));
+      const checksum = Buffer.alloc(checksumBytes);
+      checksum.writeUInt32LE(checksumOf(source, code));
       // Always create a new file, so that the write cannot follow a symlink planted at this path.
       fs.rmSync(path, { force: true });
-      fs.writeFileSync(path, Buffer.concat([sum, code]), { flag: "wx", mode: 0o600 });
+      fs.writeFileSync(path, Buffer.concat([checksum, code]), { flag: "wx", mode: 0o600 });
     } catch {
-      this.#takesWrites = false;
+      this.#isWritable = false;
     }
   }
 }
 
-function folderFor(environment: Environment, programFolder?: string): string | undefined {
+function chooseDirectory(environment: Environment, programFolder?: string): string | undefined {
   const { NODE_COMPILE_CACHE, XDG_CACHE_HOME = "", HOME = "" } = environment;
   if (NODE_COMPILE_CACHE) return join(NODE_COMPILE_CACHE, "portal");
-  if (programFolder !== undefined && isOwnFolder(programFolder)) {
+  if (programFolder !== undefined && isOwnWritableDirectory(programFolder)) {
     return join(programFolder, ".code-cache");
   }
-  if (isOwnFolder(XDG_CACHE_HOME)) return join(XDG_CACHE_HOME, "portal");
-  return isOwnFolder(HOME) ? join(HOME, ".cache/portal") : undefined;
+  if (isOwnWritableDirectory(XDG_CACHE_HOME)) return join(XDG_CACHE_HOME, "portal");
+  return isOwnWritableDirectory(HOME) ? join(HOME, ".cache/portal") : undefined;
 }
 
 /**
  * Returns whether the directory is writable and belongs to this user. Root can write anywhere, but
  * would leave files that the directory's owner cannot delete.
  */
-function isOwnFolder(path: string): boolean {
+function isOwnWritableDirectory(path: string): boolean {
   try {
     fs.accessSync(path, fs.constants.W_OK);
     return isAbsolute(path) && isOwn(fs.statSync(path));
@@ -96,9 +96,9 @@ function isOwnFolder(path: string): boolean {
 function readOwnFile(path: string): Buffer | undefined {
   const descriptor = fs.openSync(path, "r");
   try {
-    const facts = fs.fstatSync(descriptor);
-    if (!isOwn(facts) || facts.size > maxFileBytes) return undefined;
-    const file = Buffer.allocUnsafe(facts.size);
+    const stats = fs.fstatSync(descriptor);
+    if (!isOwn(stats) || stats.size > maxFileBytes) return undefined;
+    const file = Buffer.allocUnsafe(stats.size);
     return file.subarray(0, fs.readSync(descriptor, file));
   } finally {
     fs.closeSync(descriptor);
@@ -109,6 +109,6 @@ function isOwn({ uid }: fs.Stats): boolean {
   return uid === (process.getuid?.() ?? uid);
 }
 
-function sumOf(source: Buffer, code: Buffer): number {
+function checksumOf(source: Buffer, code: Buffer): number {
   return zlib.crc32(code, zlib.crc32(source));
 }

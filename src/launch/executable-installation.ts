@@ -10,7 +10,7 @@ import { getRawAsset } from "node:sea";
 import type { Installation } from "../io/installation.ts";
 
 /** Argument that precedes the name of a helper program on the executable's command line. */
-export const OWN_PROGRAM_FLAG = "--own-program";
+export const ownProgramFlag = "--own-program";
 
 export const installation: Installation = {
   commandPath: () => process.execPath,
@@ -19,7 +19,7 @@ export const installation: Installation = {
     const paths: string[] = JSON.parse(String(read("assets.json")));
     return paths.filter((path) => dirname(path) === folder).map((path) => basename(path));
   },
-  commandOf: (program) => [process.execPath, OWN_PROGRAM_FLAG, basename(program)],
+  commandOf: (program) => [process.execPath, ownProgramFlag, basename(program)],
   threadEntry: (thread) =>
     new URL(`data:text/javascript;base64,${read(`src/${thread}.js`).toString("base64")}`),
   acquireAddon,
@@ -46,11 +46,11 @@ function acquireAddon(name: string): ReturnType<Installation["acquireAddon"]> {
   const code = read(`addons/${name}`);
   const { XDG_RUNTIME_DIR, STATE_DIRECTORY, HOME } = process.env;
   const failures: string[] = [];
-  for (const place of [tmpdir(), XDG_RUNTIME_DIR, STATE_DIRECTORY, "/dev/shm", HOME, "."]) {
+  for (const directory of [tmpdir(), XDG_RUNTIME_DIR, STATE_DIRECTORY, "/dev/shm", HOME, "."]) {
     try {
-      if (place) return unpack(code, place);
+      if (directory) return unpack(code, directory);
     } catch (error) {
-      failures.push(`${place}: ${(error as NodeJS.ErrnoException).code}`);
+      failures.push(`${directory}: ${(error as NodeJS.ErrnoException).code}`);
     }
   }
   throw new Error(
@@ -59,8 +59,8 @@ function acquireAddon(name: string): ReturnType<Installation["acquireAddon"]> {
   );
 }
 
-function unpack(code: Buffer, place: string): ReturnType<Installation["acquireAddon"]> {
-  const folder = mkdtempSync(resolve(place, "portal-"));
+function unpack(code: Buffer, directory: string): ReturnType<Installation["acquireAddon"]> {
+  const folder = mkdtempSync(resolve(directory, "portal-"));
   const path = join(folder, "addon.node");
   const release = () => rmSync(folder, { recursive: true, force: true });
   try {

@@ -6,7 +6,7 @@ import { createRequire, isBuiltin } from "node:module";
 import { basename } from "node:path";
 import { ChunkLoader } from "./chunk-loader.ts";
 import { CodeCache } from "./code-cache.ts";
-import { installation, loadAddon, OWN_PROGRAM_FLAG } from "./executable-installation.ts";
+import { installation, loadAddon, ownProgramFlag } from "./executable-installation.ts";
 
 const requireOfNode = createRequire(process.execPath);
 const addons = new Map<string, unknown>();
@@ -24,7 +24,7 @@ new ChunkLoader(
  * Returns the name of the program to run, and edits `argv` into the form that the program expects.
  */
 function chooseProgram(argv: string[]): string {
-  if (argv[2] === OWN_PROGRAM_FLAG) return argv.splice(2, 2)[1] ?? "main";
+  if (argv[2] === ownProgramFlag) return argv.splice(2, 2)[1] ?? "main";
   // Names such as etcd-v3.5.21 match too, because installers that keep several versions use them.
   if (/^etcd($|[-.])/.test(basename(process.argv0))) argv.splice(2, 0, "etcd");
   return "main";

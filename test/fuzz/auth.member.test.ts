@@ -2,17 +2,17 @@
 // with drawn permissions may do is what an obvious model says.
 import fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { AuthWorld, addUser, type Caller } from "../../src/store/server/testing/auth-world.ts";
+import { AuthFixture, addUser, type Caller } from "../../src/store/server/testing/auth-world.ts";
 import { AuthDefinition, KVDefinition, TxnRequest } from "../../src/wire/generated/rpc.ts";
 import { callWithBytes, framed } from "../security/raw-client.ts";
 import { fuzzing, fuzzTimeoutMs } from "./runs.ts";
 
-let world: AuthWorld;
+let world: AuthFixture;
 let root: Caller;
 let alice: Caller;
 let aliceToken: string;
 beforeAll(async () => {
-  world = await AuthWorld.start();
+  world = await AuthFixture.start();
   root = await world.enable();
   await addUser(root, "alice", "a");
   aliceToken = await world.caller().logIn("alice", "a");

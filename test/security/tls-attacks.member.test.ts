@@ -2,7 +2,7 @@
 // again and again, or none at all. None of it keeps others from being served.
 import tls from "node:tls";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { AuthWorld, type Caller } from "../../src/store/server/testing/auth-world.ts";
+import { AuthFixture, type Caller } from "../../src/store/server/testing/auth-world.ts";
 import { isShort } from "../support/length.ts";
 import { unqueuedNow } from "./bystander.ts";
 import { openSocket } from "./raw-client.ts";
@@ -11,12 +11,12 @@ import { openSocket } from "./raw-client.ts";
 const helloBegun = Buffer.from([0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc, 0x03, 0x03]);
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
-let world: AuthWorld;
+let world: AuthFixture;
 let caller: Caller;
 let port: number;
 beforeAll(async () => {
   const url = "https://127.0.0.1:0";
-  world = await AuthWorld.start({
+  world = await AuthFixture.start({
     "listen-client-urls": url,
     "advertise-client-urls": url,
     "auto-tls": "true",

@@ -8,7 +8,7 @@ import { Client } from "../../src/client/index.ts";
 import { ClientStore } from "../../src/scheduler/store/client-store.ts";
 import { transferRoutes } from "../../src/scheduler/transfer/routes.ts";
 import { TestAuthority } from "../../src/store/config/testing/authority.ts";
-import { AuthWorld } from "../../src/store/server/testing/auth-world.ts";
+import { AuthFixture } from "../../src/store/server/testing/auth-world.ts";
 
 test("the name in Transfer's certificate is no name for those who have none", async () => {
   const authority = await TestAuthority.create("authority");
@@ -18,7 +18,7 @@ test("the name in Transfer's certificate is no name for those who have none", as
     writeFileSync(join(folder, name), text);
     return join(folder, name);
   };
-  const world = await AuthWorld.start({
+  const world = await AuthFixture.start({
     "listen-client-urls": "https://127.0.0.1:0",
     "trusted-ca-file": write("ca.pem", authority.cert),
     "cert-file": write("cert.pem", member.cert),

@@ -11,7 +11,7 @@ beforeEach(async () => {
   const address = `127.0.0.1:${await freePort()}`;
   url = `http://${address}`;
   const environment = { GOFAIL_HTTP: address, GOFAIL_FAILPOINTS: 'afterCommit=sleep("5ms")' };
-  await serveFailpoints(environment, { die: () => deaths++, write: () => {} });
+  await serveFailpoints(environment, { kill: () => deaths++, write: () => {} });
 });
 afterEach(() => {
   for (const name of failpointNames) failpoints[name] = undefined;

@@ -23,9 +23,9 @@ import { addressToBind } from "../../io/dns/host-names.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 
-export interface FailpointWorld {
+export interface FailpointDependencies {
   /** Kills the process immediately, without cleanup. */
-  readonly die: () => void;
+  readonly kill: () => void;
   readonly write: (line: string) => void;
 }
 
@@ -37,26 +37,26 @@ const maxTermBytes = 4096;
  */
 export async function serveFailpoints(
   environment: Readonly<Record<string, string | undefined>>,
-  world: FailpointWorld,
+  dependencies: FailpointDependencies,
 ): Promise<void> {
-  const switchboard = new Switchboard(world);
+  const controller = new FailpointController(dependencies);
   for (const setting of (environment.GOFAIL_FAILPOINTS ?? "").split(";")) {
     if (setting === "") continue;
     const at = setting.indexOf("=");
     const [name, term] = [setting.slice(0, at), setting.slice(at + 1)];
-    const problem = switchboard.set(name, term);
+    const problem = controller.set(name, term);
     if (problem !== undefined) throw new Error(`GOFAIL_FAILPOINTS: ${problem}`);
   }
   const address = environment.GOFAIL_HTTP;
-  if (address) await listen(address, switchboard);
+  if (address) await listen(address, controller);
 }
 
-class Switchboard {
-  readonly #world: FailpointWorld;
+class FailpointController {
+  readonly #dependencies: FailpointDependencies;
   readonly #counts = new Map<string, number>();
 
-  constructor(world: FailpointWorld) {
-    this.#world = world;
+  constructor(dependencies: FailpointDependencies) {
+    this.#dependencies = dependencies;
   }
 
   list(): string {
@@ -75,12 +75,12 @@ class Switchboard {
   set(name: string, term: string): string | undefined {
     if (!isFailpointName(name)) return `unknown failpoint "${name}"`;
     if (term === "off") return this.clear(name);
-    const act = parseTerm(term);
-    if (act === undefined) {
+    const action = parseTerm(term);
+    if (action === undefined) {
       return `invalid term "${term}": expected panic, sleep("3s"), return("text"), print() or off`;
     }
     this.#counts.set(name, 0);
-    failpoints[name] = this.#armed(name, term, act);
+    failpoints[name] = this.#arm(name, term, action);
     return undefined;
   }
 
@@ -90,36 +90,36 @@ class Switchboard {
     return undefined;
   }
 
-  #armed(name: string, term: string, act: Act): ArmedFailpoint {
-    let left = act.times;
-    const begin = (): boolean => {
-      if (left === 0) return false;
-      left -= 1;
+  #arm(name: string, term: string, action: FailpointAction): ArmedFailpoint {
+    let remaining = action.times;
+    const trigger = (): boolean => {
+      if (remaining === 0) return false;
+      remaining -= 1;
       this.#counts.set(name, (this.#counts.get(name) ?? 0) + 1);
-      if (act.kind === "panic") this.#world.die();
-      if (act.kind === "print") this.#world.write(`failpoint ${name}\n`);
+      if (action.kind === "panic") this.#dependencies.kill();
+      if (action.kind === "print") this.#dependencies.write(`failpoint ${name}\n`);
       return true;
     };
-    const text = act.kind === "return" ? act.text : undefined;
+    const text = action.kind === "return" ? action.text : undefined;
     return {
       term,
       async reach() {
-        if (!begin()) return undefined;
-        if (act.kind === "panic") await new Promise(() => {});
-        if (act.kind === "sleep") await delay(systemClock, act.sleepMs);
+        if (!trigger()) return undefined;
+        if (action.kind === "panic") await new Promise(() => {});
+        if (action.kind === "sleep") await delay(systemClock, action.sleepMs);
         return text;
       },
       reachSync() {
-        if (!begin()) return undefined;
+        if (!trigger()) return undefined;
         const cell = new Int32Array(new SharedArrayBuffer(4));
-        if (act.kind === "sleep") Atomics.wait(cell, 0, 0, act.sleepMs);
+        if (action.kind === "sleep") Atomics.wait(cell, 0, 0, action.sleepMs);
         return text;
       },
     };
   }
 }
 
-interface Act {
+interface FailpointAction {
   readonly kind: "panic" | "sleep" | "return" | "print";
   readonly sleepMs: number;
   readonly text: string;
@@ -131,10 +131,10 @@ interface Act {
  * Parses a single gofail term, such as `2*sleep("1s")`, `sleep(500)`, `panic("why")` or
  * `return("text")`.
  */
-function parseTerm(term: string): Act | undefined {
+function parseTerm(term: string): FailpointAction | undefined {
   const match = /^(?:(\d+)\*)?(panic|sleep|return|print)(?:\((.*)\))?$/s.exec(term.trim());
   if (match === null) return undefined;
-  const kind = match[2] as Act["kind"];
+  const kind = match[2] as FailpointAction["kind"];
   const text = (match[3] ?? "").replace(/^"(.*)"$/s, "$1");
   const times = match[1] === undefined ? -1 : Number(match[1]);
   if (kind !== "sleep") return { kind, sleepMs: 0, text, times };
@@ -142,15 +142,15 @@ function parseTerm(term: string): Act | undefined {
   return sleepMs === undefined || text === "" ? undefined : { kind, sleepMs, text, times };
 }
 
-async function listen(address: string, switchboard: Switchboard): Promise<void> {
+async function listen(address: string, controller: FailpointController): Promise<void> {
   const server = http.createServer((request, response) => {
-    const answer = (status: number, text = "") => {
+    const respond = (status: number, text = "") => {
       response.writeHead(status);
       response.end(text);
     };
-    void answerRequest(request, switchboard, answer).catch(() => answer(400));
+    void handleRequest(request, controller, respond).catch(() => respond(400));
   });
-  const [name, port] = splitOnce(address, ":");
+  const [name, port] = splitAtLast(address, ":");
   const host = await addressToBind(name);
   await new Promise<void>((resolve, reject) => {
     server.once("error", reject);
@@ -159,25 +159,23 @@ async function listen(address: string, switchboard: Switchboard): Promise<void> 
   server.unref();
 }
 
-async function answerRequest(
+async function handleRequest(
   request: http.IncomingMessage,
-  switchboard: Switchboard,
-  answer: (status: number, text?: string) => void,
+  controller: FailpointController,
+  respond: (status: number, text?: string) => void,
 ): Promise<void> {
   const path = (request.url ?? "/").slice(1);
   const change = (problem: string | undefined) =>
-    problem === undefined ? answer(204) : answer(404, `${problem}\n`);
-  if (request.method === "DELETE") return change(switchboard.clear(path));
-  if (request.method === "PUT") return change(switchboard.set(path, await readBody(request)));
-  if (request.method !== "GET") return answer(405, "the method must be GET, PUT or DELETE\n");
-  if (path === "") return answer(200, switchboard.list());
+    problem === undefined ? respond(204) : respond(404, `${problem}\n`);
+  if (request.method === "DELETE") return change(controller.clear(path));
+  if (request.method === "PUT") return change(controller.set(path, await readBody(request)));
+  if (request.method !== "GET") return respond(405, "the method must be GET, PUT or DELETE\n");
+  if (path === "") return respond(200, controller.list());
   const isCount = path.endsWith("/count");
-  const found = isCount
-    ? switchboard.count(path.slice(0, -"/count".length))
-    : switchboard.term(path);
+  const found = isCount ? controller.count(path.slice(0, -"/count".length)) : controller.term(path);
   if (found === undefined)
-    return answer(404, `failpoint "${path}" is disabled or does not exist\n`);
-  answer(200, isCount ? String(found) : `${found}\n`);
+    return respond(404, `failpoint "${path}" is disabled or does not exist\n`);
+  respond(200, isCount ? String(found) : `${found}\n`);
 }
 
 async function readBody(request: http.IncomingMessage): Promise<string> {
@@ -189,7 +187,7 @@ async function readBody(request: http.IncomingMessage): Promise<string> {
   return body;
 }
 
-function splitOnce(text: string, separator: string): [string, string] {
+function splitAtLast(text: string, separator: string): [string, string] {
   const at = text.lastIndexOf(separator);
   return at < 0 ? [text, ""] : [text.slice(0, at), text.slice(at + 1)];
 }

@@ -9,9 +9,14 @@ import { ConfigError } from "../../store/config/config-error.ts";
 import { converted, duration, text } from "../../store/config/flags/flag.ts";
 import type { GatewayEndpoint } from "../../store/proxy/endpoint-picker.ts";
 import { addressOf, TcpGateway } from "../../store/proxy/tcp-gateway.ts";
-import { addressOfFlag, discover, parseListenAddress, runProxyCommand } from "./proxy-command.ts";
+import {
+  discover,
+  parseAddressFlag,
+  parseListenAddress,
+  runProxyCommand,
+} from "./proxy-command.ts";
 import { commonProxyFlags } from "./proxy-flags.ts";
-import type { ServerEnd, ServerIo } from "./server-command.ts";
+import type { ServerExit, ServerIo } from "./server-command.ts";
 
 const maxConnections = 100_000;
 const fallbackRetryDelayMs = 5 * 60_000;
@@ -33,7 +38,7 @@ const flags = {
   ),
 };
 
-export function runGateway(argv: readonly string[], io: ServerIo): Promise<ServerEnd> {
+export function runGateway(argv: readonly string[], io: ServerIo): Promise<ServerExit> {
   return runProxyCommand(
     {
       name: "gateway",
@@ -43,9 +48,9 @@ export function runGateway(argv: readonly string[], io: ServerIo): Promise<Serve
       async start(values, log) {
         const listen = parseListenAddress(values.listenAddr, "listen-addr");
         const found = await discover(values, log);
-        const endpoints = found.length > 0 ? found : values.endpoints.map(givenEndpoint);
+        const endpoints = found.length > 0 ? found : values.endpoints.map(parseEndpoint);
         if (endpoints.length === 0) throw new ConfigError("no endpoints found");
-        await refuseItself(listen, endpoints);
+        await rejectForwardingLoop(listen, endpoints);
         const { retryDelayMs } = values;
         return TcpGateway.open(
           { listen, endpoints, retryDelayMs, connectionsMax: maxConnections },
@@ -58,22 +63,22 @@ export function runGateway(argv: readonly string[], io: ServerIo): Promise<Serve
   );
 }
 
-function givenEndpoint(endpoint: string): GatewayEndpoint {
+function parseEndpoint(endpoint: string): GatewayEndpoint {
   const bare = endpoint.replace(/^https?:\/\//, "").replace(/\/.*$/, "");
-  return { ...addressOfFlag(bare, "endpoints"), priority: 0, weight: 0 };
+  return { ...parseAddressFlag(bare, "endpoints"), priority: 0, weight: 0 };
 }
 
 /**
  * Throws if an endpoint resolves to the gateway itself, which would forward in a loop until it ran
  * out of file descriptors.
  */
-async function refuseItself(
+async function rejectForwardingLoop(
   listen: { readonly host: string; readonly port: number },
   endpoints: readonly GatewayEndpoint[],
 ): Promise<void> {
   const own = new Set(await systemHostNames.addressesOf(listen.host));
   const check = async (endpoint: GatewayEndpoint): Promise<void> => {
-    const addresses = await addressesIfAnswered(endpoint.host);
+    const addresses = await resolveUnlessTimedOut(endpoint.host);
     if (addresses.every((address) => !own.has(address))) return;
     throw new ConfigError(
       `SRV or endpoint (${addressOf(endpoint)}) should not resolve to the gateway listen addr (${listen.host}:${listen.port})`,
@@ -86,7 +91,7 @@ async function refuseItself(
  * Resolves a host name, or returns no addresses if DNS does not answer, so that the gateway can
  * still serve the other members. Rejects if the name does not exist.
  */
-async function addressesIfAnswered(host: string): Promise<readonly string[]> {
+async function resolveUnlessTimedOut(host: string): Promise<readonly string[]> {
   try {
     return (await waitAtMost(systemClock, 2_000, systemHostNames.addressesOf(host))) ?? [];
   } catch (error) {

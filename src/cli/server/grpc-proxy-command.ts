@@ -13,11 +13,11 @@ import { ServerTls } from "../../store/config/tls/server-tls.ts";
 import { GrpcProxy, type GrpcProxyOptions } from "../../store/proxy/grpc-proxy.ts";
 import { grpcProxyFlags } from "./grpc-proxy-flags.ts";
 import { discover, parseListenAddress, runProxyCommand } from "./proxy-command.ts";
-import type { ServerEnd, ServerIo } from "./server-command.ts";
+import type { ServerExit, ServerIo } from "./server-command.ts";
 
 type Flags = SettingsOf<typeof grpcProxyFlags>;
 
-export function runGrpcProxy(argv: readonly string[], io: ServerIo): Promise<ServerEnd> {
+export function runGrpcProxy(argv: readonly string[], io: ServerIo): Promise<ServerExit> {
   return runProxyCommand(
     {
       name: "grpc-proxy",
@@ -78,7 +78,7 @@ async function proxyOptions(flags: Flags, log: Logger): Promise<GrpcProxyOptions
       connectTimeoutMs: 5_000,
       maxSendMessageBytes: flags.maxSendBytes,
       maxReceiveMessageBytes: flags.maxReceiveBytes,
-      ...pings(flags),
+      ...keepaliveOptions(flags),
     },
     selfTls: tls && selfTls(tls, flags),
     advertised: flags.advertised,
@@ -97,7 +97,7 @@ async function proxyOptions(flags: Flags, log: Logger): Promise<GrpcProxyOptions
   };
 }
 
-function pings(flags: Flags): Pick<ChannelOptions, "keepalive"> {
+function keepaliveOptions(flags: Flags): Pick<ChannelOptions, "keepalive"> {
   const timeMs = flags.dialKeepaliveMs;
   if (timeMs === 0) return {};
   const timeoutMs = flags.dialKeepaliveTimeoutMs;

@@ -9,7 +9,7 @@ import { SystemdNotifier } from "../../io/runtime/systemd-notifier.ts";
 import { ConfigError } from "../../store/config/config-error.ts";
 import type { FlagTable, SettingsOf } from "../../store/config/flags/flag.ts";
 import { type commonProxyFlags, describeFlags, parseProxyFlags } from "./proxy-flags.ts";
-import type { ServerEnd, ServerIo } from "./server-command.ts";
+import type { ServerExit, ServerIo } from "./server-command.ts";
 import { openServerLog } from "./server-log.ts";
 
 export interface RunningProxy {
@@ -33,8 +33,8 @@ export async function runProxyCommand<const Table extends FlagTable>(
   command: ProxyCommand<Table>,
   argv: readonly string[],
   io: ServerIo,
-): Promise<ServerEnd> {
-  const ended = new Promise<"SIGINT" | "SIGTERM">((resolve) => {
+): Promise<ServerExit> {
+  const signalReceived = new Promise<"SIGINT" | "SIGTERM">((resolve) => {
     for (const signal of ["SIGINT", "SIGTERM"] as const) io.onSignal(signal, () => resolve(signal));
   });
   let proxy: RunningProxy;
@@ -60,13 +60,13 @@ export async function runProxyCommand<const Table extends FlagTable>(
     return { exitCode: 1 };
   }
   notices.ready();
-  const signal = await ended;
+  const signal = await signalReceived;
   await Promise.all([notices.stopping(), proxy.close()]);
   return { signal };
 }
 
 /** Parses a flag's value as an address, such as "localhost:2379" or ":2379". */
-export function addressOfFlag(text: string, flag: string): { host: string; port: number } {
+export function parseAddressFlag(text: string, flag: string): { host: string; port: number } {
   const address = parseAddress(text);
   if (typeof address === "string") {
     throw new ConfigError(`failed to validate --${flag}: ${JSON.stringify(text)} is not host:port`);
@@ -76,7 +76,7 @@ export function addressOfFlag(text: string, flag: string): { host: string; port:
 
 /** Parses an address to listen on. An empty host means all interfaces. */
 export function parseListenAddress(text: string, flag: string): { host: string; port: number } {
-  const { host, port } = addressOfFlag(text, flag);
+  const { host, port } = parseAddressFlag(text, flag);
   return { host: host === "" ? "::" : host, port };
 }
 

@@ -6,7 +6,7 @@ import { limitBodies } from "./request-bodies.ts";
 test("bounds the memory of unfinished large bodies without blocking small requests", async () => {
   const bodyLimit = 1024 * 1024;
   const server = fastify({ bodyLimit, forceCloseConnections: true });
-  limitBodies(server, { bodyLimit, bytesMax: 3 * bodyLimit });
+  limitBodies(server, { bodyLimit, maxBytes: 3 * bodyLimit });
   server.post("/", async () => "done");
   const address = await server.listen({ host: "127.0.0.1", port: 0 });
   const begin = (headers: http.OutgoingHttpHeaders) => {

@@ -5,22 +5,22 @@
 import type { FastifyInstance } from "fastify";
 import { ByteBudget } from "../../base/limits/byte-budget.ts";
 
-const shortBytes = 16 * 1024;
+const maxSmallBodyBytes = 16 * 1024;
 
 export interface BodyLimits {
   /** Maximum size of one body, in bytes. */
   readonly bodyLimit: number;
   /** Maximum total size of the large bodies in flight, in bytes. */
-  readonly bytesMax: number;
+  readonly maxBytes: number;
 }
 
-export function limitBodies(server: FastifyInstance, { bodyLimit, bytesMax }: BodyLimits): void {
-  const budget = new ByteBudget(bytesMax);
+export function limitBodies(server: FastifyInstance, { bodyLimit, maxBytes }: BodyLimits): void {
+  const budget = new ByteBudget(maxBytes);
   server.addHook("onRequest", async ({ headers }, reply) => {
-    const isCounted = headers["transfer-encoding"] === undefined;
-    const length = isCounted ? Number(headers["content-length"] ?? 0) : bodyLimit;
+    const hasLength = headers["transfer-encoding"] === undefined;
+    const length = hasLength ? Number(headers["content-length"] ?? 0) : bodyLimit;
     // Fastify rejects a body above the limit without reading it.
-    if (length <= shortBytes || length > bodyLimit) return;
+    if (length <= maxSmallBodyBytes || length > bodyLimit) return;
     if (!budget.tryAcquire(length)) {
       return reply.code(503).header("retry-after", "1").send({
         code: "unavailable",

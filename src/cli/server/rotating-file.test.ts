@@ -17,9 +17,9 @@ vi.mock("node:fs", async (original) => {
 let folder: string;
 let nowMs: number;
 const plain: LogRotation = {
-  bytesMax: 100,
-  ageMaxDays: 0,
-  backupsMax: 0,
+  maxBytes: 100,
+  maxAgeDays: 0,
+  maxBackups: 0,
   isLocalTime: false,
   isCompressed: false,
 };
@@ -44,7 +44,7 @@ test("rotates a full file to a timestamped name without losing lines", async () 
     file.write(line(mark));
     nowMs += 1000;
   }
-  await file.whenTidy();
+  await file.waitForCleanup();
   expect(await names()).toEqual([
     "etcd-2026-01-02T03-04-06.678.log",
     "etcd-2026-01-02T03-04-07.678.log",
@@ -60,19 +60,19 @@ test("rotates a full file to a timestamped name without losing lines", async () 
 test("does not overwrite a backup when it rotates several times in one millisecond", async () => {
   const file = open();
   for (const mark of ["a", "b", "c", "d"]) file.write(line(mark));
-  await file.whenTidy();
+  await file.waitForCleanup();
   expect((await names()).length).toBe(4);
 });
 
 test("deletes excess and expired backups, compresses the rest and leaves other files alone", async () => {
-  const file = open({ backupsMax: 2, ageMaxDays: 1, isCompressed: true });
+  const file = open({ maxBackups: 2, maxAgeDays: 1, isCompressed: true });
   await writeFile(join(folder, "log", "etcd-2025-12-31T00-00-00.000.log"), "old");
   await writeFile(join(folder, "log", "etcd-other.log"), "not ours");
   for (const mark of ["a", "b", "c", "d"]) {
     file.write(line(mark));
     nowMs += 1000;
   }
-  await file.whenTidy();
+  await file.waitForCleanup();
   expect(await names()).toEqual([
     "etcd-2026-01-02T03-04-07.678.log.gz",
     "etcd-2026-01-02T03-04-08.678.log.gz",
@@ -88,7 +88,7 @@ test("appends to an existing file until it reaches the size limit", async () => 
   const again = open();
   again.write("short\n");
   again.write(line("b"));
-  await again.whenTidy();
+  await again.waitForCleanup();
   expect(await readFile(join(folder, "log", "etcd.log"), "utf8")).toBe(line("b"));
   expect((await names()).length).toBe(2);
 });
@@ -101,7 +101,7 @@ test("loses only one line and retries when the new file cannot be opened", async
   });
   expect(() => file.write(line("b"))).toThrow("EMFILE");
   file.write(line("c"));
-  await file.whenTidy();
+  await file.waitForCleanup();
   const texts = (await names()).map((name) => readFile(join(folder, "log", name), "utf8"));
   expect(await Promise.all(texts)).toEqual([line("a"), line("c")]);
 });

@@ -34,7 +34,7 @@ export class RotatingFile {
   #file: number;
   #bytes: number;
   /** Chain of background tasks that compress and delete backups, one at a time. */
-  #tidying: Promise<void> = Promise.resolve();
+  #cleanup: Promise<void> = Promise.resolve();
 
   /** Opens the file for appending. Throws if it cannot be opened. */
   constructor(path: string, rotation: LogRotation, now: () => Date = () => new Date()) {
@@ -44,27 +44,27 @@ export class RotatingFile {
     mkdirSync(dirname(path), { recursive: true });
     this.#file = openSync(path, "a", 0o600);
     this.#bytes = fstatSync(this.#file).size;
-    this.#tidy();
+    this.#scheduleCleanup();
   }
 
   write(line: string): void {
     const bytes = Buffer.from(line);
-    if (this.#bytes > 0 && this.#bytes + bytes.length > this.#rotation.bytesMax) this.#rotate();
+    if (this.#bytes > 0 && this.#bytes + bytes.length > this.#rotation.maxBytes) this.#rotate();
     writeSync(this.#file, bytes);
     this.#bytes += bytes.length;
   }
 
   /** Resolves when the pending compression and deletion of backups has finished. */
-  whenTidy(): Promise<void> {
-    return this.#tidying;
+  waitForCleanup(): Promise<void> {
+    return this.#cleanup;
   }
 
   #rotate(): void {
     const path = this.#path;
     const { mode } = fstatSync(this.#file);
-    let aside = this.#nameAside(this.#now());
+    let aside = this.#backupPath(this.#now());
     for (let later = 1; exists(aside) || exists(`${aside}.gz`); later++) {
-      aside = this.#nameAside(new Date(this.#now().getTime() + later));
+      aside = this.#backupPath(new Date(this.#now().getTime() + later));
     }
     renameSync(path, aside);
     // Close the old descriptor only after the new file is open. Otherwise a failed open would leave
@@ -78,27 +78,32 @@ export class RotatingFile {
     }
     this.#bytes = 0;
     closeSync(full);
-    this.#tidy();
+    this.#scheduleCleanup();
   }
 
   /**
    * Returns the path of a backup. For example, "etcd.log" becomes
    * "etcd-2026-01-02T03-04-05.678.log".
    */
-  #nameAside(date: Date): string {
+  #backupPath(date: Date): string {
     const extension = extname(this.#path);
     const stem = basename(this.#path, extension);
     const stamp = stampOf(date, this.#rotation.isLocalTime);
     return join(dirname(this.#path), `${stem}-${stamp}${extension}`);
   }
 
-  #tidy(): void {
+  #scheduleCleanup(): void {
     // A failed cleanup is retried at the next rotation.
-    this.#tidying = this.#tidying.then(() => this.#tidyNow()).catch(() => {});
+    this.#cleanup = this.#cleanup.then(() => this.#cleanUpBackups()).catch(() => {});
   }
 
-  async #tidyNow(): Promise<void> {
-    const { backupsMax, ageMaxDays, isCompressed, isLocalTime } = this.#rotation;
+  async #cleanUpBackups(): Promise<void> {
+    const {
+      maxBackups: backupsMax,
+      maxAgeDays: ageMaxDays,
+      isCompressed,
+      isLocalTime,
+    } = this.#rotation;
     const folder = dirname(this.#path);
     const extension = extname(this.#path);
     const start = `${basename(this.#path, extension)}-`;

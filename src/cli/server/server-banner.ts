@@ -4,7 +4,7 @@
 import type { ServerConfig } from "../../store/config/server-config.ts";
 import { shellWord } from "../tool-name.ts";
 
-export interface BannerFacts {
+export interface BannerOptions {
   readonly config: ServerConfig;
   /** Client URLs, with the ports that were actually bound. */
   readonly clientUrls: readonly string[];
@@ -22,9 +22,9 @@ type Line = [name: string, value: string];
 
 const defaultUrls = ["http://127.0.0.1:2379", "http://localhost:2379"];
 
-export function bannerText(facts: BannerFacts): string {
-  const { config, clientUrls, dashboardUrl, tool } = facts;
-  const [bold, dim] = facts.colors ? [style(1, 22), style(2, 22)] : [plain, plain];
+export function bannerText(options: BannerOptions): string {
+  const { config, clientUrls, dashboardUrl, tool } = options;
+  const [bold, dim] = options.colors ? [style(1, 22), style(2, 22)] : [plain, plain];
   const first = clientUrls[0] ?? "";
   const flags = [
     ...(defaultUrls.includes(first) ? [] : [`--endpoints ${shellWord(first)}`]),
@@ -37,8 +37,8 @@ export function bannerText(facts: BannerFacts): string {
   const served = dim("(gRPC, JSON under /v3/, /health /metrics /version)");
   const lines: readonly Line[] = [
     ["clients", `${clientUrls.join("  ")}  ${served}`],
-    ...nativeLine(facts, dim),
-    ...dashboardLine(facts, dim),
+    ...nativeLine(options, dim),
+    ...dashboardLine(options, dim),
     ...clusterLine(config),
     ["data", config.dataDir],
   ];
@@ -49,7 +49,7 @@ export function bannerText(facts: BannerFacts): string {
     "",
     ...lines.map(([name, value]) => `  ${name.padEnd(width)}  ${value}`),
     "",
-    `${bold("ready to serve client requests")} ${dim(`after ${Math.round(facts.startMs)} ms`)}. Next, in another terminal:`,
+    `${bold("ready to serve client requests")} ${dim(`after ${Math.round(options.startMs)} ms`)}. Next, in another terminal:`,
     "",
     `  ${command("put greeting hello")}`,
     `  ${command("get greeting")}`,
@@ -64,14 +64,14 @@ export function bannerText(facts: BannerFacts): string {
   ].join("\n");
 }
 
-function nativeLine({ nativeUrls }: BannerFacts, dim: (text: string) => string): Line[] {
+function nativeLine({ nativeUrls }: BannerOptions, dim: (text: string) => string): Line[] {
   if (nativeUrls.length === 0) return [];
   const note = dim("(frames with protobuf)");
   const addresses = nativeUrls.map((url) => url.replace("tcp://", ""));
   return [["native", `${addresses.join("  ")}  ${note}`]];
 }
 
-function dashboardLine({ dashboardUrl }: BannerFacts, dim: (text: string) => string): Line[] {
+function dashboardLine({ dashboardUrl }: BannerOptions, dim: (text: string) => string): Line[] {
   if (dashboardUrl === undefined) return [];
   return [["dashboard", `${dashboardUrl}  ${dim("(workers, keys, cluster; REST calls)")}`]];
 }

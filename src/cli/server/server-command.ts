@@ -28,7 +28,7 @@ export type StartServer = (
  * Delay before the server reports that it is waiting for a quorum. Members that start together are
  * ready sooner.
  */
-const waitingNoteMs = 3000;
+const quorumNoticeDelayMs = 3000;
 
 type Signal = "SIGINT" | "SIGTERM" | "SIGHUP";
 type AnySignal = Signal | "SIGUSR2";
@@ -44,13 +44,13 @@ export interface ServerIo {
   /** Milliseconds since the process started. */
   uptimeMs(): number;
   /** Notifies the parent process that the server is ready. */
-  tellReady?(facts: { readonly clientUrls: readonly string[]; readonly dataDir: string }): void;
+  notifyReady?(facts: { readonly clientUrls: readonly string[]; readonly dataDir: string }): void;
 }
 
-export type ServerEnd = { readonly exitCode: number } | { readonly signal: Signal };
+export type ServerExit = { readonly exitCode: number } | { readonly signal: Signal };
 
 /** Imports the client lazily, because only members that use discovery need it. */
-const openLater: NonNullable<StartOptions["openRegistry"]> = async (settings) => {
+const openRegistryLazily: NonNullable<StartOptions["openRegistry"]> = async (settings) => {
   const { openRegistry } = await import("./discovery-registry.ts");
   return openRegistry(settings);
 };
@@ -64,18 +64,18 @@ export async function runServer(
   argv: readonly string[],
   start: StartServer,
   io: ServerIo,
-): Promise<ServerEnd> {
-  const stopped = signalled(io);
+): Promise<ServerExit> {
+  const stopped = waitForSignal(io);
   let parsed: ParsedConfig | "help" | "version";
   let log: Logger;
   try {
     parsed = await parseServerConfig(program, argv, io.environment);
-    if (typeof parsed === "string") return await printWords(parsed, program, io);
+    if (typeof parsed === "string") return await printHelpOrVersion(parsed, program, io);
     log = openServerLog(parsed.config.log, io);
   } catch (error) {
-    return refuse(error, program, io);
+    return reportConfigError(error, program, io);
   }
-  const { config, warnings, facts } = parsed;
+  const { config, warnings, loggableSettings: facts } = parsed;
   if (config.log.isExplicit) {
     const lines = log.named("cli/server");
     lines.info("Running: ", { args: [program, ...loggableArguments(argv)] });
@@ -85,16 +85,19 @@ export async function runServer(
   for (const warning of warnings) log.named("config").warn(warning);
   let server: RunningServer;
   const starting = new AbortController();
-  let endsEarly: Signal | undefined;
+  let signalDuringStart: Signal | undefined;
   void stopped.then((signal) => {
-    endsEarly = signal;
+    signalDuringStart = signal;
     starting.abort();
   });
-  const stopWaiting = sayWaiting(config, log, io);
+  const stopWaiting = reportSlowQuorum(config, log, io);
   try {
-    server = await start(config, log, { signal: starting.signal, openRegistry: openLater });
+    server = await start(config, log, {
+      signal: starting.signal,
+      openRegistry: openRegistryLazily,
+    });
   } catch (error) {
-    if (endsEarly) return end(endsEarly, config, log, io);
+    if (signalDuringStart) return reportShutdown(signalDuringStart, config, log, io);
     if (error instanceof MemberRemovedError) return reportRemoval(error, config, log, io);
     return await reportFailure("failed to start", error, config, log, io);
   } finally {
@@ -103,41 +106,41 @@ export async function runServer(
   announce(server, config, log, io);
   const notices = new SystemdNotifier(io.environment, log.named("cli/server"));
   notices.ready();
-  io.tellReady?.({ clientUrls: server.clientUrls, dataDir: config.dataDir });
-  const ended = await Promise.race([
+  io.notifyReady?.({ clientUrls: server.clientUrls, dataDir: config.dataDir });
+  const outcome = await Promise.race([
     stopped,
     server.failure.catch((error: unknown) => ({ failure: error })),
   ]);
-  if (typeof ended !== "object") {
-    const told = notices.stopping();
-    return stop(server, ended, config, log, io).finally(() => told);
+  if (typeof outcome !== "object") {
+    const notified = notices.stopping();
+    return stop(server, outcome, config, log, io).finally(() => notified);
   }
-  if (ended.failure instanceof MemberRemovedError) {
+  if (outcome.failure instanceof MemberRemovedError) {
     await server.close().catch((error: unknown) => {
       log.named("cli/server").warn("failed to shut down cleanly", { error });
     });
-    return reportRemoval(ended.failure, config, log, io);
+    return reportRemoval(outcome.failure, config, log, io);
   }
-  return await reportFailure("stopping after a fatal error", ended.failure, config, log, io);
+  return await reportFailure("stopping after a fatal error", outcome.failure, config, log, io);
 }
 
 /**
  * Reports the other members if startup is slow, because a member is not ready until a quorum is
  * running. Returns a function that cancels the report.
  */
-function sayWaiting(config: ServerConfig, log: Logger, io: ServerIo): () => void {
+function reportSlowQuorum(config: ServerConfig, log: Logger, io: ServerIo): () => void {
   const others = config.member.initialCluster.filter(
     (member) => member.name !== config.member.name,
   );
   if (others.length === 0) return () => undefined;
   const timer = setTimeout(() => {
-    const places = others.map(({ name, peerUrls }) => `${name} at ${peerUrls.join(" or ")}`);
+    const addresses = others.map(({ name, peerUrls }) => `${name} at ${peerUrls.join(" or ")}`);
     if (config.log.isExplicit) {
-      log.named("cli/server").info("waiting for a quorum of the members", { others: places });
+      log.named("cli/server").info("waiting for a quorum of the members", { others: addresses });
     } else {
-      io.stdout.write(`waiting for a quorum: looking for ${places.join(", ")} ...\n`);
+      io.stdout.write(`waiting for a quorum: looking for ${addresses.join(", ")} ...\n`);
     }
-  }, waitingNoteMs);
+  }, quorumNoticeDelayMs);
   return () => clearTimeout(timer);
 }
 
@@ -145,14 +148,14 @@ function sayWaiting(config: ServerConfig, log: Logger, io: ServerIo): () => void
 function switchLevelOnSignal(log: Logger, io: ServerIo): void {
   const { threshold } = log;
   if (threshold === undefined) return;
-  const usual = threshold.level;
+  const configuredLevel = threshold.level;
   io.onSignal("SIGUSR2", () => {
-    threshold.level = threshold.level === "debug" ? usual : "debug";
+    threshold.level = threshold.level === "debug" ? configuredLevel : "debug";
     log.named("cli/server").warn("changed the log level", { to: threshold.level });
   });
 }
 
-function signalled(io: ServerIo): Promise<Signal> {
+function waitForSignal(io: ServerIo): Promise<Signal> {
   return new Promise((resolve) => {
     for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
       io.onSignal(signal, () => resolve(signal));
@@ -160,13 +163,13 @@ function signalled(io: ServerIo): Promise<Signal> {
   });
 }
 
-async function printWords(
-  words: "help" | "version",
+async function printHelpOrVersion(
+  request: "help" | "version",
   program: Program,
   io: ServerIo,
-): Promise<ServerEnd> {
+): Promise<ServerExit> {
   const { helpText, versionText } = await import("./server-help.ts");
-  io.stdout.write(words === "help" ? spellCommands(helpText(program), io.tool) : versionText());
+  io.stdout.write(request === "help" ? spellCommands(helpText(program), io.tool) : versionText());
   return { exitCode: 0 };
 }
 
@@ -174,7 +177,11 @@ async function printWords(
  * Reports invalid settings. The etcd replacement uses etcd's format, and `portal server` prints
  * plain text.
  */
-async function refuse(error: unknown, program: Program, io: ServerIo): Promise<ServerEnd> {
+async function reportConfigError(
+  error: unknown,
+  program: Program,
+  io: ServerIo,
+): Promise<ServerExit> {
   if (!(error instanceof ConfigError)) throw error;
   const { message, exitCode } = error;
   const hint = spellCommands(error.hint, io.tool);
@@ -237,7 +244,7 @@ async function stop(
   config: ServerConfig,
   log: Logger,
   io: ServerIo,
-): Promise<ServerEnd> {
+): Promise<ServerExit> {
   const serverLog = log.named("cli/server");
   serverLog.info("received signal; shutting down", { signal });
   try {
@@ -245,14 +252,19 @@ async function stop(
   } catch (error) {
     return reportFailure("failed to shut down cleanly", error, config, log, io);
   }
-  return end(signal, config, log, io);
+  return reportShutdown(signal, config, log, io);
 }
 
 /**
  * Reports a clean shutdown. Like etcd, the etcd replacement then exits by the signal. `portal
  * server` exits with status 0.
  */
-function end(signal: Signal, config: ServerConfig, log: Logger, io: ServerIo): ServerEnd {
+function reportShutdown(
+  signal: Signal,
+  config: ServerConfig,
+  log: Logger,
+  io: ServerIo,
+): ServerExit {
   const { dataDir } = config;
   const { name } = config.member;
   log.named("cli/server").info("closed the member", { name, "data-dir": dataDir });
@@ -269,7 +281,7 @@ function reportRemoval(
   config: ServerConfig,
   log: Logger,
   io: ServerIo,
-): ServerEnd {
+): ServerExit {
   const { dataDir } = config;
   const { name } = config.member;
   const advice = "its data has been kept; to rejoin the cluster, first remove the data directory";
@@ -287,7 +299,7 @@ async function reportFailure(
   config: ServerConfig,
   log: Logger,
   io: ServerIo,
-): Promise<ServerEnd> {
+): Promise<ServerExit> {
   const { explainServerFailure } = await import("./server-failure.ts");
   const { message, hint: advice, stack } = explainServerFailure(error, config.dataDir);
   const hint = spellCommands(advice, io.tool);

@@ -46,7 +46,7 @@ function writerTo(
   if (["stderr", "default", "systemd/journal"].includes(output))
     return (line) => stderr.write(line);
   try {
-    return orElse(fileWriter(output, rotation), output, stderr);
+    return catchWriteErrors(fileWriter(output, rotation), output, stderr);
   } catch (error) {
     const reason = errorText(error);
     throw new ConfigError(`cannot open ${output} for --log-outputs: ${reason}`);
@@ -68,7 +68,11 @@ function fileWriter(path: string, rotation: LogSettings["rotation"]): LineWriter
  * Wraps a writer so that a full disk does not stop the member. The first of a series of failures is
  * reported on standard error.
  */
-function orElse(writer: LineWriter, path: string, stderr: LogStreams["stderr"]): LineWriter {
+function catchWriteErrors(
+  writer: LineWriter,
+  path: string,
+  stderr: LogStreams["stderr"],
+): LineWriter {
   let hasFailed = false;
   return (line) => {
     try {

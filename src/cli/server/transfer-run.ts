@@ -33,8 +33,8 @@ export interface TransferFlags {
   readonly quiet?: boolean;
 }
 
-interface Part {
-  end(): Promise<void>;
+interface Component {
+  stop(): Promise<void>;
 }
 
 const leaseTtlMs = 20_000;
@@ -61,7 +61,7 @@ export async function runTransfer(
   const notices = new SystemdNotifier(run.cli.io.env, log);
   const clock = suspendAwareClock();
   const serve = async (client: Client): Promise<void> => {
-    const parts: Part[] = [];
+    const components: Component[] = [];
     if (flags.http) {
       const { dashboard: hasDashboard, hostName: hosts = [] } = flags;
       // A local path to the CLI is useless to users on other machines.
@@ -69,19 +69,19 @@ export async function runTransfer(
       const options = { host, port, tls, hosts, hasDashboard, tool };
       const server = await openTransferServer(options, { client, log }).catch(explainListen(flags));
       announce(server, host, log);
-      parts.push({ end: () => server.close() });
+      components.push({ stop: () => server.close() });
     }
-    if (flags.plan) parts.unshift(await startPlanning(run, { client, log }, port));
+    if (flags.plan) components.unshift(await startPlanning(run, { client, log }, port));
     if (flags.agentDir !== undefined) {
       const agent = await startAgent(run, { client, clock, log }, flags.agentDir);
-      if (agent) parts.unshift(agent);
+      if (agent) components.unshift(agent);
     }
     notices.ready();
     await aborted(interruption.signal);
     await notices.stopping();
     // The agent comes first, so that its workers stop while the other components are still
     // available.
-    for (const part of parts) await part.end();
+    for (const part of components) await part.stop();
     log.info("ended");
   };
   await run.withClient(serve, run.globals.endpoints, { clock });
@@ -103,19 +103,19 @@ async function startPlanning(
   run: CommandRun,
   { client, log }: { readonly client: Client; readonly log: Logger },
   port: number,
-): Promise<Part> {
+): Promise<Component> {
   const { user } = await accessOf(run.globals);
   const name = `transfer ${hostname()}:${port}${user && ` as ${user}`}`;
   const duty = new PlannerDuty({ name }, { store: new ClientStore(client), log });
   duty.start();
-  return { end: () => duty.stop() };
+  return { stop: () => duty.stop() };
 }
 
 async function startAgent(
   run: CommandRun,
   { client, clock, log }: { client: Client; clock: Clock; log: Logger },
   dataFolder: string,
-): Promise<Part | undefined> {
+): Promise<Component | undefined> {
   const name = hostname();
   const { endpoints } = run.globals;
   try {
@@ -137,7 +137,7 @@ async function startAgent(
       { store: new ClientStore(client), log: log.named("scheduler/agent"), clock },
     );
     agent.ended.catch((error: unknown) => log.error(`the agent has stopped: ${errorText(error)}`));
-    return { end: () => agent.end("stop-workers").catch(() => undefined) };
+    return { stop: () => agent.end("stop-workers").catch(() => undefined) };
   } catch (error) {
     log.error(`cannot start the agent, so this machine runs no workers: ${errorText(error)}`);
     return undefined;
@@ -163,13 +163,13 @@ function explainListen({ listen }: TransferFlags) {
     if (error.code !== "EADDRINUSE" && error.code !== "EADDRNOTAVAIL" && error.code !== "EACCES") {
       throw error;
     }
-    const why =
+    const reason =
       error.code === "EADDRINUSE"
         ? "is already in use, perhaps by another Transfer"
         : "is not available for listening";
     throw new CommandError(
       ExitCode.error,
-      `${listen} ${why}`,
+      `${listen} ${reason}`,
       "choose another address with --listen; port 0 selects a free port",
     );
   };

@@ -80,7 +80,7 @@ export async function openTransferServer(
     headers: { "content-type": "application/json" },
     body: JSON.stringify({ code: status === 503 ? "unavailable" : "invalid", message }),
   }));
-  limitBodies(server, { bodyLimit: limits.bodyLimit, bytesMax: maxBodiesBytes });
+  limitBodies(server, { bodyLimit: limits.bodyLimit, maxBytes: maxBodiesBytes });
   server.setNotFoundHandler((request, reply) =>
     reply.code(404).send({
       code: "not-found",
@@ -90,8 +90,8 @@ export async function openTransferServer(
   );
   // The routes use a client without credentials, so a request has only the permissions of its own
   // token.
-  const nobody = client.as("");
-  await server.register(transferRoutes, { store: new ClientStore(nobody), client, hosts, log });
+  const anonymous = client.as("");
+  await server.register(transferRoutes, { store: new ClientStore(anonymous), client, hosts, log });
   const fetchText = (url: string, timeoutMs: number) => fetchMetrics(url, client, timeoutMs);
   if (hasDashboard) await server.register(dashboardPlugin, { client, hosts, fetchText, log, tool });
   else server.get("/", async () => ({ message: "Portal Transfer", calls: "/openapi.json" }));
@@ -106,7 +106,7 @@ export async function openTransferServer(
     url,
     async close() {
       await server.close();
-      await nobody.close();
+      await anonymous.close();
     },
   };
 }

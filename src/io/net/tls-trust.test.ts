@@ -6,8 +6,11 @@ import { socketAddress } from "./tls-accept.ts";
 
 test("an intermediate authority is a root of trust at both ends, for what it has signed and while it is valid", async () => {
   const root = await TestAuthority.create("root");
-  const [ours, theirs] = [await root.delegate("ours"), await root.delegate("theirs")];
-  const expired = await root.delegate("expired", -1);
+  const [ours, theirs] = [
+    await root.createIntermediate("ours"),
+    await root.createIntermediate("theirs"),
+  ];
+  const expired = await root.createIntermediate("expired", -1);
   const own = await ours.issue("server");
   const ca = (ours.cert + expired.cert).replaceAll("\n", "\n\n");
   const listener = await systemNetwork.listen(

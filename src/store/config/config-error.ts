@@ -22,7 +22,7 @@ export class ConfigError extends Error {
  * Describes why a file could not be read. The system's error for a directory omits the path, and
  * that case is common because Docker creates a directory for a misspelled mount.
  */
-export function whyUnreadable(error: unknown, file: string): string {
+export function describeReadError(error: unknown, file: string): string {
   const { code, message } = error as NodeJS.ErrnoException;
   return code === "EISDIR" ? `${file} is a directory` : message;
 }

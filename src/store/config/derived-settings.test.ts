@@ -60,7 +60,7 @@ test("log rotation requires exactly one file and valid JSON", () => {
 });
 
 test("uses etcd's deprecation warnings and never logs secrets", () => {
-  const { warnings, facts } = build({
+  const { warnings, loggableSettings: facts } = build({
     "max-snapshots": "10",
     "v2-deprecation": "gone",
     "discovery-password": "secret",

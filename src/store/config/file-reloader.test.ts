@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { createLogger } from "../../base/log/logger.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import { CertificateWatch, fingerprintOf } from "./file-reloader.ts";
+import { FileReloader, fingerprintOf } from "./file-reloader.ts";
 
 let folder: string;
 const lines: string[] = [];
@@ -36,7 +36,7 @@ function start(file: string) {
   };
   const loaded = load();
   const apply = (one: { fingerprint: string }): void => void applied.push(one.fingerprint);
-  const watch = new CertificateWatch(loaded, load, apply, clock, log);
+  const watch = new FileReloader(loaded, load, apply, clock, log);
   return { watch, loads, applied, tick: () => timers.at(-1)?.() };
 }
 

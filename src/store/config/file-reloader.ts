@@ -35,30 +35,30 @@ function stateOf(file: string): string {
   }
 }
 
-export class CertificateWatch<Tls extends LoadedFiles> {
+export class FileReloader<Loaded extends LoadedFiles> {
   readonly #files: readonly string[];
-  readonly #load: () => Tls;
-  readonly #apply: (fresh: Tls) => void;
+  readonly #load: () => Loaded;
+  readonly #apply: (fresh: Loaded) => void;
   readonly #clock: Clock;
   readonly #log: Logger;
-  readonly #what: string;
+  readonly #description: string;
   #fingerprint: string;
   #timer: Timer | undefined = undefined;
   #closed = false;
 
   /**
    * After each change, `load` reads the files and `apply` receives the result. `load` throws if the
-   * files are unusable. `what` names the files in log messages.
+   * files are unusable. `description` names the files in log messages.
    */
   constructor(
-    loaded: Tls,
-    load: () => Tls,
-    apply: (fresh: Tls) => void,
+    loaded: Loaded,
+    load: () => Loaded,
+    apply: (fresh: Loaded) => void,
     clock: Clock,
     log: Logger,
-    what = "certificates",
+    description = "certificates",
   ) {
-    this.#what = what;
+    this.#description = description;
     this.#files = loaded.files;
     this.#fingerprint = loaded.fingerprint;
     this.#load = load;
@@ -78,9 +78,9 @@ export class CertificateWatch<Tls extends LoadedFiles> {
       const fresh = this.#load();
       this.#fingerprint = fresh.fingerprint;
       this.#apply(fresh);
-      this.#log.info(`reloaded the ${this.#what}`, { files: this.#files });
+      this.#log.info(`reloaded the ${this.#description}`, { files: this.#files });
     } catch (error) {
-      const message = `kept the old ${this.#what}: cannot load the changed files`;
+      const message = `kept the old ${this.#description}: cannot load the changed files`;
       this.#log.warn(message, { error });
     }
   }

@@ -78,16 +78,16 @@ export function parseNativeUrls(text: string): readonly ListenUrl[] | string {
  * Returns the default addresses of the native protocol: port 2378 on each host that serves clients
  * on port 2379.
  */
-export function nativeUrlsBeside(clientUrls: readonly ListenUrl[]): readonly ListenUrl[] {
+export function defaultNativeUrls(clientUrls: readonly ListenUrl[]): readonly ListenUrl[] {
   return clientUrls.flatMap(({ secure, target }) => {
-    if (target.kind !== "tcp" || target.port !== usualClientPort) return [];
-    const url = `${secure ? "tls" : "tcp"}://${formatAddress(target.host, usualNativePort)}`;
-    return [{ url, secure, target: { ...target, port: usualNativePort } }];
+    if (target.kind !== "tcp" || target.port !== defaultClientPort) return [];
+    const url = `${secure ? "tls" : "tcp"}://${formatAddress(target.host, defaultNativePort)}`;
+    return [{ url, secure, target: { ...target, port: defaultNativePort } }];
   });
 }
 
-const usualClientPort = 2379;
-const usualNativePort = 2378;
+const defaultClientPort = 2379;
+const defaultNativePort = 2378;
 
 /** Returns whether the URL's host means all of the machine's addresses. */
 export function isWildcard(listen: ListenUrl): boolean {

@@ -6,11 +6,11 @@ import { defaultLogSizeMiB } from "./flags/log-flags.ts";
 
 /** Settings for when a log file is rotated and how its backups are kept. */
 export interface LogRotation {
-  readonly bytesMax: number;
+  readonly maxBytes: number;
   /** Age at which a backup is deleted, in days. 0 means no limit. */
-  readonly ageMaxDays: number;
+  readonly maxAgeDays: number;
   /** Number of backups to keep. 0 means no limit. */
-  readonly backupsMax: number;
+  readonly maxBackups: number;
   /** Whether the timestamps in backup names use local time instead of UTC. */
   readonly isLocalTime: boolean;
   readonly isCompressed: boolean;
@@ -28,7 +28,7 @@ export interface LogSettings
 }
 
 const mebibyte = 1024 * 1024;
-const notFiles: readonly string[] = ["default", "stderr", "stdout", "systemd/journal"];
+const streamOutputs: readonly string[] = ["default", "stderr", "stdout", "systemd/journal"];
 
 /** Throws a ConfigError if the outputs conflict or the rotation settings are invalid. */
 export function resolveLogSettings(
@@ -43,7 +43,7 @@ export function resolveLogSettings(
       });
     }
   }
-  const rotation = rotates ? rotationFrom(rotationJson, outputs) : undefined;
+  const rotation = rotates ? parseRotation(rotationJson, outputs) : undefined;
   return {
     ...settings,
     // /dev/null among the outputs disables logging entirely.
@@ -53,30 +53,32 @@ export function resolveLogSettings(
   };
 }
 
-function rotationFrom(text: string, outputs: readonly string[]): LogRotation {
-  const files = outputs.filter((output) => !notFiles.includes(output));
+function parseRotation(text: string, outputs: readonly string[]): LogRotation {
+  const files = outputs.filter((output) => !streamOutputs.includes(output));
   if (files.length !== 1) {
     throw new ConfigError(
       "--log-outputs requires a single file path when --log-rotate-config-json is defined",
       { hint: "List exactly one file in --log-outputs. It may be combined with stderr or stdout." },
     );
   }
-  let plain: unknown;
+  let parsed: unknown;
   try {
-    plain = JSON.parse(text);
+    parsed = JSON.parse(text);
   } catch (error) {
     throw new ConfigError(`improperly formatted log rotation config: ${(error as Error).message}`);
   }
-  if (typeof plain !== "object" || plain === null || Array.isArray(plain)) {
+  if (typeof parsed !== "object" || parsed === null || Array.isArray(parsed)) {
     throw new ConfigError("invalid log rotation config: it must be a JSON object");
   }
   // Go's JSON decoder matches keys case-insensitively.
-  const settings = new Map(Object.entries(plain).map(([key, value]) => [key.toLowerCase(), value]));
+  const settings = new Map(
+    Object.entries(parsed).map(([key, value]) => [key.toLowerCase(), value]),
+  );
   const size = count(settings, "maxsize");
   return {
-    bytesMax: (size || defaultLogSizeMiB) * mebibyte,
-    ageMaxDays: count(settings, "maxage"),
-    backupsMax: count(settings, "maxbackups"),
+    maxBytes: (size || defaultLogSizeMiB) * mebibyte,
+    maxAgeDays: count(settings, "maxage"),
+    maxBackups: count(settings, "maxbackups"),
     isLocalTime: flag(settings, "localtime"),
     isCompressed: flag(settings, "compress"),
   };

@@ -9,20 +9,20 @@ import { resolveDiscovery } from "./discovery-settings.ts";
 import { type FlagName, type FlagSettings, flags, readFlagSettings } from "./flags/flag-table.ts";
 import { isIgnoredFlag } from "./flags/ignored-flags.ts";
 import { translateLegacyFlags } from "./flags/legacy-flags.ts";
-import { type SettingFacts, settingFacts } from "./flags/loggable-settings.ts";
+import { type LoggableSettings, loggableSettings } from "./flags/loggable-settings.ts";
 import { flushDelayIntervals } from "./flags/member-flags.ts";
 import { defaultDataDirs } from "./flags/server-flags.ts";
-import { isWildcard, type ListenUrl, nativeUrlsBeside } from "./listen-url.ts";
+import { defaultNativeUrls, isWildcard, type ListenUrl } from "./listen-url.ts";
 import { localAddressFrom } from "./local-address.ts";
 import { resolveLogSettings } from "./log-settings.ts";
 import {
   environmentName,
   type FlagTexts,
-  type GivenTexts,
   parseArguments,
   parseEnvironment,
+  type RawFlagTexts,
 } from "./sources/arguments.ts";
-import { meantValue } from "./sources/normalize-flag-value.ts";
+import { normalizeFlagValue } from "./sources/normalize-flag-value.ts";
 import { resolveTracing } from "./tracing-settings.ts";
 import { validate } from "./validate.ts";
 
@@ -37,7 +37,7 @@ export interface ParsedConfig {
   /** Warnings for the operator, each to be logged once. */
   readonly warnings: readonly string[];
   /** The value of every flag with secrets masked, for the startup log line. */
-  readonly facts: SettingFacts;
+  readonly loggableSettings: LoggableSettings;
 }
 
 /** Setting any of these flags switches `portal server` from human-readable output to a structured log. */
@@ -66,27 +66,27 @@ export async function parseServerConfig(
   argv: readonly string[],
   environment: Readonly<Record<string, string | undefined>>,
 ): Promise<ParsedConfig | "help" | "version"> {
-  const given = parseArguments(argv);
-  if (given.asksFor !== undefined) return given.asksFor;
+  const commandLine = parseArguments(argv);
+  if (commandLine.request !== undefined) return commandLine.request;
   const path =
-    given.configFile ||
-    meantValue("config-file", environment.ETCD_CONFIG_FILE ?? "", "ETCD_CONFIG_FILE");
-  const warnings = [...given.warnings];
-  let texts: GivenTexts;
+    commandLine.configFile ||
+    normalizeFlagValue("config-file", environment.ETCD_CONFIG_FILE ?? "", "ETCD_CONFIG_FILE");
+  const warnings = [...commandLine.warnings];
+  let texts: RawFlagTexts;
   if (path !== "") {
     const { readConfigFile } = await import("./sources/config-file.ts");
     const file = readConfigFile(path);
     texts = file.texts;
     warnings.push(...file.warnings);
-    if (given.texts.size > 0) {
-      const names = [...given.texts.keys()].map((name) => `--${name}`).join(", ");
+    if (commandLine.texts.size > 0) {
+      const names = [...commandLine.texts.keys()].map((name) => `--${name}`).join(", ");
       warnings.push(`${names} ignored: the settings come from ${path}`);
     }
   } else {
-    const around = parseEnvironment(environment, given.texts);
-    warnings.push(...around.warnings);
-    refuseShadowed(program, around.shadowed, warnings);
-    texts = new Map([...around.texts, ...given.texts]);
+    const variables = parseEnvironment(environment, commandLine.texts);
+    warnings.push(...variables.warnings);
+    checkShadowedVariables(program, variables.shadowed, warnings);
+    texts = new Map([...variables.texts, ...commandLine.texts]);
   }
   const current = translateLegacyFlags(texts, warnings);
   const built = buildServerConfig(program, current, { fromFile: path !== "" });
@@ -97,7 +97,11 @@ export async function parseServerConfig(
  * Handles variables that a flag overrides. The etcd replacement rejects them, as etcd does. `portal
  * server` only warns.
  */
-function refuseShadowed(program: Program, shadowed: readonly string[], warnings: string[]): void {
+function checkShadowedVariables(
+  program: Program,
+  shadowed: readonly string[],
+  warnings: string[],
+): void {
   const first = shadowed[0];
   if (first === undefined) return;
   const names = shadowed.map(environmentName);
@@ -127,7 +131,7 @@ export function buildServerConfig(
   }
   const config = resolveSettings(program, settings, texts, fromFile);
   const warnings = [...validate(config, settings, texts), ...ignoredFlagWarnings(config, texts)];
-  return { config, warnings, facts: settingFacts(texts) };
+  return { config, warnings, loggableSettings: loggableSettings(texts) };
 }
 
 function resolveSettings(
@@ -185,7 +189,7 @@ function resolveNativeUrls(
   texts: FlagTexts,
 ): readonly ListenUrl[] {
   if (texts.has("listen-native-urls")) return server.listenNativeUrls;
-  return program === "portal" ? nativeUrlsBeside(server.listenClientUrls) : [];
+  return program === "portal" ? defaultNativeUrls(server.listenClientUrls) : [];
 }
 
 /**

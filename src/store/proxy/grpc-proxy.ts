@@ -18,7 +18,7 @@ import { registerGrpcMetrics } from "../api/metrics/grpc-metrics.ts";
 import { MetricRegistry } from "../api/metrics/metric-registry.ts";
 import { registerProcessMetrics } from "../api/metrics/process-metrics.ts";
 import { bindHost } from "../config/bind-host.ts";
-import { CertificateWatch } from "../config/file-reloader.ts";
+import { FileReloader } from "../config/file-reloader.ts";
 import type { ServerTls } from "../config/tls/server-tls.ts";
 import { ClusterProxy, type ClusterProxyOptions } from "./cluster-proxy.ts";
 import { fetchMetrics } from "./fetch-metrics.ts";
@@ -73,7 +73,7 @@ export class GrpcProxy {
   readonly #registry = new MetricRegistry();
   readonly #listeners: Listener[] = [];
   #tls: ServerTls | undefined;
-  #certificates: CertificateWatch<ServerTls> | undefined;
+  #certificates: FileReloader<ServerTls> | undefined;
 
   /** Throws a `StatusError` if an endpoint is malformed. */
   constructor(options: GrpcProxyOptions, log: Logger) {
@@ -176,7 +176,7 @@ export class GrpcProxy {
     const rejections = new RejectionLog(log, "rejected connection", this.#clock);
     return {
       onHandshake: () => this.#certificates?.check(),
-      refuses: (certificate) => this.#tls?.refuses(certificate),
+      refuses: (certificate) => this.#tls?.rejectionReason(certificate),
       onRejected: (rejected) => rejections.report(rejected),
     };
   }
@@ -189,7 +189,7 @@ export class GrpcProxy {
       this.#tls = fresh;
     };
     const log = this.#log.named("proxy/certificates");
-    this.#certificates = new CertificateWatch(tls, () => tls.reload(), apply, this.#clock, log);
+    this.#certificates = new FileReloader(tls, () => tls.reload(), apply, this.#clock, log);
   }
 
   #registerMetrics(): void {

@@ -6,17 +6,17 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { Metadata } from "../../rpc/grpc/metadata.ts";
 import * as rpc from "../../wire/generated/rpc.ts";
-import { AuthWorld, addUser, bytes, type Caller } from "./testing/auth-world.ts";
+import { AuthFixture, addUser, bytes, type Caller } from "./testing/auth-world.ts";
 
 ignoreStalls();
 
-let world: AuthWorld;
+let world: AuthFixture;
 let root: Caller;
 let alice: Caller;
 let users: string[];
 
 beforeAll(async () => {
-  world = await AuthWorld.start();
+  world = await AuthFixture.start();
   root = await world.enable();
   await addUser(root, "alice", "a");
   alice = await world.user("alice", "a");

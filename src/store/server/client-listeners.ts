@@ -11,7 +11,7 @@ import { type Listener, type ListenOptions, listen } from "../../rpc/http2/liste
 import { etcdHeaderLimits } from "../../rpc/http2/options.ts";
 import type { Http2Session } from "../../rpc/http2/types.ts";
 import { NativeListener } from "../../rpc/native/native-listener.ts";
-import { CertificateWatch } from "../config/file-reloader.ts";
+import { FileReloader } from "../config/file-reloader.ts";
 import type { ListenUrl } from "../config/listen-url.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import type { ServerTls } from "../config/tls/server-tls.ts";
@@ -29,7 +29,7 @@ export class ClientListeners {
     readonly secure: boolean;
   }[] = [];
   #tls: ServerTls | undefined;
-  #certificates: CertificateWatch<ServerTls> | undefined;
+  #certificates: FileReloader<ServerTls> | undefined;
 
   constructor(
     config: ServerConfig,
@@ -45,7 +45,7 @@ export class ClientListeners {
     const rejections = new RejectionLog(this.#log, message, systemClock);
     this.#tlsRules = {
       onHandshake: () => this.#certificates?.check(),
-      refuses: (certificate) => this.#tls?.refuses(certificate),
+      refuses: (certificate) => this.#tls?.rejectionReason(certificate),
       onRejected: (rejected) => rejections.report(rejected),
     };
   }
@@ -56,13 +56,13 @@ export class ClientListeners {
    */
   async open(): Promise<readonly string[]> {
     const { listenClientUrls, listenClientHttpUrls, listenMetricsUrls } = this.#config;
-    const { grpc, pages } = this.#services;
-    const servesPages = listenClientHttpUrls.length === 0;
+    const { grpc, http: pages } = this.#services;
+    const servesHttp = listenClientHttpUrls.length === 0;
     const ports = new Map<ListenUrl, number>();
     for (const group of groupByAddress(listenClientUrls)) {
       const { port } = await this.#listen(group, {
         onGrpcStream: grpc.onStream,
-        httpHandler: servesPages ? pages.client : undefined,
+        httpHandler: servesHttp ? pages.client : undefined,
       });
       for (const url of group.urls) ports.set(url, port);
     }
@@ -107,7 +107,7 @@ export class ClientListeners {
     this.#certificates?.close();
     this.#services.endStreams();
     await Promise.all(this.#listeners.map(({ listener }) => listener.close(graceMs)));
-    await this.#services.endTracing();
+    await this.#services.closeTracing();
   }
 
   #tlsOf({ secure, plain }: ListenGroup) {
@@ -135,7 +135,7 @@ export class ClientListeners {
     const options: ListenOptions = {
       ...this.#tlsOf(group),
       ...handlers,
-      httpBodyBytesMax: httpBodyBytesMax(this.#config.kv.maxRequestBytes),
+      httpBodyBytesMax: maxHttpBodyBytes(this.#config.kv.maxRequestBytes),
       http2Options: {
         ...etcdHeaderLimits,
         maxConcurrentStreams,
@@ -184,7 +184,7 @@ export class ClientListeners {
       this.#tls = fresh;
     };
     const log = this.#log;
-    this.#certificates = new CertificateWatch(tls, () => tls.reload(), apply, systemClock, log);
+    this.#certificates = new FileReloader(tls, () => tls.reload(), apply, systemClock, log);
   }
 }
 
@@ -192,7 +192,7 @@ export class ClientListeners {
  * Returns the limit for an HTTP body: the largest gRPC message in base64, plus the surrounding
  * JSON, and at least 4 MiB.
  */
-function httpBodyBytesMax(maxRequestBytes: number): number {
+function maxHttpBodyBytes(maxRequestBytes: number): number {
   return Math.max(4 << 20, Math.ceil(((maxRequestBytes + (512 << 10)) * 4) / 3) + (64 << 10));
 }
 

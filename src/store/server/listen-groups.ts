@@ -16,9 +16,9 @@ export function groupByAddress(urls: readonly ListenUrl[]): readonly ListenGroup
   for (const url of urls) {
     const { target } = url;
     // Each URL with port 0 gets a free port of its own.
-    const isOpen = target.kind === "tcp" && target.port === 0;
+    const isEphemeral = target.kind === "tcp" && target.port === 0;
     const address = target.kind === "tcp" ? `${target.host}:${target.port}` : target.path;
-    const key = isOpen ? url.url : address;
+    const key = isEphemeral ? url.url : address;
     const group = groups.get(key);
     if (group === undefined) groups.set(key, [url]);
     else group.push(url);

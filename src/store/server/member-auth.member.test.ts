@@ -3,9 +3,9 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Permission_Type } from "../../wire/generated/auth.ts";
 import * as rpc from "../../wire/generated/rpc.ts";
-import { AuthWorld, addRole, addUser, bytes, type Caller } from "./testing/auth-world.ts";
+import { AuthFixture, addRole, addUser, bytes, type Caller } from "./testing/auth-world.ts";
 
-let world: AuthWorld;
+let world: AuthFixture;
 let root: Caller;
 /** A user that may read and write [a, b), read c and write w. */
 let alice: Caller;
@@ -16,7 +16,7 @@ const empty = "user name is empty";
 const invalid = "invalid auth token";
 
 beforeAll(async () => {
-  world = await AuthWorld.start();
+  world = await AuthFixture.start();
   root = await world.enable();
   await addRole(root, "r", [
     [Permission_Type.READWRITE, "a", "b"],
@@ -308,7 +308,7 @@ test("never reveals a password, token or hash in the log or in an error", async 
 });
 
 test("restricts profiles and the log level endpoint to admins", async () => {
-  const profiled = await AuthWorld.start({ "enable-pprof": "true" });
+  const profiled = await AuthFixture.start({ "enable-pprof": "true" });
   try {
     const admin = await profiled.enable();
     await addUser(admin, "alice", "a");

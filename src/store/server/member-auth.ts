@@ -52,11 +52,11 @@ export function memberAuth(
   });
   const passwords = new PasswordWorkers();
   const { bcryptCost } = config.auth;
-  const parts = { replica, callers, passwords, tokens, log };
+  const dependencies = { replica, callers, passwords, tokens, log };
   return {
     callers,
     guard: new AuthGuard(callers),
-    service: new AuthService({ bcryptCost }, parts),
+    service: new AuthService({ bcryptCost }, dependencies),
     close: () => {
       tokens.close();
       void passwords.close();
@@ -70,12 +70,12 @@ function tokenKind(
   keys: JwtKeys | undefined,
   clock: Clock,
 ): TokenKind {
-  const parts = { auth: replica.auth, clock };
-  if (keys !== undefined) return new JwtKind({ ...parts, signer: new JwtSigner(keys) });
+  const dependencies = { auth: replica.auth, clock };
+  if (keys !== undefined) return new JwtKind({ ...dependencies, signer: new JwtSigner(keys) });
   if (auth.token.kind !== "simple") return noTokenKind;
   const appliedIndex = () => replica.status().appliedIndex;
   const options = { ttlMs: auth.tokenTtlMs, waitMs: 5000 + 2 * member.electionTimeoutMs };
-  return new SimpleTokenKind(options, { ...parts, appliedIndex });
+  return new SimpleTokenKind(options, { ...dependencies, appliedIndex });
 }
 
 /** Unauthenticated clients can trigger these warnings, so their rate is limited. */

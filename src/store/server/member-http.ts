@@ -18,7 +18,7 @@ import type { MetricsHistory } from "../api/metrics/metrics-history.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import type { MemberReplica } from "../member/replica.ts";
 
-export interface PagesDependencies {
+export interface MemberHttpDependencies {
   readonly replica: MemberReplica;
   readonly config: ServerConfig;
   readonly log: Logger;
@@ -29,9 +29,9 @@ export interface PagesDependencies {
   readonly versions: () => Versions;
 }
 
-export function memberPages(parts: PagesDependencies): HttpPages {
-  const { replica, config, log, registry, grpc, callers, versions } = parts;
-  const raft = () => raftFacts(replica);
+export function memberHttp(dependencies: MemberHttpDependencies): HttpPages {
+  const { replica, config, log, registry, grpc, callers, versions } = dependencies;
+  const raft = () => raftStatus(replica);
   const profiles = config.enablePprof
     ? adminPages(callers, profilePages({ processor: takeCpuProfile, heap: takeHeapSnapshot }))
     : [];
@@ -44,7 +44,7 @@ export function memberPages(parts: PagesDependencies): HttpPages {
     morePages: new Map([
       [logLevelPath, logLevelPage(log, callers)],
       [debugVarsPath, debugVarsPage({ commandLine: process.argv, facts: readProcessStats, raft })],
-      ["/metrics/history", parts.history.page],
+      ["/metrics/history", dependencies.history.page],
       ...profiles,
     ]),
     log,
@@ -58,7 +58,7 @@ export function versionsOf(replica: MemberReplica): Versions {
   return { server: version, cluster, storage: storageVersion };
 }
 
-function raftFacts(replica: MemberReplica) {
+function raftStatus(replica: MemberReplica) {
   const { leader, raftIndex, raftTerm, appliedIndex } = replica.status();
   return {
     id: replica.memberId,

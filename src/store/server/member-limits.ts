@@ -4,7 +4,7 @@ import type { Logger } from "../../base/log/logger.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import type { CallerSource } from "../api/auth/callers.ts";
 import { LimitsGuard } from "../api/limits/limits-guard.ts";
-import { CertificateWatch } from "../config/file-reloader.ts";
+import { FileReloader } from "../config/file-reloader.ts";
 import type { LimitsFile } from "../config/limits-file.ts";
 import type { MemberReplica } from "../member/replica.ts";
 
@@ -18,9 +18,9 @@ export function fileLimits(
   callers: CallerSource,
   log: Logger,
 ): { readonly guard: LimitsGuard; close(): void } {
-  const parts = { callers, store: () => replica.store, now: () => systemClock.now() };
-  const guard = new LimitsGuard(file.rules, parts);
-  const watch = new CertificateWatch(
+  const dependencies = { callers, store: () => replica.store, now: () => systemClock.now() };
+  const guard = new LimitsGuard(file.rules, dependencies);
+  const reloader = new FileReloader(
     file,
     () => file.reload(),
     (fresh) => guard.setRules(fresh.rules),
@@ -28,5 +28,5 @@ export function fileLimits(
     log.named("api/limits"),
     "limits",
   );
-  return { guard, close: () => watch.close() };
+  return { guard, close: () => reloader.close() };
 }

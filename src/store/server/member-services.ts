@@ -36,7 +36,7 @@ import type { LimitsFile } from "../config/limits-file.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import type { MemberReplica } from "../member/replica.ts";
 import { memberAuth } from "./member-auth.ts";
-import { memberPages, versionsOf } from "./member-http.ts";
+import { memberHttp, versionsOf } from "./member-http.ts";
 import { fileLimits } from "./member-limits.ts";
 import { memberRegistry } from "./member-registry.ts";
 import { memberTracing } from "./member-tracing.ts";
@@ -51,7 +51,7 @@ const messageOverheadBytes = 512 * 1024;
 
 export interface MemberServices {
   readonly grpc: GrpcServer;
-  readonly pages: HttpPages;
+  readonly http: HttpPages;
   readonly versions: () => Versions;
   readonly registry: MetricRegistry;
   readonly callers: Callers;
@@ -60,7 +60,7 @@ export interface MemberServices {
   /** Ends long-lived streams, such as watches, that would otherwise block a drain. */
   endStreams(): void;
   /** Flushes the buffered spans. Call it after all calls have finished. */
-  endTracing(): Promise<void>;
+  closeTracing(): Promise<void>;
 }
 
 export function memberServices(
@@ -131,7 +131,7 @@ export function memberServices(
     versions,
     registry,
     callers,
-    pages: memberPages({ replica, config, log, registry, history, grpc, callers, versions }),
+    http: memberHttp({ replica, config, log, registry, history, grpc, callers, versions }),
     endStreams: () => {
       watch.close();
       lease.close();
@@ -141,6 +141,6 @@ export function memberServices(
       auth.close();
       rules?.close();
     },
-    endTracing: async () => tracing?.close(),
+    closeTracing: async () => tracing?.close(),
   };
 }

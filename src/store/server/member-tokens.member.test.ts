@@ -12,12 +12,12 @@ import { delay } from "../../io/time/delay.ts";
 import { Permission_Type } from "../../wire/generated/auth.ts";
 import { LockDefinition } from "../../wire/generated/lock.ts";
 import { TestAuthority } from "../config/testing/authority.ts";
-import { AuthWorld, addRole, addUser, bytes, type Flags } from "./testing/auth-world.ts";
+import { AuthFixture, addRole, addUser, bytes, type Flags } from "./testing/auth-world.ts";
 
 ignoreStalls();
 
 let folder: string;
-let world: AuthWorld;
+let world: AuthFixture;
 const invalid = "invalid auth token";
 
 beforeAll(async () => {
@@ -30,7 +30,7 @@ afterAll(() => rm(folder, { recursive: true }));
 
 /** Starts a member on which alice, with password "a", may read and write the key a. */
 async function start(flags: Flags = {}) {
-  world = await AuthWorld.start(flags);
+  world = await AuthFixture.start(flags);
   const root = await world.enable();
   await addRole(root, "r", [[Permission_Type.READWRITE, "a", ""]]);
   await addUser(root, "alice", "a", ["r"]);
@@ -129,7 +129,7 @@ test("a member with only a public key cannot issue tokens", async () => {
   const { publicKey } = generateKeyPairSync("ed25519");
   const pub = join(folder, "ed.pub");
   await writeFile(pub, publicKey.export({ type: "spki", format: "pem" }));
-  world = await AuthWorld.start({ "auth-token": `jwt,sign-method=EdDSA,pub-key=${pub}` });
+  world = await AuthFixture.start({ "auth-token": `jwt,sign-method=EdDSA,pub-key=${pub}` });
   await expect(world.enable()).rejects.toThrow(
     "auth: token signing attempted with verify-only key",
   );
@@ -140,7 +140,7 @@ test("authenticates a client by its certificate's common name, except through th
   const [server, alice] = [await authority.issue("localhost"), await authority.issue("alice")];
   const files = { "ca.pem": authority.cert, "cert.pem": server.cert, "key.pem": server.key };
   for (const [name, text] of Object.entries(files)) await writeFile(join(folder, name), text);
-  world = await AuthWorld.start({
+  world = await AuthFixture.start({
     "listen-client-urls": "https://127.0.0.1:0,http://127.0.0.1:0",
     "trusted-ca-file": join(folder, "ca.pem"),
     "cert-file": join(folder, "cert.pem"),

@@ -146,7 +146,7 @@ test("warns at startup about a certificate that peers will mistake for self-sign
 });
 
 test("members that trust only an intermediate CA can connect, also by host name", async () => {
-  const intermediate = await stranger.delegate("intermediate");
+  const intermediate = await stranger.createIntermediate("intermediate");
   const flags = { "peer-trusted-ca-file": join(folder, "intermediate") };
   await writeFile(flags["peer-trusted-ca-file"], intermediate.cert);
   const one = await open(await intermediate.issue("one"), flags);

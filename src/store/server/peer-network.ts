@@ -9,11 +9,11 @@ import type { Disk } from "../../io/disk/disk.ts";
 import { systemHostNames } from "../../io/dns/host-names.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { PeerPages, type PeerPagesSource } from "../api/http/peer-endpoints.ts";
-import { CertificateWatch } from "../config/file-reloader.ts";
+import { FileReloader } from "../config/file-reloader.ts";
 import type { ListenUrl } from "../config/listen-url.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import { PeerTls } from "../config/tls/peer-tls.ts";
-import { lapseOf } from "../config/tls/pem-files.ts";
+import { validityWarning } from "../config/tls/pem-files.ts";
 import type { MemberDependencies, TransportFacts } from "../member/open-member.ts";
 import {
   PeerDialer,
@@ -28,7 +28,7 @@ import {
 import { HttpPeerClient } from "../peer/peer-client.ts";
 import { bindTarget } from "./bind-target.ts";
 
-const notYet: PeerPageReply = {
+const startingResponse: PeerPageReply = {
   status: 503,
   headers: { "content-type": "text/plain; charset=utf-8" },
   body: "the member is starting\n",
@@ -45,7 +45,7 @@ export class PeerNetwork {
   #tls: PeerTls;
   #transport: PeerTransport | undefined;
   #pages: PeerPages | undefined;
-  #certificates: CertificateWatch<PeerTls> | undefined;
+  #certificates: FileReloader<PeerTls> | undefined;
 
   private constructor(config: ServerConfig, tls: PeerTls, disk: Disk, log: Logger, clock: Clock) {
     this.#clock = clock;
@@ -75,10 +75,10 @@ export class PeerNetwork {
     clock = systemClock,
   ): Promise<PeerNetwork> {
     const tls = await PeerTls.load(config);
-    if (tls.madeCertificate !== undefined) {
+    if (tls.generatedCertificate !== undefined) {
       log
         .named("api/server")
-        .warn("generated a self-signed certificate", { file: tls.madeCertificate });
+        .warn("generated a self-signed certificate", { file: tls.generatedCertificate });
     }
     if (tls.unusableCertificate !== undefined) {
       const text =
@@ -86,8 +86,8 @@ export class PeerNetwork {
         "Reissue it with a different subject or with an authority key identifier";
       log.named("api/server").warn(text, { file: tls.unusableCertificate });
     }
-    const lapse = lapseOf(tls.server?.cert);
-    if (lapse !== undefined) log.named("api/server").warn(lapse, { file: tls.files[0] });
+    const warning = validityWarning(tls.server?.cert);
+    if (warning !== undefined) log.named("api/server").warn(warning, { file: tls.files[0] });
     const network = new PeerNetwork(config, tls, disk, log, clock);
     try {
       for (const url of config.listenPeerUrls) await network.#listen(url);
@@ -120,7 +120,7 @@ export class PeerNetwork {
   }
 
   /** Starts serving the peer HTTP endpoints. Until this is called, they respond with 503. */
-  servePages(source: PeerPagesSource): void {
+  serveHttp(source: PeerPagesSource): void {
     this.#pages = new PeerPages(source);
   }
 
@@ -131,7 +131,7 @@ export class PeerNetwork {
     this.#dialer.close();
   }
 
-  readonly #page: PeerPage = (request) => this.#pages?.answer(request) ?? notYet;
+  readonly #page: PeerPage = (request) => this.#pages?.answer(request) ?? startingResponse;
 
   async #listen(url: ListenUrl): Promise<void> {
     const { target, secure } = url;
@@ -153,7 +153,7 @@ export class PeerNetwork {
     return {
       options: tls.server,
       onHandshake: () => this.#certificates?.check(),
-      refuses: (certificate, address) => tls.refuses(certificate, address, systemHostNames),
+      refuses: (certificate, address) => tls.rejectionReason(certificate, address, systemHostNames),
     };
   }
 
@@ -182,7 +182,7 @@ export class PeerNetwork {
    */
   #watchCertificates(): void {
     const tls = this.#tls;
-    this.#certificates = new CertificateWatch(
+    this.#certificates = new FileReloader(
       tls,
       () => tls.reload(),
       (fresh) => this.#useCertificates(fresh),

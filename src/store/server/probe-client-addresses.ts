@@ -11,7 +11,7 @@ import { bindTarget } from "./bind-target.ts";
  * it only before a conversion, because a script that waits for the port could mistake the probe for
  * a running member.
  */
-export async function tryClientAddresses(config: ServerConfig): Promise<void> {
+export async function probeClientAddresses(config: ServerConfig): Promise<void> {
   const urls = [
     ...config.listenClientUrls,
     ...config.listenClientHttpUrls,

@@ -14,7 +14,7 @@ import type { DiscoverySettings } from "../config/discovery-settings.ts";
 import { LimitsFile } from "../config/limits-file.ts";
 import type { ListenUrl } from "../config/listen-url.ts";
 import type { ServerConfig } from "../config/server-config.ts";
-import { lapseOf } from "../config/tls/pem-files.ts";
+import { validityWarning } from "../config/tls/pem-files.ts";
 import { ServerTls } from "../config/tls/server-tls.ts";
 import { hasOlderData, refuseOlderMember } from "../member/compat/format-one.ts";
 import { Upkeep } from "../member/maintenance/periodic-maintenance.ts";
@@ -29,7 +29,7 @@ import { readTokenKeys } from "./member-auth.ts";
 import { MemberRemovedError } from "./member-removed-error.ts";
 import { memberServices } from "./member-services.ts";
 import { PeerNetwork } from "./peer-network.ts";
-import { tryClientAddresses } from "./probe-client-addresses.ts";
+import { probeClientAddresses } from "./probe-client-addresses.ts";
 
 export interface RunningServer {
   /** Client URLs, with the ports that were actually bound. */
@@ -73,16 +73,16 @@ const maxKeptLogBytes = 64 * mebibyte;
 /**
  * Returns a function that finds the initial members through the service at --discovery-endpoints.
  */
-function discoverBy(settings: DiscoverySettings, log: Logger, options: StartOptions): Discover {
+function discoveryFor(settings: DiscoverySettings, log: Logger, options: StartOptions): Discover {
   return async (own, id) => {
     if (options.openRegistry === undefined)
       throw new Error("discovery is not available in an embedded member");
     const { token, endpoints } = settings;
-    const facts = { "discovery-token": token, "discovery-endpoints": endpoints.join(",") };
-    const lines = log.named("v3discovery/discovery", facts);
-    lines.info("Bootstrapping cluster using v3 discovery.");
+    const fields = { "discovery-token": token, "discovery-endpoints": endpoints.join(",") };
+    const logger = log.named("v3discovery/discovery", fields);
+    logger.info("Bootstrapping cluster using v3 discovery.");
     const registry = await options.openRegistry(settings);
-    const parts = { registry, token, clock: systemClock, log: lines, signal: options.signal };
+    const parts = { registry, token, clock: systemClock, log: logger, signal: options.signal };
     return discoverMembers(own, id, parts).finally(() => registry.close());
   };
 }
@@ -100,18 +100,18 @@ export async function startServer(
   const limitsFile =
     config.limitsFile === "" ? undefined : await LimitsFile.load(config.limitsFile);
   const tls = await ServerTls.load(config);
-  if (tls?.madeCertificate !== undefined) {
+  if (tls?.generatedCertificate !== undefined) {
     log
       .named("api/server")
-      .warn("generated a self-signed certificate", { file: tls.madeCertificate });
+      .warn("generated a self-signed certificate", { file: tls.generatedCertificate });
   }
-  const lapse = lapseOf(tls?.options.cert);
-  if (lapse !== undefined) log.named("api/server").warn(lapse, { file: tls?.files[0] });
+  const warning = validityWarning(tls?.options.cert);
+  if (warning !== undefined) log.named("api/server").warn(warning, { file: tls?.files[0] });
   const disk = config.unsafeNoFsync ? diskWithoutSync(systemDisk) : systemDisk;
   // Leases and tokens must expire even while the machine is suspended. All components share this
   // clock because they compare timestamps.
   const clock = options.clock ?? suspendAwareClock();
-  const parts: Dependencies = {
+  const parts: Components = {
     clock,
     network: await openPeerNetwork(config, disk, log, clock, options),
   };
@@ -122,10 +122,10 @@ export async function startServer(
       disk,
       logger: log,
       beforeOpening: () => prepareConversion(config, disk),
-      ...(config.discovery && { discover: discoverBy(config.discovery, log, options) }),
+      ...(config.discovery && { discover: discoveryFor(config.discovery, log, options) }),
       trace: (line) => log.named("raft/raw-node").info(line),
       ...(config.featureGates.enabled.has("InitialCorruptCheck") && {
-        checkData: (replica) => upkeepOf(replica, config, log, parts).checkBeforeServing(),
+        checkData: (replica) => createMaintenance(replica, config, log, parts).checkBeforeServing(),
       }),
       ...parts.network?.dependencies,
     });
@@ -142,7 +142,7 @@ export async function startServer(
       interceptors,
       limitsFile,
     );
-    parts.network?.servePages({
+    parts.network?.serveHttp({
       replica,
       callers: services.callers,
       versions: services.versions,
@@ -163,7 +163,7 @@ export async function startServer(
     const publishing = replica.publish({ name: config.member.name, clientUrls: advertised });
     await Promise.race([publishing, failure, abortOf(options.signal)]);
     await parts.member.keepData();
-    parts.upkeep = upkeepOf(replica, config, log, parts);
+    parts.upkeep = createMaintenance(replica, config, log, parts);
     parts.upkeep.start();
     if (!options.memory) {
       parts.logWatch = watchLogFolder(
@@ -186,10 +186,10 @@ export async function startServer(
  */
 async function prepareConversion(config: ServerConfig, disk: Disk): Promise<void> {
   await refuseOlderMember(config.dataDir);
-  if (await hasOlderData(config.dataDir, disk)) await tryClientAddresses(config);
+  if (await hasOlderData(config.dataDir, disk)) await probeClientAddresses(config);
 }
 
-interface Dependencies {
+interface Components {
   logWatch?: Timer;
   upkeep?: Upkeep;
   listeners?: ClientListeners;
@@ -198,7 +198,7 @@ interface Dependencies {
   readonly clock: Clock;
 }
 
-async function closeAll(parts: Dependencies): Promise<void> {
+async function closeAll(parts: Components): Promise<void> {
   const { logWatch, upkeep, listeners, member, network } = parts;
   logWatch?.cancel();
   upkeep?.stop();
@@ -221,15 +221,15 @@ async function openPeerNetwork(
   clock: Clock,
   { memory, embedded }: StartOptions,
 ): Promise<PeerNetwork | undefined> {
-  const hasPurpose =
+  const needsPeers =
     config.requiresPeerListener ||
     config.member.initialCluster.length > 1 ||
     config.member.clusterState === "existing";
-  if (!hasPurpose && (memory || embedded)) return undefined;
+  if (!needsPeers && (memory || embedded)) return undefined;
   try {
     return await PeerNetwork.open(config, disk, log, clock);
   } catch (error) {
-    if (hasPurpose || (error as NodeJS.ErrnoException).code !== "EADDRINUSE") throw error;
+    if (needsPeers || (error as NodeJS.ErrnoException).code !== "EADDRINUSE") throw error;
     const urls = config.listenPeerUrls.map((one) => one.url).join(", ");
     log
       .named("api/server")
@@ -256,11 +256,11 @@ function abortOf(signal: AbortSignal | undefined): Promise<never> {
   });
 }
 
-function upkeepOf(
+function createMaintenance(
   replica: MemberReplica,
   config: ServerConfig,
   log: Logger,
-  { network, clock }: Dependencies,
+  { network, clock }: Components,
 ): Upkeep {
   return new Upkeep(
     { ...config.maintenance, requestTimeoutMs: requestTimeoutMsOf(config) },
@@ -270,11 +270,11 @@ function upkeepOf(
 
 function warnOfSlowApplies({ metrics }: MemberReplica, config: ServerConfig, log: Logger): void {
   const { warnApplyMs } = config;
-  const lines = log.named("node/apply");
+  const logger = log.named("node/apply");
   metrics.applyTimes.warnMs = warnApplyMs;
   metrics.applyTimes.onSlow = (field, commands, totalMs) => {
     const command = Object.entries(CommandField).find(([, number]) => number === field)?.[0];
-    lines.warn("apply request took too long", {
+    logger.warn("apply request took too long", {
       took: formatDuration(totalMs),
       "expected-duration": formatDuration(warnApplyMs),
       command: command ?? String(field),

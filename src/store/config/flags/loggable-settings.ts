@@ -3,9 +3,9 @@
 import type { FlagTexts } from "../sources/arguments.ts";
 import { type FlagName, flagNames, flags } from "./flag-table.ts";
 
-export type SettingFacts = Readonly<Record<string, unknown>>;
+export type LoggableSettings = Readonly<Record<string, unknown>>;
 
-const hidden = "********";
+const mask = "********";
 
 /** Flags whose whole value is a secret. */
 const secretFlags: ReadonlySet<string> = new Set(["discovery-password"]);
@@ -18,41 +18,42 @@ const enforced: Readonly<Partial<Record<FlagName, string>>> = { "v2-deprecation"
  * Returns the value of every flag, by name. Numbers, booleans and lists keep their type, and other
  * values are text.
  */
-export function settingFacts(texts: FlagTexts): SettingFacts {
-  const facts: Record<string, unknown> = {};
+export function loggableSettings(texts: FlagTexts): LoggableSettings {
+  const settings: Record<string, unknown> = {};
   for (const name of flagNames) {
     const { kind, defaultText } = flags[name];
-    const text = enforced[name] ?? withoutSecrets(name, texts.get(name) ?? defaultText);
-    if (kind === "number" || kind === "boolean") facts[name] = flags[name].parse(text);
-    else if (kind === "list" || kind === "urls") facts[name] = text === "" ? [] : text.split(",");
-    else facts[name] = text;
+    const text = enforced[name] ?? maskSecrets(name, texts.get(name) ?? defaultText);
+    if (kind === "number" || kind === "boolean") settings[name] = flags[name].parse(text);
+    else if (kind === "list" || kind === "urls")
+      settings[name] = text === "" ? [] : text.split(",");
+    else settings[name] = text;
   }
-  return facts;
+  return settings;
 }
 
 /** Returns the command-line arguments with every secret masked. */
 export function loggableArguments(argv: readonly string[]): string[] {
-  let nextIsOf: string | undefined;
+  let pendingFlag: string | undefined;
   return argv.map((argument) => {
-    if (nextIsOf !== undefined) {
-      const name = nextIsOf;
-      nextIsOf = undefined;
-      return withoutSecrets(name, argument);
+    if (pendingFlag !== undefined) {
+      const name = pendingFlag;
+      pendingFlag = undefined;
+      return maskSecrets(name, argument);
     }
     const match = /^(--?)([^-=][^=]*)(=(.*))?$/s.exec(argument);
     if (!match) return argument;
     const [, dashes = "", name = "", assignment, value = ""] = match;
     if (!secretFlags.has(name) && !userFlags.has(name)) return argument;
     if (assignment === undefined) {
-      nextIsOf = name;
+      pendingFlag = name;
       return argument;
     }
-    return `${dashes}${name}=${withoutSecrets(name, value)}`;
+    return `${dashes}${name}=${maskSecrets(name, value)}`;
   });
 }
 
-function withoutSecrets(name: string, text: string): string {
-  if (secretFlags.has(name)) return text === "" ? "" : hidden;
+function maskSecrets(name: string, text: string): string {
+  if (secretFlags.has(name)) return text === "" ? "" : mask;
   if (!userFlags.has(name) || !text.includes(":")) return text;
-  return `${text.slice(0, text.indexOf(":"))}:${hidden}`;
+  return `${text.slice(0, text.indexOf(":"))}:${mask}`;
 }

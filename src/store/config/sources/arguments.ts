@@ -7,18 +7,18 @@ import { FlagValueError } from "../flags/flag.ts";
 import { type FlagName, flagNames } from "../flags/flag-table.ts";
 import { obsoleteFlags } from "../flags/ignored-flags.ts";
 import { anyFlag, type FlagSyntax, legacyFlag } from "../flags/legacy-flags.ts";
-import { meantValue } from "./normalize-flag-value.ts";
+import { normalizeFlagValue } from "./normalize-flag-value.ts";
 
 export type FlagTexts = ReadonlyMap<FlagName, string>;
 
 /** Flag values keyed by the names that the user wrote, which may be legacy names. */
-export type GivenTexts = ReadonlyMap<string, string>;
+export type RawFlagTexts = ReadonlyMap<string, string>;
 
 export interface ParsedArguments {
-  readonly texts: GivenTexts;
+  readonly texts: RawFlagTexts;
   readonly configFile: string;
   /** Set if the command line asks for the help or the version instead of starting a server. */
-  readonly asksFor: "help" | "version" | undefined;
+  readonly request: "help" | "version" | undefined;
   readonly warnings: readonly string[];
 }
 
@@ -36,8 +36,8 @@ export function parseArguments(argv: readonly string[]): ParsedArguments {
     }
     const name = match[1]!.trimEnd();
     let value = match[2];
-    if (name === "help" || name === "h") return { texts, configFile, asksFor: "help", warnings };
-    if (name === "version") return { texts, configFile, asksFor: "version", warnings };
+    if (name === "help" || name === "h") return { texts, configFile, request: "help", warnings };
+    if (name === "version") return { texts, configFile, request: "version", warnings };
     if (obsoleteFlags.has(name)) {
       warnings.push(`--${name} is obsolete and is ignored`);
       continue;
@@ -52,14 +52,14 @@ export function parseArguments(argv: readonly string[]): ParsedArguments {
     if (value === undefined) {
       throw new ConfigError(`flag needs an argument: --${name}`, { exitCode: 2 });
     }
-    value = meantValue(name, value, `--${name}`);
+    value = normalizeFlagValue(name, value, `--${name}`);
     const hint = legacyFlag(name)?.migrationHint?.(value);
     if (hint !== undefined)
       throw new ConfigError(`--${name} has been removed`, { hint, exitCode: 2 });
     if (flag === undefined) configFile = value;
-    else texts.set(name, checked(flag, value, `flag -${name}`, 2));
+    else texts.set(name, checkFlagValue(flag, value, `flag -${name}`, 2));
   }
-  return { texts, configFile, asksFor: undefined, warnings };
+  return { texts, configFile, request: undefined, warnings };
 }
 
 export function unknownFlag(name: string): ConfigError {
@@ -78,7 +78,12 @@ export function unknownFlag(name: string): ConfigError {
 /**
  * Returns `value` if it is valid for the flag. Otherwise throws a ConfigError that names `source`.
  */
-export function checked(flag: FlagSyntax, value: string, source: string, exitCode: 1 | 2): string {
+export function checkFlagValue(
+  flag: FlagSyntax,
+  value: string,
+  source: string,
+  exitCode: 1 | 2,
+): string {
   try {
     flag.parse(value);
     return value;
@@ -90,7 +95,7 @@ export function checked(flag: FlagSyntax, value: string, source: string, exitCod
 }
 
 export interface ParsedEnvironment {
-  readonly texts: GivenTexts;
+  readonly texts: RawFlagTexts;
   /** Flags that are set both by a variable and on the command line. */
   readonly shadowed: readonly string[];
   readonly warnings: readonly string[];
@@ -107,19 +112,19 @@ export function environmentName(flag: string): string {
  */
 export function parseEnvironment(
   environment: Readonly<Record<string, string | undefined>>,
-  set: GivenTexts,
+  set: RawFlagTexts,
 ): ParsedEnvironment {
   const texts = new Map<string, string>();
   const shadowed: string[] = [];
   const warnings: string[] = [];
-  for (const [written, given] of Object.entries(environment)) {
+  for (const [rawName, rawValue] of Object.entries(environment)) {
     // The first variable in an environment file may start with a byte order mark, which trim()
     // removes.
-    const variable = written.trim();
-    if (!variable.startsWith("ETCD_") || !given || otherVariables.has(variable)) continue;
+    const variable = rawName.trim();
+    if (!variable.startsWith("ETCD_") || !rawValue || otherVariables.has(variable)) continue;
     const name = variable.slice("ETCD_".length).toLowerCase().replaceAll("_", "-");
     const flag = anyFlag(name);
-    const value = flag === undefined ? given : meantValue(name, given, variable);
+    const value = flag === undefined ? rawValue : normalizeFlagValue(name, rawValue, variable);
     if (value === "") continue;
     if (flag === undefined) {
       const near = nearest(variable, flagNames.map(environmentName));
@@ -128,7 +133,7 @@ export function parseEnvironment(
     } else if (set.has(name)) {
       shadowed.push(name);
     } else {
-      texts.set(name, checked(flag, value, variable, 1));
+      texts.set(name, checkFlagValue(flag, value, variable, 1));
     }
   }
   return { texts, shadowed, warnings };

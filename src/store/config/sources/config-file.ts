@@ -5,8 +5,8 @@
 import { ConfigError, nearest } from "../config-error.ts";
 import { type FlagName, flagNames } from "../flags/flag-table.ts";
 import { anyFlag, type FlagSyntax } from "../flags/legacy-flags.ts";
-import { checked, type GivenTexts } from "./arguments.ts";
-import { namesData } from "./normalize-flag-value.ts";
+import { checkFlagValue, type RawFlagTexts } from "./arguments.ts";
+import { pointsToExistingData } from "./normalize-flag-value.ts";
 import { readYamlFile } from "./yaml-file.ts";
 import { isMapping, yamlBoolean, yamlNumber } from "./yaml-values.ts";
 
@@ -63,7 +63,7 @@ const sections: Readonly<Record<string, Readonly<Record<string, FlagName>>>> = {
 };
 
 export interface ParsedFile {
-  readonly texts: GivenTexts;
+  readonly texts: RawFlagTexts;
   readonly warnings: readonly string[];
 }
 
@@ -107,7 +107,7 @@ export function parseConfigFile(settings: unknown, path: string): ParsedFile {
     }
     const flag = anyFlag(name) as FlagSyntax;
     const text = textOf(name, flag, parts.join(","));
-    if (text !== undefined) texts.set(name, checked(flag, text, `${key} in ${path}`, 1));
+    if (text !== undefined) texts.set(name, checkFlagValue(flag, text, `${key} in ${path}`, 1));
   };
   const setSection = (key: string, value: unknown) => {
     if (value === null) return;
@@ -147,7 +147,7 @@ function textOf(name: string, { kind }: FlagSyntax, text: string): string | unde
   if (Number.isNaN(number)) {
     // A folded scalar (>) ends with a newline, which is dropped unless the name with the newline
     // already has data.
-    return namesData(name, text) ? text : text.replace(/\n+$/, "");
+    return pointsToExistingData(name, text) ? text : text.replace(/\n+$/, "");
   }
   if (kind === "duration") return `${number}ns`;
   // If `data-dir: 01` was once read as a number, the data is in a directory named "1", so keep
@@ -155,6 +155,6 @@ function textOf(name: string, { kind }: FlagSyntax, text: string): string | unde
   const isNumber =
     kind === "number" ||
     name === "auto-compaction-retention" ||
-    (!namesData(name, text) && namesData(name, String(number)));
+    (!pointsToExistingData(name, text) && pointsToExistingData(name, String(number)));
   return isNumber ? String(number) : text;
 }

@@ -9,14 +9,14 @@ import { ConfigError } from "../config-error.ts";
  * Returns the cleaned value. Throws a ConfigError, which names `source`, if a name or path is not
  * valid UTF-8.
  */
-export function meantValue(name: string, given: string, source: string): string {
-  const line = given.replace(/\r+$/, "");
+export function normalizeFlagValue(name: string, raw: string, source: string): string {
+  const line = raw.replace(/\r+$/, "");
   // Whitespace and quotes may be part of a secret.
-  const meant = /password|user|token$/.test(name) ? line : unquoted(line);
-  const isGarbled = meant.includes("\uFFFD") && /^name$|-(dir|file)$/.test(name);
-  if ((meant === given && !isGarbled) || namesData(name, given)) return given;
-  if (!isGarbled) return meant;
-  throw new ConfigError(`${source} is not UTF-8: ${JSON.stringify(meant)}`, {
+  const normalized = /password|user|token$/.test(name) ? line : unquoted(line);
+  const isGarbled = normalized.includes("\uFFFD") && /^name$|-(dir|file)$/.test(name);
+  if ((normalized === raw && !isGarbled) || pointsToExistingData(name, raw)) return raw;
+  if (!isGarbled) return normalized;
+  throw new ConfigError(`${source} is not UTF-8: ${JSON.stringify(normalized)}`, {
     hint: "Save the file that sets it as UTF-8.",
   });
 }
@@ -25,7 +25,7 @@ export function meantValue(name: string, given: string, source: string): string 
  * Returns whether the value selects a directory that already exists. Such a value is kept
  * unchanged, however odd it looks.
  */
-export function namesData(name: string, value: string): boolean {
+export function pointsToExistingData(name: string, value: string): boolean {
   if (name === "name") return existsSync(`${value}.etcd`);
   return name.endsWith("-dir") && existsSync(value);
 }

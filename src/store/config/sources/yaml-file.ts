@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs";
 import { isNode, isScalar, parseAllDocuments, visit } from "yaml";
 import { EncodingError, parseTextFile } from "../../../base/text/decode-text-file.ts";
-import { ConfigError, whyUnreadable } from "../config-error.ts";
+import { ConfigError, describeReadError } from "../config-error.ts";
 
 export interface YamlFile {
   /**
@@ -22,7 +22,7 @@ export interface YamlFile {
   readonly remergedKeys: readonly string[];
 }
 
-const maxMendedLines = 100;
+const maxReindentedLines = 100;
 const deepIndent = " ".repeat(32);
 
 /**
@@ -34,7 +34,7 @@ export function readYamlFile(path: string, flag: string): YamlFile {
   try {
     bytes = readFileSync(path);
   } catch (error) {
-    throw new ConfigError(`cannot read ${flag}: ${whyUnreadable(error, path)}`, {
+    throw new ConfigError(`cannot read ${flag}: ${describeReadError(error, path)}`, {
       hint: "Check the path and that this user may read the file.",
     });
   }
@@ -79,10 +79,10 @@ function parse(text: string): YamlFile {
  * etcd does. Each such line is indented in turn and the parse is retried. Only the parser's message
  * distinguishes these errors from others with the same code.
  */
-function parseDocuments(given: string) {
-  let source = given;
+function parseDocuments(original: string) {
+  let source = original;
   let firstError: Error | undefined;
-  for (let mended = 0; mended <= maxMendedLines; mended++) {
+  for (let reindented = 0; reindented <= maxReindentedLines; reindented++) {
     const documents = parseAllDocuments(source, {
       schema: "failsafe",
       customTags: ["null"],

@@ -47,7 +47,7 @@ export class TestAuthority {
   }
 
   /** Creates an intermediate CA that this one signs. */
-  async delegate(name: string, validDays = 1): Promise<TestAuthority> {
+  async createIntermediate(name: string, validDays = 1): Promise<TestAuthority> {
     const keys = await makeKeys();
     const certificate = await X509CertificateGenerator.create({
       subject: `CN=${name}`,

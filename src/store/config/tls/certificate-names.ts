@@ -15,13 +15,13 @@ export interface CertificateRules {
   readonly revoked: RevokedSerials | undefined;
 }
 
-const asInGo = { subject: "never", wildcards: true, partialWildcards: false } as const;
+const goHostCheckOptions = { subject: "never", wildcards: true, partialWildcards: false } as const;
 
 /**
  * Returns etcd's message for rejecting a verified certificate, or undefined if the certificate is
  * acceptable or absent.
  */
-export function refusal(
+export function rejectionReason(
   certificate: DetailedPeerCertificate | undefined,
   rules: CertificateRules,
 ): string | undefined {
@@ -29,7 +29,7 @@ export function refusal(
   const { allowedCommonNames, allowedHostnames, revoked } = rules;
   if (
     (allowedCommonNames.length > 0 && !hasCommonName(certificate, allowedCommonNames)) ||
-    (allowedHostnames.length > 0 && !carriesName(certificate, allowedHostnames))
+    (allowedHostnames.length > 0 && !hasAnyName(certificate, allowedHostnames))
   ) {
     return "client certificate authentication failed";
   }
@@ -38,7 +38,7 @@ export function refusal(
 }
 
 /** Returns whether the certificate is valid for one of these host names or IP addresses. */
-export function carriesName(certificate: PeerCertificate, names: readonly string[]): boolean {
+export function hasAnyName(certificate: PeerCertificate, names: readonly string[]): boolean {
   const parsed = new X509Certificate(certificate.raw);
   return names.some((name) => matchesName(parsed, name));
 }
@@ -46,7 +46,7 @@ export function carriesName(certificate: PeerCertificate, names: readonly string
 export function matchesName(certificate: X509Certificate, name: string): boolean {
   const address = hostOf(name);
   if (isIpAddress(address)) return certificate.checkIP(address) !== undefined;
-  return certificate.checkHost(name, asInGo) !== undefined;
+  return certificate.checkHost(name, goHostCheckOptions) !== undefined;
 }
 
 function hasCommonName(certificate: PeerCertificate, names: readonly string[]): boolean {

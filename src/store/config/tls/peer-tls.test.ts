@@ -15,7 +15,11 @@ test("admits a peer by one of its names while other DNS lookups hang", async () 
     addressesOf: async (name) => (name === "alive.test" ? ["10.0.0.1"] : others),
     namesOf: () => others,
   });
-  expect(await tls.refuses(shown, "10.0.0.1", lookup(new Promise(() => {})))).toBeUndefined();
+  expect(
+    await tls.rejectionReason(shown, "10.0.0.1", lookup(new Promise(() => {}))),
+  ).toBeUndefined();
   const unknown = lookup(Promise.reject(new Error("no such host")));
-  expect(await tls.refuses(shown, "10.0.0.2", unknown)).toContain("does not match any of DNSNames");
+  expect(await tls.rejectionReason(shown, "10.0.0.2", unknown)).toContain(
+    "does not match any of DNSNames",
+  );
 });

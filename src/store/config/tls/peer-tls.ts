@@ -15,10 +15,10 @@ import { verifyServerName } from "../../../io/net/tls-accept.ts";
 import { fingerprintOf } from "../file-reloader.ts";
 import { isWildcard } from "../listen-url.ts";
 import type { ServerConfig } from "../server-config.ts";
-import { type CertificateRules, matchesName, refusal } from "./certificate-names.ts";
-import { passesForSelfSigned, readPair } from "./pem-files.ts";
+import { type CertificateRules, matchesName, rejectionReason } from "./certificate-names.ts";
+import { isMistakenForSelfSigned, readPair } from "./pem-files.ts";
 import {
-  authorities,
+  caOptions,
   checkContext,
   readRules,
   readServerOptions,
@@ -39,7 +39,7 @@ interface PeerTlsSource {
   readonly settings: ServerConfig["peerTls"];
   readonly certFile: string;
   readonly keyFile: string;
-  readonly isSelfMade: boolean;
+  readonly isGenerated: boolean;
 }
 
 /** The peer TLS configuration at the time its files were loaded. */
@@ -50,7 +50,7 @@ export class PeerTls {
   readonly files: readonly string[];
   readonly fingerprint: string;
   /** Path of the certificate if --peer-auto-tls generated it during this load. */
-  readonly madeCertificate: string | undefined;
+  readonly generatedCertificate: string | undefined;
   /**
    * Path of the certificate if it is signed by a CA but other members will mistake it for
    * self-signed.
@@ -59,7 +59,7 @@ export class PeerTls {
   readonly #source: PeerTlsSource;
   readonly #rules: CertificateRules;
 
-  private constructor(source: PeerTlsSource, madeCertificate: string | undefined) {
+  private constructor(source: PeerTlsSource, generatedCertificate: string | undefined) {
     const { settings, certFile, keyFile } = source;
     const { trustedCaFile, crlFile, clientCertFile, clientKeyFile } = settings;
     const all = [certFile, keyFile, trustedCaFile, crlFile, clientCertFile, clientKeyFile];
@@ -69,9 +69,9 @@ export class PeerTls {
     this.#rules = readRules(settings, "--peer-crl-file");
     this.server = certFile === "" ? undefined : readServerOptions(source, "peer-");
     this.client = readClientOptions(source, this.#rules);
-    this.madeCertificate = madeCertificate;
+    this.generatedCertificate = generatedCertificate;
     const { cert } = this.client;
-    const isUnusable = Buffer.isBuffer(cert) && passesForSelfSigned(cert);
+    const isUnusable = Buffer.isBuffer(cert) && isMistakenForSelfSigned(cert);
     this.unusableCertificate = isUnusable ? clientCertFile || certFile : undefined;
   }
 
@@ -81,11 +81,11 @@ export class PeerTls {
    */
   static async load(config: ServerConfig): Promise<PeerTls> {
     const { peerTls: settings } = config;
-    const isSelfMade = settings.certFile === "" && settings.autoTls;
-    const made = isSelfMade ? await ensurePeerCertificate(config) : undefined;
+    const isGenerated = settings.certFile === "" && settings.autoTls;
+    const made = isGenerated ? await ensurePeerCertificate(config) : undefined;
     const { certFile, keyFile } = made ?? settings;
     const isNew = made?.isNew ? certFile : undefined;
-    return new PeerTls({ settings, certFile, keyFile, isSelfMade }, isNew);
+    return new PeerTls({ settings, certFile, keyFile, isGenerated }, isNew);
   }
 
   /** Loads the files' current contents. Throws a ConfigError if they are unusable. */
@@ -97,16 +97,16 @@ export class PeerTls {
    * Returns the reason for rejecting a peer with this verified certificate, or undefined to admit
    * it. The certificate must satisfy the allow lists, and one of its names must match `address`.
    */
-  async refuses(
+  async rejectionReason(
     certificate: DetailedPeerCertificate | undefined,
     address: string,
     lookup: NameLookup,
   ): Promise<string | undefined> {
-    const refused = refusal(certificate, this.#rules);
+    const refused = rejectionReason(certificate, this.#rules);
     if (refused !== undefined) return refused;
     if (certificate?.raw === undefined || this.#source.settings.skipAddressCheck) return undefined;
     const parsed = new X509Certificate(certificate.raw);
-    if (await leadsTo(parsed, address, lookup)) return undefined;
+    if (await matchesAddress(parsed, address, lookup)) return undefined;
     const names = parsed.subjectAltName ?? "";
     if (names.includes("DNS:")) return `tls: "${address}" does not match any of DNSNames`;
     const valid = [...names.matchAll(/IP Address:([^,\s]+)/g)].map((match) => match[1]);
@@ -118,7 +118,7 @@ export class PeerTls {
  * Returns whether one of the certificate's names matches `address`. A certificate without names
  * matches any address.
  */
-async function leadsTo(
+async function matchesAddress(
   certificate: X509Certificate,
   address: string,
   lookup: NameLookup,
@@ -140,13 +140,13 @@ async function leadsTo(
 }
 
 function readClientOptions(source: PeerTlsSource, rules: CertificateRules): ConnectionOptions {
-  const { settings, certFile, keyFile, isSelfMade } = source;
+  const { settings, certFile, keyFile, isGenerated } = source;
   const { clientCertFile, clientKeyFile } = settings;
   const options: ConnectionOptions = {
     ...versionsAndCiphers(settings),
     ...(certFile === "" && settings.trustedCaFile === ""
       ? {}
-      : authorities(settings.trustedCaFile, "--peer-trusted-ca-file")),
+      : caOptions(settings.trustedCaFile, "--peer-trusted-ca-file")),
     // Like etcd, apply the allow lists and the revocation list to outgoing connections too.
     checkServerIdentity: (host, certificate) => checkServer(host, certificate, rules),
   };
@@ -156,7 +156,7 @@ function readClientOptions(source: PeerTlsSource, rules: CertificateRules): Conn
     Object.assign(options, readPair(certFile, keyFile, "peer-"));
   }
   // Members cannot verify each other's self-signed certificates, so TLS provides only encryption.
-  if (isSelfMade) options.rejectUnauthorized = false;
+  if (isGenerated) options.rejectUnauthorized = false;
   const file = clientCertFile || certFile || settings.trustedCaFile;
   // Skip the check if there are no files, because creating a context would load Node's root CAs at
   // every start.
@@ -171,7 +171,7 @@ function checkServer(
 ): Error | undefined {
   const mismatch = verifyServerName(host, certificate);
   if (mismatch !== undefined) return mismatch;
-  const refused = refusal(certificate as DetailedPeerCertificate, rules);
+  const refused = rejectionReason(certificate as DetailedPeerCertificate, rules);
   return refused === undefined ? undefined : new Error(refused);
 }
 

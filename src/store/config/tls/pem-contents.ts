@@ -32,7 +32,10 @@ export function describeContents(bytes: Buffer): string {
  * Describes why the certificate is expired or not yet valid. Returns undefined if it is currently
  * valid.
  */
-export function describeLapse({ validFrom, validTo }: X509Certificate): string | undefined {
+export function describeValidityProblem({
+  validFrom,
+  validTo,
+}: X509Certificate): string | undefined {
   const [from, to, now] = [new Date(validFrom), new Date(validTo), new Date()];
   if (now > to) return `expired at ${to.toISOString()}`;
   return now < from ? `is not valid before ${from.toISOString()}` : undefined;
@@ -46,9 +49,9 @@ function describeBlock(block: PemBlock): string {
   if (!isCertificate(block)) return kind.endsWith("s") ? kind : `a ${kind}`;
   try {
     const certificate = new X509Certificate(text);
-    const lapse = describeLapse(certificate);
+    const problem = describeValidityProblem(certificate);
     const name = JSON.stringify((certificate.subject ?? "").replaceAll("\n", ", "));
-    return `the certificate ${name}${lapse === undefined ? "" : ` (${lapse})`}`;
+    return `the certificate ${name}${problem === undefined ? "" : ` (${problem})`}`;
   } catch {
     return "a damaged certificate";
   }

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { TestAuthority } from "../testing/authority.ts";
-import { lapseOf, readTlsFiles } from "./pem-files.ts";
+import { readTlsFiles, validityWarning } from "./pem-files.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "portal-pem-"));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -52,6 +52,8 @@ test.each<[RegExp, Contents]>([
 });
 
 test("reports an expired certificate", async () => {
-  expect(lapseOf(Buffer.from((await authority.delegate("old", -1)).cert))).toMatch(/expired at 2/);
-  expect(lapseOf(Buffer.from(cert))).toBeUndefined();
+  expect(
+    validityWarning(Buffer.from((await authority.createIntermediate("old", -1)).cert)),
+  ).toMatch(/expired at 2/);
+  expect(validityWarning(Buffer.from(cert))).toBeUndefined();
 });

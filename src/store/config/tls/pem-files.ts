@@ -6,8 +6,13 @@ import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { errorText } from "../../../base/error-text.ts";
 import { normalizePem, pemBlocks } from "../../../io/net/pem.ts";
-import { ConfigError, whyUnreadable } from "../config-error.ts";
-import { describeContents, describeLapse, isCertificate, isPrivateKey } from "./pem-contents.ts";
+import { ConfigError, describeReadError } from "../config-error.ts";
+import {
+  describeContents,
+  describeValidityProblem,
+  isCertificate,
+  isPrivateKey,
+} from "./pem-contents.ts";
 import { parseRevocationList, type RevokedSerials } from "./revocation-list.ts";
 
 /** A certificate chain, leaf first, and the leaf's private key. */
@@ -21,7 +26,7 @@ export function readTlsFile(file: string, flag: string): Buffer {
   try {
     return readFileSync(file);
   } catch (error) {
-    throw new ConfigError(`cannot read ${flag}: ${whyUnreadable(error, file)}`, {
+    throw new ConfigError(`cannot read ${flag}: ${describeReadError(error, file)}`, {
       hint: "Check the path and that this user may read the file.",
     });
   }
@@ -99,11 +104,13 @@ function readPairOf(
 }
 
 /** Returns a warning if the certificate is expired or not yet valid, or undefined otherwise. */
-export function lapseOf(cert: unknown): string | undefined {
-  const lapse = Buffer.isBuffer(cert) ? describeLapse(new X509Certificate(cert)) : undefined;
+export function validityWarning(cert: unknown): string | undefined {
+  const problem = Buffer.isBuffer(cert)
+    ? describeValidityProblem(new X509Certificate(cert))
+    : undefined;
   return (
-    lapse &&
-    `the certificate ${lapse}, so connections will be refused. Renew it or correct the system clock`
+    problem &&
+    `the certificate ${problem}, so connections will be refused. Renew it or correct the system clock`
   );
 }
 
@@ -112,7 +119,7 @@ export function lapseOf(cert: unknown): string | undefined {
  * has the same subject as its CA and no authority key identifier. Go checks the signature instead
  * and accepts it.
  */
-export function passesForSelfSigned(cert: Buffer): boolean {
+export function isMistakenForSelfSigned(cert: Buffer): boolean {
   const certificate = new X509Certificate(cert);
   return certificate.checkIssued(certificate) && !certificate.verify(certificate.publicKey);
 }
@@ -159,18 +166,20 @@ export function readSystemAuthorities(): Buffer | undefined {
 }
 
 function certificatesIn(bytes: Buffer, file: string, flag: string): string[] {
-  const refusal = (state: string) => new ConfigError(`${flag}: ${file} ${state}`);
+  const fileError = (state: string) => new ConfigError(`${flag}: ${file} ${state}`);
   const blocks = pemBlocks(bytes).filter(isCertificate);
   if (blocks.length === 0) {
-    throw refusal(`holds no certificate in PEM form: it ${describeContents(bytes)}`);
+    throw fileError(`holds no certificate in PEM form: it ${describeContents(bytes)}`);
   }
   return blocks.map(({ text }, index) => {
-    if (text === undefined) throw refusal(`is cut off: certificate ${index + 1} has no END line`);
+    if (text === undefined) throw fileError(`is cut off: certificate ${index + 1} has no END line`);
     try {
       new X509Certificate(text);
       return text;
     } catch (error) {
-      throw refusal(`is damaged: certificate ${index + 1} cannot be parsed (${errorText(error)})`);
+      throw fileError(
+        `is damaged: certificate ${index + 1} cannot be parsed (${errorText(error)})`,
+      );
     }
   });
 }

@@ -52,7 +52,7 @@ export function revokedSerial(
   for (let depth = 0; one !== undefined && depth < 16; depth++) {
     const issuer = one.issuerCertificate as DetailedPeerCertificate | undefined;
     const isRoot = issuer === one || issuer?.fingerprint256 === one.fingerprint256;
-    const serial = normal(one.serialNumber ?? "");
+    const serial = normalizeSerial(one.serialNumber ?? "");
     if ((depth === 0 || !isRoot) && revoked.has(serial)) return serial;
     if (isRoot) return undefined;
     one = issuer;
@@ -60,7 +60,7 @@ export function revokedSerial(
   return undefined;
 }
 
-function normal(hexadecimal: string): string {
+function normalizeSerial(hexadecimal: string): string {
   return hexadecimal.toLowerCase().replace(/^0+(?=.)/, "");
 }
 
@@ -81,7 +81,7 @@ function readList(der: Buffer, revoked: Set<string>): void {
   for (let from = entries.start; from < entries.end; ) {
     const entry = read(der, from, entries.end, SEQUENCE);
     const serial = read(der, entry.start, entry.end, INTEGER);
-    revoked.add(normal(der.toString("hex", serial.start, serial.end)));
+    revoked.add(normalizeSerial(der.toString("hex", serial.start, serial.end)));
     from = entry.end;
   }
 }

@@ -45,10 +45,10 @@ test("--auto-tls generates a certificate once and then reuses it", async () => {
   const config = await configOf("--auto-tls", "--listen-client-urls=https://127.0.0.1:0");
   const first = await ServerTls.load(config);
   const file = join(folder, "fixtures", "client", "cert.pem");
-  expect(first?.madeCertificate).toBe(file);
+  expect(first?.generatedCertificate).toBe(file);
   expect((await stat(join(folder, "fixtures", "client", "key.pem"))).mode & 0o777).toBe(0o600);
   const second = await ServerTls.load(config);
-  expect(second?.madeCertificate).toBeUndefined();
+  expect(second?.generatedCertificate).toBeUndefined();
   expect(second?.options.cert).toEqual(first?.options.cert);
   expect(second?.fingerprint).toBe(first?.fingerprint);
   expect(await ServerTls.load(await configOf())).toBeUndefined();
@@ -132,7 +132,7 @@ test("admits clients by the host names or common name in their certificates", as
   const refused = async (...flags: string[]) => {
     const files = [`--cert-file=${certFile}`, `--key-file=${keyFile}`];
     const config = await configOf(...files, `--trusted-ca-file=${certFile}`, ...flags);
-    return (await ServerTls.load(config))?.refuses(peer);
+    return (await ServerTls.load(config))?.rejectionReason(peer);
   };
   for (const name of ["good.host", "a.wild.host", "10.0.0.1", "bad.host,good.host"]) {
     expect(await refused(`--client-cert-allowed-hostname=${name}`), name).toBeUndefined();

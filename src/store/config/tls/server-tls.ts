@@ -16,7 +16,7 @@ import { ConfigError } from "../config-error.ts";
 import { fingerprintOf } from "../file-reloader.ts";
 import { isWildcard } from "../listen-url.ts";
 import type { ServerConfig } from "../server-config.ts";
-import { type CertificateRules, refusal } from "./certificate-names.ts";
+import { type CertificateRules, rejectionReason } from "./certificate-names.ts";
 import { cipherList } from "./cipher-suites.ts";
 import { readAuthorities, readPair, readRevocations, readSystemAuthorities } from "./pem-files.ts";
 
@@ -30,7 +30,7 @@ export interface TlsSource {
 }
 
 /** The part of the configuration that client TLS depends on. */
-export type ClientAddresses = Pick<
+export type ClientTlsConfig = Pick<
   ServerConfig,
   "tls" | "dataDir" | "listenClientUrls" | "listenClientHttpUrls"
 >;
@@ -41,11 +41,11 @@ export class ServerTls {
   readonly files: readonly string[];
   readonly fingerprint: string;
   /** Path of the certificate if --auto-tls generated it during this load. */
-  readonly madeCertificate: string | undefined;
+  readonly generatedCertificate: string | undefined;
   readonly #source: TlsSource;
   readonly #rules: CertificateRules;
 
-  private constructor(source: TlsSource, madeCertificate: string | undefined) {
+  private constructor(source: TlsSource, generatedCertificate: string | undefined) {
     const { settings, certFile, keyFile } = source;
     const { trustedCaFile, crlFile, clientCertFile, clientKeyFile } = settings;
     const all = [certFile, keyFile, trustedCaFile, crlFile, clientCertFile, clientKeyFile];
@@ -56,19 +56,19 @@ export class ServerTls {
     if (clientCertFile !== "") readPair(clientCertFile, clientKeyFile, "client-");
     this.#rules = readRules(settings, "--client-crl-file");
     this.#source = source;
-    this.madeCertificate = madeCertificate;
+    this.generatedCertificate = generatedCertificate;
   }
 
   /**
    * Loads the files, or returns undefined if neither a certificate nor --auto-tls is set. Throws a
    * ConfigError if they are unusable.
    */
-  static async load(config: ClientAddresses): Promise<ServerTls | undefined> {
+  static async load(config: ClientTlsConfig): Promise<ServerTls | undefined> {
     const { tls: settings } = config;
     if (settings.certFile === "" && !settings.autoTls) return undefined;
-    const made = settings.certFile === "" ? await ensureAutoCertificate(config) : undefined;
-    const { certFile, keyFile } = made ?? settings;
-    return new ServerTls({ settings, certFile, keyFile }, made?.isNew ? certFile : undefined);
+    const generated = settings.certFile === "" ? await ensureAutoCertificate(config) : undefined;
+    const { certFile, keyFile } = generated ?? settings;
+    return new ServerTls({ settings, certFile, keyFile }, generated?.isNew ? certFile : undefined);
   }
 
   /** Loads the files' current contents. Throws a ConfigError if they are unusable. */
@@ -80,12 +80,12 @@ export class ServerTls {
    * Returns the reason for rejecting a client with this verified certificate, or undefined to admit
    * it.
    */
-  refuses(certificate: DetailedPeerCertificate | undefined): string | undefined {
-    return refusal(certificate, this.#rules);
+  rejectionReason(certificate: DetailedPeerCertificate | undefined): string | undefined {
+    return rejectionReason(certificate, this.#rules);
   }
 }
 
-async function ensureAutoCertificate(config: ClientAddresses) {
+async function ensureAutoCertificate(config: ClientTlsConfig) {
   const { ensureSelfSigned } = await import("./self-signed.ts");
   const hosts = ["localhost", "127.0.0.1", "::1"];
   for (const listen of [...config.listenClientUrls, ...config.listenClientHttpUrls]) {
@@ -109,7 +109,9 @@ export function readServerOptions(source: TlsSource, prefix: "" | "peer-"): TlsO
   const options: TlsOptions = {
     ...readPair(certFile, keyFile, prefix),
     ...versionsAndCiphers(settings),
-    ...(wantsCertificate ? mutual(settings.trustedCaFile, `--${prefix}trusted-ca-file`) : {}),
+    ...(wantsCertificate
+      ? mutualTlsOptions(settings.trustedCaFile, `--${prefix}trusted-ca-file`)
+      : {}),
   };
   checkContext(options, certFile);
   return options;
@@ -119,9 +121,9 @@ export function readServerOptions(source: TlsSource, prefix: "" | "peer-"): TlsO
  * Returns the options for mutual TLS. Session tickets are disabled, because a resumed session would
  * skip the certificate checks.
  */
-function mutual(caFile: string, flag: string): TlsOptions {
+function mutualTlsOptions(caFile: string, flag: string): TlsOptions {
   return {
-    ...authorities(caFile, flag),
+    ...caOptions(caFile, flag),
     requestCert: true,
     rejectUnauthorized: true,
     secureOptions: constants.SSL_OP_NO_TICKET,
@@ -129,7 +131,7 @@ function mutual(caFile: string, flag: string): TlsOptions {
 }
 
 /** Returns the `ca` option for a client or a server. Without a file, it uses the system's CAs. */
-export function authorities(caFile: string, flag: string): Pick<TlsOptions, "ca"> {
+export function caOptions(caFile: string, flag: string): Pick<TlsOptions, "ca"> {
   const ca = caFile === "" ? readSystemAuthorities() : readAuthorities(caFile, flag);
   return ca === undefined ? {} : { ca };
 }

@@ -7,7 +7,7 @@ import type { Output } from "../../../io/net/output.ts";
 import { hasRoom } from "../../../rpc/frames/output-room.ts";
 import type { NativeCall } from "../../../rpc/native/native-call.ts";
 
-export class HeldGets {
+export class GetQueue {
   readonly #output: Output;
   readonly #answer: (call: NativeCall) => void;
   #calls: NativeCall[] = [];

@@ -9,7 +9,7 @@ import { Portal } from "../../../portal.ts";
 import { NativeClient } from "../../../rpc/native/native-client.ts";
 import { Permission_Type } from "../../../wire/generated/auth.ts";
 import { Event_Type } from "../../../wire/generated/portal.ts";
-import { AuthWorld, addRole, addUser } from "../testing/auth-world.ts";
+import { AuthFixture, addRole, addUser } from "../testing/auth-world.ts";
 
 let portal: Portal;
 let client: NativeClient;
@@ -131,7 +131,7 @@ test("hello reports the limits, and calls fail after the connection is closed", 
 });
 
 test("rejects anonymous calls and enforces each user's roles", async () => {
-  const world = await AuthWorld.start({ "listen-native-urls": "127.0.0.1:0" });
+  const world = await AuthFixture.start({ "listen-native-urls": "127.0.0.1:0" });
   try {
     const root = await world.enable();
     await addRole(root, "r", [[Permission_Type.READWRITE, "a", "b"]]);

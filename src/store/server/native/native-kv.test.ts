@@ -10,7 +10,7 @@ import { MessageType } from "../../../wire/generated/portal.ts";
 import { anyCaller } from "../../api/auth/callers.ts";
 import type { Reader } from "../../member/loop/read-rounds.ts";
 import type { Replica } from "../../member/replica-types.ts";
-import { HeldGets } from "./held-gets.ts";
+import { GetQueue } from "./held-gets.ts";
 import { type KvSession, NativeKv } from "./native-kv.ts";
 import { field } from "./testing/raw-peer.ts";
 
@@ -43,7 +43,7 @@ function openClient() {
       state.answered++;
     },
   };
-  const held = new HeldGets(output, (call) => kv.answer(call, session));
+  const held = new GetQueue(output, (call) => kv.answer(call, session));
   const session: KvSession = {
     caller: { headers: [], peer: { address: "", secure: false, certificate: undefined } },
     isFull: false,

@@ -36,14 +36,14 @@ export interface KvSession {
 const tooMuchUnread = "portal: too many bytes of earlier replies have not been read";
 
 export class NativeKv {
-  readonly #parts: NativeKvDependencies;
+  readonly #dependencies: NativeKvDependencies;
   readonly #replica: Replica;
   readonly #put = new PutView();
   readonly #range = new RangeView();
 
-  constructor(parts: NativeKvDependencies) {
-    this.#parts = parts;
-    this.#replica = parts.replica;
+  constructor(dependencies: NativeKvDependencies) {
+    this.#dependencies = dependencies;
+    this.#replica = dependencies.replica;
   }
 
   get readsAtOnce(): boolean {
@@ -51,14 +51,14 @@ export class NativeKv {
   }
 
   set(call: NativeCall, session: KvSession): void {
-    const refusal =
+    const error =
       this.#checkSet(call) ?? this.#checkLimits(call, session, true) ?? session.enter(call);
-    if (refusal !== undefined) {
-      call.fail(refusal.code, refusal.message);
+    if (error !== undefined) {
+      call.fail(error.code, error.message);
       return;
     }
-    const asker = this.#parts.callers.of(session.caller);
-    this.#replica.propose(CommandField.put, call, call.source, call.start, call.end, asker);
+    const principal = this.#dependencies.callers.of(session.caller);
+    this.#replica.propose(CommandField.put, call, call.source, call.start, call.end, principal);
   }
 
   get(call: NativeCall, session: KvSession): void {
@@ -66,9 +66,9 @@ export class NativeKv {
     replica.metrics.ranges.value += 1;
     const isSerializable =
       !call.isPlain && this.#range.read(call.source, call.start, call.end).serializable;
-    const refusal = this.#checkGet(call, isSerializable) ?? this.#checkLimits(call, session, false);
-    if (refusal !== undefined) {
-      call.fail(refusal.code, refusal.message);
+    const error = this.#checkGet(call, isSerializable) ?? this.#checkLimits(call, session, false);
+    if (error !== undefined) {
+      call.fail(error.code, error.message);
       return;
     }
     if (isSerializable || replica.canReadNow()) {
@@ -110,7 +110,7 @@ export class NativeKv {
   }
 
   #checkLimits(call: NativeCall, { caller }: KvSession, isWrite: boolean): EtcdError | undefined {
-    const { limits } = this.#parts;
+    const { limits } = this.#dependencies;
     if (limits === undefined) return undefined;
     const key = call.source.latin1Slice(call.keyStart, call.keyEnd);
     return limits.check(caller, [{ isWrite, key, end: "" }]);
@@ -124,10 +124,10 @@ export class NativeKv {
     const { store, auth } = this.#replica;
     const key = call.source.latin1Slice(call.keyStart, call.keyEnd);
     if (auth.enabled) {
-      const asker = this.#parts.callers.of(caller);
-      const refusal = auth.checkRangeText(asker, key) ?? refuseStale(auth, asker);
-      if (refusal !== undefined) {
-        call.fail(refusal.code, refusal.message);
+      const principal = this.#dependencies.callers.of(caller);
+      const error = auth.checkRangeText(principal, key) ?? refuseStale(auth, principal);
+      if (error !== undefined) {
+        call.fail(error.code, error.message);
         return;
       }
     }

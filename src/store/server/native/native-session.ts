@@ -26,7 +26,7 @@ import type { InFlight } from "../../api/limits/in-flight.ts";
 import { rpcMethods } from "../../api/rpc-methods.ts";
 import { fragmentAboveName } from "../../api/watch/watch-service.ts";
 import type { Replica } from "../../member/replica-types.ts";
-import { HeldGets } from "./held-gets.ts";
+import { GetQueue } from "./held-gets.ts";
 import { type BeginStream, NativeKeepAlive } from "./native-keep-alive.ts";
 import type { KvSession, NativeKv } from "./native-kv.ts";
 import { maxWatchFrameBytes, NativeWatches } from "./native-watches.ts";
@@ -60,8 +60,8 @@ export class MemberSession implements NativeSession, KvSession {
   readonly #local: LocalSession;
   readonly #watches: NativeWatches;
   readonly #keepAlive: NativeKeepAlive;
-  readonly #underWay = new Set<LocalCall>();
-  readonly #held: HeldGets;
+  readonly #inFlight = new Set<LocalCall>();
+  readonly #gets: GetQueue;
 
   constructor(
     services: NativeServices,
@@ -80,7 +80,7 @@ export class MemberSession implements NativeSession, KvSession {
     };
     this.#watches = new NativeWatches(beginWatch, output);
     this.#keepAlive = new NativeKeepAlive(begin);
-    this.#held = new HeldGets(output, (call) => services.kv.answer(call, this));
+    this.#gets = new GetQueue(output, (call) => services.kv.answer(call, this));
   }
 
   get isFull(): boolean {
@@ -140,7 +140,7 @@ export class MemberSession implements NativeSession, KvSession {
   }
 
   onReadable(call: NativeCall): void {
-    this.#held.add(call);
+    this.#gets.add(call);
   }
 
   onAnswered(call: NativeCall): void {
@@ -149,14 +149,14 @@ export class MemberSession implements NativeSession, KvSession {
 
   onDrained(): void {
     this.#watches.onDrained();
-    this.#held.onDrained();
+    this.#gets.onDrained();
   }
 
   close(): void {
     this.#watches.close();
     this.#keepAlive.close();
-    this.#held.close();
-    for (const local of this.#underWay) local.cancel("the connection was closed");
+    this.#gets.close();
+    for (const local of this.#inFlight) local.cancel("the connection was closed");
   }
 
   #options(path: string) {
@@ -177,8 +177,8 @@ export class MemberSession implements NativeSession, KvSession {
       },
     });
     if (local.ended) return;
-    this.#underWay.add(local);
-    local.whenEnded = () => this.#underWay.delete(local);
+    this.#inFlight.add(local);
+    local.whenEnded = () => this.#inFlight.delete(local);
     local.write(message, true);
   }
 
@@ -204,7 +204,7 @@ export class MemberSession implements NativeSession, KvSession {
     }
     this.#call(call, "/etcdserverpb.Auth/Authenticate", (source, start, end) => {
       const reply = AuthenticateResponse.decode(source.subarray(start, end));
-      this.#become(reply.token);
+      this.#setToken(reply.token);
       call.reply(source, start, end);
     });
   }
@@ -219,7 +219,7 @@ export class MemberSession implements NativeSession, KvSession {
     try {
       if (callers.isUndecided(caller)) await callers.whenDecided(caller);
       callers.known(caller);
-      this.#become(token);
+      this.#setToken(token);
       const reply = AuthenticateResponse.encode({ header: undefined, token }).finish();
       call.reply(reply, 0, reply.length);
     } catch (error) {
@@ -227,7 +227,7 @@ export class MemberSession implements NativeSession, KvSession {
     }
   }
 
-  #become(token: string): void {
+  #setToken(token: string): void {
     this.caller = { headers: ["token", token], peer: this.caller.peer };
     this.#watches.onLogin();
     this.#keepAlive.onLogin();

@@ -57,7 +57,7 @@ export class NativeWatches {
         onEnd: (code, text) => this.#onEnd(code, text),
       });
     }
-    this.#stream.write(wrapped(createTag, call), false);
+    this.#stream.write(wrapRequest(createTag, call), false);
   }
 
   cancel(call: NativeCall): void {
@@ -67,7 +67,7 @@ export class NativeWatches {
       return;
     }
     this.#canceling.set(watchId, call);
-    this.#stream?.write(wrapped(cancelTag, call), false);
+    this.#stream?.write(wrapRequest(cancelTag, call), false);
   }
 
   /** Resumes the stream after the client has drained its output. */
@@ -109,7 +109,7 @@ export class NativeWatches {
     }
     if (isCreated) {
       const call = this.#creating.shift();
-      if (isCanceled) refuse(call, reason);
+      if (isCanceled) failCreate(call, reason);
       else {
         this.#watching.add(watchId);
         call?.reply(source, start, answerEnd);
@@ -145,13 +145,13 @@ export class NativeWatches {
   }
 }
 
-function refuse(call: NativeCall | undefined, reason: string): void {
+function failCreate(call: NativeCall | undefined, reason: string): void {
   const [, name = "", text = reason] = statusText.exec(reason) ?? [];
   call?.fail(statusCodes.get(name) ?? Status.INVALID_ARGUMENT, text);
 }
 
 /** Encodes the call's payload as a length-delimited field of a WatchRequest. */
-function wrapped(tag: number, { source, start, end }: NativeCall): Buffer {
+function wrapRequest(tag: number, { source, start, end }: NativeCall): Buffer {
   const length = end - start;
   const message = Buffer.allocUnsafe(1 + varintSize(length) + length);
   message[0] = tag;

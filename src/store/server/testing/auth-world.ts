@@ -88,7 +88,7 @@ export class Caller {
   }
 }
 
-export class AuthWorld {
+export class AuthFixture {
   readonly server: RunningServer;
   readonly url: string;
   /** The member's log lines. */
@@ -102,7 +102,7 @@ export class AuthWorld {
     this.lines = lines;
   }
 
-  static async start(flags: Flags = {}): Promise<AuthWorld> {
+  static async start(flags: Flags = {}): Promise<AuthFixture> {
     const lines: string[] = [];
     const usual: Flags = { "listen-client-urls": "http://127.0.0.1:0", "bcrypt-cost": "4" };
     const texts = new Map(Object.entries({ ...usual, ...flags }) as [FlagName, string][]);
@@ -110,7 +110,7 @@ export class AuthWorld {
     const log = createLogger({ level: "debug", format: "json", write, now: () => 0 });
     const { config } = buildServerConfig("portal", texts);
     const server = await startServer(config, log, { memory: true, embedded: true });
-    return new AuthWorld(server, lines);
+    return new AuthFixture(server, lines);
   }
 
   caller(metadata: MetadataInit = {}, options: ChannelOptions = {}): Caller {
