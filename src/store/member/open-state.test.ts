@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { MemoryDisk } from "../../io/testing/memory-disk.ts";
-import { MemoryDatabaseFiles } from "../storage/memory-database-files.ts";
+import { MemoryDatabaseFiles } from "../storage/testing/memory-database-files.ts";
 import { openState } from "./open-state.ts";
 
 test("a joined member without entries restarts with its vote, even if the membership has changed", async () => {

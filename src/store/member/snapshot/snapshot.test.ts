@@ -19,7 +19,7 @@ import { BboltFile } from "../../storage/bbolt/bbolt-file.ts";
 import { BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
 import { LsmDatabaseFiles } from "../../storage/lsm/lsm-database-files.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
-import { MemoryDatabaseFiles } from "../../storage/memory-database-files.ts";
+import { MemoryDatabaseFiles } from "../../storage/testing/memory-database-files.ts";
 import { AlarmSet } from "../apply/alarm-set.ts";
 import { MetaKey } from "../apply/state-machine.ts";
 import { encodeConfState } from "../membership/conf-state.ts";

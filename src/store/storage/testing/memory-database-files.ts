@@ -1,9 +1,9 @@
 // An in-memory DatabaseFiles for tests. A database survives being closed, but `crash` discards it
 // unless it was made durable. `onStep` injects failures.
 
-import type { Backend } from "./backend.ts";
-import type { DatabaseFiles, OpenDatabaseOptions } from "./database-files.ts";
-import { MemoryBackend } from "./memory-backend.ts";
+import type { Backend } from "../backend.ts";
+import type { DatabaseFiles, OpenDatabaseOptions } from "../database-files.ts";
+import { MemoryBackend } from "../memory-backend.ts";
 
 interface MemoryDatabase {
   readonly backend: MemoryBackend;
