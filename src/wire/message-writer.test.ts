@@ -14,7 +14,7 @@ const { create, fromBinary, toBinary } = protobuf;
 const int32 = fc.integer();
 const int64 = fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n);
 const uint64 = fc.bigInt(0n, 2n ** 64n - 1n);
-/** By the type's number; 11 is a message, 14 an enum. */
+/** Value generators by protobuf type number. 11 is a message, and 14 is an enum. */
 const values: Record<number, fc.Arbitrary<unknown>> = {
   1: fc.double(),
   2: fc.float(),
@@ -36,7 +36,7 @@ const values: Record<number, fc.Arbitrary<unknown>> = {
 };
 const types = Object.keys(values).map(Number);
 
-/** Every type alone, repeated, and in a oneof. */
+/** Returns a message type that has every field type as a singular, a repeated and a oneof field. */
 function everything(syntax: string) {
   const field = types.flatMap((type) => {
     const kind = {
@@ -62,7 +62,7 @@ function everything(syntax: string) {
     .getMessage("All") as protobuf.DescMessage;
 }
 
-/** `byPackage` counts the messages that went the other way. */
+/** Returns an encoder. `counts.byPackage` counts the messages that fell back to `toBinary`. */
 function encoderOf(input: protobuf.DescMessage) {
   const counts = { byPackage: 0 };
   const counted: typeof toBinary = (schema, message) => {

@@ -1,4 +1,5 @@
-// When calls with the metadata `hasleader` are refused, with a real KnownLeader and an election timeout of 1 s.
+// Tests when calls with the `hasleader` metadata are refused, using real leader tracking and an
+// election timeout of 1 s.
 
 import { expect, test } from "vitest";
 import { ManualClock } from "../../io/testing/manual-clock.ts";

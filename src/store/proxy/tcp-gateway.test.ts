@@ -11,7 +11,7 @@ afterEach(async () => {
   for (const close of closing.splice(0)) await close();
 });
 
-/** A server that sends everything back, and ends when its client does. */
+/** Starts an echo server that closes a connection when its client does. */
 async function startEcho(port = 0): Promise<{ port: number; close(): Promise<void> }> {
   const sockets = new Set<net.Socket>();
   const server = net.createServer({ allowHalfOpen: true }, (socket) => {
@@ -40,7 +40,7 @@ async function startGateway(ports: readonly number[], retryDelayMs = 50): Promis
   return gateway;
 }
 
-/** What comes back of `sent`; undefined when the connection is closed before. */
+/** Sends bytes and returns the echo, or undefined if the connection closes early. */
 function exchange(port: number, sent: Buffer): Promise<Buffer | undefined> {
   return new Promise((resolve) => {
     const chunks: Buffer[] = [];

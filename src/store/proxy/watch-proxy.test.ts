@@ -1,4 +1,4 @@
-// The proxy's watches against a cluster whose answers the test writes.
+// Tests the proxy's watches against a scripted cluster.
 
 import { expect, test } from "vitest";
 import { Status } from "../../base/status.ts";
@@ -22,7 +22,7 @@ function open(options: WatchProxyOptions = {}) {
   };
   const upstream = { clock, stream } as unknown as Upstream;
   const proxy = new WatchProxy(options, { upstream, namespace: undefined });
-  /** Sends a response on the newest stream to the cluster. */
+  /** Delivers a response on the newest upstream stream. */
   const answer = (response: DeepPartial<WatchResponse>) => {
     const bytes = Buffer.from(WatchResponse.encode(WatchResponse.fromPartial(response)).finish());
     upstreams.at(-1)?.listener.onMessage(bytes, 0, bytes.length, false);

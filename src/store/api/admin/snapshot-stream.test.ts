@@ -1,4 +1,5 @@
-// A member's database file over the wire: whole, hashed, at the reader's pace, and gone from the disk afterwards.
+// Tests Maintenance.Snapshot over a real connection: completeness, the hash, backpressure and
+// cleanup of the temporary file.
 
 import { createHash } from "node:crypto";
 import { afterEach, beforeEach, expect, test } from "vitest";
@@ -22,7 +23,7 @@ let world: MemberWorld;
 let server: GrpcServer;
 let listener: Listener;
 let channel: Channel;
-/** Bytes of snapshots that were read from the disk. */
+/** Number of snapshot bytes read from disk. */
 let bytesRead = 0;
 
 beforeEach(async () => {
@@ -56,7 +57,7 @@ function snapshot(signal?: AbortSignal): AsyncIterable<SnapshotResponse> {
   return createClient(MaintenanceDefinition, channel).snapshot({}, signal ? { signal } : {});
 }
 
-/** What has arrived comes first. */
+/** Reads the stream to its end, because buffered chunks are delivered before an error. */
 async function readOn(pieces: AsyncIterator<SnapshotResponse>): Promise<void> {
   while (!(await pieces.next()).done);
 }
@@ -83,7 +84,7 @@ test("the pieces make up the file, and the last one is its hash", async () => {
   }
   expect(hash.remainingBytes).toBe(0);
   await untilRemoved();
-  // What came over is the member's state, also for another member.
+  // Another member can restore the same state from the received file.
   const path = "/data/received";
   const target = await world.disk.open(path, "create-exclusive");
   await target.write(file, 0, file.length, 0);

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { FairQueue, senderOf } from "./fair-queue.ts";
 
-/** Jobs that end when told, and the order in which they began. */
+/** Returns jobs that finish on demand, and records the order in which they start. */
 function jobs() {
   const began: string[] = [];
   const ends: (() => void)[] = [];

@@ -11,7 +11,7 @@ test("a password matches its hash, of whatever kind, and nothing else does", asy
   expect(hash).toMatch(/^\$2[aby]\$04\$/);
   expect(await workers.isMatch("open sesame", hash, asker)).toBe(true);
   expect(await workers.isMatch("open sesame ", hash, asker)).toBe(false);
-  // Made by Go's bcrypt, as etcd does.
+  // This hash comes from Go's bcrypt, which etcd uses.
   const byGo = "$2a$10$XajjQvNhvvRt5GSeFk1xFeyqRrsxkhBkUiQeg0dt.wU1qD4aFDcga";
   expect(await workers.isMatch("allmine", byGo, asker)).toBe(true);
   for (const none of ["", "x", "$2a$10$", "$2a$99$XajjQvNhvvRt5GSeFk1xFeyqRrsxkhBkUiQeg0dt"]) {
@@ -56,6 +56,6 @@ test("a flood of wrong passwords slows only who sends it", async () => {
   const comparedBefore = compared;
   flooding = false;
   await Promise.all(flood);
-  // A job or two of somebody else's for each thread, not a hundred.
+  // The good login waits for one or two other jobs per thread, not for all hundred.
   expect(comparedBefore).toBeLessThan(20);
 });

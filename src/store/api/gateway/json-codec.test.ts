@@ -80,7 +80,6 @@ test("refusals have Go's words", () => {
   expect(refusal("TxnRequest", deepTxn)).toContain("recursion depth");
 });
 
-/** Every message that can go both ways, with values of all sizes. */
 test("what is written is what is read", () => {
   const int64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
   const bytes = fc.uint8Array({ maxLength: 200 });
@@ -129,7 +128,6 @@ test("nothing that comes in makes it fail but with a JsonError", () => {
   );
 });
 
-/** JSON.parse is the judge of what is JSON. */
 test("takes what JSON.parse takes", () => {
   fc.assert(
     fc.property(fc.json({ maxDepth: 5 }), fc.string({ maxLength: 3 }), (json, more) => {

@@ -12,7 +12,7 @@ import { type Route, routes } from "./routes.ts";
 
 const route = routes.get("/v3/kv/txn") as Route;
 
-/** A range for each list, with values of these sizes. */
+/** Returns a TxnResponse with one range for each list, whose values have the given sizes. */
 function responseOf(sizes: number[][]): Buffer {
   const responses = sizes.map((list) => {
     const kvs = list.map((size) => ({ value: Buffer.alloc(size, size), lease: BigInt(-size) }));
@@ -23,7 +23,7 @@ function responseOf(sizes: number[][]): Buffer {
 
 const long = responseOf([Array(5000).fill(200)]);
 
-/** A long reply to a reader that takes nothing until told. */
+/** Starts a long response to a client that reads nothing until `read` is called. */
 function slowReader(all: Replies) {
   const sent: (string | number)[] = [];
   let read = () => {};
@@ -99,7 +99,7 @@ test("too much that is unread closes the door, and who reads nothing is cut off"
 test.each(["success", "unknown"])("a long list in the field %s is read in steps", (name) => {
   const body = Buffer.from(JSON.stringify({ [name]: Array(60_000).fill({}) }));
   const steps = [...new JsonRequests(route.request, body).next()];
-  // Once to find its end, once to read it.
+  // The body is traversed twice: once to find its end and once to encode it.
   expect(steps.length).toBeGreaterThanOrEqual(2 * Math.floor(body.length / stepBytes));
 });
 

@@ -31,7 +31,7 @@ interface Answer {
   readonly body: string;
 }
 
-/** What a handler answers to a request without a body. */
+/** Returns a handler's reply to a request without a body. */
 async function askPage(
   handler: HttpHandler,
   request: Pick<HttpRequest, "method" | "path" | "headers" | "secure">,

@@ -1,4 +1,4 @@
-// The pages that members have for each other, asked by the client that members use, over real sockets.
+// Tests the peer endpoints with the real peer client, over real sockets.
 
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { silentLogger } from "../../../base/log/logger.ts";
@@ -183,7 +183,7 @@ test("downgrades, other methods and other paths", async () => {
   }
   expect((await fetch(`${url}/leases`)).status).toBe(405);
   expect((await fetch(`${url}/nothing`)).status).toBe(404);
-  // Nobody answers there: an error, in time.
+  // Nothing listens on this port, so the call must fail promptly.
   await expect(client.members("http://127.0.0.1:1", soonMs)).rejects.toThrow();
   await expect(client.members("nonsense", soonMs)).rejects.toThrow("is not a valid peer URL");
 });

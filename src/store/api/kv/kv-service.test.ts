@@ -1,4 +1,4 @@
-// The KV service under requests that no well-meaning client sends: each gets one clear answer.
+// Tests that the KV service gives a clear response to malformed and extreme requests.
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { Status } from "../../../base/status.ts";
@@ -53,7 +53,7 @@ function call(name: string, request: Uint8Array): Promise<Answer> {
   });
 }
 
-/** A transaction that holds another one, `depth` times over. */
+/** Returns a transaction nested `depth` levels deep. */
 function nested(depth: number): Buffer {
   let inner = Buffer.from([0x12, 0x07, 0x12, 0x05, 0x0a, 0x01, 0x6b, 0x12, 0x00]);
   for (let i = 0; i < depth; i++) inner = field(2, field(4, inner));

@@ -26,7 +26,7 @@ function put(store: Store, key: string, valueBytes: number): void {
 
 type Options = Parameters<typeof sendRange>[3];
 
-/** A client that takes what it gets, a part at a time. */
+/** A fake client that accepts one part per turn of the event loop. */
 class Client implements RangeReceiver {
   cancelled = false;
   readonly client = "10.0.0.1";
@@ -35,7 +35,7 @@ class Client implements RangeReceiver {
   onDrain: (() => void) | undefined;
   onCancel: (() => void) | undefined;
   promised = -1;
-  /** Called before each part of a paced reply is taken. */
+  /** Called after each part of a paced response, before the next is requested. */
   onPart: (() => void) | undefined;
   readonly #parts: Buffer[] = [];
   readonly whole: Promise<Buffer>;
@@ -114,7 +114,7 @@ test("a long range comes in pages and is what stood when it began", async () => 
   const store = storeWith(5000, 300);
   const revision = store.currentRevision;
   const reply = ask(store, all);
-  // Between the pages the store goes on.
+  // The store changes between slices.
   for (let i = 0; i < 5000; i += 7) put(store, `key-${String(i).padStart(6, "0")}`, 10);
   put(store, "key-zzz", 10);
   const { kvs, count, more, header: head } = await reply;
@@ -170,7 +170,7 @@ test("a reply for which there is no memory is measured, read again while it is s
     const long = new LongRanges({ ...roomy, heldBytesMax: maxHeldBytes });
     const client = send(store, all, long);
     let mostHeld = 0;
-    // Between the pages the store goes on.
+    // The store changes between parts.
     client.onPart = () => {
       mostHeld = Math.max(mostHeld, long.heldBytes);
       put(store, "key-000007", 5);
@@ -257,7 +257,7 @@ test("ranges that come all at once do not run all at once", async () => {
   const store = storeWith(1000, 4000);
   const long = new LongRanges(roomy);
   const clients = Array.from({ length: 20 }, () => send(store, all, long));
-  // Four megabytes were read, a page each; the others wait for their turn.
+  // The first few ranges use up the turn's 4 MiB read budget, and the others wait.
   expect(long.count).toBeLessThanOrEqual(6);
   const small = await send(store, { key: Buffer.from("key-000001") }, long).whole;
   expect(RangeResponse.decode(small).kvs.length).toBe(1);

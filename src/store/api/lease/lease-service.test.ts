@@ -28,7 +28,7 @@ import { anyCaller } from "../auth/callers.ts";
 import { FakeStreamCall, settle } from "../testing/fake-stream-call.ts";
 import { type LeaseReplica, LeaseService } from "./lease-service.ts";
 
-/** A member whose proposals are written down. */
+/** A fake member that records its proposals. */
 class FakeMember {
   readonly clock = new ManualClock();
   readable = true;
@@ -115,7 +115,7 @@ class FakeMember {
     });
   }
 
-  /** Calls a unary method; resolves to its reply, or its status. */
+  /** Calls a unary method and resolves to its response or its error status. */
   call(name: string, request: Uint8Array): Promise<Buffer | { code: number; message: string }> {
     return new Promise((resolve) => {
       const call = {

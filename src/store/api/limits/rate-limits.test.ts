@@ -52,7 +52,7 @@ test("who waits gets something, and work larger than the bound goes through once
   bucket.take(50);
   expect(bucket.has(1, 5000)).toBe(false);
   expect(bucket.has(1, 5100)).toBe(true);
-  // A clock that goes back gives nothing.
+  // A clock that goes backwards adds no tokens.
   bucket.take(1);
   expect(bucket.has(1, 0)).toBe(false);
 });

@@ -20,7 +20,7 @@ afterEach(async () => {
   for (const close of closers.splice(0).reverse()) await close();
 });
 
-/** A clock whose timers fire when told. */
+/** Returns a clock whose timers fire when `fire` is called. */
 function manualTimers() {
   const due: (() => void)[] = [];
   let now = 0;
@@ -49,7 +49,7 @@ async function serve(server: GrpcServer) {
   return channel;
 }
 
-/** A server whose calls are traced, and a collector that keeps what it gets. */
+/** Starts a traced server and a collector that records the spans it receives. */
 async function world(perMillion: number) {
   const collected: ExportTraceServiceRequest[] = [];
   const collector = new GrpcServer();

@@ -1,4 +1,4 @@
-// Revisions that are too large to hold in memory, as a stream's client sees them.
+// Tests how a stream delivers revisions that are too large to hold in memory.
 
 import { expect, test } from "vitest";
 import { Status } from "../../../base/status.ts";
@@ -12,7 +12,7 @@ const revision = 3;
 const deleted = keys.map((key) => `${revision} ${key} deleted was ${value}`);
 const all = { key: "k", rangeEnd: "l", prevKv: true };
 
-/** The delete that `deleteAll` makes has 3 MB of previous values. */
+/** Opens a stream on a history in which `deleteAll` produces 3 MB of previous values. */
 function open(options: WatchServiceOptions = {}) {
   const bench = new Bench(options, { maxResponseBytes: 100_000, partBytes: 80_000 });
   bench.history.apply(keys.map((key) => ({ key, value })));

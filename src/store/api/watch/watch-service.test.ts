@@ -241,7 +241,7 @@ describe("slow and gone clients", () => {
     expect(quickEvents).toBe(2000);
     expect(slow.call.bufferedBytes).toBeLessThan(200_000);
     expect(bench.hub.slowWatcherCount).toBe(2);
-    // Requests whose answers nobody reads are not taken for ever either.
+    // The stream also stops accepting requests whose responses are not read.
     let requests = 0;
     while (!slow.call.isPaused && requests < 50_000) {
       slow.create({ key: "b", rangeEnd: "a" });
