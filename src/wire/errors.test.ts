@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { Status, StatusError } from "../base/status.ts";
 import { EtcdErrors, findEtcdError, toStatusError } from "./errors.ts";
 
-test("all of etcd's statuses are there, by code", () => {
+test("has the expected number of distinct etcd statuses for each code", () => {
   const all = Object.values(EtcdErrors);
   const count = (code: number) => all.filter((error) => error.code === code).length;
   expect(new Set(all.map((error) => error.message)).size).toBe(all.length);
@@ -16,7 +16,7 @@ test("all of etcd's statuses are there, by code", () => {
   ]).toEqual([24, 18, 8, 3, 63]);
 });
 
-test("a status becomes an error and is found by its text", () => {
+test("a status converts to an error and can be found by its text", () => {
   const error = toStatusError(EtcdErrors.compacted);
   expect(error).toBeInstanceOf(StatusError);
   expect(error.code).toBe(Status.OUT_OF_RANGE);

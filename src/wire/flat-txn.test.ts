@@ -15,7 +15,7 @@ const hexOf = (success: Operations, failure: Operations) =>
     "hex",
   );
 
-test("what it reads, the generated decoder reads as the same request", () => {
+test("agrees with the generated decoder on every request that it accepts", () => {
   const random = new Random(1);
   const view = new FlatTxnView();
   let flat = 0;
@@ -50,7 +50,7 @@ test.each([
   ["a tag that is longer than need be", "92000512030a016b"],
   ["an operation of two kinds", "120a12030a016b1a030a016b"],
   ["a put that reaches over its operation's end", "120412030a016b"],
-])("%s is left to the decoder", (_, hex) => {
+])("leaves %s to the generated decoder", (_, hex) => {
   const bytes = Buffer.from(hex, "hex");
   expect(new FlatTxnView().read(bytes, 0, bytes.length)).toBe(false);
 });

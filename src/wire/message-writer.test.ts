@@ -77,7 +77,7 @@ function encoderOf(input: protobuf.DescMessage) {
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex");
 
-it.each(["proto2", "proto3"])("writes what toBinary writes: %s", (syntax) => {
+it.each(["proto2", "proto3"])("produces the same bytes as toBinary: %s", (syntax) => {
   const schema = everything(syntax);
   const { counts, encoder } = encoderOf(schema);
   const entries = Object.entries(values);
@@ -97,7 +97,7 @@ it.each(["proto2", "proto3"])("writes what toBinary writes: %s", (syntax) => {
   expect(counts.byPackage).toBe(0);
 });
 
-it("keeps unknown fields, and leaves to the package what it does not know", () => {
+it("keeps unknown fields and leaves unsupported types to toBinary", () => {
   const schema = FileDescriptorProtoSchema;
   const bytes = Buffer.concat([
     toBinary(schema, file_google_protobuf_descriptor.proto),
@@ -107,7 +107,7 @@ it("keeps unknown fields, and leaves to the package what it does not know", () =
   expect(messageWriter(StructSchema)).toBeUndefined();
 });
 
-it("small messages come from the pool, and one that fails leaves nothing in the next", () => {
+it("allocates small messages from the pool, and a failed message does not affect the next", () => {
   const { encoder } = encoderOf(everything("proto3"));
   expect(Buffer.isBuffer(encoder.encode({ one5: 1 }))).toBe(true);
   expect(() => encoder.encode({ one5: 1, one11: { one7: -1 } })).toThrow("All.one7");

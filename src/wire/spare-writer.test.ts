@@ -4,7 +4,7 @@ import { SpareWriter } from "./spare-writer.ts";
 
 class OfAnotherCopy extends BinaryWriter {}
 
-it.each([BinaryWriter, OfAnotherCopy])("one $name serves until a message is large", (Writer) => {
+it.each([BinaryWriter, OfAnotherCopy])("reuses one $name until a message is large", (Writer) => {
   const used = new Set<BinaryWriter>();
   const encode = (text: string, writer = new Writer()) => {
     used.add(writer);

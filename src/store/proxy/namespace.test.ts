@@ -21,7 +21,7 @@ test("ranges stay within the prefix", () => {
   expect(Buffer.compare(last.rangeEnd, last.key)).toBe(1);
 });
 
-test("transactions are rewritten however deep, and replies lose the prefix", () => {
+test("rewrites nested transactions and strips the prefix from responses", () => {
   const space = new Namespace("p/");
   const put = { request: { $case: "requestPut" as const, value: { key: bytes("a") } } };
   const inner = { compare: [{ key: bytes("c") }], success: [put], failure: [] };

@@ -9,7 +9,7 @@ function fill(cache: RangeCache, id: string, key: string, end = "", revision = 0
 }
 
 describe("RangeCache", () => {
-  test("forgets what a write touches, and nothing else", () => {
+  test("invalidates exactly the entries that a write overlaps", () => {
     const cases: readonly [key: string, end: string, gone: string[]][] = [
       ["b", "", ["b", "a-c", "from b"]],
       ["a", "", ["a", "a-c"]],
@@ -31,7 +31,7 @@ describe("RangeCache", () => {
     }
   });
 
-  test("keeps nothing that was read while its range was written to", () => {
+  test("does not cache a read that raced with a write to its range", () => {
     const cache = new RangeCache();
     const read = cache.beginRead(bytes("a"), bytes("c"));
     cache.invalidate(bytes("b"), bytes(""));
@@ -39,7 +39,7 @@ describe("RangeCache", () => {
     expect(cache.get("x", 0)).toBeUndefined();
   });
 
-  test("answers for an old revision stay, until it is compacted", () => {
+  test("keeps responses for a past revision until it is compacted", () => {
     const cache = new RangeCache();
     fill(cache, "at 5", "a", "", 5);
     cache.invalidate(bytes("a"), bytes(""));
@@ -51,13 +51,13 @@ describe("RangeCache", () => {
     expect(cache.size).toBe(0);
   });
 
-  test("counts what was asked, too", () => {
+  test("counts the request's keys towards the size limit", () => {
     const cache = new RangeCache(100_000);
     for (let i = 0; i < 20; i++) fill(cache, `${i}`, "k".repeat(30_000));
     expect(cache.size).toBe(3);
   });
 
-  test("is bounded, and lets go of what was used least recently", () => {
+  test("evicts the least recently used entry at the size limit", () => {
     const cache = new RangeCache(161_000);
     const value = Buffer.alloc(10_000);
     for (let i = 0; i < 20; i++) {

@@ -57,7 +57,7 @@ function exchange(port: number, sent: Buffer): Promise<Buffer | undefined> {
   });
 }
 
-test("megabytes pass both ways unchanged, several connections at a time", async () => {
+test("forwards megabytes unchanged in both directions on concurrent connections", async () => {
   const [a, b] = [await startEcho(), await startEcho()];
   const gateway = await startGateway([a.port, b.port]);
   const sent = [1, 2, 3, 4].map((n) => Buffer.alloc(3_000_000, `${n}abc`));
@@ -70,7 +70,7 @@ test("megabytes pass both ways unchanged, several connections at a time", async 
   ]);
 });
 
-test("an endpoint that is gone is left out, and used again when it is back", async () => {
+test("skips an unreachable endpoint and uses it again when it recovers", async () => {
   const [a, b] = [await startEcho(), await startEcho()];
   const gateway = await startGateway([a.port, b.port]);
   await a.close();
@@ -82,7 +82,7 @@ test("an endpoint that is gone is left out, and used again when it is back", asy
   await expect.poll(() => exchange(gateway.port, hello)).toEqual(hello);
 });
 
-test("the lowest priority that works is picked, in it by weight", () => {
+test("picks by weight among the reachable endpoints with the lowest priority", () => {
   const endpoint = (port: number, priority: number, weight: number) => ({
     host: "h",
     port,

@@ -46,7 +46,7 @@ const key = Buffer.from("k");
 const header = { revision: 100 };
 const events = [{ kv: { key, modRevision: 101, value: Buffer.alloc(1 << 20) } }];
 
-test("the answer to another client's progress request does not overtake a new watch's history", () => {
+test("the response to another client's progress request does not overtake a new watch's history", () => {
   const { answer, connect } = open();
   const [first, second] = [connect(), connect()];
   first.send({ $case: "createRequest", value: { key } });
@@ -62,7 +62,7 @@ test("the answer to another client's progress request does not overtake a new wa
   expect(second.ids()).toEqual([0, 0, -1]);
 });
 
-test("a large revision is read at the client's pace, and a break in it ends the client's stream", async () => {
+test("a large revision is read at the client's pace, and an interruption ends the client's stream", async () => {
   const { upstreams, answer, connect } = open();
   const { call, stream, send } = connect();
   call.stalled = true;

@@ -74,7 +74,7 @@ async function refused(call: () => unknown): Promise<EtcdError> {
   throw new Error("the call was not refused");
 }
 
-test("status says what the member says of itself", async () => {
+test("Status reports the replica's status", async () => {
   const service = new MaintenanceService(fakeReplica().replica, silentLogger);
   expect(await service.status({}, context)).toEqual({
     header,
@@ -93,7 +93,7 @@ test("status says what the member says of itself", async () => {
   });
 });
 
-test("hashes come from the store, with etcd's errors", async () => {
+test("Hash and HashKV return the store's hash or etcd's errors", async () => {
   const service = new MaintenanceService(fakeReplica().replica, silentLogger);
   expect(await service.hash({}, context)).toEqual({ header, hash: 12 });
   expect(await service.hashKV({ revision: 0 }, context)).toEqual({
@@ -107,7 +107,7 @@ test("hashes come from the store, with etcd's errors", async () => {
   expect(await hashKv(1)).toEqual(EtcdErrors.compacted);
 });
 
-test("alarms are listed after a read, and changed through the log", async () => {
+test("Alarm lists alarms after a read index and changes them through the log", async () => {
   const { replica, asked } = fakeReplica();
   const service = new MaintenanceService(replica, silentLogger);
   const list = (alarm: 0 | 1 | 2) => service.alarm({ action: 0, memberID: 0n, alarm }, context);
@@ -122,7 +122,7 @@ test("alarms are listed after a read, and changed through the log", async () => 
   expect(asked.at(-1)).toBe(`propose ${CommandField.alarm}`);
 });
 
-test("leadership is moved by the member itself, and the reply is empty as etcd's", async () => {
+test("MoveLeader delegates to the replica and returns an empty response, as etcd does", async () => {
   const moved: bigint[] = [];
   const moveLeader = async (id: bigint) => {
     if (id === 3n) throw toStatusError(EtcdErrors.badLeaderTransferee);
@@ -138,7 +138,7 @@ test("leadership is moved by the member itself, and the reply is empty as etcd's
   expect(moved).toEqual([2n]);
 });
 
-test("downgrades are checked as etcd checks them, and begun by a command", async () => {
+test("Downgrade validates the version as etcd does and proposes the change", async () => {
   const proposed: [number, string][] = [];
   const proposeAsync = async (field: number, message: Uint8Array) => {
     proposed.push([field, Buffer.from(message).toString("latin1")]);
@@ -162,7 +162,7 @@ test("downgrades are checked as etcd checks them, and begun by a command", async
   expect(await refused(early)).toEqual(EtcdErrors.clusterVersionUnavailable);
 });
 
-test("a downgrade that an etcd member began is refused twice, and can be ended", async () => {
+test("a downgrade in progress blocks another one and can be cancelled", async () => {
   const proposed: [number, string][] = [];
   const { replica } = fakeReplica({
     downgrade: { enabled: true, targetVersion: "3.6.0" },
@@ -179,7 +179,7 @@ test("a downgrade that an etcd member began is refused twice, and can be ended",
   expect(proposed).toEqual([[CommandField.downgradeInfoSet, ""]]);
 });
 
-test("changes of members go to the replica; what is added is looked at first", async () => {
+test("membership changes go to the replica, and MemberAdd validates its URLs first", async () => {
   const asked: unknown[] = [];
   const note =
     (name: string) =>
@@ -213,7 +213,7 @@ test("changes of members go to the replica; what is added is looked at first", a
   ]);
 });
 
-test("members are listed, with a read first when asked for", async () => {
+test("MemberList waits for a read index only when it is linearizable", async () => {
   const { replica, asked } = fakeReplica();
   const service = new ClusterService(replica, anyCaller);
   const expected = { header: { clusterId: 1n, memberId: 2n, raftTerm: 3 }, members: [ownMember] };

@@ -68,7 +68,7 @@ async function untilRemoved(): Promise<void> {
   await expect.poll(() => world.disk.list(folder)).toEqual(["db"]);
 }
 
-test("the pieces make up the file, and the last one is its hash", async () => {
+test("the chunks form the database file, and the last one is its hash", async () => {
   const pieces: SnapshotResponse[] = [];
   for await (const piece of snapshot()) pieces.push(piece);
   const hash = pieces.pop() as SnapshotResponse;
@@ -95,7 +95,7 @@ test("the pieces make up the file, and the last one is its hash", async () => {
   expect(readMetadata(backend).consistentIndex).toBe(world.replica.appliedIndex);
 });
 
-test("a reader that stops reading holds up the reading, and leaves nothing when it goes", async () => {
+test("a stalled client pauses reading, and cancelling removes the temporary file", async () => {
   const abort = new AbortController();
   const pieces = snapshot(abort.signal)[Symbol.asyncIterator]();
   const first = await pieces.next();
@@ -110,7 +110,7 @@ test("a reader that stops reading holds up the reading, and leaves nothing when 
   expect(bytesRead).toBeLessThan(sizeBytes / 2);
 });
 
-test("a caller that goes while the file is made leaves nothing", async () => {
+test("cancelling while the snapshot is being written removes the temporary file", async () => {
   const abort = new AbortController();
   const pieces = snapshot(abort.signal)[Symbol.asyncIterator]();
   const first = pieces.next();

@@ -11,7 +11,7 @@ function guard(): AuthGuard {
   return new AuthGuard(new Callers({ auth, tokens: noTokenKind, byCertificate: false }));
 }
 
-test("every method of etcd has a rule", () => {
+test("every etcd method has an auth rule", () => {
   const server = new GrpcServer({ interceptors: [guard()] });
   for (const service of [
     rpc.KVDefinition,
@@ -25,7 +25,7 @@ test("every method of etcd has a rule", () => {
   }
 });
 
-test("a method without a rule can not be registered, raw or typed, unary or stream", () => {
+test("refuses to register a raw, typed, unary or streaming method that has no rule", () => {
   const server = new GrpcServer({ interceptors: [guard()] });
   const { methods } = rpc.KVDefinition;
   const rogue = { fullName: "etcdserverpb.Rogue", methods: { range: methods.range } };

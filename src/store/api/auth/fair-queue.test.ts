@@ -18,7 +18,7 @@ function jobs() {
   return { began, job, endAll };
 }
 
-test("a flood of one sender delays another by the one job that runs", async () => {
+test("a flood from one sender does not make another sender wait for its whole queue", async () => {
   const { began, job, endAll } = jobs();
   const queue = new FairQueue({ atOnce: 1, waitingPerSenderMax: 100, waitingMax: 1000 });
   const flood = Array.from({ length: 50 }, (_, i) => queue.run("bad", job(`bad ${i}`)));
@@ -30,7 +30,7 @@ test("a flood of one sender delays another by the one job that runs", async () =
   expect(began).toHaveLength(51);
 });
 
-test("one sender may have so many waiting, and all together so many, at the cost of who has most", async () => {
+test("enforces the per-sender and total limits by rejecting jobs of the longest queue", async () => {
   const { job, endAll } = jobs();
   const queue = new FairQueue({ atOnce: 1, waitingPerSenderMax: 3, waitingMax: 4 });
   const bad = Array.from({ length: 5 }, (_, i) => queue.run("bad", job(`bad ${i}`)));
@@ -53,7 +53,7 @@ test("one sender may have so many waiting, and all together so many, at the cost
   ]);
 });
 
-test("what nobody waits for any more does not run; a job that fails does not stop the others", async () => {
+test("skips abandoned jobs and continues after a failed job", async () => {
   const { began, job, endAll } = jobs();
   const queue = new FairQueue({ atOnce: 1, waitingPerSenderMax: 10, waitingMax: 10 });
   const first = queue.run("a", job("first"));
@@ -67,7 +67,7 @@ test("what nobody waits for any more does not run; a job that fails does not sto
   expect(began).toEqual(["first", "last"]);
 });
 
-test("a sender is an address without its port, and of IPv6 the first half", () => {
+test("senderOf ignores the port and reduces an IPv6 address to its /64 prefix", () => {
   expect(senderOf("10.0.0.1:5000")).toBe(senderOf("10.0.0.1:5001"));
   expect(senderOf("10.0.0.1:5000")).not.toBe(senderOf("10.0.0.2:5000"));
   expect(senderOf("[::ffff:10.0.0.1]:5000")).toBe("10.0.0.1");

@@ -31,25 +31,22 @@ function part(value: unknown): string {
   return Buffer.from(JSON.stringify(value)).toString("base64url");
 }
 
-test.each(all)(
-  "$method: what is issued is read and verified, and nothing that was changed",
-  async (one) => {
-    const signer = new JwtSigner(one);
-    const token = await signer.issue("alice", 7, nowMs);
-    const read = signer.read(token, nowMs);
-    expect(read).toMatchObject({ user: "alice", revision: 7, expiresWallMs: nowMs + 60_000 });
-    expect(await signer.isSigned(read!)).toBe(true);
-    expect(signer.isSignedNow(read!)).toBe(true);
-    const [header, , signature] = token.split(".");
-    const claims = part({ exp: nowMs / 1000 + 60, revision: 7, username: "root" });
-    const forged = signer.read(`${header}.${claims}.${signature}`, nowMs);
-    expect(forged?.user).toBe("root");
-    expect(await signer.isSigned(forged!)).toBe(false);
-    expect(signer.isSignedNow({ ...read!, signature: Buffer.alloc(0) })).toBe(false);
-  },
-);
+test.each(all)("$method: verifies an issued token and rejects a modified one", async (one) => {
+  const signer = new JwtSigner(one);
+  const token = await signer.issue("alice", 7, nowMs);
+  const read = signer.read(token, nowMs);
+  expect(read).toMatchObject({ user: "alice", revision: 7, expiresWallMs: nowMs + 60_000 });
+  expect(await signer.isSigned(read!)).toBe(true);
+  expect(signer.isSignedNow(read!)).toBe(true);
+  const [header, , signature] = token.split(".");
+  const claims = part({ exp: nowMs / 1000 + 60, revision: 7, username: "root" });
+  const forged = signer.read(`${header}.${claims}.${signature}`, nowMs);
+  expect(forged?.user).toBe("root");
+  expect(await signer.isSigned(forged!)).toBe(false);
+  expect(signer.isSignedNow({ ...read!, signature: Buffer.alloc(0) })).toBe(false);
+});
 
-test("a token holds until its end and not from before its beginning", async () => {
+test("accepts a token only between nbf and exp, and rejects malformed claims", async () => {
   const signer = new JwtSigner(settings("EdDSA", ed));
   const token = await signer.issue("alice", 7, nowMs);
   expect(signer.read(token, nowMs + 59_999)).toBeDefined();
@@ -72,7 +69,7 @@ test("a token holds until its end and not from before its beginning", async () =
   }
 });
 
-test("another method in the header is refused, above all none and an HMAC with the public key", async () => {
+test("rejects any other algorithm, including none and an HMAC keyed with the public key", async () => {
   const signer = new JwtSigner(settings("RS256", rsa));
   const claims = part({ username: "root", revision: 1 });
   for (const alg of ["none", "None", "", "HS256", "RS384", "PS256", null, 1, ["RS256"]]) {
@@ -91,14 +88,14 @@ test("another method in the header is refused, above all none and an HMAC with t
   expect(signer.isSignedNow(signer.read(renamed, nowMs)!)).toBe(false);
 });
 
-test("who may only verify issues nothing", async () => {
+test("a verify-only signer cannot issue tokens", async () => {
   const signer = new JwtSigner({ ...settings("EdDSA", ed), signKey: undefined });
   await expect(signer.issue("alice", 1, nowMs)).rejects.toThrow(
     "auth: token signing attempted with verify-only key",
   );
 });
 
-test("whatever text comes as a token, it is read or refused, and not verified unless it was issued", () => {
+test("arbitrary input never throws and never passes verification", () => {
   const signer = new JwtSigner(settings("EdDSA", ed));
   const json = fc.json().map((text) => Buffer.from(text).toString("base64url"));
   const claims = fc

@@ -21,7 +21,7 @@ function world() {
 
 const asker = { sender: "10.0.0.1" };
 
-test("a token is verified once, holds until its end, and keeps its revision", async () => {
+test("verifies a token once, accepts it until it expires and keeps its revision", async () => {
   const { clock, auth, kind } = world();
   auth.raiseRevision();
   const token = await kind.issue("alice");
@@ -42,7 +42,7 @@ test("a token is verified once, holds until its end, and keeps its revision", as
   expect(world().kind.isUndecided("a.b.c")).toBe(false);
 });
 
-test("a token with a wrong signature is refused, and not verified again when the call is served", async () => {
+test("rejects a token with a bad signature and remembers the result", async () => {
   const { auth, kind } = world();
   const [header, claims] = (await kind.issue("alice")).split(".");
   const forged = `${header}.${claims}.${Buffer.alloc(64).toString("base64url")}`;
@@ -52,7 +52,7 @@ test("a token with a wrong signature is refused, and not verified again when the
   expect(kind.find(forged)?.use(auth)).toBeUndefined();
 });
 
-test("a flood of forged tokens of one sender is refused beyond a bound", async () => {
+test("limits a flood of forged tokens from one sender without affecting others", async () => {
   const { kind } = world();
   const [header, claims] = (await kind.issue("alice")).split(".");
   const forged = Array.from({ length: 2000 }, (_, i) => {

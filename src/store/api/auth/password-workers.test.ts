@@ -6,7 +6,7 @@ const workers = new PasswordWorkers();
 afterAll(() => workers.close());
 const asker = { sender: "10.0.0.1" };
 
-test("a password matches its hash, of whatever kind, and nothing else does", async () => {
+test("a password matches its own hash, including one from Go, and never a malformed hash", async () => {
   const hash = await workers.hash("open sesame", 4, asker);
   expect(hash).toMatch(/^\$2[aby]\$04\$/);
   expect(await workers.isMatch("open sesame", hash, asker)).toBe(true);
@@ -19,7 +19,7 @@ test("a password matches its hash, of whatever kind, and nothing else does", asy
   }
 });
 
-test("empty passwords, zero bytes, and what is too long", async () => {
+test("handles empty passwords, zero bytes and passwords over 72 bytes", async () => {
   const empty = await workers.hash("", 4, asker);
   expect(await workers.isMatch("", empty, asker)).toBe(true);
   expect(await workers.isMatch("\0", await workers.hash("a\0b", 4, asker), asker)).toBe(false);
@@ -32,7 +32,7 @@ test("empty passwords, zero bytes, and what is too long", async () => {
   });
 });
 
-test("the main thread is free meanwhile, and keeps its priority", async () => {
+test("hashing neither blocks the main thread nor changes its priority", async () => {
   const before = getPriority();
   let turns = 0;
   const timer = setInterval(() => turns++, 2);
@@ -42,7 +42,7 @@ test("the main thread is free meanwhile, and keeps its priority", async () => {
   expect(getPriority()).toBe(before);
 });
 
-test("a flood of wrong passwords slows only who sends it", async () => {
+test("a flood of wrong passwords delays only its sender", async () => {
   const hash = await workers.hash("right", 8, asker);
   let compared = 0;
   let flooding = true;

@@ -5,7 +5,7 @@ import { SimpleTokens } from "./simple-tokens.ts";
 const store = new AuthStore({ stage: () => {} });
 const limits = { ttlMs: 1000, tokensMax: 10, manyPerUser: 3 };
 
-test("what is used gets its whole time again, what is not used ends", () => {
+test("using a token restarts its TTL, and an unused token expires", () => {
   const tokens = new SimpleTokens(limits);
   tokens.assign("a", "alice", "", 0);
   tokens.assign("b", "bob", "", 0);
@@ -21,7 +21,7 @@ test("what is used gets its whole time again, what is not used ends", () => {
   expect(tokens.size).toBe(0);
 });
 
-test("who makes too many ends own ones; with few, the oldest of all ends", () => {
+test("at the limit, evicts the oldest token of a user who has many, or else the oldest overall", () => {
   const tokens = new SimpleTokens(limits);
   tokens.assign("first", "alice", "", 0);
   for (let i = 0; i < 100; i++) tokens.assign(`b${i}`, "bob", "", i);
@@ -33,7 +33,7 @@ test("who makes too many ends own ones; with few, the oldest of all ends", () =>
   expect(tokens.size).toBe(10);
 });
 
-test("who asks is the same object until the auth store changes", () => {
+test("returns the same AuthInfo object until the auth store changes", () => {
   const auth = new AuthStore({ stage: () => {} });
   const tokens = new SimpleTokens(limits);
   tokens.assign("a", "alice", "", 0);
@@ -44,7 +44,7 @@ test("who asks is the same object until the auth store changes", () => {
   expect(token?.use(auth)?.revision).toBe(auth.revision);
 });
 
-test("an expired token stands for its user until that one's password changes; a revoked one for nobody", () => {
+test("useExpired accepts an expired token until the password changes, and never a revoked one", () => {
   const auth = new AuthStore({ stage: () => {} });
   const alice = {
     name: "alice",

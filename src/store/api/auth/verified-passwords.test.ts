@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { VerifiedPasswords } from "./verified-passwords.ts";
 
-test("only the very password, for the very hash that it was verified with, is known", () => {
+test("matches only the same password with the same hash", () => {
   const verified = new VerifiedPasswords();
   verified.add("hash of alice", "secret");
   expect(verified.has("hash of alice", "secret")).toBe(true);
@@ -11,7 +11,7 @@ test("only the very password, for the very hash that it was verified with, is kn
   expect(verified.has("hash of alice\0", "secret")).toBe(false);
 });
 
-test("their number is bounded", () => {
+test("evicts the oldest entry at the size limit", () => {
   const verified = new VerifiedPasswords();
   for (let i = 0; i <= 10_000; i++) verified.add(`hash ${i}`, "secret");
   expect(verified.has("hash 0", "secret")).toBe(false);

@@ -27,7 +27,7 @@ function refusal(name: string, json: string | Buffer): string {
   return expect.unreachable("it was taken");
 }
 
-test("a request in all its spellings is the same bytes", () => {
+test("all spellings of a request encode to the same bytes", () => {
   const expected = rpc.PutRequest.encode(
     rpc.PutRequest.fromPartial({ key: Buffer.from("foo"), lease: 2n ** 62n + 1n, prevKv: true }),
   ).finish();
@@ -42,7 +42,7 @@ test("a request in all its spellings is the same bytes", () => {
   }
 });
 
-test("zeros are left out, but for those that choose within a oneof", () => {
+test("omits default values except in a oneof", () => {
   const json = '{"compare":[{"key":"YQ==","version":0,"target":"VERSION"}]}';
   const message = rpc.TxnRequest.decode(toMessage("TxnRequest", json));
   expect(message.compare[0]?.targetUnion).toEqual({ $case: "version", value: 0n });
@@ -50,7 +50,7 @@ test("zeros are left out, but for those that choose within a oneof", () => {
   expect(toJson("TxnRequest", bytes)).toEqual({ compare: [{ key: "YQ==", version: "0" }] });
 });
 
-test("enums by name and number, packed or not", () => {
+test("accepts enums by name or number and ignores unknown names", () => {
   const json = '{"create_request":{"key":"YQ==","filters":["NODELETE",0,"WHAT"]}}';
   const { requestUnion } = rpc.WatchRequest.decode(toMessage("WatchRequest", json));
   expect(requestUnion).toMatchObject({ value: { filters: [1, 0] } });
@@ -60,7 +60,7 @@ test("enums by name and number, packed or not", () => {
   });
 });
 
-test("refusals have Go's words", () => {
+test("errors use Go's texts", () => {
   expect(refusal("PutRequest", '{"key":5}')).toBe(
     "proto: (line 1:8): invalid value for bytes field key: 5",
   );
@@ -80,7 +80,7 @@ test("refusals have Go's words", () => {
   expect(refusal("TxnRequest", deepTxn)).toContain("recursion depth");
 });
 
-test("what is written is what is read", () => {
+test("a message survives a round trip through JSON", () => {
   const int64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
   const bytes = fc.uint8Array({ maxLength: 200 });
   const put = fc.record({ key: bytes, value: bytes, lease: int64, prevKv: fc.boolean() });
@@ -97,7 +97,7 @@ test("what is written is what is read", () => {
   );
 });
 
-test("nothing that comes in makes it fail but with a JsonError", () => {
+test("arbitrary input throws nothing but JsonError", () => {
   const alphabet = [...'{}[]",:\\0123456789eE+-.truefalsn \n\u0000\u00ff'].concat([
     '"key"',
     '"success"',
@@ -128,7 +128,7 @@ test("nothing that comes in makes it fail but with a JsonError", () => {
   );
 });
 
-test("takes what JSON.parse takes", () => {
+test("finds the end of any valid JSON value", () => {
   fc.assert(
     fc.property(fc.json({ maxDepth: 5 }), fc.string({ maxLength: 3 }), (json, more) => {
       const source = Buffer.from(`${json}\n${more}`);

@@ -44,7 +44,7 @@ function slowReader(all: Replies) {
   return { answer, sent, read };
 }
 
-test("however the bytes arrive, the text is that of the whole messages", () => {
+test("produces the same JSON however the input is split", () => {
   const list = fc.array(fc.oneof(fc.nat(3), fc.nat(2 * pieceBytes)), { maxLength: 4 });
   const cuts = fc.infiniteStream(fc.oneof(fc.nat(9), fc.nat(pieceBytes)));
   const holds = fc.property(fc.array(list, { maxLength: 3 }), cuts, (sizes, lengths) => {
@@ -64,7 +64,7 @@ test("however the bytes arrive, the text is that of the whole messages", () => {
   fc.assert(holds, { seed: 1 });
 });
 
-test("a long reply is made in small pieces as it is read, and counts until then", async () => {
+test("converts a long response in small chunks and counts it as unread until it is sent", async () => {
   const all = new Replies();
   const { answer, sent, read } = slowReader(all);
   answer.onEnd(Status.OK, "");
@@ -76,7 +76,7 @@ test("a long reply is made in small pieces as it is read, and counts until then"
   expect(all.unreadBytes).toBe(0);
 });
 
-test("a call that fails half way is cut off, not ended", async () => {
+test("aborts the response when the call fails midway", async () => {
   const { answer, sent, read } = slowReader(new Replies());
   answer.onEnd(Status.OUT_OF_RANGE, "compacted");
   read();
@@ -84,7 +84,7 @@ test("a call that fails half way is cut off, not ended", async () => {
   expect(sent).toEqual(["cut"]);
 });
 
-test("too much that is unread closes the door, and who reads nothing is cut off", async () => {
+test("refuses calls while too much is unread, and disconnects stalled clients", async () => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
   onTestFinished(() => void vi.useRealTimers());
   const all = new Replies();
@@ -96,14 +96,14 @@ test("too much that is unread closes the door, and who reads nothing is cut off"
   expect(all.unreadBytes).toBe(0);
 });
 
-test.each(["success", "unknown"])("a long list in the field %s is read in steps", (name) => {
+test.each(["success", "unknown"])("parses a long list in the field %s incrementally", (name) => {
   const body = Buffer.from(JSON.stringify({ [name]: Array(60_000).fill({}) }));
   const steps = [...new JsonRequests(route.request, body).next()];
   // The body is traversed twice: once to find its end and once to encode it.
   expect(steps.length).toBeGreaterThanOrEqual(2 * Math.floor(body.length / stepBytes));
 });
 
-test("a stream that ends in the middle of a message is cut off, so that half a line is never ended", async () => {
+test("aborts a stream that ends in the middle of a message", async () => {
   const calls: string[] = [];
   const reply: HttpReply = {
     send: () => calls.push("cut"),

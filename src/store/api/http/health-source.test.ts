@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { MemberWorld } from "../../member/testing/member-world.ts";
 import { healthSourceOf } from "./health-source.ts";
 
-test("a member that is starting is told from one that has stopped", async () => {
+test("distinguishes a starting member from a stopped one", async () => {
   const world = new MemberWorld(1, {});
   await world.open();
   const { replica } = world;

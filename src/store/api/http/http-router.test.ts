@@ -80,7 +80,7 @@ function pagesWith(options: { cors?: string[]; hosts?: string[] } = {}) {
   return { health, registry, pages, ask };
 }
 
-test("bodies and types are etcd's when all is well", async () => {
+test("a healthy member returns etcd's bodies and content types", async () => {
   const { ask } = pagesWith();
   const healthy = { status: 200, body: '{"health":"true","reason":""}' };
   expect(await ask("/health")).toMatchObject(healthy);
@@ -98,7 +98,7 @@ test("bodies and types are etcd's when all is well", async () => {
   );
 });
 
-test("what is not there, and what is not allowed", async () => {
+test("returns 404 for unknown paths and 405 for wrong methods", async () => {
   const { ask, pages } = pagesWith();
   expect(await ask("/nope")).toMatchObject({ status: 404, body: "404 page not found\n" });
   expect(await ask("/livez/nope")).toMatchObject({ status: 404 });
@@ -110,7 +110,7 @@ test("what is not there, and what is not allowed", async () => {
   expect((await askPage(pages.metrics, { ...request, path: "/health" })).status).toBe(200);
 });
 
-test("troubles show with etcd's words", async () => {
+test("reports failed checks with etcd's texts", async () => {
   const { health, ask } = pagesWith();
   health.raised = ["NOSPACE"];
   expect(await ask("/health")).toMatchObject({
@@ -134,7 +134,7 @@ test("troubles show with etcd's words", async () => {
   expect((await ask("/readyz")).status).toBe(503);
 });
 
-test("hosts and origins are kept to what is allowed", async () => {
+test("enforces the host whitelist and the allowed origins", async () => {
   const { ask } = pagesWith({ cors: ["http://good.example"], hosts: ["localhost"] });
   expect((await ask("/version")).status).toBe(200);
   expect((await ask("/version", { headers: { host: "evil.example" } })).status).toBe(421);
@@ -148,7 +148,7 @@ test("hosts and origins are kept to what is allowed", async () => {
   expect((await origin("http://bad.example")).headers).toEqual({});
 });
 
-test("metrics are in Prometheus' form", async () => {
+test("exposes metrics in the Prometheus text format", async () => {
   const { registry, ask } = pagesWith();
   const histogram = new Histogram([0.5, 1]);
   for (const value of [0.5, 0.7, 3]) histogram.observe(value);

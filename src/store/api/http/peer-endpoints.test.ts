@@ -93,7 +93,7 @@ async function refusal(call: Promise<unknown>): Promise<string> {
   return error.message;
 }
 
-test("who the members are, and what they run", async () => {
+test("lists the members and the versions", async () => {
   expect(await client.members(url, soonMs)).toEqual({ clusterId: 0xabcn, members });
   expect(await client.versions(url, soonMs)).toEqual({ server: "3.7.3", cluster: "3.7.0" });
   const page = await fetch(`${url}/members`);
@@ -103,7 +103,7 @@ test("who the members are, and what they run", async () => {
   ]);
 });
 
-test("promotions answer with the members, or why not", async () => {
+test("a promotion returns the members or etcd's error", async () => {
   expect(await client.promote(url, 5n, soonMs)).toEqual(members);
   const cases: [EtcdError, number, string][] = [
     [EtcdErrors.memberNotFound, 404, "membership: ID not found\n"],
@@ -123,7 +123,7 @@ test("promotions answer with the members, or why not", async () => {
   expect([odd.status, await odd.text()]).toEqual([404, "member x not found in cluster\n"]);
 });
 
-test("leases are asked of the leader, which does not pass them on", async () => {
+test("the leader serves lease calls, and other members do not forward them", async () => {
   expect(await client.renewLease(url, 7n, soonMs)).toBe(60);
   const times = await client.leaseTimeToLive(url, 7n, true, soonMs);
   expect([times.ttl, times.grantedTtl, [...times.keys]]).toEqual([9, 10, ["k"]]);
@@ -155,7 +155,7 @@ test("leases are asked of the leader, which does not pass them on", async () => 
   expect([junk.status, await junk.text()]).toEqual([400, "error unmarshalling request\n"]);
 });
 
-test("hashes are compared within a cluster", async () => {
+test("returns hashes only to members of the same cluster", async () => {
   expect(await client.hashKv(url, 0xabcn, 0, soonMs)).toEqual({
     hash: 4_000_000_000,
     hashRevision: 20,
@@ -172,7 +172,7 @@ test("hashes are compared within a cluster", async () => {
   );
 });
 
-test("downgrades, other methods and other paths", async () => {
+test("reports the downgrade state and rejects wrong methods and unknown paths", async () => {
   expect(await client.downgradeEnabled(url, soonMs)).toBe(false);
   state.isDowngrading = true;
   expect(await client.downgradeEnabled(url, soonMs)).toBe(true);

@@ -5,7 +5,7 @@ import { anyTxn } from "../../../wire/testing/any-txn.ts";
 import { FlatTxnCheck } from "./flat-txn-check.ts";
 import { checkTxn, isReadOnlyTxn } from "./txn-check.ts";
 
-test.each([2, 128])("what it lets pass is a write that breaks no rule (limit %d)", (limit) => {
+test.each([2, 128])("accepts only valid transactions that write (limit %d)", (limit) => {
   const random = new Random(limit);
   const check = new FlatTxnCheck(limit);
   let passed = 0;
@@ -20,7 +20,7 @@ test.each([2, 128])("what it lets pass is a write that breaks no rule (limit %d)
   expect(passed).toBeGreaterThan(2000);
 });
 
-test("128 puts pass; more, or a key twice, are left to the whole check", () => {
+test("accepts 128 puts and leaves more puts or duplicate keys to the full check", () => {
   const passes = (keys: number[]) => {
     const success = keys.map((key) => ({
       request: { $case: "requestPut", value: { key: Buffer.from(`key/${key}`) } } as const,

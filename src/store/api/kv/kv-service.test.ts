@@ -70,7 +70,7 @@ function field(number: number, bytes: Uint8Array): Buffer<ArrayBuffer> {
 const { tooManyOperations, futureRevision, requestTooLarge } = EtcdErrors;
 
 describe("hostile requests", () => {
-  it("nest as deeply as operations are allowed, and no deeper", async () => {
+  it("allows nesting only up to the operation limit", async () => {
     expect(await call("Txn", nested(126))).toHaveProperty("reply");
     expect(await call("Txn", nested(128))).toEqual(tooManyOperations);
     for (const depth of [300, 5000]) {
@@ -78,13 +78,13 @@ describe("hostile requests", () => {
     }
   });
 
-  it("may hold a hundred thousand operations", async () => {
+  it("rejects a transaction with 100,000 operations", async () => {
     const success = Array.from({ length: 100_000 }, () => ({}));
     const txn = TxnRequest.encode(TxnRequest.fromPartial({ success })).finish();
     expect(await call("Txn", txn)).toEqual(tooManyOperations);
   });
 
-  it("may hold any int64", async () => {
+  it("handles extreme int64 values", async () => {
     const maxInt64 = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f];
     const minInt64 = [0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x01];
     const all = [0x0a, 0x01, 0x61, 0x12, 0x01, 0x7a];
@@ -98,7 +98,7 @@ describe("hostile requests", () => {
     expect(await call("Compact", Buffer.from([0x08, ...minInt64]))).toEqual(EtcdErrors.compacted);
   });
 
-  it("that can not be read are refused as such by every method", async () => {
+  it("rejects malformed protobuf in every method", async () => {
     const broken = [[0xff], [0x0a, 0x05, 0x01], [0x0a, ...Array(11).fill(0xff)], [0x80]];
     for (const name of ["Put", "Range", "DeleteRange", "Txn", "Compact"]) {
       for (const request of broken) {
@@ -111,14 +111,14 @@ describe("hostile requests", () => {
     }
   });
 
-  it("that are too large are refused", async () => {
+  it("rejects a request that is too large", async () => {
     const value = Buffer.alloc(world.options.maxRequestBytes + 1);
     expect(await call("Put", Buffer.concat([field(1, Buffer.from("k")), field(2, value)]))).toEqual(
       requestTooLarge,
     );
   });
 
-  it("may ask for keys that are no text", async () => {
+  it("accepts keys that are not valid UTF-8", async () => {
     const key = Buffer.from([0xff, 0xc0, 0x00]);
     expect(await call("Put", field(1, key))).toHaveProperty("reply");
     const request = RangeRequest.encode(RangeRequest.fromPartial({ key })).finish();
@@ -128,7 +128,7 @@ describe("hostile requests", () => {
   });
 });
 
-it("a long transaction that only reads lets others in, and sees the state at its start", async () => {
+it("a long read-only transaction yields to other requests and reads the state at its start", async () => {
   const value = "v".repeat(70_000);
   for (let i = 100; i < 200; i++) await world.put(`k/${i}`, value);
   const prefix = { key: Buffer.from("k/"), rangeEnd: Buffer.from("k0") };
@@ -153,7 +153,7 @@ it("a long transaction that only reads lets others in, and sees the state at its
   expect(kvs.filter((kv) => Buffer.from(kv.value).toString() === value).length).toBe(101);
 });
 
-it("a transaction of thousands of operations is read in steps, or refused as soon as they are too many", async () => {
+it("a transaction with thousands of operations is decoded incrementally, or rejected early if over the limit", async () => {
   const keys = Array.from({ length: 2000 }, (_, i) => Buffer.from(`many/${i}`));
   const success = keys.map((key) => ({
     request: { $case: "requestPut" as const, value: { key } },

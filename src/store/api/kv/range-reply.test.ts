@@ -110,7 +110,7 @@ async function ask(
   return RangeResponse.decode(await send(store, options, new LongRanges(), writer).whole);
 }
 
-test("a long range comes in pages and is what stood when it began", async () => {
+test("a long range is read in slices at its starting revision", async () => {
   const store = storeWith(5000, 300);
   const revision = store.currentRevision;
   const reply = ask(store, all);
@@ -124,7 +124,7 @@ test("a long range comes in pages and is what stood when it began", async () => 
   expect(new Set(kvs.map((kv) => Buffer.from(kv.key).toString())).size).toBe(5000);
 });
 
-test("a limit cuts off a paged range and still counts all", async () => {
+test("a limit truncates a long range but the count covers all keys", async () => {
   const store = storeWith(4000, 10);
   const { kvs, count, more } = await ask(store, { ...all, limit: 2500 });
   expect([kvs.length, count, more]).toEqual([2500, 4000, true]);
@@ -132,7 +132,7 @@ test("a limit cuts off a paged range and still counts all", async () => {
   expect([whole.kvs.length, whole.count, whole.more]).toEqual([4000, 4000, false]);
 });
 
-test("answers that share a writer do not touch one another", async () => {
+test("responses that share a writer do not corrupt each other", async () => {
   const store = storeWith(3000, 50);
   const writer = new ReplyWriter();
   const long = ask(store, all, writer);
@@ -143,7 +143,7 @@ test("answers that share a writer do not touch one another", async () => {
   expect((await long).kvs.length).toBe(3000);
 });
 
-test("orders, filters and counts are answered", async () => {
+test("supports sorting, filters and counting", async () => {
   const store = storeWith(2500, 5);
   const newest = await ask(store, { ...all, sortOrder: 2, sortTarget: 3, limit: 2 });
   expect(newest.kvs.map((kv) => kv.modRevision)).toEqual([2501, 2500]);
@@ -151,7 +151,7 @@ test("orders, filters and counts are answered", async () => {
   expect((await ask(store, { ...all, minModRevision: 2400 })).kvs.length).toBe(102);
 });
 
-test("a revision that is gone or yet to come is refused", async () => {
+test("rejects a compacted or future revision", async () => {
   const store = storeWith(10, 5);
   await expect(ask(store, { ...all, revision: 99 })).rejects.toThrow("future revision");
   store.compact(5);
@@ -160,7 +160,7 @@ test("a revision that is gone or yet to come is refused", async () => {
 
 const roomy = { perClientMax: 0, totalMax: 0, heldBytesMax: 1 << 30 };
 
-test("a reply for which there is no memory is measured, read again while it is sent, and the same", async () => {
+test("a response over the memory budget is measured, read again and identical", async () => {
   const store = storeWith(6000, 700);
   put(store, "key-000100", 1_500_000);
   put(store, "key-004000", 300_000);
@@ -185,7 +185,7 @@ test("a reply for which there is no memory is measured, read again while it is s
   }
 });
 
-test("any range, limit and memory give what a plain read gives", async () => {
+test("matches a plain read for any range, limit and memory budget", async () => {
   const store = storeWith(900, 20);
   for (let i = 0; i < 900; i += 40) put(store, `key-${String(i).padStart(6, "0")}`, 60_000 + i);
   const property = fc.asyncProperty(
@@ -216,7 +216,7 @@ test("any range, limit and memory give what a plain read gives", async () => {
   await fc.assert(property, { seed: 11, numRuns: 150 });
 });
 
-test("a compaction that overtakes a reply ends it, and a client that goes leaves nothing behind", async () => {
+test("a compaction aborts a paced response, and a cancelled client releases its resources", async () => {
   const store = storeWith(5000, 700);
   const long = new LongRanges({ ...roomy, heldBytesMax: 1 << 20 });
   const overtaken = send(store, all, long);
@@ -236,7 +236,7 @@ test("a compaction that overtakes a reply ends it, and a client that goes leaves
   expect([long.heldBytes, long.count]).toEqual([0, 0]);
 });
 
-test("a client within this process, which keeps all it gets, is refused what there is no memory for", async () => {
+test("refuses an unpaced receiver when its response exceeds the memory budget", async () => {
   const store = storeWith(4000, 1000);
   const within = (long: LongRanges): Client => {
     const client = new Client();
@@ -253,7 +253,7 @@ test("a client within this process, which keeps all it gets, is refused what the
   expect([long.heldBytes, long.count]).toEqual([0, 0]);
 });
 
-test("ranges that come all at once do not run all at once", async () => {
+test("ranges that arrive together are spread over several turns", async () => {
   const store = storeWith(1000, 4000);
   const long = new LongRanges(roomy);
   const clients = Array.from({ length: 20 }, () => send(store, all, long));
@@ -265,7 +265,7 @@ test("ranges that come all at once do not run all at once", async () => {
   expect(replies.every((reply) => reply.equals(replies[0] as Buffer))).toBe(true);
 });
 
-test("too many long ranges of one client, or of all, are refused in clear words; short ones are not", async () => {
+test("refuses long ranges over the per-client or total limit but serves short ones", async () => {
   const store = storeWith(3000, 500);
   const few = new LongRanges({ ...roomy, perClientMax: 2 });
   const running = [send(store, all, few), send(store, all, few)];
@@ -281,7 +281,7 @@ test("too many long ranges of one client, or of all, are refused in clear words;
   await one.whole;
 });
 
-test("only a range that is sorted without a limit needs memory for all its keys", async () => {
+test("only a sorted range without a limit needs memory for all its keys", async () => {
   const store = storeWith(12_000, 1);
   const none = new LongRanges({ ...roomy, heldBytesMax: 0 });
   await expect(send(store, { ...all, sortOrder: 2, sortTarget: 3 }, none).whole).rejects.toThrow(

@@ -40,7 +40,7 @@ const nested = (success: RequestOp[], failure: RequestOp[] = []) =>
 const check = (success: RequestOp[], failure: RequestOp[] = []) =>
   checkTxn(TxnRequest.fromPartial({ success, failure }), 128);
 
-test("a key is written at most once in what can run together", () => {
+test("rejects a key that is written twice by operations that can run together", () => {
   expect(check([put("a"), put("b")])).toBeUndefined();
   expect(check([put("a")], [put("a")])).toBeUndefined();
   expect(check([put("a"), put("a")])).toBe(EtcdErrors.duplicateKey);
@@ -53,7 +53,7 @@ test("a key is written at most once in what can run together", () => {
   expect(check([nested([del("a", "c")]), put("b")])).toBe(EtcdErrors.duplicateKey);
 });
 
-test("a delete and a put of the same key are refused however they are written", () => {
+test("rejects a put and a delete of the same key in any order or nesting", () => {
   for (const deleting of [
     del("b"),
     del("a", "c"),
@@ -72,7 +72,7 @@ test("a delete and a put of the same key are refused however they are written", 
   expect(check([del("b", "\0"), put("a")])).toBeUndefined();
 });
 
-test("the number of operations is bounded, nested ones count against what is left", () => {
+test("limits the number of operations, with nested ones counting against the remainder", () => {
   const many = Array.from({ length: 129 }, (_, i) => put(`k${i}`));
   expect(check(many)).toBe(EtcdErrors.tooManyOperations);
   expect(check(many.slice(1))).toBeUndefined();
@@ -80,7 +80,7 @@ test("the number of operations is bounded, nested ones count against what is lef
   expect(check([nested(many.slice(2))])).toBeUndefined();
 });
 
-test("far too many operations are seen without decoding them, nested ones too", () => {
+test("detects far too many operations without decoding, including nested ones", () => {
   const isFar = (success: RequestOp[]) => {
     const bytes = TxnRequest.encode({ compare: [], success, failure: success }).finish();
     return hasFarTooManyOperations(bytes, 0, bytes.length, 128);
@@ -89,19 +89,19 @@ test("far too many operations are seen without decoding them, nested ones too", 
   expect([many.slice(0, 128), many, [nested([], many)]].map(isFar)).toEqual([false, true, true]);
 });
 
-test("keys must be given and operations must say what they are", () => {
+test("rejects empty keys and empty operations", () => {
   expect(check([put("")])).toBe(EtcdErrors.emptyKey);
   expect(check([RequestOp.fromPartial({})])).toBe(EtcdErrors.keyNotFound);
 });
 
-test("read-only and serializable transactions are recognised", () => {
+test("recognizes read-only and serializable transactions", () => {
   const reads = TxnRequest.fromPartial({ success: [range("a", true)], failure: [range("b")] });
   expect(isReadOnlyTxn(reads)).toBe(true);
   expect(isSerializableTxn(reads)).toBe(false);
   expect(isReadOnlyTxn(TxnRequest.fromPartial({ success: [put("a")] }))).toBe(false);
 });
 
-test("thousands of nested puts are checked in steps", () => {
+test("checks thousands of nested puts incrementally", () => {
   const success = Array.from({ length: 60 }, (_, outer) =>
     nested(Array.from({ length: 60 }, (_, inner) => put(`${outer}/${inner}`))),
   );

@@ -153,7 +153,7 @@ class FakeMember {
 }
 
 describe("grant and revoke", () => {
-  test("an open id is chosen before proposing, a given one is left alone", async () => {
+  test("chooses a missing id before proposing and keeps a given one", async () => {
     const member = new FakeMember();
     for (const ID of [0n, 0n, 5n, -5n]) {
       const request = LeaseGrantRequest.encode({ ID, TTL: 60 }).finish();
@@ -168,7 +168,7 @@ describe("grant and revoke", () => {
     expect(ids[1]).toBeGreaterThan(ids[0] as bigint);
   });
 
-  test("what the log answers is passed on; broken bytes are refused", async () => {
+  test("returns the error of a proposal and rejects malformed requests", async () => {
     const member = new FakeMember();
     member.failure = EtcdErrors.leaseNotFound;
     expect(await member.call("LeaseRevoke", Buffer.from([8, 1]))).toEqual({
@@ -181,7 +181,7 @@ describe("grant and revoke", () => {
   });
 });
 
-test("time to live, with and without keys, and of no lease", async () => {
+test("LeaseTimeToLive works with keys, without keys and for an unknown lease", async () => {
   const member = new FakeMember();
   member.lessor.grant(7n, 60, 0);
   member.lessor.attach(7n, "b");
@@ -206,7 +206,7 @@ test("time to live, with and without keys, and of no lease", async () => {
   });
 });
 
-test("leases are listed", async () => {
+test("LeaseLeases lists the leases", async () => {
   const member = new FakeMember();
   member.lessor.grant(7n, 60, 0);
   member.lessor.grant(8n, 30, 0);
@@ -216,7 +216,7 @@ test("leases are listed", async () => {
   expect(reply.leases.map(({ ID }) => ID)).toEqual([8n, 7n]);
 });
 
-test("long lists of leases and of keys take several turns, and are whole", async () => {
+test("long lists of leases and keys are complete and yield to the event loop", async () => {
   const member = new FakeMember();
   const numbers = Array.from({ length: 3000 }, (_, i) => 1000 + i);
   for (const n of numbers.toReversed()) {
@@ -237,7 +237,7 @@ test("long lists of leases and of keys take several turns, and are whole", async
 });
 
 describe("keepalive", () => {
-  test("renews at once what the log covers; an unknown lease answers 0", async () => {
+  test("renews synchronously when no log entry is needed, and returns 0 for an unknown lease", async () => {
     const member = new FakeMember();
     member.lessor.grant(7n, 60, 0);
     const client = member.keepAlive();
@@ -254,7 +254,7 @@ describe("keepalive", () => {
     expect(client.call.status).toEqual({ code: 0, message: "" });
   });
 
-  test("many share an entry of the log, keep their order, and are answered before the stream ends", async () => {
+  test("renewals share log entries, keep their order and are answered before the stream ends", async () => {
     const member = new FakeMember();
     const client = member.keepAlive();
     const ids = Array.from({ length: 1024 }, (_, i) => BigInt(i + 1));
@@ -270,7 +270,7 @@ describe("keepalive", () => {
     expect(client.call.status).toEqual({ code: 0, message: "" });
   });
 
-  test("a member that is alone renews on a full disk", async () => {
+  test("a single-member cluster renews leases on a full disk", async () => {
     const member = new FakeMember({}, "no space for the log");
     member.lessor.grant(7n, 60, 0);
     member.failure = EtcdErrors.noSpace;
@@ -279,7 +279,7 @@ describe("keepalive", () => {
     expect(await client.received()).toEqual([[7n, 60]]);
   });
 
-  test("an unknown lease waits for what is committed", async () => {
+  test("a renewal of an unknown lease waits for committed entries to be applied", async () => {
     const member = new FakeMember();
     member.readable = false;
     const client = member.keepAlive();
@@ -289,7 +289,7 @@ describe("keepalive", () => {
     expect(await client.received()).toEqual([[7n, 60]]);
   });
 
-  test("an expired lease is answered when it is revoked", async () => {
+  test("a renewal of an expired lease is answered once the lease is revoked", async () => {
     const member = new FakeMember();
     member.lessor.grant(7n, 10, 0);
     member.clock.stall(10_000);
@@ -301,7 +301,7 @@ describe("keepalive", () => {
     expect(await client.received()).toEqual([[7n, 0]]);
   });
 
-  test("a checkpointed remaining time is forgotten first", async () => {
+  test("a renewal clears the checkpointed remaining TTL", async () => {
     const member = new FakeMember({ checkpointIntervalMs: 1000 });
     member.lessor.grant(7n, 60, 0);
     member.lessor.checkpoint(7n, 20, 0);
@@ -311,7 +311,7 @@ describe("keepalive", () => {
     expect(member.lessor.timeToLive(7n, 0)?.ttl).toBe(60);
   });
 
-  test("a leader that may have been replaced asks first, and answers when it still leads", async () => {
+  test("a leader confirms its leadership before it answers", async () => {
     const member = new FakeMember();
     member.readable = false;
     member.lessor.grant(7n, 60, 0);
@@ -321,7 +321,7 @@ describe("keepalive", () => {
     expect(await client.received()).toEqual([[7n, 60]]);
   });
 
-  test("ends once: nobody leads, member stops, client gone", async () => {
+  test("the stream ends once when there is no leader, the member stops or the client cancels", async () => {
     const member = new FakeMember();
     member.lessor.grant(7n, 60, 0);
     member.lessor.demote();

@@ -9,7 +9,7 @@ function accountOf(all: InFlight, remoteAddress: string): ClientAccount {
   return all.accountOf({ remoteAddress } as Http2Session) as ClientAccount;
 }
 
-test("connections from one address are one client", () => {
+test("connections from one host count as one client", () => {
   const all = new InFlight({ ...none, clientCalls: 2 });
   const one = accountOf(all, "10.0.0.1:1000");
   expect(accountOf(all, "10.0.0.1:2000")).toBe(one);
@@ -24,7 +24,7 @@ test("connections from one address are one client", () => {
   expect(all.refusals).toBe(1);
 });
 
-test("each limit names itself", () => {
+test("each limit's error names its flag", () => {
   const of = (limits: object): ClientAccount =>
     accountOf(new InFlight({ ...none, ...limits }), "a:1");
   const calls = of({ calls: 1 });
@@ -40,7 +40,7 @@ test("each limit names itself", () => {
   expect(watchers.addWatcher()).toContain("--limit-watchers)");
 });
 
-test("the sums are those of what is under way, and never beyond a limit", () => {
+test("the totals match what is in flight and never exceed a limit", () => {
   const limits = {
     calls: 7,
     clientCalls: 4,

@@ -4,7 +4,7 @@ import { TokenBucket } from "../../../base/limits/token-bucket.ts";
 import { type KeyUse, touches } from "./key-uses.ts";
 import { RateLimits } from "./rate-limits.ts";
 
-test("in any time no more is taken than the bound and what flows in", () => {
+test("no interval takes more tokens than the burst plus the refill", () => {
   const take = fc.record({
     afterMs: fc.integer({ min: -50, max: 500 }),
     count: fc.integer({ min: 1, max: 5 }),
@@ -41,7 +41,7 @@ test("in any time no more is taken than the bound and what flows in", () => {
   );
 });
 
-test("who waits gets something, and work larger than the bound goes through once it is full", () => {
+test("refills over time and admits a request larger than the burst when the bucket is full", () => {
   const bucket = new TokenBucket(10, 5, 0);
   expect(bucket.has(5, 0)).toBe(true);
   bucket.take(5);
@@ -57,7 +57,7 @@ test("who waits gets something, and work larger than the bound goes through once
   expect(bucket.has(1, 0)).toBe(false);
 });
 
-test("a range touches a prefix when some of its keys begin with it", () => {
+test("a range touches a prefix if any of its keys starts with it", () => {
   const text = fc.string({ unit: fc.constantFrom("a", "b"), maxLength: 3 });
   const all = ["", "a", "b"].flatMap((one) => ["", "a", "b"].map((two) => one + two));
   const keys = [...new Set(all.flatMap((one) => all.map((two) => one + two)))];
@@ -87,7 +87,7 @@ function write(key: string): KeyUse {
   return { isWrite: true, key, end: "" };
 }
 
-test("each user or client has a bucket of its own under a star, and refusals say which rule", () => {
+test("a wildcard rule has a bucket per user or client, and errors describe the rule", () => {
   const limits = new RateLimits([
     { ...anyone, ...unlimited, user: "*", writesPerSecond: 1 },
     { ...anyone, ...unlimited, prefix: "/jobs/", client: "*", readsPerSecond: 2, readBurst: 2 },
@@ -108,7 +108,7 @@ test("each user or client has a bucket of its own under a star, and refusals say
   expect(read("a")).toContain('2 reads per second of client a under "/jobs/" are used up');
 });
 
-test("a call that one rule refuses takes nothing from the others", () => {
+test("a call that one rule refuses takes no tokens from other rules", () => {
   const limits = new RateLimits([
     { ...anyone, ...unlimited, writesPerSecond: 1, writeBurst: 3 },
     { ...anyone, ...unlimited, prefix: "a", writesPerSecond: 1 },

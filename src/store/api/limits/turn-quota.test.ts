@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { settle } from "../testing/fake-stream-call.ts";
 import { TurnQuota } from "./turn-quota.ts";
 
-test("each turn has its quota, and those who wait take turns", async () => {
+test("enforces the quota in each turn and serves waiters in order", async () => {
   const quota = new TurnQuota(2);
   let done = "";
   for (const name of "ab") {

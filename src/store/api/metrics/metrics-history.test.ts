@@ -3,7 +3,7 @@ import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { MetricRegistry } from "./metric-registry.ts";
 import { MetricsHistory } from "./metrics-history.ts";
 
-test("keeps a day of full minutes while nobody asks, and leaves out one that can not be read", () => {
+test("keeps a day of samples at full minutes and skips a minute that cannot be read", () => {
   const clock = new ManualClock(12_345);
   const registry = new MetricRegistry();
   let isBroken = false;

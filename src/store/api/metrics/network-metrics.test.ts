@@ -3,7 +3,7 @@ import { PeerMetrics } from "../../peer/peer-metrics.ts";
 import { MetricRegistry } from "./metric-registry.ts";
 import { registerNetworkMetrics } from "./network-metrics.ts";
 
-test("the traffic between members has etcd's names and labels", () => {
+test("peer traffic metrics have etcd's names and labels", () => {
   const registry = new MetricRegistry();
   const metrics = new PeerMetrics();
   const peers = () => [{ id: 0xabn }, { id: 0xcdn }];

@@ -91,7 +91,7 @@ function spansOf(collected: readonly ExportTraceServiceRequest[]): Span[] {
 const traceId = "0af7651916cd43dd8448eb211c80319c";
 const parent = `00-${traceId}-b7ad6b7169203331-01`;
 
-test("a traced call's span hangs below its caller's, and says how it ended", async () => {
+test("a sampled call's span is a child of the caller's and records the status", async () => {
   const { client, collected, exporter } = await world(0);
   const metadata = new Metadata({ traceparent: parent, tracestate: "a=b" });
   await client.check({}, { metadata });
@@ -119,7 +119,7 @@ test("a traced call's span hangs below its caller's, and says how it ended", asy
   ]);
 });
 
-test("of calls that nobody traces a share is traced", async () => {
+test("samples calls that have no trace context", async () => {
   const { client, collected, exporter } = await world(1_000_000);
   await Promise.all(Array.from({ length: 20 }, () => client.check({})));
   await exporter.close();
@@ -129,7 +129,7 @@ test("of calls that nobody traces a share is traced", async () => {
   expect(spans.every((span) => span.parentSpanId.length === 0)).toBe(true);
 });
 
-test("the queue is bounded, batches too, and a collector that is away costs spans only", async () => {
+test("bounds the queue and the batches, and drops spans while the collector is down", async () => {
   const timers = manualTimers();
   const sent: number[] = [];
   let works = false;
@@ -155,7 +155,7 @@ test("the queue is bounded, batches too, and a collector that is away costs span
   await expect.poll(() => exporter.exported).toBe(1);
 });
 
-test("what is no trace context is none", () => {
+test("ignores a malformed traceparent", () => {
   const read = (traceparent: string) => traceContextOf(["traceparent", traceparent]);
   expect(read(parent)?.sampled).toBe(true);
   expect(read(`cc-${traceId}-b7ad6b7169203331-03-more`)?.sampled).toBe(true);

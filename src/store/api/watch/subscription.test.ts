@@ -39,23 +39,26 @@ test.each([
   ["live", true],
   ["from history", false],
   ["from history", true],
-])("is read only as fast as the client takes it (%s, fragment %s)", async (path, fragment) => {
-  const { bench, client, deleteAll } = open();
-  client.call.stalled = true;
-  if (path !== "live") deleteAll();
-  client.create({ ...all, fragment, startRevision: revision });
-  if (path === "live") deleteAll();
-  await untilStalled(client);
-  expect(bench.hub.deliveredEvents).toBeLessThan(keys.length / 2);
-  const responses = await readAll(bench, client);
-  expect(responses.flatMap(({ events }) => events)).toEqual(deleted);
-  expect(responses.map((one) => one.fragment === true)).toEqual(
-    fragment ? responses.map((_, i) => i < responses.length - 1) : [false],
-  );
-  expect(bench.service.unread.bytes).toBe(0);
-});
+])(
+  "a large revision is read only as fast as the client receives it (%s, fragment %s)",
+  async (path, fragment) => {
+    const { bench, client, deleteAll } = open();
+    client.call.stalled = true;
+    if (path !== "live") deleteAll();
+    client.create({ ...all, fragment, startRevision: revision });
+    if (path === "live") deleteAll();
+    await untilStalled(client);
+    expect(bench.hub.deliveredEvents).toBeLessThan(keys.length / 2);
+    const responses = await readAll(bench, client);
+    expect(responses.flatMap(({ events }) => events)).toEqual(deleted);
+    expect(responses.map((one) => one.fragment === true)).toEqual(
+      fragment ? responses.map((_, i) => i < responses.length - 1) : [false],
+    );
+    expect(bench.service.unread.bytes).toBe(0);
+  },
+);
 
-test("has the stream to itself, and other streams do not wait for it", async () => {
+test("a large revision reserves its stream without delaying other streams", async () => {
   const { bench, client, deleteAll } = open({ progressIntervalMs: 1000 });
   const other = bench.open();
   other.create({ key: "a" });
@@ -78,7 +81,7 @@ test("has the stream to itself, and other streams do not wait for it", async () 
   expect(client.call.isPaused).toBe(false);
 });
 
-test("beyond the limit of a response ends only the watch that allows no fragments", async () => {
+test("a revision over the response limit cancels only the watch that allows no fragments", async () => {
   const { bench, client, deleteAll } = open({ responseBytesMax: 1_000_000 });
   client.create(all);
   client.create({ ...all, fragment: true });
@@ -95,18 +98,21 @@ test("beyond the limit of a response ends only the watch that allows no fragment
 test.each([
   [1_000_000, true],
   [4_000_000, false],
-])("is fragmented for a caller that can hold %d bytes: %s", async (bytes, isFragmented) => {
-  const { bench, client, deleteAll } = open();
-  client.call.metadata.set(fragmentAboveName, String(bytes));
-  client.create(all);
-  deleteAll();
-  const responses = await readAll(bench, client);
-  expect(responses.flatMap(({ events }) => events)).toEqual(deleted);
-  expect(responses.length > 1).toBe(isFragmented);
-});
+])(
+  "a large revision is fragmented for a caller that can hold %d bytes: %s",
+  async (bytes, isFragmented) => {
+    const { bench, client, deleteAll } = open();
+    client.call.metadata.set(fragmentAboveName, String(bytes));
+    client.create(all);
+    deleteAll();
+    const responses = await readAll(bench, client);
+    expect(responses.flatMap(({ events }) => events)).toEqual(deleted);
+    expect(responses.length > 1).toBe(isFragmented);
+  },
+);
 
 test.each([false, true])(
-  "that is compacted halfway is never completed (fragment %s)",
+  "a large revision that is compacted midway is never completed (fragment %s)",
   async (fragment) => {
     const { bench, client, deleteAll } = open();
     client.create({ ...all, fragment });

@@ -5,7 +5,7 @@ import { Bench } from "../testing/watch-bench.ts";
 import { stallMs } from "./unread-responses.ts";
 
 describe("watch ids", () => {
-  test("count from 0, skip those that clients chose, refuse duplicates", async () => {
+  test("assigns ids from 0, skips ids chosen by the client and refuses duplicates", async () => {
     const client = new Bench().open();
     client.create({ key: "a" });
     client.create({ key: "a", watchId: 1 });
@@ -28,7 +28,7 @@ describe("watch ids", () => {
     expect(client.call.writes).toBe(1);
   });
 
-  test("cancel answers once, an unknown id not at all, and the id is free again", async () => {
+  test("answers a cancel once, ignores an unknown id and frees the id", async () => {
     const bench = new Bench();
     const client = bench.open();
     client.create({ key: "a", watchId: 5 });
@@ -44,7 +44,7 @@ describe("watch ids", () => {
     expect(bench.hub.watcherCount).toBe(1);
   });
 
-  test("refused: empty range, negative start", async () => {
+  test("refuses an empty range and a negative start revision", async () => {
     const client = new Bench().open();
     client.create({ key: "b", rangeEnd: "a" });
     client.create({ key: "b", rangeEnd: "b" });
@@ -60,7 +60,7 @@ describe("watch ids", () => {
 });
 
 describe("events", () => {
-  test("a batch leaves in one write, one response a watcher", async () => {
+  test("sends a batch in one write, with one response per watcher", async () => {
     const bench = new Bench();
     const client = bench.open();
     client.create({ key: "a" });
@@ -80,7 +80,7 @@ describe("events", () => {
     expect(client.call.writes).toBe(1);
   });
 
-  test("no key and no end is the key zero; no key with an open end is everything", async () => {
+  test("an empty key means the zero-byte key, or all keys with an open range end", async () => {
     const bench = new Bench();
     const client = bench.open();
     client.create({});
@@ -94,7 +94,7 @@ describe("events", () => {
     ]);
   });
 
-  test("from the past: created first, then history, then live", async () => {
+  test("a watch from a past revision gets created, then history, then live events", async () => {
     const bench = new Bench();
     for (const value of ["2", "3", "4"]) bench.history.put("a", value);
     const client = bench.open();
@@ -107,7 +107,7 @@ describe("events", () => {
     expect(await client.received()).toEqual([{ id: 0, rev: 5, events: ["5 a=5"] }]);
   });
 
-  test("compacted: created, then canceled with the revision", async () => {
+  test("a watch from a compacted revision is created and then cancelled", async () => {
     const bench = new Bench();
     for (const value of ["2", "3", "4"]) bench.history.put("a", value);
     bench.history.compact(4);
@@ -120,7 +120,7 @@ describe("events", () => {
     expect(bench.hub.watcherCount).toBe(0);
   });
 
-  test("fragments carry a large revision, whole for who did not ask", async () => {
+  test("fragments a large revision only for watchers that allow it", async () => {
     const bench = new Bench({ fragmentBytes: 800 });
     const client = bench.open();
     client.create({ key: "a", rangeEnd: "z", fragment: true });
@@ -144,7 +144,7 @@ describe("events", () => {
 });
 
 describe("progress", () => {
-  test("on request: one answer for the stream, none without watchers", async () => {
+  test("a progress request gets one response per stream, and none without watchers", async () => {
     const bench = new Bench();
     const client = bench.open();
     client.progress();
@@ -161,7 +161,7 @@ describe("progress", () => {
     ]);
   });
 
-  test("on request waits for those that are behind, not for those that have not begun", async () => {
+  test("a progress request waits for lagging watchers and is dropped for a future start revision", async () => {
     const bench = new Bench();
     for (const value of ["2", "3"]) bench.history.put("a", value);
     const client = bench.open();
@@ -177,7 +177,7 @@ describe("progress", () => {
     expect(await client.received()).toEqual([{ id: 1, rev: 3, created: true }]);
   });
 
-  test("on schedule: to quiet watchers that asked", async () => {
+  test("periodic notifications go to idle watchers that asked for them", async () => {
     const bench = new Bench({ progressIntervalMs: 1000 });
     const client = bench.open();
     client.create({ key: "a", progressNotify: true });
@@ -203,7 +203,7 @@ describe("progress", () => {
     expect(await client.received()).toEqual([]);
   });
 
-  test("on schedule: the ticks count from the opening of the stream", async () => {
+  test("periodic notifications are timed from the opening of the stream", async () => {
     const bench = new Bench({ progressIntervalMs: 1000 });
     const client = bench.open();
     bench.clock.advance(900);
@@ -218,8 +218,8 @@ describe("progress", () => {
   });
 });
 
-describe("slow and gone clients", () => {
-  test("a stalled stream holds a bounded amount and gets everything in order later", async () => {
+describe("slow and disconnected clients", () => {
+  test("a stalled stream buffers a bounded amount and later receives everything in order", async () => {
     const bench = new Bench();
     const [slow, quick] = [bench.open(), bench.open()];
     for (const client of [slow, quick]) {
@@ -271,7 +271,7 @@ describe("slow and gone clients", () => {
     expect(slow.call.isPaused).toBe(false);
   });
 
-  test("a lost stream leaves nothing behind", async () => {
+  test("a cancelled stream releases its watchers", async () => {
     const bench = new Bench();
     const client = bench.open();
     client.create({ key: "a" });
@@ -293,7 +293,7 @@ describe("slow and gone clients", () => {
   });
 });
 
-test("a stream whose client has finished sending ends when its watches are over", async () => {
+test("a half-closed stream ends when it has no watchers left", async () => {
   const bench = new Bench();
   for (const value of ["1", "2"]) bench.history.put("k", value);
   bench.history.compact(3);
@@ -327,7 +327,7 @@ describe("large events", () => {
     return client;
   };
 
-  test("wait once in memory, however many do not read them", async () => {
+  test("are held in memory once however many clients are stalled", async () => {
     const bench = new Bench();
     const clients = Array.from({ length: 50 }, () => watching(bench, "k", true));
     for (let i = 0; i < 5; i++) bench.history.put("k", value);
@@ -337,7 +337,7 @@ describe("large events", () => {
     expect(bench.service.unread.bytes).toBe(0);
   });
 
-  test("go to a few streams in a turn, and before what follows them", async () => {
+  test("are written to a few streams per turn and stay in order", async () => {
     const bench = new Bench();
     const clients = Array.from({ length: 50 }, () => watching(bench, "k", false));
     bench.history.put("k", value);
@@ -355,7 +355,7 @@ describe("large events", () => {
     expect(bench.service.unread.bytes).toBe(0);
   });
 
-  test("are bounded for all: who reads nothing is cut off, and the others miss nothing", async () => {
+  test("abort a stalled stream at the memory limit without losing other streams' events", async () => {
     const bench = new Bench({ unreadBytesMax: 150_000 });
     const [deaf, slow, quick] = [
       watching(bench, "a", true),
