@@ -7,7 +7,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { silentLogger as log } from "../src/base/log/logger.ts";
 import { openTransferServer } from "../src/cli/server/transfer-server.ts";
 import { Portal } from "../src/portal.ts";
-import { TestAuthority } from "../src/store/config/testing/authority.ts";
+import { TestAuthority } from "../src/store/config/testing/test-authority.ts";
 import { PeerListener } from "../src/store/peer/peer-listener.ts";
 
 const host = "127.0.0.1";

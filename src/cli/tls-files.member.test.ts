@@ -5,7 +5,7 @@ import { afterAll, expect, onTestFinished, test, vi } from "vitest";
 import { silentLogger } from "../base/log/logger.ts";
 import type { FlagName } from "../store/config/flags/flag-table.ts";
 import { buildServerConfig } from "../store/config/server-config.ts";
-import { TestAuthority } from "../store/config/testing/authority.ts";
+import { TestAuthority } from "../store/config/testing/test-authority.ts";
 import { fetchMetrics } from "../store/proxy/fetch-metrics.ts";
 import { startServer } from "../store/server/start-server.ts";
 import { runCommandLine } from "./cli.ts";

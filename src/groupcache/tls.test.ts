@@ -2,7 +2,7 @@ import { afterEach, expect, it } from "vitest";
 import { Status } from "../base/status.ts";
 import { Channel } from "../rpc/grpc/client/channel.ts";
 import { createClient } from "../rpc/grpc/client/client.ts";
-import { TestAuthority } from "../store/config/testing/authority.ts";
+import { TestAuthority } from "../store/config/testing/test-authority.ts";
 import { GroupCacheDefinition } from "../wire/generated/groupcache.ts";
 import { GroupCache } from "./group-cache.ts";
 

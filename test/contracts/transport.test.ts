@@ -16,7 +16,7 @@ import type {
   TransportListener,
   TransportTls,
 } from "../../src/micro/transport/transport.ts";
-import { TestAuthority } from "../../src/store/config/testing/authority.ts";
+import { TestAuthority } from "../../src/store/config/testing/test-authority.ts";
 import { ignoreStalls } from "../support/ignore-stalls.ts";
 import {
   allOf,

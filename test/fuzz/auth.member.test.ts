@@ -2,7 +2,7 @@
 // with drawn permissions may do is what an obvious model says.
 import fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { AuthFixture, addUser, type Caller } from "../../src/store/server/testing/auth-world.ts";
+import { AuthFixture, addUser, type Caller } from "../../src/store/server/testing/auth-fixture.ts";
 import { AuthDefinition, KVDefinition, TxnRequest } from "../../src/wire/generated/rpc.ts";
 import { callWithBytes, framed } from "../security/raw-client.ts";
 import { fuzzing, fuzzTimeoutMs } from "./runs.ts";

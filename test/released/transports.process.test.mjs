@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { buildSync } from "esbuild";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { TestAuthority } from "../../src/store/config/testing/authority.ts";
+import { TestAuthority } from "../../src/store/config/testing/test-authority.ts";
 import {
   allOf,
   bytesOf,

@@ -2,7 +2,7 @@
 // again and again, or none at all. None of it keeps others from being served.
 import tls from "node:tls";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { AuthFixture, type Caller } from "../../src/store/server/testing/auth-world.ts";
+import { AuthFixture, type Caller } from "../../src/store/server/testing/auth-fixture.ts";
 import { isShort } from "../support/length.ts";
 import { unqueuedNow } from "./bystander.ts";
 import { openSocket } from "./raw-client.ts";

@@ -7,8 +7,8 @@ import { expect, test } from "vitest";
 import { Client } from "../../src/client/index.ts";
 import { ClientStore } from "../../src/scheduler/store/client-store.ts";
 import { transferRoutes } from "../../src/scheduler/transfer/routes.ts";
-import { TestAuthority } from "../../src/store/config/testing/authority.ts";
-import { AuthFixture } from "../../src/store/server/testing/auth-world.ts";
+import { TestAuthority } from "../../src/store/config/testing/test-authority.ts";
+import { AuthFixture } from "../../src/store/server/testing/auth-fixture.ts";
 
 test("the name in Transfer's certificate is no name for those who have none", async () => {
   const authority = await TestAuthority.create("authority");

@@ -1,6 +1,6 @@
 import type { ConnectionOptions } from "node:tls";
 import { expect, onTestFinished, test } from "vitest";
-import { TestAuthority } from "../../store/config/testing/authority.ts";
+import { TestAuthority } from "../../store/config/testing/test-authority.ts";
 import { systemNetwork } from "./network.ts";
 import { socketAddress } from "./tls-accept.ts";
 

@@ -1,7 +1,7 @@
 import { afterEach, expect, it, vi } from "vitest";
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { patience } from "../../base/testing/patience.ts";
-import { TestAuthority } from "../../store/config/testing/authority.ts";
+import { TestAuthority } from "../../store/config/testing/test-authority.ts";
 import { MemoryRegistry, MemoryServices } from "../registry/memory-registry.ts";
 import type { BrokerEvent } from "./broker.ts";
 import { serviceOf } from "./direct-sender.ts";

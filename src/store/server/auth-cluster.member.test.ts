@@ -11,7 +11,7 @@ import { Permission_Type } from "../../wire/generated/auth.ts";
 import type { FlagName } from "../config/flags/flag-table.ts";
 import { buildServerConfig } from "../config/server-config.ts";
 import { type RunningServer, startServer } from "./start-server.ts";
-import { addRole, addUser, Caller } from "./testing/auth-world.ts";
+import { addRole, addUser, Caller } from "./testing/auth-fixture.ts";
 
 ignoreStalls();
 

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
 import { Metadata } from "../../rpc/grpc/metadata.ts";
 import * as rpc from "../../wire/generated/rpc.ts";
-import { AuthFixture, addUser, bytes, type Caller } from "./testing/auth-world.ts";
+import { AuthFixture, addUser, bytes, type Caller } from "./testing/auth-fixture.ts";
 
 ignoreStalls();
 

@@ -13,7 +13,7 @@ import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { createLogger } from "../../base/log/logger.ts";
 import type { FlagName } from "../config/flags/flag-table.ts";
 import { buildServerConfig } from "../config/server-config.ts";
-import { TestAuthority, type TestPair } from "../config/testing/authority.ts";
+import { TestAuthority, type TestPair } from "../config/testing/test-authority.ts";
 import { type RunningServer, startServer } from "./start-server.ts";
 
 let folder: string;

@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Permission_Type } from "../../wire/generated/auth.ts";
 import * as rpc from "../../wire/generated/rpc.ts";
-import { AuthFixture, addRole, addUser, bytes, type Caller } from "./testing/auth-world.ts";
+import { AuthFixture, addRole, addUser, bytes, type Caller } from "./testing/auth-fixture.ts";
 
 let world: AuthFixture;
 let root: Caller;

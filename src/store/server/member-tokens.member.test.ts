@@ -11,8 +11,8 @@ import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { Permission_Type } from "../../wire/generated/auth.ts";
 import { LockDefinition } from "../../wire/generated/lock.ts";
-import { TestAuthority } from "../config/testing/authority.ts";
-import { AuthFixture, addRole, addUser, bytes, type Flags } from "./testing/auth-world.ts";
+import { TestAuthority } from "../config/testing/test-authority.ts";
+import { AuthFixture, addRole, addUser, bytes, type Flags } from "./testing/auth-fixture.ts";
 
 ignoreStalls();
 

@@ -8,7 +8,7 @@ import { createLogger } from "../../base/log/logger.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import type { FlagName } from "../config/flags/flag-table.ts";
 import { buildServerConfig } from "../config/server-config.ts";
-import { TestAuthority, type TestPair } from "../config/testing/authority.ts";
+import { TestAuthority, type TestPair } from "../config/testing/test-authority.ts";
 import { PeerNetwork } from "./peer-network.ts";
 
 let folder: string;

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { TestAuthority } from "../testing/authority.ts";
+import { TestAuthority } from "../testing/test-authority.ts";
 import { readTlsFiles, validityWarning } from "./pem-files.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "portal-pem-"));

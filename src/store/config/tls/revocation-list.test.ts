@@ -1,7 +1,7 @@
 import type { DetailedPeerCertificate } from "node:tls";
 import fc from "fast-check";
 import { beforeAll, expect, test } from "vitest";
-import { TestAuthority } from "../testing/authority.ts";
+import { TestAuthority } from "../testing/test-authority.ts";
 import { parseRevocationList, revokedSerial } from "./revocation-list.ts";
 
 let authority: TestAuthority;

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import tls from "node:tls";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { parseServerConfig, type ServerConfig } from "../server-config.ts";
-import { TestAuthority } from "../testing/authority.ts";
+import { TestAuthority } from "../testing/test-authority.ts";
 import { ensureSelfSigned, makeSelfSigned } from "./self-signed.ts";
 import { ServerTls } from "./server-tls.ts";
 

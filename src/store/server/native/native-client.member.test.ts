@@ -9,7 +9,7 @@ import { Portal } from "../../../portal.ts";
 import { NativeClient } from "../../../rpc/native/native-client.ts";
 import { Permission_Type } from "../../../wire/generated/auth.ts";
 import { Event_Type } from "../../../wire/generated/portal.ts";
-import { AuthFixture, addRole, addUser } from "../testing/auth-world.ts";
+import { AuthFixture, addRole, addUser } from "../testing/auth-fixture.ts";
 
 let portal: Portal;
 let client: NativeClient;

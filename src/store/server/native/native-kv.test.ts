@@ -10,7 +10,7 @@ import { MessageType } from "../../../wire/generated/portal.ts";
 import { anyCaller } from "../../api/auth/callers.ts";
 import type { Reader } from "../../member/loop/read-rounds.ts";
 import type { Replica } from "../../member/replica-types.ts";
-import { GetQueue } from "./held-gets.ts";
+import { GetQueue } from "./get-queue.ts";
 import { type KvSession, NativeKv } from "./native-kv.ts";
 import { field } from "./testing/raw-peer.ts";
 
