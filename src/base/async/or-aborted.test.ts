@@ -26,7 +26,7 @@ it("rejects with the signal's reason when that comes first; a later failure is n
   controller.abort(new Error("enough"));
   await expect(before).rejects.toThrow("enough");
   await expect(orAborted(work, controller.signal)).rejects.toThrow("enough");
-  // Unhandled, it would fail this test run.
+  // If this rejection were unhandled, it would fail the test run.
   fail(new Error("too late"));
   await new Promise((resolve) => setImmediate(resolve));
 });

@@ -1,4 +1,4 @@
-// The system's disk on a file system of the test's own, where the machine lets a user mount one.
+// Tests the real disk on a private file system, on machines that let a user mount one.
 import { execFile, spawnSync } from "node:child_process";
 import { tmpdir } from "node:os";
 import { promisify } from "node:util";

@@ -11,7 +11,10 @@ const v6 = [0xfd, ...Array<number>(14).fill(0), 1];
 /** The replies to A and to AAAA queries, by name. Other names do not exist. */
 type Zone = Record<string, readonly [Reply, Reply]>;
 
-/** Starts a name server on the loopback. It passes each reply to `deliver`, which can hold it back. */
+/**
+ * Starts a name server on the loopback interface. It passes each reply to `deliver`, which can
+ * delay it.
+ */
 async function startServer(names: Zone, deliver = (send: () => void, _isA: boolean) => send()) {
   const socket = createSocket("udp4");
   const asked = new Set<string>();

@@ -15,11 +15,14 @@ interface Machine {
   readonly threads?: number;
   readonly hosts?: string;
   readonly dns?: Records;
-  /** Where the system resolver differs from DNS. */
+  /** The names for which the system resolver differs from DNS. */
   readonly system?: Records;
 }
 
-/** A machine whose thread pool queues getaddrinfo as libuv does. A silent name blocks a call for 30 s. */
+/**
+ * Simulates a machine whose thread pool queues getaddrinfo as libuv does. A silent name blocks a
+ * call for 30 s.
+ */
 function imitate({ sources, hasGetent, threads = 4, hosts = "", dns = {}, system = {} }: Machine) {
   const clock = new ManualClock();
   const pool = new ConcurrencyLimit({ maxRunning: Math.ceil(threads / 2), maxWaiting: 1_000 });
@@ -50,7 +53,7 @@ function imitate({ sources, hasGetent, threads = 4, hosts = "", dns = {}, system
       hasOneThread: () => threads === 1,
     }),
   });
-  /** The addresses or the error code after `ms`, or "pending". */
+  /** Returns the addresses or the error code after `ms`, or "pending". */
   const outcomeAfter = async (ms: number, name: string): Promise<unknown> => {
     let outcome: unknown = "pending";
     const settled = resolver.addressesOf(name).catch((error) => error.code);

@@ -1,4 +1,4 @@
-// One process at a time has a folder, also when the others see it from containers of their own.
+// Checks that only one process at a time can lock a directory, even across containers.
 import { type StdioOptions, spawnSync } from "node:child_process";
 import { closeSync, openSync } from "node:fs";
 import { mkdir, mkdtemp, readdir, rename, rm, writeFile } from "node:fs/promises";
@@ -26,7 +26,7 @@ test("a locked folder can not be locked, and afterwards it can", async () => {
   await (await lockDirectory(folder)).release();
 });
 
-// What a process in another network namespace meets: of the lock it sees only what is in the folder.
+// A process in another network namespace sees only the lock that is inside the directory.
 test.runIf(process.platform === "linux")("the lock is in the folder", async () => {
   const inner = join(folder, "inner");
   await mkdir(inner);
@@ -35,7 +35,8 @@ test.runIf(process.platform === "linux")("the lock is in the folder", async () =
       place ? takeFlock(place, "folder") : takeFlock(join(folder, lockFileName), "file");
     const lock = await lockDirectory(folder, place);
     expect((await take()).isHeld).toBe(false);
-    expect(await readdir(inner)).toEqual([]); // Programs that copy folders fail at sockets.
+    // A socket here would break programs that copy directories.
+    expect(await readdir(inner)).toEqual([]);
     await lock.release();
     const other = await take();
     expect(other.isHeld).toBe(true);
@@ -95,7 +96,7 @@ test("a second release leaves the next holder's lock alone", async () => {
   await second.release();
 });
 
-// As in `flock FOLDER portal backup ...`.
+// This is what `flock FOLDER portal backup ...` does.
 test.runIf(process.platform === "linux")("who starts it may lock the folder itself", async () => {
   const descriptor = openSync(folder, "r");
   const stdio: StdioOptions = ["ignore", "ignore", "ignore", descriptor];
@@ -104,7 +105,7 @@ test.runIf(process.platform === "linux")("who starts it may lock the folder itse
   closeSync(descriptor);
 });
 
-/** As a process leaves it that was killed. */
+/** Leaves a dead socket behind, as a killed process would. */
 async function leaveSocket(name: string): Promise<void> {
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(join(folder, "socket"), resolve));

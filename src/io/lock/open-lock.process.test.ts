@@ -1,4 +1,5 @@
-// The lock of macOS, the BSDs and Windows, imitated on Linux: an open that takes a flock when it is given the system's flag.
+// Simulates the lock of macOS, the BSDs and Windows on Linux, with an `open` that takes a flock
+// when it gets the system's flag.
 
 import { type StdioOptions, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -13,7 +14,7 @@ let folder: string;
 let file: string;
 beforeEach(() => {
   root = fs.mkdtempSync(join(tmpdir(), "lock-"));
-  // Too long for the address of a socket.
+  // This path is too long for a socket address.
   folder = join(root, "long".repeat(40));
   file = join(folder, "LOCK");
   fs.mkdirSync(join(folder, "member"), { recursive: true });

@@ -15,7 +15,10 @@ class Process {
     return new DescriptorReserve(visitors, { clock: { now: () => this.nowMs }, read });
   }
 
-  /** After a while a crowd comes to all of them at once; returns how many descriptors are left. */
+  /**
+   * Advances the clock, floods all listeners with connections, and returns how many descriptors are
+   * left.
+   */
   crowd(...listeners: DescriptorReserve[]): number {
     this.nowMs += 5000;
     for (let i = 0; i < this.max; i++) {

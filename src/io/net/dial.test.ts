@@ -4,7 +4,7 @@ import net from "node:net";
 import { expect, onTestFinished, test } from "vitest";
 import { type DialTarget, dial, withDial } from "./dial.ts";
 
-/** Sockets that connect or fail when the test says so. */
+/** Dials with fake sockets that connect or fail under the test's control. */
 function dialling(addresses: string[], signal?: AbortSignal) {
   const sockets = new Map<string | undefined, net.Socket>();
   const connect = (target: DialTarget) => {

@@ -1,4 +1,4 @@
-// Which listeners the workers of node:cluster share, and which belong to one process.
+// Checks which listeners the workers of node:cluster share, and which belong to one process.
 
 import { execFile } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";

@@ -1,4 +1,4 @@
-// Control groups in a folder that looks like the kernel's: which files are written, and when it is left alone.
+// Tests control groups against a directory that imitates the cgroup file system.
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -38,7 +38,7 @@ test("limits are set, and processes put in, in a group of their own below the ag
   expect(read("portal.service/demo_0/cpu.max")).toBe("50000 100000");
   expect(read("portal.service/demo_0/cgroup.procs")).toBe("42");
   expect(read("portal.service/cgroup.subtree_control")).toBe("+memory +cpu");
-  // Groups that have others below them may not have processes.
+  // A group that has children must not contain processes.
   expect(read("portal.service/portal-agent/cgroup.procs")).toBe(String(process.pid));
   expect(await group?.outOfMemoryKills()).toBe(0);
   makeGroup("portal.service/demo_0", "memory.events", "oom 2\noom_kill 1\n");

@@ -1,4 +1,4 @@
-// Real processes of the machine: sleepers, shells and small Node programs, each ended by its test.
+// Tests with real processes. Each test kills the processes that it started.
 
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -6,7 +6,7 @@ test("time passes also while the machine sleeps, and never goes back", () => {
   let awakeMs = 1_000;
   let sleptMs = 0;
   const now = () => awakeMs;
-  // As /proc/uptime: in hundredths.
+  // The resolution is 10 ms, like that of /proc/uptime.
   const machineMs = () => Math.floor((awakeMs + sleptMs + 77_777) / 10) * 10;
   const clock = suspendAwareClock({ ...systemClock, now }, machineMs, now);
   expect(clock.now()).toBe(1_000);
