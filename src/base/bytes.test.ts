@@ -27,7 +27,7 @@ test("compareRanges orders as compareBytes does", () => {
   );
 });
 
-test("latin1 keys keep every byte and the order", () => {
+test("latin1 keys preserve every byte", () => {
   const all = Buffer.from(Array.from({ length: 256 }, (_, i) => i));
   expect(latin1Bytes(latin1Key(all, 0, 256))).toEqual(all);
   expect(latin1Key(all, 65, 68)).toBe("ABC");

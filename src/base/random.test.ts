@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { Random } from "./random.ts";
 
-test("the same seed gives the same sequence, another seed another", () => {
+test("equal seeds give equal sequences, and different seeds give different ones", () => {
   const draw = (seed: number | bigint) => {
     const random = new Random(seed);
     return Array.from({ length: 20 }, () => random.uint32());
@@ -12,7 +12,7 @@ test("the same seed gives the same sequence, another seed another", () => {
   expect(new Set(draw(0)).size).toBe(20);
 });
 
-test("bounds hold and values spread", () => {
+test("values stay within their bounds and are evenly distributed", () => {
   const random = new Random(9);
   const counts = new Array<number>(10).fill(0);
   for (let i = 0; i < 10_000; i++) {

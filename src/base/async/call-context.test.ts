@@ -4,7 +4,7 @@ import { inOwnContext, inRootContext } from "./call-context.ts";
 
 const storage = new AsyncLocalStorage<string>();
 
-test("what a function enters is there for all that it starts, and for nobody else", async () => {
+test("a context that a function enters is visible only to the work that it starts", async () => {
   async function enter(this: string, name: string): Promise<string | undefined> {
     storage.enterWith(name + this);
     await new Promise(setImmediate);
@@ -15,12 +15,12 @@ test("what a function enters is there for all that it starts, and for nobody els
   expect(await Promise.all(both)).toEqual(["Ann!", "Bob?"]);
 });
 
-test("a function's own context begins as the one around it", () => {
+test("inOwnContext inherits the surrounding context", () => {
   const seen = storage.run("around", () => inOwnContext(() => storage.getStore(), undefined));
   expect(seen).toBe("around");
 });
 
-test("what is begun outside of calls knows nothing of the one that began it", () => {
+test("inRootContext sees neither the caller's context nor one entered by an earlier call", () => {
   const seen = storage.run("a call", () => inRootContext(() => storage.getStore()));
   expect(seen).toBeUndefined();
   inRootContext(() => storage.enterWith("left behind"));

@@ -4,7 +4,7 @@ import { callAbortController } from "./call-signal.ts";
 
 const storage = new AsyncLocalStorage<string>();
 
-test("listeners run where they were added", async () => {
+test("listeners run in the context in which they were added", async () => {
   const { signal } = callAbortController();
   const controller = callAbortController();
   const seen: (string | undefined)[] = [];

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { Status } from "../status.ts";
 import { ConcurrencyLimit } from "./concurrency-limit.ts";
 
-test("tasks wait in order, within a bound, and can leave the queue", async () => {
+test("waiting tasks start in order, are limited in number and can be aborted", async () => {
   const limit = new ConcurrencyLimit({ maxRunning: 1, maxWaiting: 3 });
   const started: string[] = [];
   const run = (name: string, signal?: AbortSignal) =>

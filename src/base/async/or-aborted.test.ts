@@ -2,7 +2,7 @@ import { getEventListeners } from "node:events";
 import { expect, it } from "vitest";
 import { orAborted } from "./or-aborted.ts";
 
-it("settles as the work does, and listens no longer", async () => {
+it("settles as the work does and removes its listener", async () => {
   const { signal } = new AbortController();
   const works = [
     orAborted(Promise.resolve(1), signal),
@@ -16,7 +16,7 @@ it("settles as the work does, and listens no longer", async () => {
   expect(getEventListeners(signal, "abort")).toEqual([]);
 });
 
-it("rejects with the signal's reason when that comes first; a later failure is nobody's", async () => {
+it("rejects with the signal's reason if it aborts first, and ignores a later failure", async () => {
   const controller = new AbortController();
   let fail = (_error: Error) => {};
   const work = new Promise<never>((_resolve, reject) => {

@@ -2,7 +2,7 @@ import { setImmediate } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { SerialQueue } from "./serial-queue.ts";
 
-test("work waits for the one before, and does not share its failure", async () => {
+test("a task waits for the previous one and is not affected by its failure", async () => {
   const turns = new SerialQueue();
   let hasEnded = false;
   const first = turns.run(async () => {

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { Random } from "../random.ts";
 import { runSteps, sortInSteps } from "./steps.ts";
 
-test.each([0, 1, 1024, 1025, 5000])("sorts %i items, and equal ones keep their order", (length) => {
+test.each([0, 1, 1024, 1025, 5000])("sorts %i items stably", (length) => {
   const random = new Random(1n);
   const items = Array.from({ length }, (_, place) => ({ place, rank: random.below(50) }));
   const byRank = (a: { rank: number }, b: { rank: number }) => a.rank - b.rank;
@@ -11,7 +11,7 @@ test.each([0, 1, 1024, 1025, 5000])("sorts %i items, and equal ones keep their o
   expect(runSteps(sortInSteps([...sorted], byRank))).toEqual(sorted);
 });
 
-test("a step of sorting does not grow with the items", () => {
+test("the work per step is bounded regardless of the number of items", () => {
   const random = new Random(1n);
   const items = Array.from({ length: 60_000 }, () => random.below(1e9));
   let compared = 0;

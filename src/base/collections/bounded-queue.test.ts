@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { BoundedQueue } from "./bounded-queue.ts";
 
-test("behaves as an array with a bound", () => {
+test("behaves like an array with a maximum length", () => {
   const operations = fc.array(
     fc.oneof(fc.nat(1000), fc.constantFrom("shift" as const, "clear" as const, "peek" as const)),
     { maxLength: 200 },

@@ -13,7 +13,7 @@ const command = fc.oneof(
 );
 
 describe("SortedKeys", () => {
-  it("lists what a sorted array lists", () => {
+  it("returns the same ranges as a sorted array", () => {
     fc.assert(
       fc.property(fc.array(command, { maxLength: 40 }), fc.nat(200), (commands, limit) => {
         const keys = new SortedKeys();

@@ -3,12 +3,12 @@ import { expect, test } from "vitest";
 import { Random } from "../random.ts";
 import { updateCrc32c, updateCrc32cView } from "./crc32c.ts";
 
-test("the check value of the standard", () => {
+test("produces the standard's check value", () => {
   expect(updateCrc32c(0, Buffer.from("123456789"))).toBe(0xe306_9283);
   expect(updateCrc32c(0, Buffer.alloc(0))).toBe(0);
 });
 
-test("all three ways agree at every length, offset and start value", () => {
+test("all three implementations agree for any length, offset and initial value", () => {
   const random = new Random(5);
   const source = random.bytes(4096);
   const view = new DataView(source.buffer, source.byteOffset, source.length);
@@ -22,7 +22,7 @@ test("all three ways agree at every length, offset and start value", () => {
   }
 });
 
-test("rolls over parts", () => {
+test("an incremental checksum equals the checksum of the whole", () => {
   const source = new Random(6).bytes(1000);
   let crc = 0;
   for (let at = 0; at < 1000; at += 77)

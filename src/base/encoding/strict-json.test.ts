@@ -7,7 +7,7 @@ test("typed arrays of numbers are written as arrays", () => {
   expect(() => toJson({ sums: new Float32Array([Number.NaN]) })).toThrow('(in "sums")');
 });
 
-test("an error keeps its message beside its fields, unless it has a form of its own", () => {
+test("an error is written as its fields and message, unless it has toJSON", () => {
   const error = Object.assign(new Error("no such file"), { code: "ENOENT" });
   expect(toJson({ error })).toBe('{"error":{"code":"ENOENT","message":"no such file"}}');
   expect(toJson(Object.assign(error, { toJSON: () => "hidden" }))).toBe('"hidden"');

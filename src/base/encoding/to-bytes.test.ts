@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { toBytes } from "./to-bytes.ts";
 
-it("has the bytes of text, and of every form of bytes", () => {
+it("converts strings and every binary type to bytes", () => {
   const memory = Uint8Array.of(9, 1, 2, 9);
   const forms = [
     "\u0001\u0002",
@@ -16,7 +16,7 @@ it("has the bytes of text, and of every form of bytes", () => {
   expect([...toBytes("50000000", "")]).toEqual([...Buffer.from("50000000")]);
 });
 
-it("refuses all else, and says what came", () => {
+it("rejects other types and names the type in the error", () => {
   const others = { "a number": 5, null: null, undefined: undefined, "an Array": [1] };
   const more = {
     "an Object": { value: "x" },

@@ -72,7 +72,7 @@ test("int64 beyond 2^53 keeps its sign and order", () => {
   expect(readBack(5, end).int64()).toBe(2 ** 63);
 });
 
-test("walks fields, skips groups", () => {
+test("iterates over fields and skips groups", () => {
   const message = Buffer.from([
     0x08, 0x05, 0x12, 0x02, 0x61, 0x62, 0x1b, 0x08, 0x01, 0x23, 0x24, 0x1c, 0x25, 1, 0, 0, 0, 0x29,
     2, 0, 0, 0, 1, 0, 0, 0,
@@ -107,14 +107,14 @@ test.each([
   ["groups too deep", new Array(100).fill(0x0b)],
   ["cut off fixed32", [0x0d, 1, 2, 3]],
   ["cut off fixed64", [0x09, 1, 2, 3]],
-])("malformed: %s", (_, bytes) => {
+])("rejects malformed input: %s", (_, bytes) => {
   const reader = new FieldReader(Buffer.from(bytes));
   expect(() => {
     while (reader.next());
   }).toThrow(StatusError);
 });
 
-test("any bytes end in fields within bounds or a StatusError", () => {
+test("arbitrary bytes yield either in-bounds fields or a StatusError", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
       const reader = new FieldReader(bytes, 2, bytes.length);

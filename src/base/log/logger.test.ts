@@ -18,13 +18,13 @@ test("a JSON line has level, ts, caller, msg and the fields, in this order", () 
   ]);
 });
 
-test("fields do not hide what every line has", () => {
+test("fields cannot override the level or the message", () => {
   const { lines, logger } = capture("info", "json");
   logger.info("changed", { level: "debug", msg: "no" });
   expect(JSON.parse(lines[0] as string)).toMatchObject({ level: "info", msg: "changed" });
 });
 
-test("the level of a log can be changed for all of its loggers", () => {
+test("changing the threshold affects all related loggers", () => {
   const { lines, logger } = capture("warn", "json");
   const other = logger.named("other");
   const threshold = logger.threshold as NonNullable<typeof logger.threshold>;
@@ -36,7 +36,7 @@ test("the level of a log can be changed for all of its loggers", () => {
   expect(lines.map((line) => JSON.parse(line).msg)).toEqual(["b"]);
 });
 
-test("levels below the least are left out", () => {
+test("lines below the threshold are dropped", () => {
   const { lines, logger } = capture("warn", "json");
   logger.debug("a");
   logger.info("b");
@@ -54,7 +54,7 @@ test("a named logger keeps its fields, and a console line stays one line", () =>
   ]);
 });
 
-test("a short line is the time of day, the message and what went wrong", () => {
+test("a short line has the time of day, the message and the error", () => {
   const { lines, logger } = capture("info", "short");
   logger.info("started demo/0", { pid: 7 });
   logger.warn("cannot register yet", { error: new Error("no answer") });
@@ -62,6 +62,6 @@ test("a short line is the time of day, the message and what went wrong", () => {
   expect(lines[1]).toMatch(/^\d\d:\d\d:05 {2}warning: cannot register yet: no answer\n$/);
 });
 
-test("the silent logger takes everything", () => {
+test("the silent logger accepts any call", () => {
   expect(() => silentLogger.named("x").fatal("y")).not.toThrow();
 });

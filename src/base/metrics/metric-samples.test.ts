@@ -10,7 +10,7 @@ process_cpu_seconds_total ${cpu}
 process_resident_memory_bytes 1.5e+08
 `;
 
-test("two readings make rates and quantiles, one only what a member has", () => {
+test("two readings give rates and quantiles, and one reading gives only gauges", () => {
   const first = readMetrics(page(10, 0, 1), 1_000);
   const second = readMetrics(page(109, 1, 1.5), 3_000);
   expect(sampleBetween(first, second)).toMatchObject({
@@ -25,12 +25,12 @@ test("two readings make rates and quantiles, one only what a member has", () => 
   expect(sampleBetween(undefined, first)).toMatchObject(alone);
 });
 
-test("a member that was started again has no rate, rather than a negative one", () => {
+test("a restarted member has a null rate instead of a negative one", () => {
   const before = readMetrics(page(1000, 0, 50), 0);
   const after = readMetrics(page(20, 0, 0.1), 2_000);
   expect(sampleBetween(before, after)).toMatchObject({ writes: 10, cpu: null });
 });
 
-test("nothing happened: no quantile", () => {
+test("an empty histogram has no quantile", () => {
   expect(quantile(new Map([[Number.POSITIVE_INFINITY, 0]]), 0.5)).toBeUndefined();
 });

@@ -20,7 +20,7 @@ test.each([
   { timeoutMs: Number.POSITIVE_INFINITY },
   { signal: null, other: undefined },
   new HandedOn(),
-])("%o is taken", (options) => {
+])("accepts %o", (options) => {
   expect(rules.findError(options)).toBeUndefined();
 });
 
@@ -36,6 +36,6 @@ test.each([
   [new AbortController().signal, "not an AbortSignal"],
   [Promise.resolve({}), "is an await missing?"],
   [1000, "must be an object"],
-])("%o is refused", (options, text) => {
+])("rejects %o", (options, text) => {
   expect(() => rules.check(options)).toThrow(text);
 });

@@ -6,7 +6,7 @@ test.each([
   ["[::1]:65535", "::1", 65_535],
   ["[fe80::1%eth0]:80", "fe80::1%eth0", 80],
   [":0", "", 0],
-])("%s is read and written", (text, host, port) => {
+])("parses and formats %s", (text, host, port) => {
   expect(parseAddress(text)).toEqual({ host, port });
   expect(formatAddress(host, port)).toBe(text);
   expect(hostOf(text)).toBe(host);
@@ -25,11 +25,11 @@ test.each([
   "a:65536",
   "a:0",
   ":1",
-])("%j is nothing to connect to", (text) => {
+])("rejects %j as a remote address", (text) => {
   expect(parseRemoteAddress(text)).toBeTypeOf("string");
 });
 
-test("a port may be left to the reader, and a host is no scheme", () => {
+test("applies a default port, and does not mistake a host for a scheme", () => {
   expect(parseAddress("[::1]", 2379)).toEqual({ host: "::1", port: 2379 });
   const parts = ["HTTP://a:1", "a:1", "unix:/s", "unixs:///s"].map((text) =>
     Object.values(splitScheme(text)),

@@ -11,7 +11,7 @@ test.each<[string, (of: string) => Buffer]>([
   ["UTF-16BE", (of) => Buffer.from(of, "utf16le").swap16()],
   ["UTF-32LE", utf32],
   ["UTF-32BE", (of) => utf32(of).swap32()],
-])("%s gives the same text with any mark and line end", (_, encode) => {
+])("%s decodes to the same text with any byte-order mark and line ending", (_, encode) => {
   for (const mark of ["", "\uFEFF"]) {
     expect(decodeTextFile(encode(mark), "f")).toBe("");
     for (const end of ["\n", "\r\n", "\r", "\r\r\n"]) {
@@ -22,7 +22,7 @@ test.each<[string, (of: string) => Buffer]>([
   }
 });
 
-test("an old code page passes in comments, and is refused with the line where it counts", () => {
+test("tolerates a legacy code page in comments, and elsewhere rejects it with the line number", () => {
   const parse = (of: string) => ({ lines: of.split("\n").filter((one) => !one.startsWith("#")) });
   const read = (of: string) => parseTextFile(Buffer.from(of, "latin1"), "a.yml", parse);
   expect(read("# für\na")).toEqual({ lines: ["a"] });
@@ -31,7 +31,7 @@ test("an old code page passes in comments, and is refused with the line where it
   expect(decodeTextFile(Buffer.from("\uFFFD1"), "f")).toBe("\uFFFD1");
 });
 
-test("UTF-16 that is cut off, or appended to UTF-8, is refused", () => {
+test("rejects UTF-16 that is truncated or appended to UTF-8", () => {
   const wide = Buffer.from(text, "utf16le");
   expect(() => decodeTextFile(wide.subarray(0, 9), "f")).toThrow(/UTF-16, but is cut off/);
   const mixed = Buffer.concat([Buffer.from(text), wide]);

@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { type Disk, systemDisk } from "./disk.ts";
 import { diskWithoutSync } from "./disk-without-sync.ts";
 
-test("files work as ever, but nothing is opened durable and nothing is synced", async () => {
+test("files work normally, but nothing is opened in a durable mode or synced", async () => {
   const folder = await mkdtemp(join(tmpdir(), "portal-unsynced-"));
   const modes: string[] = [];
   const watched: Disk = {

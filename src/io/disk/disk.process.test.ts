@@ -10,7 +10,7 @@ const built = new URL("../../../dist/src/io/disk/disk.js", import.meta.url).href
 test.runIf(canMount).each([
   ["ro", "EROFS"],
   ["nr_inodes=1", "ENOSPC"],
-])("a folder that can not be made on a disk with %s fails with %s", async (option, code) => {
+])("creating a directory on a file system mounted with %s fails with %s", async (option, code) => {
   // The module is loaded before the mount, which may hide it.
   const program = `
     const { systemDisk } = await import(${JSON.stringify(built)});

@@ -94,7 +94,7 @@ test("a server that drops AAAA queries still gives its IPv4 addresses", async ()
   expect(await answer).toEqual(["10.0.0.1"]);
 });
 
-test("after a silent search domain, the name is tried as it was given", async () => {
+test("tries the original name after a search domain does not answer", async () => {
   const { ask, asked, clock } = await serve({ "host.a": ["silent", "silent"], host: [v4, []] });
   const answer = ask("host.a", "host.b", "host");
   await expect.poll(() => asked.size).toBe(1);
@@ -103,13 +103,13 @@ test("after a silent search domain, the name is tried as it was given", async ()
   expect([...asked]).toEqual(["host.a", "host"]);
 });
 
-test("a server that fails is followed by the next one", async () => {
+test("tries the next server after one fails", async () => {
   const broken = await startServer({ host: ["failure", "failure"] });
   const { ask } = clientOf(broken, await startServer({ host: [v4, []] }));
   expect(await ask("host")).toEqual(["10.0.0.1"]);
 });
 
-test("a slow server's answer counts although the query has been sent to other servers", async () => {
+test("accepts a slow server's answer after the query has been sent to other servers", async () => {
   const held: (() => void)[] = [];
   const slow = await startServer({ host: [v4, []] }, (send) => void held.push(send));
   const silent = await startServer({ host: ["silent", "silent"] });

@@ -32,6 +32,6 @@ test("listening on a name and connecting to it work while getaddrinfo is blocked
 
 const inChild = systemCalls.inChildProcess();
 
-test.runIf(inChild)("getent gives each address once", async () => {
+test.runIf(inChild)("getent returns each address once", async () => {
   expect(await inChild?.("127.1", new AbortController().signal)).toEqual(["127.0.0.1"]);
 });

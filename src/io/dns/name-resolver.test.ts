@@ -157,7 +157,7 @@ test.each(["0", "127.1", "0x7f.0.0.1", "2130706433"])(
   },
 );
 
-test("the hosts file is read in both directions", async () => {
+test("the hosts file serves forward and reverse lookups", async () => {
   const hosts =
     "# 10.0.0.9 a.b\r\n10.0.0.1\tA.b  alias # c\r\n10.0.0.11 axb a.b.c\nbad a.b\n10.0.0.2 a.b";
   const { outcomeAfter, resolver, asked } = imitate({ ...plain, hosts });

@@ -19,7 +19,7 @@ afterEach(async () => {
   await rm(folder, { recursive: true, force: true });
 });
 
-test("a locked folder can not be locked, and afterwards it can", async () => {
+test("a locked directory cannot be locked again until it is released", async () => {
   const lock = await lockDirectory(folder);
   await expect(lockDirectory(folder)).rejects.toThrow(`${folder}: another process is using it`);
   await lock.release();
@@ -27,7 +27,7 @@ test("a locked folder can not be locked, and afterwards it can", async () => {
 });
 
 // A process in another network namespace sees only the lock that is inside the directory.
-test.runIf(process.platform === "linux")("the lock is in the folder", async () => {
+test.runIf(process.platform === "linux")("takes a flock inside the directory", async () => {
   const inner = join(folder, "inner");
   await mkdir(inner);
   for (const place of [undefined, inner]) {
@@ -48,7 +48,7 @@ test.runIf(process.platform === "linux")("the lock is in the folder", async () =
 });
 
 test.runIf(process.platform === "linux")(
-  "without flock there is a socket in the folder",
+  "falls back to a socket in the directory if flock is missing",
   async () => {
     vi.stubEnv("PATH", folder);
     const lock = await lockDirectory(folder);
@@ -65,7 +65,7 @@ test.runIf(process.platform === "linux")(
 );
 
 test.runIf(process.platform === "linux")(
-  "a process with flock sees the socket of one without",
+  "a process with flock respects the socket of a process without it",
   async () => {
     const other = await lockBySocket(folder);
     await expect(lockDirectory(folder)).rejects.toThrow("perhaps in another container");
@@ -97,13 +97,16 @@ test("a second release leaves the next holder's lock alone", async () => {
 });
 
 // This is what `flock FOLDER portal backup ...` does.
-test.runIf(process.platform === "linux")("who starts it may lock the folder itself", async () => {
-  const descriptor = openSync(folder, "r");
-  const stdio: StdioOptions = ["ignore", "ignore", "ignore", descriptor];
-  expect(spawnSync("flock", ["-x", "-n", "3"], { stdio }).status).toBe(0);
-  await (await lockDirectory(folder)).release();
-  closeSync(descriptor);
-});
+test.runIf(process.platform === "linux")(
+  "a parent process may hold a flock on the directory itself",
+  async () => {
+    const descriptor = openSync(folder, "r");
+    const stdio: StdioOptions = ["ignore", "ignore", "ignore", descriptor];
+    expect(spawnSync("flock", ["-x", "-n", "3"], { stdio }).status).toBe(0);
+    await (await lockDirectory(folder)).release();
+    closeSync(descriptor);
+  },
+);
 
 /** Leaves a dead socket behind, as a killed process would. */
 async function leaveSocket(name: string): Promise<void> {
@@ -113,7 +116,7 @@ async function leaveSocket(name: string): Promise<void> {
   await new Promise((resolve) => server.close(resolve));
 }
 
-test.runIf(process.platform === "linux")("what dead processes left is removed", async () => {
+test.runIf(process.platform === "linux")("removes the sockets of dead processes", async () => {
   await leaveSocket("lock-0123456789ab");
   await leaveSocket("lock-ba9876543210.new");
   expect(await readdir(folder)).toHaveLength(2);
@@ -123,32 +126,38 @@ test.runIf(process.platform === "linux")("what dead processes left is removed", 
   expect(await readdir(folder)).toEqual([]);
 });
 
-test.runIf(process.platform === "linux")("a folder that takes no sockets can be held", async () => {
-  await (await lockDirectory("/proc/self")).release();
-});
+test.runIf(process.platform === "linux")(
+  "locks a directory that cannot contain sockets",
+  async () => {
+    await (await lockDirectory("/proc/self")).release();
+  },
+);
 
-test.runIf(process.platform === "linux")("of many at once never two have it", async () => {
-  let holders = 0;
-  let wins = 0;
-  const contend = async () => {
-    for (let round = 0; round < 5; round++) {
-      const held = await lockBySocket(folder);
-      if (!held) continue;
-      holders++;
-      wins++;
-      expect(holders).toBe(1);
-      await new Promise((resolve) => setImmediate(resolve));
-      expect(holders).toBe(1);
-      holders--;
-      await held.release();
-    }
-  };
-  await Promise.all([contend(), contend(), contend(), contend(), contend(), contend()]);
-  expect(wins).toBeGreaterThan(0);
-  expect(await readdir(folder)).toEqual([]);
-});
+test.runIf(process.platform === "linux")(
+  "concurrent contenders never hold the lock at the same time",
+  async () => {
+    let holders = 0;
+    let wins = 0;
+    const contend = async () => {
+      for (let round = 0; round < 5; round++) {
+        const held = await lockBySocket(folder);
+        if (!held) continue;
+        holders++;
+        wins++;
+        expect(holders).toBe(1);
+        await new Promise((resolve) => setImmediate(resolve));
+        expect(holders).toBe(1);
+        holders--;
+        await held.release();
+      }
+    };
+    await Promise.all([contend(), contend(), contend(), contend(), contend(), contend()]);
+    expect(wins).toBeGreaterThan(0);
+    expect(await readdir(folder)).toEqual([]);
+  },
+);
 
-test("a path may be long, or relative", async () => {
+test("works with long and relative paths", async () => {
   const long = join(folder, "long".repeat(40));
   await mkdir(long);
   const lock = await lockDirectory(long);

@@ -56,7 +56,7 @@ describe.runIf(process.platform === "linux").each([
   ["a flag that is ignored", ignoring, 1],
   ["a flag that is refused", refusing, 1],
 ])("with %s", (_, system, sockets) => {
-  test("of several contenders after a crash, one wins, by whichever path", async () => {
+  test("exactly one of several contenders wins after a crash, whichever path they use", async () => {
     // The PID of the crashed holder has been reused.
     fs.writeFileSync(file, `${process.ppid}\n`);
     fs.symlinkSync(folder, join(root, "link"));
@@ -72,7 +72,7 @@ describe.runIf(process.platform === "linux").each([
     expect(fs.readdirSync(folder)).toEqual(["member"]);
   });
 
-  test("the PID file of an earlier release counts while its process lives", async () => {
+  test("respects the PID file of an earlier release while its process is alive", async () => {
     fs.writeFileSync(file, String(process.ppid));
     await expect(lock(system)).rejects.toThrow(`Stop process ${process.ppid}`);
     expect(fs.readFileSync(file, "utf8")).toBe(String(process.ppid));
@@ -83,7 +83,7 @@ describe.runIf(process.platform === "linux").each([
   });
 });
 
-describe.runIf(process.platform === "linux")("in detail", () => {
+describe.runIf(process.platform === "linux")("edge cases", () => {
   test("the lock survives the removal of its file, and excludes a caller without an inner directory", async () => {
     const held = await lock(bsd);
     expect(await lockByOpening({ folder, file, inner: undefined }, bsd)).toBeUndefined();
@@ -103,14 +103,14 @@ describe.runIf(process.platform === "linux")("in detail", () => {
     ).toBeUndefined();
   });
 
-  test("Windows waits for a program that has the file open for a moment", async () => {
+  test("Windows retries while another program briefly has the file open", async () => {
     const open = vi.fn(windows.open).mockImplementationOnce(() => fail("EBUSY"));
     const held = await lock({ ...windows, open });
     expect(held).toBeDefined();
     await held?.release();
   });
 
-  test("on another system, a killed holder frees the lock although its child lives on", async () => {
+  test("outside Linux, killing the holder frees the lock even if its child survives", async () => {
     const program = `
       import { spawn } from "node:child_process";
       Object.defineProperty(process, "platform", { value: "darwin" });

@@ -31,14 +31,14 @@ class Process {
   }
 }
 
-test("listeners leave the reserve together, count seldom, and peers get half of it", () => {
+test("listeners share one reserve, count descriptors rarely, and let peers use half of it", () => {
   const world = new Process();
   expect(world.crowd(...[1, 2, 3].map(() => world.listener("clients")))).toBe(150);
   expect(world.counts).toBeLessThan(100);
   expect(world.crowd(world.listener("peers"))).toBe(75);
 });
 
-test("the reserve follows the files that are opened and closed, also when none is left to count with", () => {
+test("the reserve adapts as files are opened and closed, even if counting fails for lack of descriptors", () => {
   const world = new Process();
   const listener = world.listener("clients");
   world.open += 5000;
@@ -49,7 +49,7 @@ test("the reserve follows the files that are opened and closed, also when none i
   expect(world.crowd(listener)).toBe(150);
 });
 
-test("where the system does not tell, everybody is taken", () => {
+test("accepts every connection if the system does not report descriptors", () => {
   const world = { clock: { now: () => 0 }, read: () => undefined };
   expect(new DescriptorReserve("clients", world).admits()).toBe(true);
 });

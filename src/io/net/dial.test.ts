@@ -20,7 +20,7 @@ function dialling(addresses: string[], signal?: AbortSignal) {
   return { sockets, fail, result: dial({ host: "member.test", port: 1 }, signal, world) };
 }
 
-test("a slow address stays in the race while the others are tried, families in turn", async () => {
+test("keeps a slow attempt open while trying other addresses, alternating the families", async () => {
   const { sockets, fail, result } = dialling(["127.0.0.2", "127.0.0.3", "::1"]);
   await fail("::1", "ENETUNREACH");
   expect([...sockets.keys()]).toEqual(["127.0.0.2", "::1", "127.0.0.3"]);
@@ -30,14 +30,14 @@ test("a slow address stays in the race while the others are tried, families in t
   expect(sockets.get("127.0.0.3")?.destroyed).toBe(true);
 });
 
-test("when all fail, the error is that of the address that was reached", async () => {
+test("reports the error of the reachable address if all attempts fail", async () => {
   const { fail, result } = dialling(["::1", "127.0.0.2"]);
   await fail("::1", "ENETUNREACH");
   await fail("127.0.0.2", "ECONNREFUSED");
   await expect(result).rejects.toThrow("ECONNREFUSED");
 });
 
-test("giving up closes every attempt", async () => {
+test("aborting closes every attempt", async () => {
   const controller = new AbortController();
   const { sockets, result } = dialling(["::1", "127.0.0.2"], controller.signal);
   await expect.poll(() => sockets.size).toBe(2);
@@ -46,7 +46,7 @@ test("giving up closes every attempt", async () => {
   expect([...sockets.values()].map((one) => one.destroyed)).toEqual([true, true]);
 });
 
-test("an HTTP agent reaches a name, and its end ends what is still being dialled", async () => {
+test("an HTTP agent connects to a name, and destroying it aborts pending attempts", async () => {
   const server = http.createServer((_, response) => response.end()).listen(0, "127.0.0.1");
   onTestFinished(() => void server.close());
   await once(server, "listening");

@@ -93,7 +93,7 @@ test("workers share only the fixed ports of servers whose address does not ident
   });
 });
 
-test("the primary hears of exclusive listeners, and a worker that it disconnects exits", async () => {
+test("the primary is notified of exclusive listeners, and a worker that it disconnects exits", async () => {
   const listening = `
     import { Portal } from "portal-kv";
     import { GroupCache } from "portal-kv/groupcache";

@@ -4,7 +4,7 @@ import { TestAuthority } from "../../store/config/testing/test-authority.ts";
 import { systemNetwork } from "./network.ts";
 import { socketAddress } from "./tls-accept.ts";
 
-test("an intermediate authority is a root of trust at both ends, for what it has signed and while it is valid", async () => {
+test("both ends trust certificates signed by an intermediate CA, but only while it is valid", async () => {
   const root = await TestAuthority.create("root");
   const [ours, theirs] = [
     await root.createIntermediate("ours"),
@@ -39,7 +39,7 @@ test("an intermediate authority is a root of trust at both ends, for what it has
   expect(await isWelcome(own)).toBe(false);
 });
 
-test("an IPv4 address is the same on a socket for both families", () => {
+test("an IPv4-mapped address is formatted as plain IPv4", () => {
   expect(socketAddress("::ffff:10.0.0.2", 1)).toBe("10.0.0.2:1");
   expect(socketAddress("::ffff:1", 1)).toBe("[::ffff:1]:1");
 });

@@ -28,7 +28,7 @@ function makeGroup(group: string, file: string, text: string): void {
 
 const read = (path: string): string => readFileSync(join(root, path), "utf8");
 
-test("limits are set, and processes put in, in a group of their own below the agent's", async () => {
+test("creates a group beside the agent's, sets its limits and adds processes to it", async () => {
   for (const file of groupFiles) makeGroup("portal.service/demo_0", file, "");
   const groups = systemControlGroups(root, own);
   const group = await groups.create("demo/0", { memoryBytesMax: 1 << 20, cpuMax: 0.5 });
@@ -46,14 +46,14 @@ test("limits are set, and processes put in, in a group of their own below the ag
   expect(await group?.pids()).toEqual([42]);
 });
 
-test("there are none where the machine has none, or does not hand down what is needed", async () => {
+test("creates no group if cgroups or the required controllers are unavailable", async () => {
   const limits = { cpuMax: 1 };
   expect(await systemControlGroups("/no/such", own).create("demo", limits)).toBeUndefined();
   makeGroup("portal.service", "cgroup.controllers", "pids\n");
   expect(await systemControlGroups(root, own).create("demo", limits)).toBeUndefined();
 });
 
-test("what has no limits gets a group only where they were handed to the agent", async () => {
+test("creates a group without limits only if cgroups were delegated to the agent", async () => {
   expect(await systemControlGroups(root, own).create("demo", {})).toBeUndefined();
   expect(read("portal.service/cgroup.subtree_control")).toBe("");
   writeFileSync(own, "0::/portal.service/portal-agent\n");

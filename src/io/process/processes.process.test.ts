@@ -30,7 +30,7 @@ async function spawn(command: string[], more: Partial<SpawnOptions> = {}) {
 }
 
 describe("a process", () => {
-  test("does nothing before it is released, and then is the program itself", async () => {
+  test("does nothing until it is released, and then execs the program", async () => {
     const held = await spawn(["sh", "-c", "echo $$; echo wrong >&2; exit 3"]);
     expect(await processes.startTimeOf(held.pid)).toBe(held.startTime);
     expect(held.output()).toBe("");
@@ -40,7 +40,7 @@ describe("a process", () => {
     expect(await processes.startTimeOf(held.pid)).toBeUndefined();
   });
 
-  test("gets its arguments, variables and directory as they are, and appends its output", async () => {
+  test("gets its arguments, environment and directory unchanged, and appends its output", async () => {
     const outputPath = join(folder, "appended");
     writeFileSync(outputPath, "before\n");
     const script = 'echo "$1|$NAME|$(pwd -P)"';
@@ -54,7 +54,7 @@ describe("a process", () => {
     expect(held.output()).toBe(`before\na  b'"$c|x y|/\n`);
   });
 
-  test("leaves its status in a file for those who can not wait for it", async () => {
+  test("writes its exit status to the status file", async () => {
     const statusPath = join(folder, "status");
     const done = await spawn(["sh", "-c", "exit 7"], { statusPath });
     done.release();
@@ -71,7 +71,7 @@ describe("a process", () => {
     expect(parseStatus(readFileSync(statusPath, "utf8"))).toEqual({ signal: "SIGTERM" });
   });
 
-  test("that can not be started says why", async () => {
+  test("that cannot be started reports the reason", async () => {
     await expect(spawn(["no-such-program"])).rejects.toThrow(
       /there is no program "no-such-program" in the PATH/,
     );
@@ -95,7 +95,7 @@ describe("a process", () => {
 
   const canSetGroups = process.getuid?.() === 0 && existsSync("/usr/bin/setpriv");
   test.runIf(canSetGroups)(
-    "has all groups of its user, and its variables only as that user",
+    "has all its user's groups, and gets its environment only after dropping root",
     async () => {
       const id =
         "#!/bin/sh\ncase $1 in -G) echo 4321 4400 4401;; -un) echo ann;; *) echo 4321;; esac\n";
@@ -121,7 +121,7 @@ describe("a process", () => {
     },
   );
 
-  test("gets no signal that is meant for an earlier one of its pid", async () => {
+  test("does not receive a signal meant for an earlier process with the same PID", async () => {
     const held = await spawn(["true"]);
     if (process.platform === "linux")
       processes.signal({ pid: held.pid, startTime: "1" }, "SIGKILL");
@@ -131,7 +131,7 @@ describe("a process", () => {
 });
 
 describe("a group", () => {
-  test("lives as long as anybody of it does, and is killed as a whole", async () => {
+  test("exists while any of its processes does, and is killed as a whole", async () => {
     const held = await spawn(["sh", "-c", "trap '' TERM; sleep 60 & sleep 60 & exit 0"]);
     held.release();
     await held.ended;
@@ -143,7 +143,7 @@ describe("a group", () => {
     await vi.waitFor(async () => expect(await groupMembers(held.pid)).toEqual([]), patience);
   });
 
-  test("tells what it uses", async () => {
+  test("reports its CPU time and memory", async () => {
     const held = await spawn(["sh", "-c", "while :; do :; done"]);
     held.release();
     await vi.waitFor(async () => {
@@ -155,7 +155,7 @@ describe("a group", () => {
 });
 
 describe("a command", () => {
-  test("gives its status and the beginning of its output", async () => {
+  test("returns its status and the start of its output", async () => {
     const command = ["sh", "-c", "echo fine; exit 4"];
     expect(await processes.run({ command, environment, timeoutMs: patienceMs })).toEqual({
       exitCode: 4,
@@ -164,7 +164,7 @@ describe("a command", () => {
     });
   });
 
-  test("is killed with its children when its time is over", async () => {
+  test("is killed with its children when it times out", async () => {
     const command = ["sh", "-c", "sleep 60 & echo $$; wait"];
     const result = await processes.run({ command, environment, timeoutMs: 500 * measureStretch() });
     expect(result).toMatchObject({ signal: "SIGKILL", timedOut: true });
@@ -173,7 +173,7 @@ describe("a command", () => {
   });
 });
 
-test("the table of processes is read as Linux and ps write it", () => {
+test("parses /proc/PID/stat and the output of ps", () => {
   const rest = "S 1 42 42 0 -1 4194304 1 0 0 0 5 6 7 8 20 0 1 0 98765 1000000 250 99";
   expect(parseStat(7, `7 (a) b) ${rest}`, 4_096)).toEqual({
     pid: 7,

@@ -2,7 +2,7 @@ import { expect, test, vi } from "vitest";
 import { preciseWallClock, systemClock } from "./clock.ts";
 import { delay } from "./delay.ts";
 
-test("a timer for longer than Node can count does not fire at once", async () => {
+test("a timer beyond Node's maximum delay does not fire immediately", async () => {
   const fire = vi.fn();
   const timer = systemClock.setTimer(30 * 24 * 60 * 60 * 1_000, fire);
   await delay(systemClock, 20);
@@ -10,7 +10,7 @@ test("a timer for longer than Node can count does not fire at once", async () =>
   expect(fire).not.toHaveBeenCalled();
 });
 
-test("the time of logs has fractions, and is right after the machine has slept", () => {
+test("the precise wall clock has fractions and is correct after a suspend", () => {
   let [steadyMs, wallMs] = [0, 1000];
   const now = preciseWallClock({ now: () => steadyMs, wallNow: () => wallMs });
   steadyMs += 0.5;

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { systemClock } from "./clock.ts";
 import { suspendAwareClock, uptimeMs } from "./suspend-aware-clock.ts";
 
-test("time passes also while the machine sleeps, and never goes back", () => {
+test("counts the time during which the machine was suspended", () => {
   let awakeMs = 1_000;
   let sleptMs = 0;
   const now = () => awakeMs;
@@ -20,7 +20,7 @@ test("time passes also while the machine sleeps, and never goes back", () => {
   expect(clock.now()).toBe(woken + 60);
 });
 
-test("being held up while it looks is no sleep", () => {
+test("does not mistake a stall during a poll for a suspend", () => {
   let awakeMs = 0;
   const now = () => awakeMs;
   const holdUpsMs = [5_000];
@@ -33,7 +33,7 @@ test("being held up while it looks is no sleep", () => {
   expect([clock.now(), clock.now()]).toEqual([0, 5_000]);
 });
 
-test("the machine's time is that of all its processes", () => {
+test("the uptime is positive and does not decrease", () => {
   const before = uptimeMs();
   expect(before).toBeGreaterThan(0);
   expect(uptimeMs()).toBeGreaterThanOrEqual(before);
