@@ -232,7 +232,7 @@ export class Caller {
     const { attempts, minDelayMs, maxDelayMs } = this.#options.retry;
     const backoff = { initialMs: minDelayMs, maxMs: maxDelayMs, jitter: "half" } as const;
     return new Retries(
-      { attemptsMax: attempts, codes: new Set([Status.UNAVAILABLE]), backoff },
+      { maxAttempts: attempts, codes: new Set([Status.UNAVAILABLE]), backoff },
       this,
     );
   }

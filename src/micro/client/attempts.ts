@@ -59,7 +59,7 @@ export class Attempts {
   readonly #clock: Clock;
 
   constructor(options: AttemptsOptions, dependencies: AttemptsDependencies) {
-    this.#rule = { attemptsMax: 1 + (options.retries ?? 5), codes: retryableCodes, backoff };
+    this.#rule = { maxAttempts: 1 + (options.retries ?? 5), codes: retryableCodes, backoff };
     this.#direct = dependencies.direct;
     this.#selector = dependencies.selector;
     this.#place = dependencies.place;

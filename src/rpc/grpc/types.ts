@@ -221,7 +221,7 @@ export interface RawStreamHandler {
    * @internal True if `onMessage` and `onHalfClose` run no user code, so that they do not need the
    * call's async context.
    */
-  readonly isQuiet?: boolean;
+  readonly skipsContext?: boolean;
   onMessage(message: Buffer, start: number, end: number): void;
   /** Called when the client has finished sending messages. */
   onHalfClose(): void;

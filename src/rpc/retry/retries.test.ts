@@ -4,7 +4,7 @@ import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { Retries } from "./retries.ts";
 
 const rule = {
-  attemptsMax: 3,
+  maxAttempts: 3,
   codes: new Set([Status.UNAVAILABLE]),
   backoff: { initialMs: 100, maxMs: 1_000 },
 };

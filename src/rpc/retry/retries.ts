@@ -10,7 +10,7 @@ import type { RetryThrottle } from "./retry-throttle.ts";
 
 export interface RetryRule {
   /** Maximum number of attempts, including the first. */
-  readonly attemptsMax: number;
+  readonly maxAttempts: number;
   /** Status codes of failures that may be transient. */
   readonly codes: ReadonlySet<StatusCode>;
   /** The backoff between attempts, or undefined to retry immediately. */
@@ -53,7 +53,7 @@ export class Retries {
 
   get hasMore(): boolean {
     const isThrottled = this.#dependencies.throttle?.allowsRetries === false;
-    return !this.#isStopped && !isThrottled && this.#attempts < this.#rule.attemptsMax;
+    return !this.#isStopped && !isThrottled && this.#attempts < this.#rule.maxAttempts;
   }
 
   /**

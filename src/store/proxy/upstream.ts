@@ -46,7 +46,7 @@ export interface UnaryOptions {
 }
 
 const retryRule: RetryRule = {
-  attemptsMax: 10,
+  maxAttempts: 10,
   codes: new Set([Status.UNAVAILABLE]),
   backoff: { initialMs: 50, maxMs: 1_000 },
 };

@@ -63,7 +63,7 @@ const serversCodes: ReadonlySet<Status> = new Set([
 ]);
 
 export class ChannelCall implements BytesCall, InternalListener {
-  readonly isQuiet = true;
+  readonly skipsContext = true;
   readonly #route: CallRoute;
   readonly #path: string;
   readonly #deadlineMs: number;

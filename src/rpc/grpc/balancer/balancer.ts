@@ -54,7 +54,7 @@ export interface BalancerWorld {
  */
 export type BalancerFactory = (
   config: Readonly<Record<string, unknown>>,
-  world: BalancerWorld,
+  dependencies: BalancerWorld,
 ) => Balancer;
 
 /** Balancer factories, keyed by policy name. */

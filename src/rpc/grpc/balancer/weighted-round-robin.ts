@@ -9,7 +9,7 @@ import type { Picker } from "./spread-balancer.ts";
 interface Entry {
   readonly subchannel: Subchannel;
   readonly weight: number;
-  saved: number;
+  credit: number;
 }
 
 export class WeightedRoundRobin implements Picker {
@@ -30,8 +30,8 @@ export class WeightedRoundRobin implements Picker {
     const minWeight = this.#maxWeight / 1_000;
     this.#entries = ready.map((subchannel) => {
       const weight = Math.max(minWeight, subchannel.traits.weight);
-      const saved = before.get(subchannel)?.saved ?? this.#random() * this.#maxWeight;
-      return { subchannel, weight, saved: Math.min(saved, this.#maxWeight) };
+      const credit = before.get(subchannel)?.credit ?? this.#random() * this.#maxWeight;
+      return { subchannel, weight, credit: Math.min(credit, this.#maxWeight) };
     });
   }
 
@@ -43,9 +43,9 @@ export class WeightedRoundRobin implements Picker {
       const entry = entries[this.#index] as Entry;
       if (!entry.subchannel.isUsable) continue;
       isAnyUsable = true;
-      entry.saved += entry.weight;
-      if (entry.saved < this.#maxWeight) continue;
-      entry.saved -= this.#maxWeight;
+      entry.credit += entry.weight;
+      if (entry.credit < this.#maxWeight) continue;
+      entry.credit -= this.#maxWeight;
       return entry.subchannel;
     }
     return undefined;

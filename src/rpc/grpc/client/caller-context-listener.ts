@@ -15,7 +15,7 @@ export interface InternalListener extends ClientCallListener {
    * True if the listener runs no user code, so that the caller's async context need not be
    * restored.
    */
-  readonly isQuiet: boolean;
+  readonly skipsContext: boolean;
 }
 
 const contextOptions = { requireManualDestroy: true };
@@ -86,8 +86,8 @@ export class CallerContextListener implements ClientCallListener {
   }
 }
 
-export function isQuiet(listener: ClientCallListener): boolean {
-  return (listener as Partial<InternalListener>).isQuiet === true;
+export function skipsContext(listener: ClientCallListener): boolean {
+  return (listener as Partial<InternalListener>).skipsContext === true;
 }
 
 /**

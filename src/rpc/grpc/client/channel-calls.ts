@@ -21,7 +21,11 @@ import type {
 } from "../types.ts";
 import { deadlineOf } from "./call-options.ts";
 import { closingText } from "./call-watch.ts";
-import { bindToCallerContext, CallerContextListener, isQuiet } from "./caller-context-listener.ts";
+import {
+  bindToCallerContext,
+  CallerContextListener,
+  skipsContext,
+} from "./caller-context-listener.ts";
 import type { ChannelOptions } from "./channel-options.ts";
 import { type CallOwner, ClientCall } from "./client-call.ts";
 import { type Connections, tooManyPendingText } from "./connections.ts";
@@ -107,7 +111,7 @@ export class ChannelCalls implements CallOwner {
     const options = this.#options.balancers ? withCallerContext(callOptions) : callOptions;
     this.started++;
     const { credentials } = "credentials" in options ? options : this.#options;
-    if (options.onFinish === undefined && credentials === undefined && isQuiet(listener)) {
+    if (options.onFinish === undefined && credentials === undefined && skipsContext(listener)) {
       return this.#start(method, options, listener);
     }
     const reporter =

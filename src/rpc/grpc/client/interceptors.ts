@@ -13,7 +13,7 @@ import type {
   StartCall,
 } from "../types.ts";
 import { checkedOptions, checkedOptionsWithExtras } from "./call-options.ts";
-import { type InternalListener, isQuiet } from "./caller-context-listener.ts";
+import { type InternalListener, skipsContext } from "./caller-context-listener.ts";
 import { ForwardingListener } from "./forwarding-listener.ts";
 
 /**
@@ -85,14 +85,14 @@ export function intercepted(
 
 /** Forwards all events, but only the first `onEnd`. */
 class EndOnceListener extends ForwardingListener implements InternalListener {
-  readonly isQuiet: boolean;
+  readonly skipsContext: boolean;
   /** The call that the interceptors started most recently. */
   startedCall: ReturnType<StartCall> | undefined;
   #hasEnded = false;
 
   constructor(listener: ClientCallListener) {
     super(listener);
-    this.isQuiet = isQuiet(listener);
+    this.skipsContext = skipsContext(listener);
   }
 
   override onEnd(code: StatusCode, message: string, trailers: Metadata): void {

@@ -30,7 +30,7 @@ describe("service config", () => {
   it("caps maxAttempts at five", () => {
     const hedgingPolicy = { maxAttempts: 50 };
     const config = new CheckedServiceConfig({ methodConfig: [{ name: [{}], hedgingPolicy }] });
-    expect(config.rulesFor(method("/x.Y/Z"))?.attemptPolicy).toMatchObject({ attemptsMax: 5 });
+    expect(config.rulesFor(method("/x.Y/Z"))?.attemptPolicy).toMatchObject({ maxAttempts: 5 });
   });
 
   it("names the invalid field and the expected value", () => {

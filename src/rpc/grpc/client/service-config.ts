@@ -57,7 +57,7 @@ export interface MethodConfig {
 
 /** A validated retry or hedging policy. */
 export interface AttemptPolicy {
-  readonly attemptsMax: number;
+  readonly maxAttempts: number;
   /** Status codes after which another attempt is allowed. */
   readonly codes: ReadonlySet<StatusCode>;
   /** The backoff between retries. Undefined for a hedging policy. */
@@ -118,7 +118,7 @@ export class CheckedServiceConfig {
 }
 
 /** The specification's upper limit on `maxAttempts`. */
-const attemptsMax = 5;
+const maxAttemptsLimit = 5;
 
 function readRules(config: ConfigReader): MethodRules {
   const retry = config.object("retryPolicy");
@@ -137,7 +137,7 @@ function readRetry(policy: ConfigReader): AttemptPolicy {
   const codes = readCodes(policy, "retryableStatusCodes");
   if (codes.size === 0) policy.fail("retryableStatusCodes", "must list at least one status code");
   return {
-    attemptsMax: Math.min(attemptsMax, policy.count("maxAttempts", 2)),
+    maxAttempts: Math.min(maxAttemptsLimit, policy.count("maxAttempts", 2)),
     codes,
     backoff: {
       initialMs: policy.delayMs("initialBackoff"),
@@ -151,7 +151,7 @@ function readRetry(policy: ConfigReader): AttemptPolicy {
 
 function readHedging(policy: ConfigReader): AttemptPolicy {
   return {
-    attemptsMax: Math.min(attemptsMax, policy.count("maxAttempts", 2)),
+    maxAttempts: Math.min(maxAttemptsLimit, policy.count("maxAttempts", 2)),
     codes: readCodes(policy, "nonFatalStatusCodes"),
     backoff: undefined,
     hedgingDelayMs: policy.durationMs("hedgingDelay") ?? 0,

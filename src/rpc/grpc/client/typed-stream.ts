@@ -79,7 +79,7 @@ export class TypedClientStream
       onAbandoned: () => this.#call.cancel(),
     });
     const listener: InternalListener = {
-      isQuiet: options.onHeaders === undefined && options.onTrailers === undefined,
+      skipsContext: options.onHeaders === undefined && options.onTrailers === undefined,
       onHeaders: (headers) => this.#onHeaders(headers),
       onMessage: (message, start, end) => this.#onMessage(message, start, end),
       onDrain: () => this.#onDrain(),

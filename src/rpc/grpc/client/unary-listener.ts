@@ -30,7 +30,7 @@ export class UnaryListener<Response> implements InternalListener {
     this.#reject = reject;
   }
 
-  get isQuiet(): boolean {
+  get skipsContext(): boolean {
     return this.#options.onHeaders === undefined && this.#options.onTrailers === undefined;
   }
 

@@ -70,7 +70,7 @@ export interface ResolverWorld {
 export type ResolverFactory = (
   target: TargetUri,
   listener: ResolverListener,
-  world: ResolverWorld,
+  dependencies: ResolverWorld,
 ) => Resolver;
 
 /** Resolver factories, keyed by lowercase URI scheme. */

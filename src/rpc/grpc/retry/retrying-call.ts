@@ -234,9 +234,8 @@ export class RetryingCall implements ClientCallHandle, AttemptOwner, WatchedCall
     this.#buffered.push(message);
     if (this.#isBufferExceeded) return;
     const bytes = message.end - message.start;
-    const { retryBuffer: keptBytes, maxRetryBytesPerCall: keptBytesPerCallMax } =
-      this.#dependencies;
-    if (this.#bufferedBytes + bytes <= keptBytesPerCallMax && keptBytes.tryAcquire(bytes)) {
+    const { retryBuffer, maxRetryBytesPerCall } = this.#dependencies;
+    if (this.#bufferedBytes + bytes <= maxRetryBytesPerCall && retryBuffer.tryAcquire(bytes)) {
       this.#bufferedBytes += bytes;
       return;
     }

@@ -36,7 +36,7 @@ interface FieldPlan {
    * True for a google.protobuf.Value field, where null is a value. For other fields, null means
    * unset.
    */
-  readonly takesNull: boolean;
+  readonly acceptsNull: boolean;
 }
 
 /** The conversion steps for one message type, computed once. */
@@ -90,7 +90,7 @@ export class OutgoingMessages {
     for (const key of isPlain ? Object.keys(input) : namesIn(input, plan)) {
       const inner = input[key];
       const field = plan.fields.get(key);
-      if (inner === undefined || (inner === null && !field?.takesNull)) continue;
+      if (inner === undefined || (inner === null && !field?.acceptsNull)) continue;
       try {
         if (field === undefined) onUnknown(plan, key, inner);
         else if (
@@ -151,8 +151,9 @@ export class OutgoingMessages {
     const ignored = new Set(["$type", "$typeName", ...type.oneofsArray.map(({ name }) => name)]);
     for (const field of type.fieldsArray) {
       const { name, protoName = name, jsonName = name } = field;
-      const takesNull = !field.repeated && !field.map && field.resolvedType?.fullName === valueName;
-      const plan = { name, read: this.#readerOf(field), takesNull };
+      const acceptsNull =
+        !field.repeated && !field.map && field.resolvedType?.fullName === valueName;
+      const plan = { name, read: this.#readerOf(field), acceptsNull };
       for (const alias of [protoName, jsonName])
         if (!fields.has(alias) && !ignored.has(alias)) fields.set(alias, plan);
       fields.set(name, plan);

@@ -45,7 +45,7 @@ export class ServerStreamCall extends ServerCallBase implements RawStreamCall {
         throw new TypeError("A stream opener must return its handler synchronously, not a promise");
       }
       this.#handler = handler;
-      this.#skipsContext = handler?.isQuiet === true;
+      this.#skipsContext = handler?.skipsContext === true;
     } catch (error) {
       this.failWith(error);
     }

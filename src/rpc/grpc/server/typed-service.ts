@@ -104,7 +104,7 @@ class TypedStream implements RawStreamHandler {
    * True for request streams. Incoming messages are only queued, and the handler reads them in the
    * async context in which it started.
    */
-  get isQuiet(): boolean {
+  get skipsContext(): boolean {
     return this.#requests !== undefined;
   }
 
