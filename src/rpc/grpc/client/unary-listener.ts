@@ -40,11 +40,6 @@ export class UnaryListener<Response> implements InternalListener {
     writeOnly(call, message);
   }
 
-  /** Attaches a call whose requests are written elsewhere. */
-  attach(call: ClientCallHandle): void {
-    this.#call = call;
-  }
-
   onHeaders(headers: Metadata): void {
     invokeCallback(this.#options.onHeaders, headers);
   }
