@@ -22,7 +22,7 @@ import { compareNames, maxNameBytes, withoutRole } from "./auth-rows.ts";
 import { type AuthStore, rootUser } from "./auth-store.ts";
 import { rootRole } from "./user-permissions.ts";
 
-type Refusal = EtcdError | undefined;
+type ChangeResult = EtcdError | undefined;
 
 /**
  * The error for an invalid password hash. etcd has no dedicated status for it and returns this text
@@ -42,7 +42,7 @@ export const nameTooLong: EtcdError = Object.freeze({
   message: `etcdserver: the name is longer than ${maxNameBytes} bytes`,
 });
 
-export function enableAuth(store: AuthStore): Refusal {
+export function enableAuth(store: AuthStore): ChangeResult {
   if (store.enabled) return undefined;
   const root = store.user(rootUser);
   if (root === undefined) return EtcdErrors.rootUserNotFound;
@@ -55,84 +55,87 @@ export function enableAuth(store: AuthStore): Refusal {
 export function disableAuth(store: AuthStore): void {
   if (!store.enabled) return;
   store.setEnabled(false);
-  store.raiseRevision();
+  store.bumpRevision();
   store.changed({ type: "disabled" });
 }
 
-export function addUser(store: AuthStore, request: AuthUserAddRequest): Refusal {
+export function addUser(store: AuthStore, request: AuthUserAddRequest): ChangeResult {
   const { name, options } = request;
   if (name === "") return EtcdErrors.userEmpty;
   if (store.user(name)) return EtcdErrors.userExists;
   if (isTooLong(name)) return nameTooLong;
   const noPassword = options?.noPassword ?? false;
-  const passwordHash = noPassword ? "" : hashIn(request);
+  const passwordHash = noPassword ? "" : decodePasswordHash(request);
   if (passwordHash === undefined) return badPasswordHash;
   store.putUser({ name, passwordHash, roles: [], noPassword, hasOptions: true });
-  return done(store, name);
+  return finishChange(store, name);
 }
 
-export function deleteUser(store: AuthStore, { name }: AuthUserDeleteRequest): Refusal {
+export function deleteUser(store: AuthStore, { name }: AuthUserDeleteRequest): ChangeResult {
   if (store.enabled && name === rootUser) return EtcdErrors.invalidAuthMgmt;
   if (!store.user(name)) return EtcdErrors.userNotFound;
   store.deleteUser(name);
-  store.raiseRevision();
+  store.bumpRevision();
   store.changed({ type: "userDeleted", user: name });
   return undefined;
 }
 
-export function changePassword(store: AuthStore, request: AuthUserChangePasswordRequest): Refusal {
+export function changePassword(
+  store: AuthStore,
+  request: AuthUserChangePasswordRequest,
+): ChangeResult {
   const user = store.user(request.name);
   if (!user) return EtcdErrors.userNotFound;
-  const passwordHash = user.noPassword ? "" : hashIn(request);
+  const passwordHash = user.noPassword ? "" : decodePasswordHash(request);
   if (passwordHash === undefined) return badPasswordHash;
   store.putUser({ ...user, passwordHash });
-  store.raiseRevision();
+  store.bumpRevision();
   store.changed({ type: "passwordChanged", user: user.name });
   return undefined;
 }
 
-export function grantRole(store: AuthStore, request: AuthUserGrantRoleRequest): Refusal {
+export function grantRole(store: AuthStore, request: AuthUserGrantRoleRequest): ChangeResult {
   const user = store.user(request.user);
   if (!user) return EtcdErrors.userNotFound;
   const { role } = request;
   if (role !== rootRole && !store.role(role)) return EtcdErrors.roleNotFound;
   if (user.roles.includes(role)) return undefined;
   store.putUser({ ...user, roles: [...user.roles, role].sort(compareNames) });
-  return done(store, user.name);
+  return finishChange(store, user.name);
 }
 
-export function revokeRole(store: AuthStore, request: AuthUserRevokeRoleRequest): Refusal {
+export function revokeRole(store: AuthStore, request: AuthUserRevokeRoleRequest): ChangeResult {
   const { name, role } = request;
   if (store.enabled && name === rootUser && role === rootRole) return EtcdErrors.invalidAuthMgmt;
   const user = store.user(name);
   if (!user) return EtcdErrors.userNotFound;
   if (!user.roles.includes(role)) return EtcdErrors.roleNotGranted;
   store.putUser(withoutRole(user, role));
-  return done(store, name);
+  return finishChange(store, name);
 }
 
-export function addRole(store: AuthStore, { name }: AuthRoleAddRequest): Refusal {
+export function addRole(store: AuthStore, { name }: AuthRoleAddRequest): ChangeResult {
   if (name === "") return EtcdErrors.roleEmpty;
   if (store.role(name)) return EtcdErrors.roleExists;
   if (isTooLong(name)) return nameTooLong;
   store.putRole({ name, permissions: [] });
-  return done(store);
+  return finishChange(store);
 }
 
 export function* deleteRole(
   store: AuthStore,
   { role: name }: AuthRoleDeleteRequest,
-): Steps<Refusal> {
+): Steps<ChangeResult> {
   if (store.enabled && name === rootRole) return EtcdErrors.invalidAuthMgmt;
   if (!store.role(name)) return EtcdErrors.roleNotFound;
   yield* store.deleteRole(name);
-  return done(store);
+  return finishChange(store);
 }
 
 export function grantPermission(
   store: AuthStore,
   { name, perm }: AuthRoleGrantPermissionRequest,
-): Refusal {
+): ChangeResult {
   if (!perm) return EtcdErrors.permissionNotGiven;
   if (!isValidRange(perm)) return EtcdErrors.invalidAuthMgmt;
   const role = store.role(name);
@@ -141,32 +144,32 @@ export function grantPermission(
   const at = firstAtOrAbove(permissions, perm.key);
   // Like etcd, compare only the first permission with this key. A range that shares its start key
   // with another range can therefore be stored twice.
-  const known = permissions[at];
-  if (known && isSameRange(known, perm)) {
-    permissions[at] = { ...known, permType: perm.permType };
+  const existing = permissions[at];
+  if (existing && isSameRange(existing, perm)) {
+    permissions[at] = { ...existing, permType: perm.permType };
   } else {
-    let behind = at;
-    while (behind < permissions.length && isSameKey(permissions[behind], perm)) behind++;
-    permissions.splice(behind, 0, ownCopy(perm));
+    let insertAt = at;
+    while (insertAt < permissions.length && isSameKey(permissions[insertAt], perm)) insertAt++;
+    permissions.splice(insertAt, 0, clonePermission(perm));
   }
   store.putRole({ name, permissions });
-  return done(store);
+  return finishChange(store);
 }
 
 export function revokePermission(
   store: AuthStore,
   { role: name, key, rangeEnd }: AuthRoleRevokePermissionRequest,
-): Refusal {
+): ChangeResult {
   const role = store.role(name);
   if (!role) return EtcdErrors.roleNotFound;
   const permissions = role.permissions.filter((one) => !isSameRange(one, { key, rangeEnd }));
   if (permissions.length === role.permissions.length) return EtcdErrors.permissionNotGranted;
   store.putRole({ name, permissions });
-  return done(store);
+  return finishChange(store);
 }
 
-function done(store: AuthStore, user?: string): undefined {
-  store.raiseRevision();
+function finishChange(store: AuthStore, user?: string): undefined {
+  store.bumpRevision();
   store.changed(user === undefined ? { type: "other" } : { type: "other", user });
 }
 
@@ -175,7 +178,10 @@ function done(store: AuthStore, user?: string): undefined {
  * request carries only a plaintext password. Only members older than etcd 3.5 propose plaintext
  * passwords.
  */
-function hashIn(request: { readonly password: string; readonly hashedPassword: string }) {
+function decodePasswordHash(request: {
+  readonly password: string;
+  readonly hashedPassword: string;
+}) {
   const { password, hashedPassword } = request;
   if (password !== "" && hashedPassword === "") return undefined;
   const text = hashedPassword.replace(/[\r\n]/g, "");
@@ -203,7 +209,7 @@ function firstAtOrAbove(sorted: readonly Permission[], key: Uint8Array): number 
  * Copies a permission. A decoded one refers to the buffer of its log entry and would keep the whole
  * entry in memory.
  */
-function ownCopy({ permType, key, rangeEnd }: Permission): Permission {
+function clonePermission({ permType, key, rangeEnd }: Permission): Permission {
   return { permType, key: Uint8Array.from(key), rangeEnd: Uint8Array.from(rangeEnd) };
 }
 

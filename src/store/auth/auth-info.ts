@@ -30,7 +30,7 @@ export class AuthInfo {
 }
 
 /** The identity of an unauthenticated request. It corresponds to etcd's empty AuthInfo. */
-export const nobody: AuthInfo = new AuthInfo("", 0);
+export const anonymous: AuthInfo = new AuthInfo("", 0);
 
 function encodeHeader(user: string, revision: number): Buffer {
   const name = Buffer.from(user);

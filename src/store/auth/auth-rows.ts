@@ -103,8 +103,9 @@ export function decodeRole(bytes: Uint8Array): AuthRole {
 export function compareNames(a: string, b: string): number {
   if (a === b) return 0;
   // UTF-16 order differs from UTF-8 order only for strings that contain surrogate pairs.
-  if (pairs.test(a) || pairs.test(b)) return Buffer.compare(Buffer.from(a), Buffer.from(b));
+  if (surrogatePattern.test(a) || surrogatePattern.test(b))
+    return Buffer.compare(Buffer.from(a), Buffer.from(b));
   return a < b ? -1 : 1;
 }
 
-const pairs = /[\ud800-\udfff]/;
+const surrogatePattern = /[\ud800-\udfff]/;

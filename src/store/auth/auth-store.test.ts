@@ -30,7 +30,7 @@ const none = bytes("");
 const hash = Buffer.from("$2a$10$hash").toString("base64");
 
 /** An AuthStore on an in-memory backend. Rows are staged in a batch, which `reopen` commits. */
-class World implements AuthRows {
+class Fixture implements AuthRows {
   readonly backend = new MemoryBackend();
   batch = new WriteBatch();
   store = this.#open();
@@ -79,26 +79,26 @@ class World implements AuthRows {
   }
 }
 
-let world: World;
+let fixture: Fixture;
 let store: AuthStore;
 
 beforeEach(() => {
-  world = new World();
-  store = world.store;
+  fixture = new Fixture();
+  store = fixture.store;
 });
 
 describe("auth changes", () => {
   test("a new store is disabled and persists revision 1", () => {
     expect(store.enabled).toBe(false);
     expect(store.revision).toBe(1);
-    const row = world.batch.operations[0];
+    const row = fixture.batch.operations[0];
     expect(row).toMatchObject({ table: "auth", key: bytes("authRevision") });
     expect(row?.value).toEqual(Buffer.from([0, 0, 0, 0, 0, 0, 0, 1]));
   });
 
   test("enabling authentication requires a root user with the root role", () => {
     expect(enableAuth(store)).toBe(EtcdErrors.rootUserNotFound);
-    world.addUser("root");
+    fixture.addUser("root");
     expect(enableAuth(store)).toBe(EtcdErrors.rootRoleNotFound);
     // The root role can be granted without being added first.
     expect(grantRole(store, { user: "root", role: "root" })).toBeUndefined();
@@ -111,7 +111,7 @@ describe("auth changes", () => {
     disableAuth(store);
     expect(store.enabled).toBe(false);
     expect(store.revision).toBe(revision + 1);
-    expect(world.changes.map(({ type }) => type)).toEqual([
+    expect(fixture.changes.map(({ type }) => type)).toEqual([
       "other",
       "other",
       "enabled",
@@ -143,7 +143,7 @@ describe("auth changes", () => {
     expect(deleteUser(store, { name: "ada" })).toBeUndefined();
     expect(store.users().map(({ name }) => name)).toEqual(["bob"]);
     expect(store.revision).toBe(6);
-    expect(world.changes.slice(2)).toEqual([
+    expect(fixture.changes.slice(2)).toEqual([
       { type: "passwordChanged", user: "ada" },
       { type: "passwordChanged", user: "bob" },
       { type: "userDeleted", user: "ada" },
@@ -151,7 +151,7 @@ describe("auth changes", () => {
   });
 
   test("grants and revokes roles, with the same errors as etcd", () => {
-    world.addUser("ada");
+    fixture.addUser("ada");
     expect(grantRole(store, { user: "eve", role: "no" })).toBe(EtcdErrors.userNotFound);
     expect(grantRole(store, { user: "ada", role: "no" })).toBe(EtcdErrors.roleNotFound);
     expect(addRole(store, { name: "" })).toBe(EtcdErrors.roleEmpty);
@@ -175,7 +175,7 @@ describe("auth changes", () => {
   });
 
   test("the root user and role cannot be removed while authentication is enabled", () => {
-    world.enable();
+    fixture.enable();
     expect(deleteUser(store, { name: "root" })).toBe(EtcdErrors.invalidAuthMgmt);
     expect(runSteps(deleteRole(store, { role: "root" }))).toBe(EtcdErrors.invalidAuthMgmt);
     expect(revokeRole(store, { name: "root", role: "root" })).toBe(EtcdErrors.invalidAuthMgmt);
@@ -198,10 +198,10 @@ describe("auth changes", () => {
     expect(grant("no", { key: bytes("b"), rangeEnd: bytes("a") })).toBe(EtcdErrors.invalidAuthMgmt);
     expect(grant("no", { key: bytes("b") })).toBe(EtcdErrors.roleNotFound);
     addRole(store, { name: "r" });
-    world.grant("r", READ, "m");
-    world.grant("r", READ, "b", "\0");
-    world.grant("r", WRITE, "m");
-    world.grant("r", READWRITE, "m", "n");
+    fixture.grant("r", READ, "m");
+    fixture.grant("r", READ, "b", "\0");
+    fixture.grant("r", WRITE, "m");
+    fixture.grant("r", READWRITE, "m", "n");
     const list = () =>
       store
         .role("r")
@@ -228,21 +228,21 @@ describe("permission checks", () => {
     store.checkDeleteRange(info, bytes(key), bytes(end));
 
   beforeEach(() => {
-    world.addUser("ada", "r");
-    world.grant("r", READ, "a", "c");
-    world.grant("r", WRITE, "w");
-    world.grant("r", READWRITE, "x", "\0");
+    fixture.addUser("ada", "r");
+    fixture.grant("r", READ, "a", "c");
+    fixture.grant("r", WRITE, "w");
+    fixture.grant("r", READWRITE, "x", "\0");
   });
 
   test("allow everything while authentication is disabled", () => {
     expect(put(undefined, "a")).toBeUndefined();
-    expect(range(world.as("eve"), "a", "\0")).toBeUndefined();
+    expect(range(fixture.as("eve"), "a", "\0")).toBeUndefined();
     expect(store.checkAdmin()).toBeUndefined();
   });
 
   test("allow only what the user's roles permit", () => {
-    world.enable();
-    const ada = world.as("ada");
+    fixture.enable();
+    const ada = fixture.as("ada");
     expect(put(ada, "a")).toBe(EtcdErrors.permissionDenied);
     expect(put(ada, "w")).toBeUndefined();
     expect(put(ada, "w\0")).toBe(EtcdErrors.permissionDenied);
@@ -256,21 +256,21 @@ describe("permission checks", () => {
     expect(deleteRange(ada, "x", "z")).toBeUndefined();
     expect(deleteRange(ada, "w", "\0")).toBe(EtcdErrors.permissionDenied);
     expect(store.checkAdmin(ada)).toBe(EtcdErrors.permissionDenied);
-    const root = world.as("root");
+    const root = fixture.as("root");
     expect(put(root, "a")).toBeUndefined();
     expect(range(root, "\0", "\0")).toBeUndefined();
     expect(store.checkAdmin(root)).toBeUndefined();
   });
 
   test("reject anonymous callers, unknown users and old revisions", () => {
-    world.enable();
-    const ada = world.as("ada");
+    fixture.enable();
+    const ada = fixture.as("ada");
     expect(put(undefined, "w")).toBe(EtcdErrors.userEmpty);
     expect(range(undefined, "a")).toBe(EtcdErrors.userEmpty);
     expect(store.checkAdmin()).toBe(EtcdErrors.userEmpty);
-    expect(put(world.as("eve"), "w")).toBe(EtcdErrors.permissionDenied);
-    expect(store.checkAdmin(world.as("eve"))).toBe(EtcdErrors.userNotFound);
-    const root = world.as("root");
+    expect(put(fixture.as("eve"), "w")).toBe(EtcdErrors.permissionDenied);
+    expect(store.checkAdmin(fixture.as("eve"))).toBe(EtcdErrors.userNotFound);
+    const root = fixture.as("root");
     expect(put(ada, "w")).toBeUndefined();
     addRole(store, { name: "another" });
     expect(put(ada, "w")).toBe(EtcdErrors.authOldRevision);
@@ -279,12 +279,12 @@ describe("permission checks", () => {
   });
 
   test("reflect a change immediately for an identity with a current revision", () => {
-    world.enable();
+    fixture.enable();
     const later = new AuthInfo("ada", store.revision + 10);
     expect(put(later, "w")).toBeUndefined();
     revokePermission(store, { role: "r", key: bytes("w"), rangeEnd: none });
     expect(put(later, "w")).toBe(EtcdErrors.permissionDenied);
-    world.grant("r", WRITE, "w");
+    fixture.grant("r", WRITE, "w");
     expect(put(later, "w")).toBeUndefined();
     deleteUser(store, { name: "ada" });
     expect(put(later, "w")).toBe(EtcdErrors.permissionDenied);
@@ -293,21 +293,21 @@ describe("permission checks", () => {
 
 describe("stored rows", () => {
   test("match etcd's format and restore the whole state after a restart", async () => {
-    world.addUser("ada", "r");
+    fixture.addUser("ada", "r");
     addUser(store, {
       name: "bob",
       password: "",
       hashedPassword: "",
       options: { noPassword: true },
     });
-    world.grant("r", WRITE, "w", "x");
-    world.enable();
+    fixture.grant("r", WRITE, "w", "x");
+    fixture.enable();
     const before = [store.users(), store.roles(), store.revision];
-    const again = await world.reopen();
+    const again = await fixture.reopen();
     expect([again.users(), again.roles(), again.revision]).toEqual(before);
     expect(again.enabled).toBe(true);
-    expect(again.checkPut(world.as("ada"), bytes("w1"))).toBeUndefined();
-    const { backend } = world;
+    expect(again.checkPut(fixture.as("ada"), bytes("w1"))).toBeUndefined();
+    const { backend } = fixture;
     const user = User.decode(backend.get("authUsers", bytes("ada")) as Buffer);
     expect(Buffer.from(user.password).toString()).toBe("$2a$10$hash");
     // Options are written although nothing in them is set.
@@ -318,20 +318,20 @@ describe("stored rows", () => {
     expect(backend.get("auth", bytes("authEnabled"))).toEqual(Buffer.from([1]));
     deleteUser(again, { name: "bob" });
     disableAuth(again);
-    const last = await world.reopen();
+    const last = await fixture.reopen();
     expect(last.users().map(({ name }) => name)).toEqual(["ada", "root"]);
     expect(last.enabled).toBe(false);
     expect(backend.get("auth", bytes("authEnabled"))).toEqual(Buffer.from([0]));
   });
 
   test("of an adopted database replace the current state", () => {
-    world.enable();
-    const info = world.as("root");
+    fixture.enable();
+    const info = fixture.as("root");
     expect(store.checkPut(info, bytes("k"))).toBeUndefined();
     store.adopt(new MemoryBackend());
     expect(store.enabled).toBe(false);
     expect(store.users()).toEqual([]);
-    expect(world.changes.at(-1)).toEqual({ type: "adopted" });
+    expect(fixture.changes.at(-1)).toEqual({ type: "adopted" });
   });
 });
 

@@ -8,7 +8,7 @@
 
 import type { Steps } from "../../base/async/steps.ts";
 import { type EtcdError, EtcdErrors } from "../../wire/errors.ts";
-import { AuthInfo, nobody } from "./auth-info.ts";
+import { AuthInfo, anonymous } from "./auth-info.ts";
 import {
   AuthKey,
   type AuthRole,
@@ -25,7 +25,12 @@ import {
   encodeUser,
   withoutRole,
 } from "./auth-rows.ts";
-import { endOf, keyText, PermissionCompiler, type UserPermissions } from "./user-permissions.ts";
+import {
+  keyText,
+  normalizeRangeEnd,
+  PermissionCompiler,
+  type UserPermissions,
+} from "./user-permissions.ts";
 
 /** The user that must exist, and have the root role, before authentication can be enabled. */
 export const rootUser = "root";
@@ -53,21 +58,21 @@ export class AuthStore {
   readonly #permissions = new Map<string, UserPermissions>();
   #enabled = false;
   #revision = 0;
-  #ownInfo: AuthInfo | undefined;
+  #rootInfo: AuthInfo | undefined;
   /**
    * Replaced by a new object on every change, which invalidates the permissions cached in each
    * AuthInfo.
    */
-  #state: object = {};
+  #generation: object = {};
 
   constructor(rows: AuthRows) {
     this.#rows = rows;
   }
 
   /** Opens a store with the state in `tables`. */
-  static open(deps: { readonly rows: AuthRows; readonly tables: AuthTables }): AuthStore {
-    const store = new AuthStore(deps.rows);
-    store.#load(deps.tables);
+  static open(dependencies: { readonly rows: AuthRows; readonly tables: AuthTables }): AuthStore {
+    const store = new AuthStore(dependencies.rows);
+    store.#load(dependencies.tables);
     return store;
   }
 
@@ -109,12 +114,12 @@ export class AuthStore {
    * The root identity that the member uses for its own proposals, or undefined while authentication
    * is disabled.
    */
-  get ownInfo(): AuthInfo | undefined {
+  get rootInfo(): AuthInfo | undefined {
     if (!this.#enabled) return undefined;
-    if (this.#ownInfo?.revision !== this.#revision) {
-      this.#ownInfo = new AuthInfo(rootUser, this.#revision);
+    if (this.#rootInfo?.revision !== this.#revision) {
+      this.#rootInfo = new AuthInfo(rootUser, this.#revision);
     }
-    return this.#ownInfo;
+    return this.#rootInfo;
   }
 
   /** Returns all users, sorted by name in byte order. */
@@ -142,10 +147,10 @@ export class AuthStore {
   }
 
   /** Checks permission to write a key that is given as a latin1 string. */
-  checkPutText(info: AuthInfo = nobody, key: string): EtcdError | undefined {
+  checkPutText(info: AuthInfo = anonymous, key: string): EtcdError | undefined {
     if (!this.#enabled) return undefined;
-    const refusal = this.#checkInfo(info);
-    if (refusal) return refusal;
+    const error = this.#checkInfo(info);
+    if (error) return error;
     const permissions = this.permissionsOf(info);
     return permissions.isRoot || permissions.writes.hasKey(key)
       ? undefined
@@ -153,10 +158,10 @@ export class AuthStore {
   }
 
   /** Checks permission to read a single key that is given as a latin1 string. */
-  checkRangeText(info: AuthInfo = nobody, key: string): EtcdError | undefined {
+  checkRangeText(info: AuthInfo = anonymous, key: string): EtcdError | undefined {
     if (!this.#enabled) return undefined;
-    const refusal = this.#checkInfo(info);
-    if (refusal) return refusal;
+    const error = this.#checkInfo(info);
+    if (error) return error;
     const permissions = this.permissionsOf(info);
     return permissions.isRoot || permissions.reads.hasKey(key)
       ? undefined
@@ -166,7 +171,7 @@ export class AuthStore {
   /**
    * Checks that the caller is authenticated and that the auth revision has not changed since then.
    */
-  checkRevision(info: AuthInfo = nobody): EtcdError | undefined {
+  checkRevision(info: AuthInfo = anonymous): EtcdError | undefined {
     return this.#enabled ? this.#checkInfo(info) : undefined;
   }
 
@@ -194,7 +199,7 @@ export class AuthStore {
    * Checks that the user has the root role. Unlike the other checks, this one accepts an old
    * revision.
    */
-  checkAdmin(info: AuthInfo = nobody): EtcdError | undefined {
+  checkAdmin(info: AuthInfo = anonymous): EtcdError | undefined {
     if (!this.#enabled) return undefined;
     if (info.user === "") return EtcdErrors.userEmpty;
     const permissions = this.permissionsOf(info);
@@ -207,11 +212,15 @@ export class AuthStore {
    * changes.
    */
   permissionsOf(info: AuthInfo): UserPermissions {
-    const known = info.permissions;
-    if (known !== undefined && known.state === this.#state) return known;
+    const cached = info.permissions;
+    if (cached !== undefined && cached.generation === this.#generation) return cached;
     let permissions = this.#permissions.get(info.user);
     if (permissions === undefined) {
-      permissions = this.#compiler.compile(this.#state, this.#users.get(info.user), this.#roles);
+      permissions = this.#compiler.compile(
+        this.#generation,
+        this.#users.get(info.user),
+        this.#roles,
+      );
       if (permissions.exists) this.#permissions.set(info.user, permissions);
     }
     info.permissions = permissions;
@@ -252,7 +261,7 @@ export class AuthStore {
     this.#rows.stage("auth", AuthKey.enabled, encodeEnabled(enabled));
   }
 
-  raiseRevision(): void {
+  bumpRevision(): void {
     this.#revision++;
     this.#rows.stage("auth", AuthKey.revision, encodeRevision(this.#revision));
   }
@@ -262,19 +271,19 @@ export class AuthStore {
    * its changes.
    */
   changed(change: AuthChange): void {
-    this.#forget();
+    this.#invalidatePermissions();
     this.onChanged?.(change);
   }
 
   #checkRange(
-    info: AuthInfo = nobody,
+    info: AuthInfo = anonymous,
     key: Uint8Array,
     rangeEnd: Uint8Array,
     kind: "reads" | "writes",
   ): EtcdError | undefined {
     if (!this.#enabled) return undefined;
-    const refusal = this.#checkInfo(info);
-    if (refusal) return refusal;
+    const error = this.#checkInfo(info);
+    if (error) return error;
     const permissions = this.permissionsOf(info);
     if (permissions.isRoot) return undefined;
     const ranges = permissions[kind];
@@ -282,7 +291,7 @@ export class AuthStore {
     const isAllowed =
       rangeEnd.length === 0
         ? ranges.hasKey(start)
-        : ranges.hasRange(start, endOf(keyText(rangeEnd)));
+        : ranges.hasRange(start, normalizeRangeEnd(keyText(rangeEnd)));
     return isAllowed ? undefined : EtcdErrors.permissionDenied;
   }
 
@@ -291,8 +300,8 @@ export class AuthStore {
     return info.revision < this.#revision ? EtcdErrors.authOldRevision : undefined;
   }
 
-  #forget(): void {
-    this.#state = {};
+  #invalidatePermissions(): void {
+    this.#generation = {};
     this.#permissions.clear();
   }
 
@@ -320,6 +329,6 @@ export class AuthStore {
       this.#revision = firstRevision;
       this.#rows.stage("auth", AuthKey.revision, encodeRevision(firstRevision));
     }
-    this.#forget();
+    this.#invalidatePermissions();
   }
 }

@@ -13,12 +13,12 @@ export class KeyRanges {
   readonly #wide = new IntervalSet();
   /** Both kinds together, because single keys can fill the gap between two ranges. */
   readonly #all = new IntervalSet();
-  readonly #given: readonly KeyRange[];
+  readonly #ranges: readonly KeyRange[];
   #tree: RangeTree | undefined;
 
   /** Builds the set. Empty ranges are ignored. */
   constructor(ranges: readonly KeyRange[]) {
-    this.#given = ranges;
+    this.#ranges = ranges;
     // In sorted order, each range is appended to the sets instead of being inserted.
     for (const { start, end } of [...ranges].sort((a, b) => ascending(a.start, b.start))) {
       if (start === "") continue;
@@ -38,8 +38,8 @@ export class KeyRanges {
    */
   hasRange(start: string, end: string): boolean {
     if (end !== "" && end <= start) {
-      this.#tree ??= new RangeTree(this.#given);
-      return this.#tree.holdsBackwards(start, end);
+      this.#tree ??= new RangeTree(this.#ranges);
+      return this.#tree.containsInverted(start, end);
     }
     return this.#all.covers(start, end || afterAllKeys);
   }

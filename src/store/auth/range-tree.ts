@@ -39,8 +39,8 @@ export class RangeTree {
    * Returns whether etcd's search for the inverted range [start, end) finds a range that contains
    * `start`.
    */
-  holdsBackwards(start: string, end: string): boolean {
-    return finds(this.#root, start, end);
+  containsInverted(start: string, end: string): boolean {
+    return search(this.#root, start, end);
   }
 
   #insert(range: KeyRange): void {
@@ -116,16 +116,16 @@ function setMax(node: Node | undefined): void {
   }
 }
 
-function finds(node: Node | undefined, start: string, end: string): boolean {
+function search(node: Node | undefined, start: string, end: string): boolean {
   if (!node) return false;
   const [lower, upper] = node.children;
   const { range, max } = node;
-  if (compare(start, range.start) < 0) return finds(lower, start, end);
+  if (compare(start, range.start) < 0) return search(lower, start, end);
   if (compare(start, range.end) < 0) return true;
   // etcd prunes the search as if the range were not inverted, so it can skip a subtree that
   // contains `start`.
-  const isPassedOver = compare(max, start) <= 0 || compare(range.start, end) >= 0;
-  return !isPassedOver && (finds(lower, start, end) || finds(upper, start, end));
+  const isPruned = compare(max, start) <= 0 || compare(range.start, end) >= 0;
+  return !isPruned && (search(lower, start, end) || search(upper, start, end));
 }
 
 /** Compares keys in byte order, with "" above every key. */

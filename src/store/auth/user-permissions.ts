@@ -15,14 +15,14 @@ export interface UserPermissions {
    * Identifies the auth state from which these permissions were compiled. It is compared by
    * identity.
    */
-  readonly state: object;
+  readonly generation: object;
   readonly exists: boolean;
   readonly isRoot: boolean;
   readonly reads: KeyRanges;
   readonly writes: KeyRanges;
 }
 
-const nothing = new KeyRanges([]);
+const noRanges = new KeyRanges([]);
 
 type Granted = Pick<UserPermissions, "reads" | "writes">;
 type Roles = readonly (AuthRole | undefined)[];
@@ -36,31 +36,31 @@ const maxRoleSets = 4096;
  * next request sort all its ranges again.
  */
 export class PermissionCompiler {
-  readonly #known = new Map<string, { readonly roles: Roles; readonly granted: Granted }>();
+  readonly #cache = new Map<string, { readonly roles: Roles; readonly granted: Granted }>();
 
   /**
    * Returns the permissions of `user`. Roles are compared by identity, so a changed role must be a
    * new object.
    */
   compile(
-    state: object,
+    generation: object,
     user: AuthUser | undefined,
     all: ReadonlyMap<string, AuthRole>,
   ): UserPermissions {
     if (user === undefined || user.roles.includes(rootRole)) {
       const exists = user !== undefined;
-      return { state, exists, isRoot: exists, reads: nothing, writes: nothing };
+      return { generation, exists, isRoot: exists, reads: noRanges, writes: noRanges };
     }
     const name = JSON.stringify(user.roles);
     const roles = user.roles.map((role) => all.get(role));
-    let known = this.#known.get(name);
-    if (!known?.roles.every((role, i) => role === roles[i])) {
-      if (this.#known.size >= maxRoleSets) this.#known.clear();
-      known = { roles, granted: grantedBy(roles) };
-      this.#known.set(name, known);
+    let cached = this.#cache.get(name);
+    if (!cached?.roles.every((role, i) => role === roles[i])) {
+      if (this.#cache.size >= maxRoleSets) this.#cache.clear();
+      cached = { roles, granted: grantedBy(roles) };
+      this.#cache.set(name, cached);
     }
-    const { reads, writes } = known.granted;
-    return { state, exists: true, isRoot: false, reads, writes };
+    const { reads, writes } = cached.granted;
+    return { generation, exists: true, isRoot: false, reads, writes };
   }
 }
 
@@ -82,11 +82,11 @@ function grantedBy(roles: Roles): Granted {
 function rangeOf(permission: Permission): KeyRange {
   const start = keyText(permission.key);
   const end = keyText(permission.rangeEnd);
-  return { start, end: end === "" ? keyAfter(start) : endOf(end) };
+  return { start, end: end === "" ? keyAfter(start) : normalizeRangeEnd(end) };
 }
 
 /** Converts etcd's unbounded range end, a single zero byte, to the "" that KeyRanges uses. */
-export function endOf(end: string): string {
+export function normalizeRangeEnd(end: string): string {
   return end === "\0" ? "" : end;
 }
 

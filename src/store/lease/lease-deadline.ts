@@ -55,11 +55,12 @@ export function extendForNewTerm(
   graceMs: number,
 ): number | undefined {
   const graceEndMs = nowMs + graceMs;
-  if (!wasPledged || !Number.isFinite(lease.endMs)) return graceEndMs + lease.effectiveTtl * 1000;
-  if (lease.endMs >= graceEndMs || lease.isSpared) return undefined;
-  lease.isSpared = true;
+  if (!wasPledged || !Number.isFinite(lease.deadlineMs))
+    return graceEndMs + lease.effectiveTtl * 1000;
+  if (lease.deadlineMs >= graceEndMs || lease.hasUsedGrace) return undefined;
+  lease.hasUsedGrace = true;
   // A client that kept its lease alive backs off during an outage. The longer the outage, the more
   // time it needs to notice the new leader.
-  const overdueMs = lease.isRenewed ? Math.max(0, nowMs - lease.endMs) : 0;
+  const overdueMs = lease.isRenewed ? Math.max(0, nowMs - lease.deadlineMs) : 0;
   return graceEndMs + Math.min(2 * overdueMs, lease.ttl * 1000);
 }

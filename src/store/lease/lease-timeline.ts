@@ -7,14 +7,14 @@
 // of shortening them.
 
 /** The readings of a member's clocks at one instant, in milliseconds. */
-export interface Moment {
+export interface ClockStamp {
   readonly memberId: bigint;
   readonly wallMs: number;
   /** Time since the machine booted. */
   readonly uptimeMs: number;
 }
 
-export interface ClockReading extends Moment {
+export interface ClockReading extends ClockStamp {
   /** The process's monotonic clock. */
   readonly nowMs: number;
 }
@@ -44,7 +44,8 @@ export class LeaseTimeline {
     const reading = read();
     const anchor = row && (JSON.parse(row.toString()) as Anchor);
     const timeMs =
-      anchor && anchor.timeMs + passedMs({ ...anchor, memberId: BigInt(anchor.member) }, reading);
+      anchor &&
+      anchor.timeMs + minElapsedMs({ ...anchor, memberId: BigInt(anchor.member) }, reading);
     this.#offsetMs = (timeMs ?? 0) - reading.nowMs;
     this.#opened = reading;
   }
@@ -61,13 +62,13 @@ export class LeaseTimeline {
    * Converts a stamp that this member made before the process started to the process's clock.
    * Returns undefined for other stamps.
    */
-  whenWas(moment: Moment): number | undefined {
-    const agoMs = passedMs(moment, this.#opened);
+  toProcessTime(stamp: ClockStamp): number | undefined {
+    const agoMs = minElapsedMs(stamp, this.#opened);
     // Uptime identifies stamps from this process even if the wall clock has been set back since it
     // started.
-    const isOwn =
-      moment.uptimeMs >= this.#opened.uptimeMs && moment.uptimeMs <= this.#read().uptimeMs;
-    return agoMs > 0 && !isOwn ? this.#opened.nowMs - agoMs : undefined;
+    const isFromThisProcess =
+      stamp.uptimeMs >= this.#opened.uptimeMs && stamp.uptimeMs <= this.#read().uptimeMs;
+    return agoMs > 0 && !isFromThisProcess ? this.#opened.nowMs - agoMs : undefined;
   }
 
   /**
@@ -92,7 +93,7 @@ export class LeaseTimeline {
  * Returns a lower bound on the time between two stamps. It takes the smaller result of two clocks,
  * because the wall clock can be set forward, while uptime cannot be set but restarts at boot.
  */
-function passedMs(since: Moment, { memberId, wallMs, uptimeMs }: Moment): number {
+function minElapsedMs(since: ClockStamp, { memberId, wallMs, uptimeMs }: ClockStamp): number {
   if (since.memberId !== memberId) return 0;
   const byUptime = uptimeMs >= since.uptimeMs ? uptimeMs - since.uptimeMs : uptimeMs;
   return Math.max(0, Math.min(byUptime, wallMs - since.wallMs));

@@ -10,9 +10,9 @@ import type { LeaseTimeline } from "./lease-timeline.ts";
 /**
  * The number of the extra field. Its value is the stored deadline times 4, plus the flags below.
  */
-const endField = 15;
+const deadlineField = 15;
 const renewedFlag = 1;
-const sparedFlag = 2;
+const usedGraceFlag = 2;
 const maxRowBytes = 44;
 
 export class Lease {
@@ -27,11 +27,11 @@ export class Lease {
    * The expiry derived from the log, on this member's clock. No client was promised a later one. It
    * is Infinity if unknown.
    */
-  endMs = Number.POSITIVE_INFINITY;
+  deadlineMs = Number.POSITIVE_INFINITY;
   /** True once a renewal has been applied. */
   isRenewed = false;
   /** True if a new term has extended the deadline since the last renewal. */
-  isSpared = false;
+  hasUsedGrace = false;
   /**
    * Until this time, the primary can acknowledge renewals without logging them, because the last
    * logged one covers them.
@@ -39,13 +39,13 @@ export class Lease {
   coveredUntilMs = Number.NEGATIVE_INFINITY;
   awaitsCheckpoint = false;
   /** True once this primary has reported the lease as expired. */
-  isEnding = false;
+  isRevoking = false;
   isRevoked = false;
   keyCount = 0;
   /** Most leases have one short key, which is kept here. If this is undefined, all keys are in the lessor's LeaseKeySet. */
   onlyKey: string | undefined;
   /** The permissions that are known to cover all attached keys. See `Lessor.markAuthorized`. */
-  vouchedFor: object | undefined;
+  authorizedFor: object | undefined;
   /**
    * Callbacks that receive true when the lease is revoked, or false when this member stops being
    * the primary.
@@ -91,25 +91,25 @@ export function encodeLease(lease: Lease, timeline: LeaseTimeline): Buffer {
     row[at] = 0x18;
     at = writeVarint(row, at + 1, lease.remainingTtl);
   }
-  const flags = (lease.isRenewed ? renewedFlag : 0) + (lease.isSpared ? sparedFlag : 0);
-  row[at] = endField << 3;
-  return row.subarray(0, writeVarint(row, at + 1, timeline.toStored(lease.endMs) * 4 + flags));
+  const flags = (lease.isRenewed ? renewedFlag : 0) + (lease.hasUsedGrace ? usedGraceFlag : 0);
+  row[at] = deadlineField << 3;
+  return row.subarray(0, writeVarint(row, at + 1, timeline.toStored(lease.deadlineMs) * 4 + flags));
 }
 
 export function decodeLease(row: Uint8Array, minTtl: number, timeline: LeaseTimeline): Lease {
   const { ID, TTL, RemainingTTL } = LeaseMessage.decode(row);
   const lease = new Lease(ID, Math.max(TTL, minTtl), RemainingTTL);
   for (const reader = new FieldReader(row); reader.next(); ) {
-    if (reader.field !== endField) continue;
+    if (reader.field !== deadlineField) continue;
     const packed = reader.uint64();
-    lease.endMs = timeline.fromStored(Math.floor(packed / 4));
+    lease.deadlineMs = timeline.fromStored(Math.floor(packed / 4));
     lease.isRenewed = ((packed % 4) & renewedFlag) !== 0;
-    lease.isSpared = ((packed % 4) & sparedFlag) !== 0;
+    lease.hasUsedGrace = ((packed % 4) & usedGraceFlag) !== 0;
   }
   return lease;
 }
 
 /** Converts a stored row to etcd's format by dropping the deadline field. */
-export function withoutEnd(row: Uint8Array): Buffer {
+export function withoutDeadline(row: Uint8Array): Buffer {
   return Buffer.from(LeaseMessage.encode(LeaseMessage.decode(row)).finish());
 }

@@ -66,7 +66,7 @@ function lead(lessor: Lessor, nowMs: number): void {
   lessor.pledge();
 }
 
-function expectEnd(lessor: Lessor, endMs: number): void {
+function expectExpiry(lessor: Lessor, endMs: number): void {
   expect(lessor.expired(endMs - 1, 10)).toEqual([]);
   expect(lessor.expired(endMs, 10)).toEqual([1n]);
 }
@@ -170,24 +170,24 @@ describe("across terms and restarts", () => {
   test("leader changes keep a deadline, except for one grace period when it is nearly due", () => {
     const { lessor } = granted();
     for (let nowMs = 500; nowMs <= 10_000; nowMs += 500) lead(lessor, nowMs);
-    expectEnd(lessor, 10_500);
+    expectExpiry(lessor, 10_500);
   });
 
   test("a logged renewal covers the renewals within the slack after it", () => {
     const { lessor } = granted();
     lessor.checkpoint(1n, 0, 4000);
-    lessor.renewed(1n, 4000);
+    lessor.renewalApplied(1n, 4000);
     expect(lessor.renew(1n, 4000 + renewalSlackMs)).toBe(10);
     expect(lessor.renew(1n, 4001 + renewalSlackMs)).toBe(RenewResult.needsCheckpoint);
     lead(lessor, 8000);
-    expectEnd(lessor, 14_000 + renewalSlackMs);
+    expectExpiry(lessor, 14_000 + renewalSlackMs);
   });
 
   test("all leases restart their countdown after a term without a pledge", () => {
     const { lessor } = granted();
     runSteps(lessor.beginTerm(1000));
     lead(lessor, 50_000);
-    expectEnd(lessor, 61_000);
+    expectExpiry(lessor, 61_000);
   });
 
   test("after a long outage, a renewed lease gets one extra TTL, only once", () => {
@@ -196,7 +196,7 @@ describe("across terms and restarts", () => {
     lead(lessor, 600_000);
     const again = open(options, rows).lessor;
     lead(again, 610_900);
-    expectEnd(again, 611_000);
+    expectExpiry(again, 611_000);
   });
 
   test("only the proposing member uses a request's stamp, and only after a restart", () => {
@@ -237,7 +237,7 @@ describe("across terms and restarts", () => {
   ])("after a restart, %s", (_, clocks, leftMs) => {
     const { lessor } = open(options, granted().rows, { ...clocks, nowMs: 70 });
     lead(lessor, 70);
-    expectEnd(lessor, 70 + leftMs);
+    expectExpiry(lessor, 70 + leftMs);
   });
 });
 
@@ -257,7 +257,7 @@ describe("checkpoints", () => {
     expect(again.timeToLive(1n, 0)).toEqual({ ttl: 700, grantedTtl: 1000, keys: [] });
     expect(again.renew(1n, 0)).toBe(RenewResult.needsCheckpoint);
     again.checkpoint(1n, 0, 0);
-    again.renewed(1n, 0);
+    again.renewalApplied(1n, 0);
     expect(again.renew(1n, 0)).toBe(1000);
     expect(again.timeToLive(1n, 0)?.ttl).toBe(1000);
   });

@@ -29,7 +29,7 @@ const leasesPerStep = 256;
  * Maximum number of heap entries that one call of `expired` examines. Most belong to leases that
  * have since been renewed.
  */
-const maxLooks = 8192;
+const maxHeapPops = 8192;
 const anchorRow = latin1Bytes("leaseAnchor");
 const pledgeRow = latin1Bytes("leasePledge");
 /** The keys of the rows in the `meta` table that are needed to interpret stored deadlines. */
@@ -84,9 +84,9 @@ export class Lessor {
    * Batches of leases that were reported as expired, ordered by the time at which they are reported
    * again.
    */
-  readonly #reports: { readonly leases: readonly Lease[]; readonly retryMs: number }[] = [];
+  readonly #retryQueue: { readonly leases: readonly Lease[]; readonly retryMs: number }[] = [];
   /** The number of leases that were reported as expired and are not revoked yet. */
-  #ending = 0;
+  #revokingCount = 0;
   #timeline: LeaseTimeline;
   #isPrimary = false;
   /**
@@ -144,13 +144,13 @@ export class Lessor {
   /**
    * Records that `permissions` cover all keys of a lease. Attaching another key clears the record.
    */
-  vouch(id: bigint, permissions: object): void {
+  markAuthorized(id: bigint, permissions: object): void {
     const lease = this.#leases.get(id);
-    if (lease) lease.vouchedFor = permissions;
+    if (lease) lease.authorizedFor = permissions;
   }
 
-  isVouched(id: bigint, permissions: object): boolean {
-    return this.#leases.get(id)?.vouchedFor === permissions;
+  isAuthorized(id: bigint, permissions: object): boolean {
+    return this.#leases.get(id)?.authorizedFor === permissions;
   }
 
   /** Appends this member's clock stamp to a grant or renewal that is about to be proposed. */
@@ -164,7 +164,7 @@ export class Lessor {
    */
   proposedAtMs(source: Buffer, start: number, end: number): number | undefined {
     const stamp = stampOf(source, start, end);
-    return stamp && this.#timeline.whenWas(stamp);
+    return stamp && this.#timeline.toProcessTime(stamp);
   }
 
   /**
@@ -181,8 +181,8 @@ export class Lessor {
     if (this.#leases.has(id)) return { error: "exists" };
     const lease = new Lease(id, Math.max(ttl, this.#minTtl), 0);
     this.#leases.set(id, lease);
-    this.#setEnd(lease, nowMs + lease.ttl * 1000, nowMs);
-    if (this.#isPrimary) this.#start(lease, nowMs);
+    this.#setDeadline(lease, nowMs + lease.ttl * 1000, nowMs);
+    if (this.#isPrimary) this.#scheduleExpiry(lease, nowMs);
     return { ttl: lease.ttl };
   }
 
@@ -193,13 +193,13 @@ export class Lessor {
     for (const key of this.keysOf(id)) this.detach(id, key);
     this.#leases.delete(id);
     lease.isRevoked = true;
-    if (lease.isEnding && --this.#ending === 0) this.#reports.length = 0;
+    if (lease.isRevoking && --this.#revokingCount === 0) this.#retryQueue.length = 0;
     this.#rows.stage("lease", encodeLeaseId(id), undefined);
-    release(lease, true);
+    notifyWaiters(lease, true);
     // Purge the heaps occasionally. Otherwise a lease that is revoked early stays in memory until
     // its original expiry.
     for (const heap of [this.#expiries, this.#checkpoints]) {
-      if (heap.size > 2 * this.size + maxLooks) heap.retain((one) => !one.isRevoked);
+      if (heap.size > 2 * this.size + maxHeapPops) heap.retain((one) => !one.isRevoked);
     }
   }
 
@@ -211,12 +211,12 @@ export class Lessor {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
     lease.remainingTtl = remainingTtl;
-    const endMs = nowMs + lease.effectiveTtl * 1000 + renewalSlackMs;
-    if (remainingTtl > 0) this.#setEnd(lease, Math.min(lease.endMs, endMs), nowMs);
+    const deadlineMs = nowMs + lease.effectiveTtl * 1000 + renewalSlackMs;
+    if (remainingTtl > 0) this.#setDeadline(lease, Math.min(lease.deadlineMs, deadlineMs), nowMs);
     else {
       lease.isRenewed = true;
-      lease.isSpared = false;
-      this.#setEnd(lease, endMs, nowMs);
+      lease.hasUsedGrace = false;
+      this.#setDeadline(lease, deadlineMs, nowMs);
     }
     if (this.#isPrimary) this.#scheduleCheckpoint(lease, nowMs);
   }
@@ -242,11 +242,11 @@ export class Lessor {
     const wasPledged = this.#isPledged;
     this.#isPledged = false;
     if (wasPledged) this.#rows.stage("meta", pledgeRow, undefined);
-    if (this.size > 0) this.#anchor(nowMs);
+    if (this.size > 0) this.#stageAnchor(nowMs);
     let visited = 0;
     for (const lease of this.#leases.values()) {
-      const endMs = extendForNewTerm(lease, wasPledged, nowMs, this.#graceMs);
-      if (endMs !== undefined) this.#setEnd(lease, endMs, nowMs);
+      const deadlineMs = extendForNewTerm(lease, wasPledged, nowMs, this.#graceMs);
+      if (deadlineMs !== undefined) this.#setDeadline(lease, deadlineMs, nowMs);
       if (++visited % leasesPerStep === 0) yield;
     }
   }
@@ -286,7 +286,7 @@ export class Lessor {
    * Records that a renewal proposed at `renewedMs` has been applied. It covers further renewals for
    * `renewalSlackMs`.
    */
-  renewed(id: bigint, renewedMs: number): void {
+  renewalApplied(id: bigint, renewedMs: number): void {
     const lease = this.#leases.get(id);
     if (lease?.isRenewed) lease.coveredUntilMs = renewedMs + renewalSlackMs;
   }
@@ -296,7 +296,7 @@ export class Lessor {
    * being the primary and the lease may survive. If either is already the case, the call is
    * immediate.
    */
-  whenRevoked(id: bigint, callback: (isGone: boolean) => void): void {
+  whenRevoked(id: bigint, callback: (isRevoked: boolean) => void): void {
     const lease = this.#leases.get(id);
     if (lease === undefined || !this.#isPrimary) {
       callback(lease === undefined);
@@ -335,21 +335,22 @@ export class Lessor {
    */
   expired(nowMs: number, limit: number): bigint[] {
     const due: Lease[] = [];
-    while (this.#reports[0] && this.#reports[0].retryMs <= nowMs) {
-      for (const lease of this.#reports.shift()?.leases ?? [])
+    while (this.#retryQueue[0] && this.#retryQueue[0].retryMs <= nowMs) {
+      for (const lease of this.#retryQueue.shift()?.leases ?? [])
         if (!lease.isRevoked) due.push(lease);
     }
-    for (let looks = 0; looks < maxLooks && this.#ending < limit; looks++) {
+    for (let pops = 0; pops < maxHeapPops && this.#revokingCount < limit; pops++) {
       if (this.#expiries.firstTimeMs > nowMs) break;
       const lease = this.#expiries.pop() as Lease;
       if (lease.isRevoked) continue;
       if (lease.expiryMs <= nowMs) {
-        lease.isEnding = true;
-        this.#ending++;
+        lease.isRevoking = true;
+        this.#revokingCount++;
         due.push(lease);
       } else this.#expiries.push(lease, lease.expiryMs);
     }
-    if (due.length > 0) this.#reports.push({ leases: due, retryMs: nowMs + this.#revokeRetryMs });
+    if (due.length > 0)
+      this.#retryQueue.push({ leases: due, retryMs: nowMs + this.#revokeRetryMs });
     return due.map((lease) => lease.id);
   }
 
@@ -380,22 +381,22 @@ export class Lessor {
     this.demote();
     this.#isPrimary = true;
     this.#pledgeDueMs = nowMs;
-    for (const lease of this.#leases.values()) this.#start(lease, nowMs);
+    for (const lease of this.#leases.values()) this.#scheduleExpiry(lease, nowMs);
   }
 
   /** Stops expiring leases because this member is no longer the leader. */
   demote(): void {
     if (!this.#isPrimary) return;
     this.#isPrimary = false;
-    this.#ending = 0;
-    this.#reports.length = 0;
+    this.#revokingCount = 0;
+    this.#retryQueue.length = 0;
     this.#expiries.clear();
     this.#checkpoints.clear();
     for (const lease of this.#leases.values()) {
       lease.expiryMs = Number.POSITIVE_INFINITY;
       lease.awaitsCheckpoint = false;
-      lease.isEnding = false;
-      release(lease, false);
+      lease.isRevoking = false;
+      notifyWaiters(lease, false);
     }
   }
 
@@ -411,22 +412,22 @@ export class Lessor {
     this.#timeline = this.#restore(backend);
   }
 
-  #setEnd(lease: Lease, endMs: number, nowMs: number): void {
-    lease.endMs = endMs;
+  #setDeadline(lease: Lease, deadlineMs: number, nowMs: number): void {
+    lease.deadlineMs = deadlineMs;
     this.#rows.stage("lease", encodeLeaseId(lease.id), encodeLease(lease, this.#timeline));
-    this.#anchor(nowMs);
+    this.#stageAnchor(nowMs);
   }
 
-  #anchor(nowMs: number): void {
+  #stageAnchor(nowMs: number): void {
     const anchor = this.#timeline.dueAnchor(nowMs);
     if (anchor) this.#rows.stage("meta", anchorRow, anchor);
   }
 
-  #start(lease: Lease, nowMs: number): void {
-    lease.expiryMs = lease.endMs;
+  #scheduleExpiry(lease: Lease, nowMs: number): void {
+    lease.expiryMs = lease.deadlineMs;
     // A renewal sets the expiry to one TTL from then, which can be before the deadline. The heap
     // entry must not be later.
-    this.#expiries.push(lease, Math.min(lease.endMs, nowMs + lease.ttl * 1000));
+    this.#expiries.push(lease, Math.min(lease.deadlineMs, nowMs + lease.ttl * 1000));
     this.#scheduleCheckpoint(lease, nowMs);
   }
 
@@ -449,7 +450,7 @@ export class Lessor {
       lease.onlyKey = undefined;
     }
     lease.keyCount++;
-    lease.vouchedFor = undefined;
+    lease.authorizedFor = undefined;
     return true;
   }
 
@@ -477,9 +478,9 @@ function byExpiry(a: Lease, b: Lease): number {
   return a.id < b.id ? -1 : 1;
 }
 
-function release(lease: Lease, isGone: boolean): void {
+function notifyWaiters(lease: Lease, isRevoked: boolean): void {
   const waiters = lease.waiters;
   lease.waiters = undefined;
   if (waiters === undefined) return;
-  for (const waiter of waiters) waiter(isGone);
+  for (const waiter of waiters) waiter(isRevoked);
 }

@@ -122,7 +122,7 @@ export class DiskTroubles {
     const refusal = this.#logRefusal;
     if (refusal === undefined || this.#clock.now() < this.#probeAtMs) return;
     this.#probeAtMs = this.#clock.now() + probeMs;
-    void refusal.hasPassed().then((hasPassed) => {
+    void refusal.canRetry().then((hasPassed) => {
       if (!hasPassed || this.#logRefusal !== refusal) return;
       this.#logRefusal = undefined;
       this.#tellEnd("log");

@@ -219,13 +219,13 @@ export class MessageReader {
       if (fields.field === 4 && fields.wireType === WireType.bytes) {
         data = source.subarray(fields.valueStart, fields.valueEnd);
       } else if (fields.field === 3 && fields.wireType === WireType.varint) {
-        index = safe(fields);
+        index = safeInteger(fields);
       } else if (fields.field === 2 && fields.wireType === WireType.varint) {
-        term = safe(fields);
+        term = safeInteger(fields);
       } else if (fields.field === 1 && fields.wireType === WireType.varint) {
         type = fields.int32();
       } else {
-        refuseKnown(fields, 4);
+        rejectIfKnown(fields, 4);
       }
     }
     return { term, index, type, data };
@@ -243,9 +243,9 @@ export class MessageReader {
     while (fields.next()) {
       const { valueStart, valueEnd } = fields;
       if (fields.wireType === WireType.varint) {
-        if (!result.setNumber(fields)) refuseKnown(fields, 14);
+        if (!result.setNumber(fields)) rejectIfKnown(fields, 14);
       } else if (fields.wireType !== WireType.bytes) {
-        refuseKnown(fields, 14);
+        rejectIfKnown(fields, 14);
       } else if (fields.field === 7) {
         entries ??= [];
         entries.push(this.entry(source, valueStart, valueEnd));
@@ -259,7 +259,7 @@ export class MessageReader {
         const nested = new FieldReader(source, valueStart, valueEnd);
         responses.push(this.#read(nested, source, depth + 1));
       } else {
-        refuseKnown(fields, 14);
+        rejectIfKnown(fields, 14);
       }
     }
     if (entries !== undefined) result.entries = entries;
@@ -304,22 +304,22 @@ class MutableMessage {
         this.from = fields.uint64Big();
         return true;
       case 4:
-        this.term = safe(fields);
+        this.term = safeInteger(fields);
         return true;
       case 5:
-        this.logTerm = safe(fields);
+        this.logTerm = safeInteger(fields);
         return true;
       case 6:
-        this.index = safe(fields);
+        this.index = safeInteger(fields);
         return true;
       case 8:
-        this.commit = safe(fields);
+        this.commit = safeInteger(fields);
         return true;
       case 10:
         this.reject = fields.bool();
         return true;
       case 11:
-        this.rejectHint = safe(fields);
+        this.rejectHint = safeInteger(fields);
         return true;
       case 13:
         this.vote = fields.uint64Big();
@@ -346,7 +346,7 @@ function readSnapshot(source: Buffer, start: number, end: number): Snapshot | un
   let metadata: SnapshotMetadata = { index: 0, term: 0, confState: emptyConfState };
   const fields = new FieldReader(source, start, end);
   while (fields.next()) {
-    if (fields.wireType !== WireType.bytes) refuseKnown(fields, 2);
+    if (fields.wireType !== WireType.bytes) rejectIfKnown(fields, 2);
     else if (fields.field === 1) data = source.subarray(fields.valueStart, fields.valueEnd);
     else if (fields.field === 2)
       metadata = readMetadata(source, fields.valueStart, fields.valueEnd);
@@ -363,11 +363,11 @@ function readMetadata(source: Buffer, start: number, end: number): SnapshotMetad
     if (fields.field === 1 && fields.wireType === WireType.bytes) {
       confState = readConfState(source, fields.valueStart, fields.valueEnd);
     } else if (fields.field === 2 && fields.wireType === WireType.varint) {
-      index = safe(fields);
+      index = safeInteger(fields);
     } else if (fields.field === 3 && fields.wireType === WireType.varint) {
-      term = safe(fields);
+      term = safeInteger(fields);
     } else {
-      refuseKnown(fields, 3);
+      rejectIfKnown(fields, 3);
     }
   }
   return { index, term, confState };
@@ -382,7 +382,7 @@ function readConfState(source: Buffer, start: number, end: number): ConfState {
     if (fields.wireType === WireType.varint && list !== undefined) list.push(fields.uint64Big());
     else if (fields.wireType === WireType.bytes && list !== undefined) readPacked(fields, list);
     else if (fields.wireType === WireType.varint && fields.field === 5) autoLeave = fields.bool();
-    else refuseKnown(fields, 5);
+    else rejectIfKnown(fields, 5);
   }
   const [voters, learners, votersOutgoing, learnersNext] = lists.map(sortedIds) as [
     bigint[],
@@ -418,7 +418,7 @@ function readPacked(fields: FieldReader, list: bigint[]): void {
   if (shift !== 0n) throw malformed("a varint is truncated");
 }
 
-function safe(fields: FieldReader): number {
+function safeInteger(fields: FieldReader): number {
   const value = fields.uint64();
   if (!Number.isSafeInteger(value)) throw malformed(`field ${fields.field} exceeds 2^53`);
   return value;
@@ -428,11 +428,11 @@ function safe(fields: FieldReader): number {
  * Throws if a known field has an unexpected wire type. Fields with higher numbers are unknown and
  * are skipped.
  */
-function refuseKnown(fields: FieldReader, known: number): void {
+function rejectIfKnown(fields: FieldReader, known: number): void {
   if (fields.field <= known)
     throw malformed(`unexpected wire type ${fields.wireType} for field ${fields.field}`);
 }
 
-function malformed(what: string): StatusError {
-  return new StatusError(Status.INVALID_ARGUMENT, `malformed raft message: ${what}`);
+function malformed(problem: string): StatusError {
+  return new StatusError(Status.INVALID_ARGUMENT, `malformed raft message: ${problem}`);
 }

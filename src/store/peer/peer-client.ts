@@ -13,7 +13,7 @@ import {
 } from "../../wire/generated/rpc.ts";
 import { parseMembers } from "../../wire/member-json.ts";
 import type { PeerDialer } from "./peer-dialer.ts";
-import { askPeer, type PeerReply } from "./peer-request.ts";
+import { type PeerReply, requestPeer } from "./peer-request.ts";
 
 /** The cluster as another member reports it. */
 export interface RemoteCluster {
@@ -83,7 +83,7 @@ const TimesField = { id: 2, ttl: 3, grantedTtl: 4, keys: 5 } as const;
 const protobuf = { "content-type": "application/protobuf" };
 
 /** A transient error. The caller may retry, possibly at another member. */
-const noAnswer: EtcdError = { code: Status.UNAVAILABLE, message: "the member did not answer" };
+const noReply: EtcdError = { code: Status.UNAVAILABLE, message: "the member did not answer" };
 
 export class HttpPeerClient implements PeerClient {
   readonly #dialer: PeerDialer;
@@ -96,7 +96,8 @@ export class HttpPeerClient implements PeerClient {
     const reply = await this.#get(url, "/members", timeoutMs);
     const members = parseMembers(reply.body.toString());
     const id = String(reply.headers["x-etcd-cluster-id"] ?? "");
-    if (!/^[0-9a-f]{1,16}$/i.test(id)) throw refused(reply, "the reply has no valid cluster id");
+    if (!/^[0-9a-f]{1,16}$/i.test(id))
+      throw unexpectedReply(reply, "the reply has no valid cluster id");
     return { clusterId: BigInt(`0x${id}`), members };
   }
 
@@ -109,14 +110,19 @@ export class HttpPeerClient implements PeerClient {
   async downgradeEnabled(url: string, timeoutMs: number): Promise<boolean> {
     const reply = await this.#get(url, "/downgrade/enabled", timeoutMs);
     const text = reply.body.toString().trim();
-    if (text !== "true" && text !== "false") throw refused(reply, "expected true or false");
+    if (text !== "true" && text !== "false") throw unexpectedReply(reply, "expected true or false");
     return text === "true";
   }
 
   async promote(url: string, id: bigint, timeoutMs: number, token?: string) {
     const headers = token === undefined ? {} : { authorization: token };
     const path = `/members/promote/${id}`;
-    const reply = await askPeer(this.#dialer, url, { method: "POST", path, headers, timeoutMs });
+    const reply = await requestPeer(this.#dialer, url, {
+      method: "POST",
+      path,
+      headers,
+      timeoutMs,
+    });
     const text = reply.body.toString();
     switch (reply.status) {
       case 200:
@@ -130,7 +136,7 @@ export class HttpPeerClient implements PeerClient {
         throw toStatusError(isNotReady ? EtcdErrors.learnerNotReady : EtcdErrors.memberNotLearner);
       }
       default:
-        throw refused(reply, "member promote");
+        throw unexpectedReply(reply, "member promote");
     }
   }
 
@@ -138,7 +144,7 @@ export class HttpPeerClient implements PeerClient {
     const body = LeaseKeepAliveRequest.encode({ ID: id }).finish();
     const reply = await this.#postLease(url, "/leases", body, timeoutMs);
     const { ID, TTL } = LeaseKeepAliveResponse.decode(reply.body);
-    if (ID !== id) throw refused(reply, "the reply to a renewal names a different lease");
+    if (ID !== id) throw unexpectedReply(reply, "the reply to a renewal names a different lease");
     return TTL;
   }
 
@@ -147,14 +153,14 @@ export class HttpPeerClient implements PeerClient {
       LeaseTimeToLiveRequest: { ID: id, keys: withKeys },
     }).finish();
     const reply = await this.#postLease(url, "/leases/internal", body, timeoutMs);
-    const { answeredId, ...times } = readLeaseTimes(reply.body);
-    if (answeredId !== id)
-      throw refused(reply, "the reply to a TTL request names a different lease");
+    const { leaseId, ...times } = readLeaseTimes(reply.body);
+    if (leaseId !== id)
+      throw unexpectedReply(reply, "the reply to a TTL request names a different lease");
     return times;
   }
 
   async hashKv(url: string, clusterId: bigint, revision: number, timeoutMs: number) {
-    const reply = await askPeer(this.#dialer, url, {
+    const reply = await requestPeer(this.#dialer, url, {
       method: "GET",
       path: "/members/hashkv",
       headers: {
@@ -171,7 +177,7 @@ export class HttpPeerClient implements PeerClient {
       }
     }
     if (reply.status === 412) throw toStatusError(EtcdErrors.clusterIdMismatch);
-    if (reply.status !== 200) throw refused(reply, "hash");
+    if (reply.status !== 200) throw unexpectedReply(reply, "hash");
     const plain = JSON.parse(text) as Record<string, unknown>;
     const header = (plain.header ?? {}) as Record<string, unknown>;
     return {
@@ -183,13 +189,13 @@ export class HttpPeerClient implements PeerClient {
   }
 
   async #get(url: string, path: string, timeoutMs: number): Promise<PeerReply> {
-    const reply = await askPeer(this.#dialer, url, { method: "GET", path, timeoutMs });
-    if (reply.status !== 200) throw refused(reply, path);
+    const reply = await requestPeer(this.#dialer, url, { method: "GET", path, timeoutMs });
+    if (reply.status !== 200) throw unexpectedReply(reply, path);
     return reply;
   }
 
   async #postLease(url: string, path: string, body: Uint8Array, timeoutMs: number) {
-    const reply = await askPeer(this.#dialer, url, {
+    const reply = await requestPeer(this.#dialer, url, {
       method: "POST",
       path,
       headers: protobuf,
@@ -199,7 +205,7 @@ export class HttpPeerClient implements PeerClient {
     });
     if (reply.status === 404) throw toStatusError(EtcdErrors.leaseNotFound);
     if (reply.status === 408) throw toStatusError(EtcdErrors.timeout);
-    if (reply.status !== 200) throw refused(reply, path);
+    if (reply.status !== 200) throw unexpectedReply(reply, path);
     return reply;
   }
 }
@@ -208,14 +214,14 @@ export class HttpPeerClient implements PeerClient {
  * Tries each URL in turn and returns the first successful reply. A StatusError other than
  * UNAVAILABLE ends the attempts.
  */
-export async function firstAnswer<Answer>(
+export async function firstReply<Reply>(
   urls: readonly string[],
-  ask: (url: string) => Promise<Answer>,
-): Promise<Answer> {
-  let last: unknown = toStatusError(noAnswer);
+  request: (url: string) => Promise<Reply>,
+): Promise<Reply> {
+  let last: unknown = toStatusError(noReply);
   for (const url of urls) {
     try {
-      return await ask(url);
+      return await request(url);
     } catch (error) {
       if (error instanceof StatusError && error.code !== Status.UNAVAILABLE) throw error;
       last = error;
@@ -225,13 +231,13 @@ export async function firstAnswer<Answer>(
 }
 
 /** Reads a LeaseInternalResponse, whose only field is a LeaseTimeToLiveResponse. */
-function readLeaseTimes(body: Buffer): RemoteLeaseTimes & { readonly answeredId: bigint } {
+function readLeaseTimes(body: Buffer): RemoteLeaseTimes & { readonly leaseId: bigint } {
   const outer = new FieldReader(body);
   while (outer.next() && outer.field !== 1);
   const fields = () => new FieldReader(body, outer.valueStart, outer.valueEnd);
-  let [answeredId, ttl, grantedTtl] = [0n, 0, 0];
+  let [leaseId, ttl, grantedTtl] = [0n, 0, 0];
   for (const reader = fields(); reader.next(); ) {
-    if (reader.field === TimesField.id) answeredId = reader.int64Big();
+    if (reader.field === TimesField.id) leaseId = reader.int64Big();
     else if (reader.field === TimesField.ttl) ttl = reader.int64();
     else if (reader.field === TimesField.grantedTtl) grantedTtl = reader.int64();
   }
@@ -243,10 +249,10 @@ function readLeaseTimes(body: Buffer): RemoteLeaseTimes & { readonly answeredId:
       }
     },
   };
-  return { answeredId, ttl, grantedTtl, keys };
+  return { leaseId, ttl, grantedTtl, keys };
 }
 
-function refused(reply: PeerReply, what: string): StatusError {
-  const said = reply.body.toString("utf8", 0, 200).trim();
-  return new StatusError(Status.UNAVAILABLE, `${what}: status ${reply.status} (${said})`);
+function unexpectedReply(reply: PeerReply, context: string): StatusError {
+  const excerpt = reply.body.toString("utf8", 0, 200).trim();
+  return new StatusError(Status.UNAVAILABLE, `${context}: status ${reply.status} (${excerpt})`);
 }

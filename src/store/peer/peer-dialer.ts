@@ -58,17 +58,17 @@ export class PeerDialer {
     const { host, port, socketPath, secure } = address;
     const localAddress = this.#localAddress;
     const from = localAddress === undefined ? {} : { localAddress };
-    const place = socketPath === undefined ? { host, port, ...from } : { socketPath };
+    const target = socketPath === undefined ? { host, port, ...from } : { socketPath };
     // Use the host from the URL instead of the dialed address, because the peer's certificate is
     // verified against it.
     const headers = { Host: hostOf(address.url), ...request.headers };
-    const options = { ...place, ...request, headers };
-    const made = secure
+    const options = { ...target, ...request, headers };
+    const clientRequest = secure
       ? https.request({ ...options, agent: this.#secure })
       : http.request({ ...options, agent: this.#plain });
-    made.setNoDelay(true);
-    made.once("socket", (socket) => this.#limitConnecting(made, socket, secure));
-    return made;
+    clientRequest.setNoDelay(true);
+    clientRequest.once("socket", (socket) => this.#limitConnectTime(clientRequest, socket, secure));
+    return clientRequest;
   }
 
   close(): void {
@@ -76,7 +76,7 @@ export class PeerDialer {
     this.#secure.destroy();
   }
 
-  #limitConnecting(request: http.ClientRequest, socket: Socket, secure: boolean): void {
+  #limitConnectTime(request: http.ClientRequest, socket: Socket, secure: boolean): void {
     if (request.reusedSocket || !(secure || socket.connecting)) return;
     const timer = this.#clock.setTimer(
       this.#timeoutMs,

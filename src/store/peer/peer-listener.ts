@@ -26,12 +26,12 @@ import type { PeerServer } from "./peer-server.ts";
 
 const maxBodyBytes = 4 << 20;
 const maxConnections = 1024;
-const handshakeMs = 10_000;
+const handshakeTimeoutMs = 10_000;
 /**
  * How long a rejected connection stays open, so that the peer can send a request and receive the
  * reason.
  */
-const farewellMs = 1000;
+const rejectedLingerMs = 1000;
 /** Idle timeout for reading the body of a request outside /raft. */
 const bodyIdleTimeoutMs = 5000;
 
@@ -96,19 +96,19 @@ export class PeerListener {
    * The result of the certificate check for each connection that is still being checked or was
    * rejected. Requests can arrive right after the handshake and must wait for this result.
    */
-  readonly #undecided = new WeakMap<Socket, Promise<boolean>>();
+  readonly #admissions = new WeakMap<Socket, Promise<boolean>>();
   /**
    * All open sockets, including those still in the TLS handshake, which the HTTP server does not
    * track.
    */
   readonly #sockets = new Set<Socket>();
   /** TLS connections that have not sent a request yet. */
-  readonly #unheard = new WeakSet<Socket>();
+  readonly #unusedSockets = new WeakSet<Socket>();
   #tls: PeerListenTls | undefined;
 
   private constructor(options: PeerListenOptions) {
     this.server = options.server;
-    this.#page = options.page ?? noPage;
+    this.#page = options.page ?? notFound;
     this.#log = options.log.named("peer/listener");
     const message = "rejected connection on peer endpoint";
     this.#rejections = new RejectionLog(this.#log, message, systemClock);
@@ -116,8 +116,8 @@ export class PeerListener {
     const limits: http.ServerOptions = {
       requestTimeout: 0, // Snapshots can take long, so only idle timeouts apply.
       maxHeaderSize: maxHeaderBytes,
-      headersTimeout: handshakeMs,
-      connectionsCheckingInterval: handshakeMs / 2,
+      headersTimeout: handshakeTimeoutMs,
+      connectionsCheckingInterval: handshakeTimeoutMs / 2,
       keepAlive: true,
       keepAliveInitialDelay: tcpKeepAliveMs,
       noDelay: true,
@@ -128,7 +128,7 @@ export class PeerListener {
       options.tls === undefined
         ? http.createServer(limits, onRequest)
         : https.createServer(
-            { ...options.tls.options, ...limits, handshakeTimeout: handshakeMs },
+            { ...options.tls.options, ...limits, handshakeTimeout: handshakeTimeoutMs },
             onRequest,
           );
     this.#http.maxConnections = maxConnections;
@@ -155,9 +155,9 @@ export class PeerListener {
       listener.#rejections.report(rejected),
     );
     await new Promise<void>((resolve, reject) => {
-      const place = path === undefined ? { port, ...(host ? { host } : {}) } : { path };
+      const target = path === undefined ? { port, ...(host ? { host } : {}) } : { path };
       listener.#http.once("error", reject);
-      listener.#http.listen({ ...place, exclusive: true }, () => {
+      listener.#http.listen({ ...target, exclusive: true }, () => {
         listener.#http.off("error", reject);
         listener.#http.on("error", (error) => {
           listener.#log.error("peer listener failed", { error });
@@ -196,38 +196,41 @@ export class PeerListener {
   }
 
   #admit(socket: TLSSocket): void {
-    this.#unheard.add(socket);
+    this.#unusedSockets.add(socket);
     socket.once("close", () => {
-      if (this.#unheard.has(socket))
+      if (this.#unusedSockets.has(socket))
         this.#rejections.report(describeRejected(socket, certificateRejectedReason));
     });
     const refuses = this.#tls?.refuses;
     if (refuses === undefined) return;
-    const shown = peerCertificateOf(socket, true);
+    const certificate = peerCertificateOf(socket, true);
     // Strip the zone from a link-local address, because certificates do not include it.
-    const decision = refuses(shown, plainAddress(socket.remoteAddress ?? "").replace(/%.*/, ""))
+    const decision = refuses(
+      certificate,
+      plainAddress(socket.remoteAddress ?? "").replace(/%.*/, ""),
+    )
       .catch((error: unknown) => String(error))
       .then((reason) => {
-        if (reason === undefined) this.#undecided.delete(socket);
+        if (reason === undefined) this.#admissions.delete(socket);
         else this.#reject(socket, reason);
         return reason === undefined;
       });
-    this.#undecided.set(socket, decision);
+    this.#admissions.set(socket, decision);
   }
 
   #reject(socket: TLSSocket, reason: string): void {
-    this.#unheard.delete(socket);
+    this.#unusedSockets.delete(socket);
     this.#rejections.report(describeRejected(socket, reason));
-    const cut = (): void => void socket.destroy();
-    const timer = systemClock.setTimer(farewellMs, cut, { unref: true });
+    const destroy = (): void => void socket.destroy();
+    const timer = systemClock.setTimer(rejectedLingerMs, destroy, { unref: true });
     socket.once("close", () => timer.cancel());
   }
 
   #onRequest(request: IncomingMessage, response: ServerResponse): void {
-    this.#unheard.delete(request.socket);
-    const undecided = this.#undecided.get(request.socket);
-    if (undecided === undefined) return this.#handle(request, response);
-    void undecided.then((isAdmitted) => {
+    this.#unusedSockets.delete(request.socket);
+    const admission = this.#admissions.get(request.socket);
+    if (admission === undefined) return this.#handle(request, response);
+    void admission.then((isAdmitted) => {
       if (isAdmitted) return this.#handle(request, response);
       // Node cannot send a TLS alert after the handshake, so the reply carries the alert's text
       // instead.
@@ -241,11 +244,11 @@ export class PeerListener {
     if (isRaft && this.server === undefined) {
       response.writeHead(503, { "Content-Type": "text/plain" }).end("the member is starting\n");
     } else if (this.server?.handle(request, response) !== true) {
-      void this.#answer(request, response);
+      void this.#serve(request, response);
     }
   }
 
-  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     response.on("error", () => undefined);
     const body = await readBody(request);
     const reply =
@@ -273,7 +276,7 @@ export class PeerListener {
   }
 }
 
-const noPage: PeerPage = () => ({
+const notFound: PeerPage = () => ({
   status: 404,
   headers: { "Content-Type": "text/plain; charset=utf-8" },
   body: "404 page not found\n",

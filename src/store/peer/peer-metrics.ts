@@ -23,8 +23,8 @@ export class PeerCounters {
    * progress.
    */
   active = 0;
-  snapshotSendsUnderWay = 0;
-  snapshotReceivesUnderWay = 0;
+  snapshotSendsInFlight = 0;
+  snapshotReceivesInFlight = 0;
   snapshotSendDoneBytes = 0;
   snapshotSendTotalBytes = 0;
   snapshotReceiveDoneBytes = 0;
@@ -38,7 +38,7 @@ export class PeerCounters {
  * Maximum number of ids that get their own counters. Traffic for any further id is counted under id
  * 0.
  */
-const maxStrangers = 64;
+const maxTrackedIds = 64;
 
 export class PeerMetrics {
   /**
@@ -56,10 +56,10 @@ export class PeerMetrics {
   of(id: bigint): PeerCounters {
     const known = this.#byPeer.get(id);
     if (known !== undefined) return known;
-    if (id !== 0n && this.#byPeer.size >= maxStrangers) return this.of(0n);
-    const made = new PeerCounters(id);
-    this.#byPeer.set(id, made);
-    return made;
+    if (id !== 0n && this.#byPeer.size >= maxTrackedIds) return this.of(0n);
+    const counters = new PeerCounters(id);
+    this.#byPeer.set(id, counters);
+    return counters;
   }
 
   all(): Iterable<PeerCounters> {

@@ -30,7 +30,7 @@ export const pollHeader = { name: "x-portal-poll", value: "1" } as const;
 /** The oldest cluster version that this member can join. */
 export const minClusterVersion = "3.0.0";
 
-export const refusals = {
+export const rejections = {
   version: "incompatible version",
   cluster: "cluster ID mismatch",
 } as const;
@@ -81,10 +81,11 @@ export function incompatibility(
   const remote = parseVersion(header(headers, "x-server-version"));
   const minRemote = parseVersion(header(headers, "x-min-cluster-version"));
   const own = parseVersion(identity.serverVersion);
-  if (remote === undefined || minRemote === undefined || own === undefined) return refusals.version;
-  if (remote < oldest || minRemote > own) return refusals.version;
+  if (remote === undefined || minRemote === undefined || own === undefined)
+    return rejections.version;
+  if (remote < minSupportedVersion || minRemote > own) return rejections.version;
   const clusterId = header(headers, "x-etcd-cluster-id");
-  return clusterId === formatId(identity.clusterId) ? undefined : refusals.cluster;
+  return clusterId === formatId(identity.clusterId) ? undefined : rejections.cluster;
 }
 
 /** Returns whether the peer's version supports the stream types that this member reads. */
@@ -97,7 +98,7 @@ export function header(headers: IncomingHttpHeaders, name: string): string | und
   return Array.isArray(value) ? value[0] : value;
 }
 
-const oldest = versionNumber(3, 0);
+const minSupportedVersion = versionNumber(3, 0);
 
 function versionNumber(major: number, minor: number): number {
   return major * 100_000 + minor;

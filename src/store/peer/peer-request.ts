@@ -10,7 +10,7 @@ export interface PeerReply {
   readonly body: Buffer;
 }
 
-export interface WholePeerRequest {
+export interface BufferedPeerRequest {
   readonly method: "GET" | "POST";
   /** The request path, such as "/members". */
   readonly path: string;
@@ -27,35 +27,40 @@ const defaultMaxReplyBytes = 16 << 20;
  * Resolves to the complete reply, regardless of its status. Rejects on a network error, timeout or
  * oversized reply.
  */
-export function askPeer(
+export function requestPeer(
   dialer: PeerDialer,
   url: string,
-  { method, path, timeoutMs, body, ...request }: WholePeerRequest,
+  { method, path, timeoutMs, body, ...request }: BufferedPeerRequest,
 ): Promise<PeerReply> {
   const address = parsePeerUrl(url);
   if (address === undefined) return Promise.reject(new Error(`${url} is not a valid peer URL`));
   const headers: Record<string, string> = { ...request.headers };
   if (body) headers["content-length"] = String(body.length);
   return new Promise((resolve, reject) => {
-    const sent = dialer.open(address, { method, path, headers });
-    const late = () => sent.destroy(new Error(`no reply from ${url}${path} in ${timeoutMs} ms`));
+    const clientRequest = dialer.open(address, { method, path, headers });
+    const onTimeout = () =>
+      clientRequest.destroy(new Error(`no reply from ${url}${path} in ${timeoutMs} ms`));
     const timeout = AbortSignal.timeout(Math.max(1, Math.ceil(timeoutMs)));
-    timeout.addEventListener("abort", late, { once: true });
-    const settle = () => timeout.removeEventListener("abort", late);
-    sent.on("error", (error) => {
+    timeout.addEventListener("abort", onTimeout, { once: true });
+    const settle = () => timeout.removeEventListener("abort", onTimeout);
+    clientRequest.on("error", (error) => {
       settle();
       reject(error);
     });
-    sent.on("response", (response) => {
+    clientRequest.on("response", (response) => {
       collect(response, request.maxReplyBytes ?? defaultMaxReplyBytes)
         .then(
-          (whole) =>
-            resolve({ status: response.statusCode ?? 0, headers: response.headers, body: whole }),
+          (replyBody) =>
+            resolve({
+              status: response.statusCode ?? 0,
+              headers: response.headers,
+              body: replyBody,
+            }),
           reject,
         )
         .finally(settle);
     });
-    sent.end(body);
+    clientRequest.end(body);
   });
 }
 

@@ -19,7 +19,7 @@ async function startOne(options = {}): Promise<TestMember> {
   return member;
 }
 
-interface Answer {
+interface Reply {
   readonly status: number;
   readonly body: string;
   readonly headers: http.IncomingHttpHeaders;
@@ -33,13 +33,13 @@ const good = {
   "X-Raft-To": "1",
 };
 
-function ask(
+function send(
   member: TestMember,
   method: string,
   path: string,
   headers: Record<string, string> = good,
   body?: Buffer,
-): Promise<Answer> {
+): Promise<Reply> {
   return new Promise((resolve, reject) => {
     const options = { method, headers, agent: false };
     const request = http.request(`${member.url}${path}`, options, (response) => {
@@ -72,8 +72,11 @@ const beat = (fields: Partial<Message>): Buffer =>
 test("rejects invalid stream requests with the expected status and text", async () => {
   const member = await startOne();
   const stream = (headers: Record<string, string>, path = "/raft/stream/message/2") =>
-    ask(member, "GET", path, { ...good, ...headers });
-  const told = async (answer: Promise<Answer>) => [(await answer).status, (await answer).body];
+    send(member, "GET", path, { ...good, ...headers });
+  const statusAndBody = async (answer: Promise<Reply>) => [
+    (await answer).status,
+    (await answer).body,
+  ];
 
   const opened = await stream({});
   expect(opened.status).toBe(200);
@@ -82,31 +85,37 @@ test("rejects invalid stream requests with the expected status and text", async 
   expect((await stream({}, "/raft/stream/msgapp/2")).status).toBe(200);
 
   const mismatch = [412, "cluster ID mismatch\n"];
-  expect(await told(stream({ "X-Etcd-Cluster-ID": "c2" }))).toEqual(mismatch);
+  expect(await statusAndBody(stream({ "X-Etcd-Cluster-ID": "c2" }))).toEqual(mismatch);
   const incompatible = [412, "incompatible version\n"];
-  expect(await told(stream({ "X-Server-Version": "2.3.8" }))).toEqual(incompatible);
-  expect(await told(stream({ "X-Server-Version": "" }))).toEqual(incompatible);
-  expect(await told(stream({ "X-Server-Version": "latest" }))).toEqual(incompatible);
-  expect(await told(stream({ "X-Min-Cluster-Version": "3.8.0" }))).toEqual(incompatible);
+  expect(await statusAndBody(stream({ "X-Server-Version": "2.3.8" }))).toEqual(incompatible);
+  expect(await statusAndBody(stream({ "X-Server-Version": "" }))).toEqual(incompatible);
+  expect(await statusAndBody(stream({ "X-Server-Version": "latest" }))).toEqual(incompatible);
+  expect(await statusAndBody(stream({ "X-Min-Cluster-Version": "3.8.0" }))).toEqual(incompatible);
   expect((await stream({ "X-Min-Cluster-Version": "3.7.0" })).status).toBe(200);
-  expect(await told(stream({ "X-Raft-To": "5" }))).toEqual([412, "to field mismatch\n"]);
-  expect(await told(stream({}, "/raft/stream/other/2"))).toEqual([404, "invalid path\n"]);
-  expect(await told(stream({}, "/raft/stream/message/xyz"))).toEqual([404, "invalid from\n"]);
-  expect(await told(stream({}, `/raft/stream/message/1${"0".repeat(16)}`))).toEqual([
+  expect(await statusAndBody(stream({ "X-Raft-To": "5" }))).toEqual([412, "to field mismatch\n"]);
+  expect(await statusAndBody(stream({}, "/raft/stream/other/2"))).toEqual([404, "invalid path\n"]);
+  expect(await statusAndBody(stream({}, "/raft/stream/message/xyz"))).toEqual([
+    404,
+    "invalid from\n",
+  ]);
+  expect(await statusAndBody(stream({}, `/raft/stream/message/1${"0".repeat(16)}`))).toEqual([
     404,
     "invalid from\n",
   ]);
   const unknown = [404, "error sender not found\n"];
-  expect(await told(stream({}, "/raft/stream/message/7"))).toEqual(unknown);
-  expect(await told(stream({}, "/raft/stream/message/9"))).toEqual([410, "removed member\n"]);
-  const posted = await ask(member, "POST", "/raft/stream/message/2");
+  expect(await statusAndBody(stream({}, "/raft/stream/message/7"))).toEqual(unknown);
+  expect(await statusAndBody(stream({}, "/raft/stream/message/9"))).toEqual([
+    410,
+    "removed member\n",
+  ]);
+  const posted = await send(member, "POST", "/raft/stream/message/2");
   expect([posted.status, posted.headers.allow]).toEqual([405, "GET"]);
 });
 
 test("rejects invalid posted messages with the expected status and text", async () => {
   const member = await startOne({ limits: { maxMessageBytes: 1000 } });
   const post = (body: Buffer, headers = {}) =>
-    ask(member, "POST", "/raft", { ...good, ...headers }, body);
+    send(member, "POST", "/raft", { ...good, ...headers }, body);
 
   expect((await post(beat({ commit: 4 }))).status).toBe(204);
   expect(member.handler.messages.map(({ commit }) => commit)).toEqual([4]);
@@ -122,19 +131,19 @@ test("rejects invalid posted messages with the expected status and text", async 
   const long = beat({ context: Buffer.alloc(2000) });
   expect((await post(long)).status).toBe(400);
   expect((await post(long, { "Transfer-Encoding": "chunked" })).status).toBe(400);
-  const got = await ask(member, "GET", "/raft");
+  const got = await send(member, "GET", "/raft");
   expect([got.status, got.headers.allow]).toEqual([405, "POST"]);
   expect(member.handler.messages.length).toBe(1);
 });
 
 test("answers probes with the time, and unknown paths under /raft with 404", async () => {
   const member = await startOne();
-  const probe = await ask(member, "GET", "/raft/probing", {});
+  const probe = await send(member, "GET", "/raft/probing", {});
   expect(probe.status).toBe(200);
   const { OK, Now } = JSON.parse(probe.body) as { OK: boolean; Now: string };
   expect(OK).toBe(true);
   expect(Math.abs(Date.parse(Now) - Date.now())).toBeLessThan(patienceMs);
-  expect((await ask(member, "GET", "/raft/what")).status).toBe(404);
+  expect((await send(member, "GET", "/raft/what")).status).toBe(404);
 });
 
 test("passes requests outside /raft to the HTTP handler with their body", async () => {
@@ -145,20 +154,20 @@ test("passes requests outside /raft to the HTTP handler with their body", async 
       body: `${method} ${path} ${(query as URLSearchParams).get("q")} ${body} ${secure}`,
     }),
   });
-  const answer = await ask(member, "POST", "/leases?q=1", {}, Buffer.from("body"));
+  const answer = await send(member, "POST", "/leases?q=1", {}, Buffer.from("body"));
   expect([answer.status, answer.headers["x-page"]]).toEqual([201, "yes"]);
   expect(answer.body).toBe("POST /leases 1 body false");
-  expect((await ask(member, "POST", "/leases", {}, Buffer.alloc(5 << 20))).status).toBe(413);
+  expect((await send(member, "POST", "/leases", {}, Buffer.alloc(5 << 20))).status).toBe(413);
   const bare = await startOne();
-  expect((await ask(bare, "GET", "/rafter")).status).toBe(404);
+  expect((await send(bare, "GET", "/rafter")).status).toBe(404);
 });
 
 test("returns 503 before the member has started and after it has closed", async () => {
   const member = await startOne();
   const { server } = member.listener;
   member.listener.server = undefined;
-  expect((await ask(member, "GET", "/raft/probing")).status).toBe(503);
+  expect((await send(member, "GET", "/raft/probing")).status).toBe(503);
   member.listener.server = server;
   await member.transport.close();
-  expect((await ask(member, "GET", "/raft/probing")).status).toBe(503);
+  expect((await send(member, "GET", "/raft/probing")).status).toBe(503);
 });

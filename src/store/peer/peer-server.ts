@@ -36,13 +36,13 @@ export class PeerServer {
     request.on("error", () => undefined);
     response.on("error", () => undefined);
     if (request.method === "POST") response.once("finish", () => this.#linger(request));
-    if (!this.#transport.isStarted) refuse(response, 503, "the member is starting or stopping");
+    if (!this.#transport.isStarted) replyError(response, 503, "the member is starting or stopping");
     else if (path === paths.probing) this.#onProbe(response);
     else if (path === paths.raft) void this.#onMessage(request, response);
     else if (path === paths.snapshot || path === paths.archive)
       void this.#onSnapshot(request, response);
     else if (path.startsWith(paths.streamPrefix)) this.#onStream(request, response, path);
-    else refuse(response, 404, "404 page not found");
+    else replyError(response, 404, "404 page not found");
     return true;
   }
 
@@ -57,25 +57,25 @@ export class PeerServer {
     response.setHeader("X-Server-Version", identity.serverVersion);
     if (!this.#isCompatible(request, response)) return;
     const match = streamPath.exec(path);
-    if (match === null) return refuse(response, 404, "invalid path");
+    if (match === null) return replyError(response, 404, "invalid path");
     const kind = match[1] as StreamKind;
     const from = parseId(match[2]);
-    if (from === undefined) return refuse(response, 404, "invalid from");
+    if (from === undefined) return replyError(response, 404, "invalid from");
     if (handler.isRemoved(from)) {
-      this.#logRefusal("rejected stream from remote peer because it was removed", from);
-      return refuse(response, 410, "removed member");
+      this.#logRejection("rejected stream from remote peer because it was removed", from);
+      return replyError(response, 410, "removed member");
     }
     if (!this.#transport.hasPeer(from)) {
-      this.#learn(from, request);
-      this.#logRefusal("failed to find remote peer in cluster", from);
-      return refuse(response, 404, "error sender not found");
+      this.#learnRemote(from, request);
+      this.#logRejection("failed to find remote peer in cluster", from);
+      return replyError(response, 404, "error sender not found");
     }
     if (header(request.headers, "x-raft-to") !== formatId(identity.memberId)) {
-      this.#logRefusal("ignored streaming request; ID mismatch", from);
-      return refuse(response, 412, "to field mismatch");
+      this.#logRejection("ignored streaming request; ID mismatch", from);
+      return replyError(response, 412, "to field mismatch");
     }
     // StreamEncoder produces chunked transfer encoding, which requires HTTP/1.1.
-    if (request.httpVersion !== "1.1") return refuse(response, 505, "HTTP/1.1 is required");
+    if (request.httpVersion !== "1.1") return replyError(response, 505, "HTTP/1.1 is required");
     response.writeHead(200).flushHeaders();
     this.#transport.attach(from, kind, response);
   }
@@ -83,26 +83,26 @@ export class PeerServer {
   async #onMessage(request: IncomingMessage, response: ServerResponse): Promise<void> {
     if (!isMethod(request, response, "POST")) return;
     if (!this.#isCompatible(request, response)) return;
-    this.#learn(parseId(header(request.headers, "x-server-from")), request);
+    this.#learnRemote(parseId(header(request.headers, "x-server-from")), request);
     const body = await this.#readBody(request);
-    if (body === undefined) return refuse(response, 400, "error reading raft message");
+    if (body === undefined) return replyError(response, 400, "error reading raft message");
     let message: ReturnType<MessageReader["message"]>;
     try {
       message = this.#reader.message(body, 0, body.length);
     } catch {
       this.#context.metrics.of(0n).receiveFailures.value++;
-      return refuse(response, 400, "error unmarshalling raft message");
+      return replyError(response, 400, "error unmarshalling raft message");
     }
-    if (!this.#transport.isStarted) return refuse(response, 503, "the member is stopping");
+    if (!this.#transport.isStarted) return replyError(response, 503, "the member is stopping");
     if (this.#context.handler.isRemoved(message.from)) {
-      this.#logRefusal("rejected Raft message from removed member", message.from);
-      return refuseJson(response, 403, "cannot process message from removed member");
+      this.#logRejection("rejected Raft message from removed member", message.from);
+      return replyJsonError(response, 403, "cannot process message from removed member");
     }
     if (message.to !== this.#context.identity.memberId) {
       // etcd returns 403 here. An etcd sender exits when it receives 403, which is too drastic for
       // a stale peer URL.
-      this.#logRefusal("rejected Raft message to mismatch member", message.to);
-      return refuse(response, 412, "to field mismatch");
+      this.#logRejection("rejected Raft message to mismatch member", message.to);
+      return replyError(response, 412, "to field mismatch");
     }
     const counters = this.#context.metrics.of(message.from);
     counters.receivedBytes.value += body.length;
@@ -113,12 +113,12 @@ export class PeerServer {
   async #onSnapshot(request: IncomingMessage, response: ServerResponse): Promise<void> {
     if (!isMethod(request, response, "POST")) return;
     if (!this.#isCompatible(request, response)) return;
-    this.#learn(parseId(header(request.headers, "x-server-from")), request);
+    this.#learnRemote(parseId(header(request.headers, "x-server-from")), request);
     const { status, text } = await this.#snapshots.receive(request);
     if (response.destroyed) return;
     if (status === 204) response.writeHead(204).end();
-    else if (status === 403) refuseJson(response, status, text);
-    else refuse(response, status, text);
+    else if (status === 403) replyJsonError(response, status, text);
+    else replyError(response, status, text);
   }
 
   /**
@@ -136,11 +136,11 @@ export class PeerServer {
       "remote-peer-server-version": header(request.headers, "x-server-version"),
       "remote-peer-cluster-id": header(request.headers, "x-etcd-cluster-id"),
     });
-    refuse(response, 412, reason);
+    replyError(response, 412, reason);
     return false;
   }
 
-  #learn(from: bigint | undefined, request: IncomingMessage): void {
+  #learnRemote(from: bigint | undefined, request: IncomingMessage): void {
     const urls = header(request.headers, "x-peerurls");
     if (from !== undefined && urls) this.#transport.learnRemote(from, urls.split(","));
   }
@@ -152,14 +152,14 @@ export class PeerServer {
   #linger(request: IncomingMessage): void {
     if (request.complete) return;
     const { clock, limits } = this.#context;
-    const cut = (): void => {
+    const destroy = (): void => {
       if (!request.complete) request.destroy();
     };
-    const timer = clock.setTimer(limits.idleTimeoutMs, cut, { unref: true });
+    const timer = clock.setTimer(limits.idleTimeoutMs, destroy, { unref: true });
     request.once("close", () => timer.cancel());
   }
 
-  #logRefusal(message: string, id: bigint): void {
+  #logRejection(message: string, id: bigint): void {
     this.#context.log.warn(message, { "remote-peer-id": formatId(id) });
   }
 
@@ -194,11 +194,11 @@ export class PeerServer {
 function isMethod(request: IncomingMessage, response: ServerResponse, method: string): boolean {
   if (request.method === method) return true;
   response.setHeader("Allow", method);
-  refuse(response, 405, "Method Not Allowed");
+  replyError(response, 405, "Method Not Allowed");
   return false;
 }
 
-function refuse(response: ServerResponse, status: number, text: string): void {
+function replyError(response: ServerResponse, status: number, text: string): void {
   if (response.headersSent) return;
   response
     .writeHead(status, {
@@ -208,7 +208,7 @@ function refuse(response: ServerResponse, status: number, text: string): void {
     .end(`${text}\n`);
 }
 
-function refuseJson(response: ServerResponse, status: number, text: string): void {
+function replyJsonError(response: ServerResponse, status: number, text: string): void {
   response
     .writeHead(status, { "Content-Type": "application/json" })
     .end(JSON.stringify({ message: text }));

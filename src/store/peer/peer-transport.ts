@@ -102,7 +102,7 @@ export class PeerTransport implements Transport {
     const touched: Peer[] = [];
     for (const message of messages) {
       const peer = this.#peers.get(message.to);
-      if (message.type === MessageType.snap) this.#refuseSnapshot(message);
+      if (message.type === MessageType.snap) this.#rejectSnapshot(message);
       else if (peer === undefined) this.#remotes.get(message.to)?.send(message);
       else if (peer.stage(message)) touched.push(peer);
     }
@@ -150,7 +150,7 @@ export class PeerTransport implements Transport {
     const peer = this.#peers.get(id);
     if (peer === undefined) return;
     this.#peers.delete(id);
-    this.#settle(peer.close());
+    this.#trackClose(peer.close());
     this.#log.info("removed remote peer", { "removed-remote-peer-id": formatId(id) });
   }
 
@@ -199,7 +199,7 @@ export class PeerTransport implements Transport {
     this.#closed = true;
     this.#ticker?.cancel();
     for (const remote of this.#remotes.values()) remote.close();
-    for (const peer of this.#peers.values()) this.#settle(peer.close());
+    for (const peer of this.#peers.values()) this.#trackClose(peer.close());
     this.#peers.clear();
     this.#remotes.clear();
     await Promise.all(this.#closing);
@@ -214,7 +214,7 @@ export class PeerTransport implements Transport {
     return this.#handler;
   }
 
-  #settle(closing: Promise<void>): void {
+  #trackClose(closing: Promise<void>): void {
     this.#closing.add(closing);
     void closing.finally(() => this.#closing.delete(closing));
   }
@@ -223,7 +223,7 @@ export class PeerTransport implements Transport {
    * Fails a MsgSnap that was passed to `send`. Without its database file, it would make the
    * receiver lose data.
    */
-  #refuseSnapshot(message: Message): void {
+  #rejectSnapshot(message: Message): void {
     this.#log.warn("refused to send a snapshot without its file", {
       "remote-peer-id": formatId(message.to),
     });
@@ -246,14 +246,14 @@ export class PeerTransport implements Transport {
       );
     }
     if (accepted.length === 0) return;
-    this.#peers.get(from.id)?.onHeard();
+    this.#peers.get(from.id)?.onMessagesReceived();
     this.#startedHandler().onMessages(accepted);
   }
 
   #isAcceptable(message: Message): boolean {
     return (
       message.to === this.context.identity.memberId &&
-      refusedTypes[message.type] !== true &&
+      rejectedTypes[message.type] !== true &&
       !this.#startedHandler().isRemoved(message.from)
     );
   }
@@ -286,10 +286,10 @@ export class PeerTransport implements Transport {
     const nowMs = this.context.clock.now();
     // A late tick means that this process was suspended or busy. Data from peers may still be
     // unread, so they are not idle.
-    const wasAway = nowMs - this.#tickedMs > delayMs * 3;
+    const hasStalled = nowMs - this.#tickedMs > delayMs * 3;
     this.#tickedMs = nowMs;
     for (const peer of this.#peers.values()) {
-      if (wasAway) peer.forgive(nowMs);
+      if (hasStalled) peer.resetIdleTimeouts(nowMs);
       peer.tick(nowMs);
     }
     this.#scheduleTick();
@@ -300,7 +300,7 @@ export class PeerTransport implements Transport {
  * The message types that are rejected from streams and POSTs: local messages, and MsgSnap, which
  * must arrive with its file.
  */
-const refusedTypes: boolean[] = [];
+const rejectedTypes: boolean[] = [];
 for (const type of [
   MessageType.hup,
   MessageType.beat,
@@ -313,5 +313,5 @@ for (const type of [
   MessageType.storageApply,
   MessageType.storageApplyResp,
 ]) {
-  refusedTypes[type] = true;
+  rejectedTypes[type] = true;
 }

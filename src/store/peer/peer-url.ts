@@ -22,9 +22,9 @@ export function parsePeerUrl(text: string): PeerAddress | undefined {
   if (scheme.startsWith("unix")) {
     return { url, secure, host: "localhost", port: 0, socketPath: rest };
   }
-  const place = parseRemoteAddress(rest.replace(/\/$/, ""));
-  if (typeof place === "string") return undefined;
-  const { host: name, port } = place;
+  const address = parseRemoteAddress(rest.replace(/\/$/, ""));
+  if (typeof address === "string") return undefined;
+  const { host: name, port } = address;
   // Members bind "localhost" to the IPv4 loopback address, so dial that even if the resolver
   // prefers IPv6.
   const host = name === "localhost" ? "127.0.0.1" : name;

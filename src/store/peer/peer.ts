@@ -25,7 +25,7 @@ export class Peer {
    * request.
    */
   takesArchives = false;
-  #knowsPolls = false;
+  #supportsPolls = false;
   readonly id: bigint;
   readonly #link: PeerLink;
   readonly #writers: Readonly<Record<StreamKind, StreamWriter>>;
@@ -59,7 +59,7 @@ export class Peer {
   }
 
   get answersPolls(): boolean {
-    return this.#knowsPolls && this.#writers.message.isWorking;
+    return this.#supportsPolls && this.#writers.message.isConnected;
   }
 
   start(): void {
@@ -72,7 +72,7 @@ export class Peer {
    */
   stage(message: Message): boolean {
     const isFirst = this.#appends.length === 0 && this.#others.length === 0;
-    if (message.type === MessageType.app && this.#writers.msgapp.isWorking) {
+    if (message.type === MessageType.app && this.#writers.msgapp.isConnected) {
       this.#appends.push(message);
     } else {
       this.#others.push(message);
@@ -91,7 +91,7 @@ export class Peer {
     }
     if (others.length > 0) {
       this.#others = [];
-      if (this.#writers.message.isWorking) dropped += this.#writers.message.send(others);
+      if (this.#writers.message.isConnected) dropped += this.#writers.message.send(others);
       else for (const message of others) dropped += this.#pipeline.send(message) ? 0 : 1;
     }
     if (dropped > 0) this.#onDropped(dropped);
@@ -107,7 +107,7 @@ export class Peer {
    */
   attach(kind: StreamKind, response: ServerResponse): void {
     this.takesArchives = response.req.headers[archiveHeader.name] === archiveHeader.value;
-    this.#knowsPolls = response.req.headers[pollHeader.name] === pollHeader.value;
+    this.#supportsPolls = response.req.headers[pollHeader.name] === pollHeader.value;
     this.#writers[kind].attach(response);
     for (const reader of this.#readers) reader.dial();
   }
@@ -131,23 +131,23 @@ export class Peer {
    * when all of them are done, which on a slow link takes longer than the silence limit. A peer that is alive
    * detects a stream that really is dead, and dials again.
    */
-  onHeard(): void {
+  onMessagesReceived(): void {
     const nowMs = this.#link.context.clock.now();
-    this.#writers.message.forgive(nowMs);
-    this.#writers.msgapp.forgive(nowMs);
+    this.#writers.message.resetIdleTimeout(nowMs);
+    this.#writers.msgapp.resetIdleTimeout(nowMs);
   }
 
   /** Restarts the idle timeouts of all streams after this process has stalled. */
-  forgive(nowMs: number): void {
-    this.#writers.message.forgive(nowMs);
-    this.#writers.msgapp.forgive(nowMs);
-    for (const reader of this.#readers) reader.forgive(nowMs);
+  resetIdleTimeouts(nowMs: number): void {
+    this.#writers.message.resetIdleTimeout(nowMs);
+    this.#writers.msgapp.resetIdleTimeout(nowMs);
+    for (const reader of this.#readers) reader.resetIdleTimeout(nowMs);
   }
 
   /** The number of connected streams, out of four (two in each direction). */
   get streams(): number {
     const all = [this.#writers.message, this.#writers.msgapp, ...this.#readers];
-    return all.filter((one) => one.isWorking).length;
+    return all.filter((one) => one.isConnected).length;
   }
 
   health(): PeerHealth {

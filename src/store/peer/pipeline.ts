@@ -24,12 +24,12 @@ type AttemptResult = string | typeof staleConnection | undefined;
 export class Pipeline {
   readonly #link: PeerLink;
   readonly #queue = new BoundedQueue<Message>(maxQueued);
-  readonly #underWay = new Set<ClientRequest>();
+  readonly #inFlight = new Set<ClientRequest>();
   #queuedBytes = 0;
   #posts = 0;
   /** The number of consecutive backoffs. It is 0 while the peer responds. */
-  #pauses = 0;
-  #pause: Timer | undefined = undefined;
+  #backoffs = 0;
+  #backoffTimer: Timer | undefined = undefined;
   #closed = false;
 
   constructor(link: PeerLink) {
@@ -47,19 +47,19 @@ export class Pipeline {
     if (this.#queuedBytes > 0 && this.#queuedBytes + size > maxQueuedBytes) return false;
     if (!this.#queue.push(message)) return false;
     this.#queuedBytes += size;
-    this.#next();
+    this.#sendQueued();
     return true;
   }
 
   close(): void {
     this.#closed = true;
-    this.#pause?.cancel();
+    this.#backoffTimer?.cancel();
     this.#queue.clear();
-    for (const request of this.#underWay) request.destroy();
+    for (const request of this.#inFlight) request.destroy();
   }
 
-  #next(): void {
-    while (this.#pause === undefined && this.#posts < (this.#pauses > 0 ? 1 : maxPosts)) {
+  #sendQueued(): void {
+    while (this.#backoffTimer === undefined && this.#posts < (this.#backoffs > 0 ? 1 : maxPosts)) {
       const message = this.#queue.shift();
       if (message === undefined) return;
       this.#posts++;
@@ -75,28 +75,28 @@ export class Pipeline {
     this.#queuedBytes -= body.length;
     if (this.#closed) return;
     if (failure === undefined) {
-      this.#pauses = 0;
+      this.#backoffs = 0;
       this.#link.status.activate();
       this.#link.counters.sentBytes.value += body.length;
     } else {
       this.#link.status.deactivate("pipeline", "write", failure);
       this.#link.counters.sendFailures.value++;
       this.#link.context.reportUnreachable(this.#link.peerId);
-      this.#rest();
+      this.#backOff();
     }
-    this.#next();
+    this.#sendQueued();
   }
 
   /** Starts a backoff delay. POSTs that fail at the same time share one delay. */
-  #rest(): void {
-    if (this.#pause !== undefined) return;
+  #backOff(): void {
+    if (this.#backoffTimer !== undefined) return;
     const { clock, limits } = this.#link.context;
     const rule = { initialMs: limits.minRedialMs, maxMs: limits.maxRedialMs };
-    this.#pause = clock.setTimer(
-      backoffDelayMs(rule, this.#pauses++),
+    this.#backoffTimer = clock.setTimer(
+      backoffDelayMs(rule, this.#backoffs++),
       () => {
-        this.#pause = undefined;
-        this.#next();
+        this.#backoffTimer = undefined;
+        this.#sendQueued();
       },
       { unref: true },
     );
@@ -126,18 +126,18 @@ export class Pipeline {
           "Content-Length": String(body.length),
         },
       });
-      this.#underWay.add(request);
+      this.#inFlight.add(request);
       const timer = new IdleTimer(clock, limits.postTimeoutMs, () =>
         request.destroy(new Error(`no reply within ${limits.postTimeoutMs} ms`)),
       );
       const settle = (failure: AttemptResult): void => {
         timer.cancel();
-        this.#underWay.delete(request);
+        this.#inFlight.delete(request);
         if (typeof failure === "string") this.#link.picker.failed(address);
         resolve(failure);
       };
       request.once("response", (response) => {
-        void this.#judge(response).then(settle);
+        void this.#checkResponse(response).then(settle);
       });
       request.on("error", (error: NodeJS.ErrnoException) => {
         settle(
@@ -148,7 +148,7 @@ export class Pipeline {
     });
   }
 
-  async #judge(response: IncomingMessage): Promise<string | undefined> {
+  async #checkResponse(response: IncomingMessage): Promise<string | undefined> {
     const text = await readReply(this.#link.context.clock, response);
     const status = response.statusCode ?? 0;
     if (status === 204) return undefined;

@@ -65,12 +65,12 @@ export class Prober {
     };
     request.on("error", (error) => settle(error.message));
     request.once("response", (response) => {
-      void this.#judge(response, startMs).then(settle);
+      void this.#checkResponse(response, startMs).then(settle);
     });
     request.end();
   }
 
-  async #judge(response: IncomingMessage, startMs: number): Promise<string | undefined> {
+  async #checkResponse(response: IncomingMessage, startMs: number): Promise<string | undefined> {
     const { clock } = this.#link.context;
     const text = await readReply(clock, response);
     if (response.statusCode !== 200) return `status ${response.statusCode}`;

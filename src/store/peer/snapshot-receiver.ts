@@ -19,25 +19,25 @@ const syncEveryBytes = 64 << 20;
 const progressIntervalMs = 5000;
 
 /** The HTTP status and body with which to answer a snapshot request. */
-export interface SnapshotVerdict {
+export interface SnapshotReply {
   readonly status: number;
   readonly text: string;
 }
 
 export class SnapshotReceiver {
   readonly #context: PeerContext;
-  #underWay = 0;
+  #inFlight = 0;
 
   constructor(context: PeerContext) {
     this.#context = context;
   }
 
   /** Receives a snapshot and passes it to the member. Never rejects. */
-  async receive(request: IncomingMessage): Promise<SnapshotVerdict> {
-    if (this.#underWay >= this.#context.limits.maxSnapshotReceives) {
+  async receive(request: IncomingMessage): Promise<SnapshotReply> {
+    if (this.#inFlight >= this.#context.limits.maxSnapshotReceives) {
       return { status: 503, text: "too many concurrent snapshot transfers" };
     }
-    this.#underWay++;
+    this.#inFlight++;
     const body = new BodyReader(this.#context, request);
     try {
       return await this.#receive(body);
@@ -45,12 +45,12 @@ export class SnapshotReceiver {
       const text = `failed to decode raft message (${(error as Error).message})`;
       return { status: 400, text };
     } finally {
-      this.#underWay--;
+      this.#inFlight--;
       await body.end();
     }
   }
 
-  async #receive(body: BodyReader): Promise<SnapshotVerdict> {
+  async #receive(body: BodyReader): Promise<SnapshotReply> {
     const head = await body.read(8);
     const length = readUint32(head, 0) * 2 ** 32 + readUint32(head, 4);
     if (length > maxSnapshotMessageBytes) {
@@ -61,8 +61,8 @@ export class SnapshotReceiver {
     }
     const bytes = await body.read(length);
     const message = new MessageReader().message(bytes, 0, length);
-    const refusal = this.#refusal(message);
-    if (refusal !== undefined) return refusal;
+    const rejection = this.#validate(message);
+    if (rejection !== undefined) return rejection;
     const { handler, log, clock, metrics } = this.#context;
     const index = message.snapshot?.metadata.index ?? 0;
     const path = handler.snapshotPath(index);
@@ -71,7 +71,7 @@ export class SnapshotReceiver {
     const counters = metrics.of(message.from);
     const startMs = clock.now();
     log.info("receiving database snapshot", from);
-    counters.snapshotReceivesUnderWay++;
+    counters.snapshotReceivesInFlight++;
     counters.snapshotReceiveDoneBytes = 0;
     try {
       const sizeBytes = await this.#save(body, path, (done) => {
@@ -94,11 +94,11 @@ export class SnapshotReceiver {
       handler.onSnapshotFailed?.(error);
       return { status: 500, text: `failed to save KV snapshot (${(error as Error).message})` };
     } finally {
-      counters.snapshotReceivesUnderWay--;
+      counters.snapshotReceivesInFlight--;
     }
   }
 
-  #refusal(message: Message): SnapshotVerdict | undefined {
+  #validate(message: Message): SnapshotReply | undefined {
     const { handler, identity } = this.#context;
     if (message.type !== MessageType.snap || message.snapshot === undefined) {
       return { status: 400, text: "wrong raft message type" };
@@ -114,9 +114,9 @@ export class SnapshotReceiver {
   async #save(body: BodyReader, path: string, onProgress: (done: number) => void): Promise<number> {
     const { disk, random, clock, metrics } = this.#context;
     const startMs = clock.now();
-    const unfinished = `${path}.${random.uint32().toString(16)}.part`;
+    const temporaryPath = `${path}.${random.uint32().toString(16)}.part`;
     await disk.makeFolder(dirname(path));
-    const file = await disk.open(unfinished, "create-exclusive");
+    const file = await disk.open(temporaryPath, "create-exclusive");
     try {
       let sizeBytes: number;
       try {
@@ -127,12 +127,12 @@ export class SnapshotReceiver {
       } finally {
         await file.close();
       }
-      await disk.rename(unfinished, path);
+      await disk.rename(temporaryPath, path);
       await disk.syncFolder(dirname(path));
       metrics.snapshotSaveSeconds.observe((clock.now() - startMs) / 1000);
       return sizeBytes;
     } catch (error) {
-      await disk.remove(unfinished).catch(() => undefined);
+      await disk.remove(temporaryPath).catch(() => undefined);
       throw error;
     }
   }
@@ -170,7 +170,7 @@ class BodyReader {
   readonly #request: IncomingMessage;
   readonly #chunks: AsyncIterator<Buffer>;
   readonly #context: PeerContext;
-  #left: Buffer = Buffer.alloc(0);
+  #leftover: Buffer = Buffer.alloc(0);
 
   constructor(context: PeerContext, request: IncomingMessage) {
     this.#context = context;
@@ -186,7 +186,7 @@ class BodyReader {
       const chunk = await this.next();
       if (chunk === undefined) throw new Error("unexpected EOF");
       parts.push(chunk.subarray(0, missing));
-      if (chunk.length > missing) this.#left = chunk.subarray(missing);
+      if (chunk.length > missing) this.#leftover = chunk.subarray(missing);
       missing -= Math.min(missing, chunk.length);
     }
     return Buffer.concat(parts);
@@ -194,10 +194,10 @@ class BodyReader {
 
   /** Returns the next chunk, or undefined at the end of the body. */
   async next(): Promise<Buffer | undefined> {
-    if (this.#left.length > 0) {
-      const left = this.#left;
-      this.#left = Buffer.alloc(0);
-      return left;
+    if (this.#leftover.length > 0) {
+      const leftover = this.#leftover;
+      this.#leftover = Buffer.alloc(0);
+      return leftover;
     }
     const { clock, limits } = this.#context;
     const idleMs = limits.snapshotIdleTimeoutMs;

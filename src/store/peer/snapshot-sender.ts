@@ -57,11 +57,11 @@ export class SnapshotSender {
     };
     const startMs = clock.now();
     log.info("sending database snapshot", fields);
-    counters.snapshotSendsUnderWay++;
+    counters.snapshotSendsInFlight++;
     counters.snapshotSendTotalBytes = file.sizeBytes;
     counters.snapshotSendDoneBytes = 0;
     const failure = await this.#attempt(message, file, fields).catch((error) => String(error));
-    counters.snapshotSendsUnderWay--;
+    counters.snapshotSendsInFlight--;
     if (failure === undefined) {
       this.#link.status.activate();
       counters.snapshotsSent.value++;
@@ -175,7 +175,7 @@ class SnapshotExchange {
       },
     });
     this.request = request;
-    this.#timer = this.#limit(context.limits.snapshotIdleTimeoutMs);
+    this.#timer = this.#startIdleTimer(context.limits.snapshotIdleTimeoutMs);
     this.#reply = new Promise((resolve, reject) => {
       request.once("response", (response) => {
         this.#isAnswered = true;
@@ -211,7 +211,7 @@ class SnapshotExchange {
     if (this.isOpen) {
       this.request.end();
       this.#timer.cancel();
-      this.#timer = this.#limit(this.#context.limits.snapshotReplyTimeoutMs);
+      this.#timer = this.#startIdleTimer(this.#context.limits.snapshotReplyTimeoutMs);
     }
     const response = await this.#reply;
     this.#timer.touch();
@@ -224,7 +224,7 @@ class SnapshotExchange {
     if (!this.request.writableEnded) this.request.destroy();
   }
 
-  #limit(idleMs: number): IdleTimer {
+  #startIdleTimer(idleMs: number): IdleTimer {
     return new IdleTimer(this.#context.clock, idleMs, () =>
       this.request.destroy(new Error(`the snapshot transfer made no progress for ${idleMs} ms`)),
     );

@@ -167,7 +167,7 @@ test("rejects a file above the size limit", async () => {
  * Opens a raw snapshot request and sends its headers and MsgSnap. The test sends the rest of the
  * body.
  */
-function beginByHand(member: TestMember, announcedBytes: number): net.Socket {
+function beginRawSnapshot(member: TestMember, announcedBytes: number): net.Socket {
   const message = snapshotMessage();
   const head = Buffer.alloc(8 + messageSize(message));
   writeUint64(head, 0, head.length - 8);
@@ -194,13 +194,13 @@ function beginByHand(member: TestMember, announcedBytes: number): net.Socket {
 test("removes the temporary file when a transfer is aborted or stalls", async () => {
   const [, two] = await startTwo();
   const failures = two.transport.metrics.of(1n).snapshotReceiveFailures;
-  const cut = beginByHand(two, 1_000_000);
+  const cut = beginRawSnapshot(two, 1_000_000);
   cut.write(Buffer.alloc(500_000));
   await until(() => two.transport.metrics.of(1n).snapshotReceiveDoneBytes === 500_000);
   expect((await received(two)).length).toBe(1);
   cut.destroy();
   await until(() => failures.value === 1);
-  const stalled = beginByHand(two, 1_000_000);
+  const stalled = beginRawSnapshot(two, 1_000_000);
   stalled.write(Buffer.alloc(300_000));
   await until(() => failures.value === 2);
   expect(await received(two)).toEqual([]);
@@ -266,5 +266,5 @@ test("closing aborts a transfer in progress", async () => {
   one.transport.sendSnapshot(snapshotMessage(), await databaseFile(1 << 20));
   await until(() => two.transport.metrics.of(1n).snapshotReceiveDoneBytes === 1 << 20);
   await one.close();
-  expect(one.transport.metrics.of(2n).snapshotSendsUnderWay).toBe(0);
+  expect(one.transport.metrics.of(2n).snapshotSendsInFlight).toBe(0);
 });

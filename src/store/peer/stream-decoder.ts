@@ -15,7 +15,7 @@ import { AppFrame, type StreamKind } from "./stream-encoder.ts";
 const two32 = 0x1_0000_0000;
 
 /** Assembles a requested number of contiguous bytes from arbitrarily split chunks. */
-class ByteGatherer {
+class ChunkAssembler {
   /** The buffer that the result of the last `take` refers to. */
   source: Buffer = Buffer.alloc(0);
   #chunk: Buffer = Buffer.alloc(0);
@@ -58,7 +58,7 @@ class ByteGatherer {
   }
 }
 
-type Awaited =
+type DecoderState =
   | "frame type"
   | "entry count"
   | "entry length"
@@ -80,10 +80,10 @@ export interface StreamDecoderOptions {
 export class StreamDecoder {
   readonly #options: StreamDecoderOptions;
   readonly #reader = new MessageReader();
-  readonly #bytes = new ByteGatherer();
-  readonly #start: Awaited;
-  #awaited: Awaited;
-  #awaitedBytes: number;
+  readonly #bytes = new ChunkAssembler();
+  readonly #initialState: DecoderState;
+  #state: DecoderState;
+  #neededBytes: number;
   #term = 0;
   #index = 0;
   #entries: Entry[] = [];
@@ -92,9 +92,9 @@ export class StreamDecoder {
 
   constructor(options: StreamDecoderOptions) {
     this.#options = options;
-    this.#start = options.kind === "message" ? "message length" : "frame type";
-    this.#awaited = this.#start;
-    this.#awaitedBytes = options.kind === "message" ? 8 : 1;
+    this.#initialState = options.kind === "message" ? "message length" : "frame type";
+    this.#state = this.#initialState;
+    this.#neededBytes = options.kind === "message" ? 8 : 1;
   }
 
   /**
@@ -104,14 +104,14 @@ export class StreamDecoder {
   push(chunk: Buffer, into: Message[]): void {
     this.#bytes.push(chunk);
     for (;;) {
-      const at = this.#bytes.take(this.#awaitedBytes);
+      const at = this.#bytes.take(this.#neededBytes);
       if (at < 0) return;
       this.#step(this.#bytes.source, at, into);
     }
   }
 
   #step(source: Buffer, at: number, into: Message[]): void {
-    switch (this.#awaited) {
+    switch (this.#state) {
       case "frame type":
         return this.#onFrameType(source[at] as number);
       case "entry count":
@@ -119,14 +119,14 @@ export class StreamDecoder {
       case "entry length":
         return this.#onEntryLength(readLength(source, at));
       case "entry":
-        this.#entries.push(this.#reader.entry(source, at, at + this.#awaitedBytes));
+        this.#entries.push(this.#reader.entry(source, at, at + this.#neededBytes));
         return this.#nextEntry();
       case "commit":
-        into.push(this.#appended(readLength(source, at)));
+        into.push(this.#finishAppend(readLength(source, at)));
         return this.#restart();
       case "message length":
-        this.#bound(readLength(source, at));
-        return this.#await("message", this.#frameBytes);
+        this.#addFrameBytes(readLength(source, at));
+        return this.#expect("message", this.#frameBytes);
       case "message":
         this.#onMessage(source, at, into);
         return this.#restart();
@@ -135,8 +135,8 @@ export class StreamDecoder {
 
   #onFrameType(type: number): void {
     if (type === AppFrame.heartbeat) return;
-    if (type === AppFrame.entries) return this.#await("entry count", 8);
-    if (type === AppFrame.message) return this.#await("message length", 8);
+    if (type === AppFrame.entries) return this.#expect("entry count", 8);
+    if (type === AppFrame.message) return this.#expect("message length", 8);
     throw malformed(`unknown frame type ${type}`);
   }
 
@@ -150,24 +150,24 @@ export class StreamDecoder {
   }
 
   #nextEntry(): void {
-    if (this.#entriesLeft === 0) return this.#await("commit", 8);
+    if (this.#entriesLeft === 0) return this.#expect("commit", 8);
     this.#entriesLeft--;
-    this.#await("entry length", 8);
+    this.#expect("entry length", 8);
   }
 
   #onEntryLength(length: number): void {
-    this.#bound(length + 8);
-    this.#await("entry", length);
+    this.#addFrameBytes(length + 8);
+    this.#expect("entry", length);
   }
 
   /** Adds to the size of the current frame, and throws if it exceeds the limit. */
-  #bound(more: number): void {
+  #addFrameBytes(more: number): void {
     this.#frameBytes += more;
     if (this.#frameBytes <= this.#options.maxMessageBytes) return;
     throw malformed(`a message of ${this.#frameBytes} bytes exceeds the limit`);
   }
 
-  #appended(commit: number): Message {
+  #finishAppend(commit: number): Message {
     const entries = this.#entries;
     this.#entries = [];
     const index = this.#index;
@@ -182,7 +182,7 @@ export class StreamDecoder {
   }
 
   #onMessage(source: Buffer, at: number, into: Message[]): void {
-    const message = this.#reader.message(source, at, at + this.#awaitedBytes);
+    const message = this.#reader.message(source, at, at + this.#neededBytes);
     if (this.#options.kind === "msgapp") {
       this.#term = message.term;
       this.#index = message.entries.at(-1)?.index ?? message.index;
@@ -194,12 +194,12 @@ export class StreamDecoder {
 
   #restart(): void {
     this.#frameBytes = 0;
-    this.#await(this.#start, this.#start === "frame type" ? 1 : 8);
+    this.#expect(this.#initialState, this.#initialState === "frame type" ? 1 : 8);
   }
 
-  #await(what: Awaited, bytes: number): void {
-    this.#awaited = what;
-    this.#awaitedBytes = bytes;
+  #expect(what: DecoderState, bytes: number): void {
+    this.#state = what;
+    this.#neededBytes = bytes;
   }
 }
 

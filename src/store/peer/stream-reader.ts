@@ -22,7 +22,7 @@ import { StreamDecoder } from "./stream-decoder.ts";
 import type { StreamKind } from "./stream-encoder.ts";
 
 /** A stream that has been open for this long is redialed without backoff when it ends. */
-const steadyMs = 1000;
+const stableStreamMs = 1000;
 
 export class StreamReader {
   readonly #link: PeerLink;
@@ -36,11 +36,11 @@ export class StreamReader {
   #request: ClientRequest | undefined = undefined;
   #address: PeerAddress | undefined = undefined;
   #isReading = false;
-  #heardMs = 0;
+  #lastReceivedMs = 0;
   /** When the current stream was established. */
   #openedMs = 0;
   /** The number of consecutive dials that failed because nothing was listening. */
-  #refusals = 0;
+  #refusedDials = 0;
   #timer: Timer | undefined = undefined;
   readonly #backoff: Backoff;
   #received: Message[] = [];
@@ -57,7 +57,7 @@ export class StreamReader {
     this.#backoff = new Backoff(rule, () => random.float());
   }
 
-  get isWorking(): boolean {
+  get isConnected(): boolean {
     return this.#request !== undefined && this.#isReading;
   }
 
@@ -70,7 +70,7 @@ export class StreamReader {
     this.#timer?.cancel();
     this.#timer = undefined;
     const address = this.#link.picker.current;
-    if (address === undefined) return this.#failed("dial", "the peer has no valid URL");
+    if (address === undefined) return this.#scheduleRedial("dial", "the peer has no valid URL");
     const { identity, clock, dialer } = this.#link.context;
     const request = dialer.open(address, {
       method: "GET",
@@ -85,10 +85,10 @@ export class StreamReader {
     this.#request = request;
     this.#address = address;
     this.#isReading = false;
-    this.#heardMs = clock.now();
+    this.#lastReceivedMs = clock.now();
     request.on("error", (error) => {
-      this.#noteRefusal(request, error);
-      this.#ended(request, "dial", error.message);
+      this.#countRefusedDial(request, error);
+      this.#onEnded(request, "dial", error.message);
     });
     request.once("response", (response) => this.#onResponse(request, response));
     request.end();
@@ -114,14 +114,14 @@ export class StreamReader {
   tick(nowMs: number): void {
     const { idleTimeoutMs } = this.#link.context.limits;
     const request = this.#request;
-    if (request === undefined || nowMs - this.#heardMs < idleTimeoutMs) return;
+    if (request === undefined || nowMs - this.#lastReceivedMs < idleTimeoutMs) return;
     const action = this.#isReading ? "read" : "dial";
-    this.#ended(request, action, `no data received for ${idleTimeoutMs} ms`);
+    this.#onEnded(request, action, `no data received for ${idleTimeoutMs} ms`);
     request.destroy();
   }
 
-  forgive(nowMs: number): void {
-    this.#heardMs = nowMs;
+  resetIdleTimeout(nowMs: number): void {
+    this.#lastReceivedMs = nowMs;
   }
 
   close(): void {
@@ -138,12 +138,12 @@ export class StreamReader {
       return;
     }
     if (response.statusCode !== 200 || !hasStreams(response.headers)) {
-      void this.#onRefusal(request, response);
+      void this.#onRejected(request, response);
       return;
     }
-    this.#heardMs = this.#link.context.clock.now();
-    this.#openedMs = this.#heardMs;
-    this.#refusals = 0;
+    this.#lastReceivedMs = this.#link.context.clock.now();
+    this.#openedMs = this.#lastReceivedMs;
+    this.#refusedDials = 0;
     this.#backoff.reset();
     this.#isReading = true;
     this.#link.status.activate();
@@ -156,19 +156,21 @@ export class StreamReader {
       maxMessageBytes: this.#link.context.limits.maxMessageBytes,
     });
     response.on("data", (chunk: Buffer) => this.#onData(request, decoder, chunk));
-    response.on("error", (error) => this.#ended(request, "read", error.message));
-    response.once("close", () => this.#ended(request, undefined, "the peer closed the connection"));
+    response.on("error", (error) => this.#onEnded(request, "read", error.message));
+    response.once("close", () =>
+      this.#onEnded(request, undefined, "the peer closed the connection"),
+    );
   }
 
   #onData(request: ClientRequest, decoder: StreamDecoder, chunk: Buffer): void {
     if (request !== this.#request) return;
-    this.#heardMs = this.#link.context.clock.now();
+    this.#lastReceivedMs = this.#link.context.clock.now();
     this.#link.counters.receivedBytes.value += chunk.length;
     try {
       decoder.push(chunk, this.#received);
     } catch (error) {
       this.#link.counters.receiveFailures.value++;
-      this.#ended(request, "read", (error as Error).message);
+      this.#onEnded(request, "read", (error as Error).message);
       request.destroy();
     }
     if (this.#received.length === 0 || this.#isDelivering) return;
@@ -185,11 +187,11 @@ export class StreamReader {
     if (!this.#closed) this.#link.context.receive(messages, this.#link.counters);
   }
 
-  async #onRefusal(request: ClientRequest, response: IncomingMessage): Promise<void> {
+  async #onRejected(request: ClientRequest, response: IncomingMessage): Promise<void> {
     const text = await readReply(this.#link.context.clock, response);
     if (request !== this.#request) return;
     const status = response.statusCode ?? 0;
-    this.#ended(request, "dial", refusalReason(status, text));
+    this.#onEnded(request, "dial", rejectionReason(status, text));
     if (isRemovalNotice(status, text)) this.#link.context.handler.onRemovedFromCluster();
   }
 
@@ -197,11 +199,11 @@ export class StreamReader {
    * Reports the peer as gone once every address has refused a connection. This allows a fast
    * failover if it was the leader.
    */
-  #noteRefusal(request: ClientRequest, error: NodeJS.ErrnoException): void {
+  #countRefusedDial(request: ClientRequest, error: NodeJS.ErrnoException): void {
     if (request !== this.#request || this.#isReading) return;
     const isRefused = error.code === "ECONNREFUSED" || error.code === "ENOENT";
-    this.#refusals = isRefused ? this.#refusals + 1 : 0;
-    if (this.#refusals === this.#link.picker.count)
+    this.#refusedDials = isRefused ? this.#refusedDials + 1 : 0;
+    if (this.#refusedDials === this.#link.picker.count)
       this.#link.context.reportGone(this.#link.peerId);
   }
 
@@ -209,21 +211,21 @@ export class StreamReader {
    * Handles the end of a connection. `action` is undefined for a clean close, which does not mark
    * the peer inactive.
    */
-  #ended(request: ClientRequest, action: "dial" | "read" | undefined, reason: string): void {
+  #onEnded(request: ClientRequest, action: "dial" | "read" | undefined, reason: string): void {
     if (request !== this.#request) return;
     this.#request = undefined;
     if (action !== "dial")
       this.#log("warn", "lost TCP streaming connection with remote peer", reason);
-    this.#failed(action, reason);
+    this.#scheduleRedial(action, reason);
   }
 
-  #failed(action: "dial" | "read" | undefined, reason: string): void {
+  #scheduleRedial(action: "dial" | "read" | undefined, reason: string): void {
     if (action !== undefined) this.#link.status.deactivate(`stream ${this.#kind}`, action, reason);
     if (action === "dial") this.#link.picker.failed(this.#address);
-    if (action === "dial" && this.#first?.isWorking === false) return;
+    if (action === "dial" && this.#first?.isConnected === false) return;
     const { clock, limits } = this.#link.context;
-    const hasWorked = action !== "dial" && clock.now() - this.#openedMs > steadyMs;
-    const delayMs = hasWorked ? limits.firstRedialMs : this.#backoff.nextDelayMs();
+    const wasStable = action !== "dial" && clock.now() - this.#openedMs > stableStreamMs;
+    const delayMs = wasStable ? limits.firstRedialMs : this.#backoff.nextDelayMs();
     this.#timer = clock.setTimer(delayMs, () => this.dial(), { unref: true });
   }
 
@@ -236,7 +238,7 @@ export class StreamReader {
   }
 }
 
-function refusalReason(status: number, text: string): string {
+function rejectionReason(status: number, text: string): string {
   if (status === 200) return "the peer's version does not support this stream type";
   return `status ${status}: ${text.trim()}`;
 }

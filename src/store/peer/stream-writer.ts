@@ -27,7 +27,7 @@ export class StreamWriter {
     this.#kind = kind;
   }
 
-  get isWorking(): boolean {
+  get isConnected(): boolean {
     return this.#connection !== undefined;
   }
 
@@ -45,7 +45,7 @@ export class StreamWriter {
     this.#connection = connection;
     response.on("error", () => undefined); // A "close" event follows.
     response.once("close", () => {
-      if (this.#connection === connection) this.#lost("the peer closed the connection");
+      if (this.#connection === connection) this.#onLost("the peer closed the connection");
     });
     this.#link.status.activate();
     this.#log("info", "established TCP streaming connection with remote peer");
@@ -79,7 +79,7 @@ export class StreamWriter {
     if (connection === undefined) return;
     const { idleTimeoutMs } = this.#link.context.limits;
     if (connection.queuedBytes > 0 && nowMs - connection.progressMs >= idleTimeoutMs) {
-      this.#lost(`no write completed for ${idleTimeoutMs} ms`);
+      this.#onLost(`no write completed for ${idleTimeoutMs} ms`);
     } else if (
       nowMs - connection.heartbeatMs >= idleTimeoutMs / 3 &&
       connection.queuedBytes === 0
@@ -90,7 +90,7 @@ export class StreamWriter {
   }
 
   /** Restarts the timeout after which a connection that completes no write is closed. */
-  forgive(nowMs: number): void {
+  resetIdleTimeout(nowMs: number): void {
     if (this.#connection !== undefined) this.#connection.progressMs = nowMs;
   }
 
@@ -118,7 +118,7 @@ export class StreamWriter {
     });
   }
 
-  #lost(reason: string): void {
+  #onLost(reason: string): void {
     this.#link.status.deactivate(`stream ${this.#kind}`, "write", reason);
     this.#link.counters.sendFailures.value++;
     this.#detach(reason);

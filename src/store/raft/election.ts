@@ -35,20 +35,25 @@ export function startElection(core: RaftCore, kind: ElectionKind): void {
 
 /** Requests a vote from every voter. The member's own vote is counted only once it is durable. */
 export function campaign(core: RaftCore, kind: ElectionKind): void {
-  const isPre = kind === "preElection";
-  if (isPre) core.becomePreCandidate();
+  const isPreVote = kind === "preElection";
+  if (isPreVote) core.becomePreCandidate();
   else core.becomeCandidate();
   // A pre-vote is requested for the next term, without incrementing the current one.
-  const term = isPre ? core.term + 1 : core.term;
+  const term = isPreVote ? core.term + 1 : core.term;
   const lastIndex = core.log.lastIndex();
   const lastTerm = core.log.lastTerm();
   for (const id of core.tracker.voters) {
     if (id === core.id) {
-      const type = isPre ? MessageType.preVoteResp : MessageType.voteResp;
+      const type = isPreVote ? MessageType.preVoteResp : MessageType.voteResp;
       core.send(makeMessage(type, id, core.id, term));
       continue;
     }
-    const request = makeMessage(isPre ? MessageType.preVote : MessageType.vote, id, core.id, term);
+    const request = makeMessage(
+      isPreVote ? MessageType.preVote : MessageType.vote,
+      id,
+      core.id,
+      term,
+    );
     request.index = lastIndex;
     request.logTerm = lastTerm;
     request.context = kind === "transfer" ? transferContext : noBytes;
@@ -60,7 +65,7 @@ export function campaign(core: RaftCore, kind: ElectionKind): void {
  * Returns whether `message` is a vote request to ignore because this member has heard from a leader
  * within the election timeout (Raft thesis, section 4.2.3).
  */
-export function ignoresElection(core: RaftCore, message: Message): boolean {
+export function isDisruptiveVoteRequest(core: RaftCore, message: Message): boolean {
   if (message.type !== MessageType.vote && message.type !== MessageType.preVote) return false;
   const hasLease =
     core.config.checkQuorum &&
@@ -78,22 +83,24 @@ function isTransfer(context: Uint8Array): boolean {
  * Grants the vote of a term to the first candidate whose log is up to date. Learners vote too,
  * because a learner may not know yet that it was promoted, and its vote may be needed for a quorum.
  */
-export function answerVoteRequest(core: RaftCore, message: Message): void {
+export function handleVoteRequest(core: RaftCore, message: Message): void {
   const { from, term, index, logTerm } = message;
-  const isPre = message.type === MessageType.preVote;
+  const isPreVote = message.type === MessageType.preVote;
   const mayVote =
-    core.vote === from || (core.vote === 0n && core.leader === 0n) || (isPre && term > core.term);
-  const type = isPre ? MessageType.preVoteResp : MessageType.voteResp;
+    core.vote === from ||
+    (core.vote === 0n && core.leader === 0n) ||
+    (isPreVote && term > core.term);
+  const type = isPreVote ? MessageType.preVoteResp : MessageType.voteResp;
   if (!mayVote || !core.log.isUpToDate(index, logTerm)) {
-    const refusal = makeMessage(type, from, 0n, core.term);
-    refusal.reject = true;
-    core.send(refusal);
+    const rejection = makeMessage(type, from, 0n, core.term);
+    rejection.reject = true;
+    core.send(rejection);
     return;
   }
   // Reply with the request's term. After a pre-vote this member's own term is lower, and the
   // candidate would discard a response with that term as stale.
   core.send(makeMessage(type, from, 0n, term));
-  if (isPre) return;
+  if (isPreVote) return;
   core.electionElapsed = 0;
   core.vote = from;
 }

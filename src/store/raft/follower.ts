@@ -14,15 +14,15 @@ export function stepFollower(core: RaftCore, message: Message): "dropped" | unde
       forward(core, message);
       return undefined;
     case MessageType.app:
-      hearLeader(core, message);
+      recordLeaderContact(core, message);
       handleAppend(core, message);
       return undefined;
     case MessageType.heartbeat:
-      hearLeader(core, message);
+      recordLeaderContact(core, message);
       handleHeartbeat(core, message);
       return undefined;
     case MessageType.snap:
-      hearLeader(core, message);
+      recordLeaderContact(core, message);
       handleSnapshot(core, message);
       return undefined;
     case MessageType.transferLeader:
@@ -39,9 +39,9 @@ export function stepFollower(core: RaftCore, message: Message): "dropped" | unde
       startElection(core, "transfer");
       return undefined;
     case MessageType.readIndexResp: {
-      const asked = message.entries[0];
-      if (asked === undefined || message.entries.length !== 1) return undefined;
-      core.readStates.push({ index: message.index, context: asked.data });
+      const request = message.entries[0];
+      if (request === undefined || message.entries.length !== 1) return undefined;
+      core.readStates.push({ index: message.index, context: request.data });
       return undefined;
     }
     default:
@@ -54,7 +54,7 @@ function forward(core: RaftCore, message: Message): void {
   core.send(forwarded);
 }
 
-function hearLeader(core: RaftCore, message: Message): void {
+function recordLeaderContact(core: RaftCore, message: Message): void {
   core.electionElapsed = 0;
   core.leader = message.from;
 }
@@ -65,35 +65,35 @@ function hearLeader(core: RaftCore, message: Message): void {
  */
 export function handleAppend(core: RaftCore, message: Message): void {
   const { log } = core;
-  if (!followEachOther(message)) return;
-  const answer = makeMessage(MessageType.appResp, message.from);
+  if (!hasContiguousEntries(message)) return;
+  const response = makeMessage(MessageType.appResp, message.from);
   if (message.index < log.committed) {
-    answer.index = log.committed;
-    core.send(answer);
+    response.index = log.committed;
+    core.send(response);
     return;
   }
   const previous = { index: message.index, term: message.logTerm };
   const last = log.appendAfter(previous, message.entries, message.commit);
   if (last !== undefined) {
-    answer.index = last;
+    response.index = last;
   } else {
     // The hint skips local entries with a term above `logTerm`, because they cannot match the
     // leader's log at or before this index.
     const end = Math.min(message.index, log.lastIndex());
     const hint = log.lastPossibleMatch(end, message.logTerm);
-    answer.index = message.index;
-    answer.reject = true;
-    answer.rejectHint = hint.index;
-    answer.logTerm = hint.term;
+    response.index = message.index;
+    response.reject = true;
+    response.rejectHint = hint.index;
+    response.logTerm = hint.term;
   }
-  core.send(answer);
+  core.send(response);
 }
 
 /**
  * Checks that a message's first and last entries have the expected indexes. A gap would corrupt the
  * log, and no other layer validates this input from the network.
  */
-function followEachOther({ index, entries }: Message): boolean {
+function hasContiguousEntries({ index, entries }: Message): boolean {
   if (entries.length === 0) return true;
   const last = entries[entries.length - 1];
   return entries[0]?.index === index + 1 && last?.index === index + entries.length;
@@ -101,9 +101,9 @@ function followEachOther({ index, entries }: Message): boolean {
 
 export function handleHeartbeat(core: RaftCore, message: Message): void {
   core.log.commitTo(message.commit);
-  const answer = makeMessage(MessageType.heartbeatResp, message.from);
-  answer.context = message.context;
-  core.send(answer);
+  const response = makeMessage(MessageType.heartbeatResp, message.from);
+  response.context = message.context;
+  core.send(response);
 }
 
 export function handleSnapshot(core: RaftCore, message: Message): void {
@@ -112,7 +112,7 @@ export function handleSnapshot(core: RaftCore, message: Message): void {
   // Send no response. The leader then retries after its next heartbeat, whereas a response would
   // make it resend the snapshot immediately, in a loop.
   if (outcome === "deferred") return;
-  const answer = makeMessage(MessageType.appResp, message.from);
-  answer.index = outcome === "restored" ? core.log.lastIndex() : core.log.committed;
-  core.send(answer);
+  const response = makeMessage(MessageType.appResp, message.from);
+  response.index = outcome === "restored" ? core.log.lastIndex() : core.log.committed;
+  core.send(response);
 }

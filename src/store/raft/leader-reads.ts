@@ -27,7 +27,7 @@ export function requestRead(core: RaftCore, request: Message): void {
  * Starts the postponed reads once the leader has committed an entry in its term. Call this when the
  * commit index advances.
  */
-export function answerPostponedReads(core: RaftCore): void {
+export function startPostponedReads(core: RaftCore): void {
   if (core.postponedReads.length === 0 || !hasCommittedInTerm(core)) return;
   const requests = core.postponedReads;
   core.postponedReads = [];
@@ -42,12 +42,12 @@ export function confirmReads(core: RaftCore, message: Message): void {
   core.readOnly.acknowledge(message.from, message.context);
   const { voters, votersOutgoing } = core.tracker.config;
   const position = jointIndex(voters, votersOutgoing, core.readOnly.acknowledged);
-  for (const read of core.readOnly.confirmTo(position)) answer(core, read.request, read.index);
+  for (const read of core.readOnly.confirmTo(position)) respond(core, read.request, read.index);
 }
 
 function startRound(core: RaftCore, request: Message): void {
-  if (core.config.readOnlyOption === "leaseBased" || isAlone(core)) {
-    answer(core, request, core.log.committed);
+  if (core.config.readOnlyOption === "leaseBased" || isOnlyVoter(core)) {
+    respond(core, request, core.log.committed);
     return;
   }
   if (!core.readOnly.add(core.log.committed, request)) return;
@@ -59,11 +59,11 @@ function startRound(core: RaftCore, request: Message): void {
  * Returns whether this member is the only voter. The second check matters because a removed leader
  * can also see a single voter.
  */
-function isAlone(core: RaftCore): boolean {
+function isOnlyVoter(core: RaftCore): boolean {
   return core.tracker.isSingleton && core.tracker.isVoter(core.id);
 }
 
-function answer(core: RaftCore, request: Message, index: number): void {
+function respond(core: RaftCore, request: Message, index: number): void {
   const context = request.entries[0]?.data;
   if (context === undefined) return;
   if (request.from === 0n || request.from === core.id) {

@@ -2,7 +2,7 @@
 // follower's progress from its responses.
 
 import { decodeMembershipChange, type MembershipChange } from "./confchange/conf-change.ts";
-import { answerPostponedReads, confirmReads, requestRead } from "./leader-reads.ts";
+import { confirmReads, requestRead, startPostponedReads } from "./leader-reads.ts";
 import { makeMessage, noBytes } from "./make-message.ts";
 import { type Message, MessageType } from "./message.ts";
 import type { RaftCore } from "./raft-core.ts";
@@ -37,14 +37,14 @@ export function stepLeader(core: RaftCore, message: Message): "dropped" | undefi
   switch (message.type) {
     case MessageType.appResp:
       progress.recentActive = true;
-      if (message.reject) appendRefused(core, progress, message);
-      else appendAccepted(core, progress, message.index);
+      if (message.reject) handleAppendRejected(core, progress, message);
+      else handleAppendAccepted(core, progress, message.index);
       break;
     case MessageType.heartbeatResp:
-      heartbeatAnswered(core, progress, message);
+      handleHeartbeatResponse(core, progress, message);
       break;
     case MessageType.snapStatus:
-      snapshotReported(progress, !message.reject);
+      handleSnapshotStatus(progress, !message.reject);
       break;
     case MessageType.unreachable:
       // The pipelined appends were probably lost.
@@ -98,7 +98,7 @@ function checkConfChanges(
     if (proposal.type === EntryType.normal) continue;
     const change = decode(proposal);
     if (change === undefined) return "dropped";
-    const reason = refusalOf(core, change);
+    const reason = confChangeProblem(core, change);
     if (reason === undefined || core.config.disableConfChangeValidation) {
       core.pendingConfIndex = core.log.lastIndex() + i + 1;
       continue;
@@ -122,7 +122,7 @@ function decode(proposal: Proposal): MembershipChange | undefined {
   }
 }
 
-function refusalOf(core: RaftCore, change: MembershipChange): string | undefined {
+function confChangeProblem(core: RaftCore, change: MembershipChange): string | undefined {
   if (core.pendingConfIndex > core.log.applied) {
     return `entry ${core.pendingConfIndex} may be an unapplied configuration change`;
   }
@@ -137,7 +137,7 @@ function refusalOf(core: RaftCore, change: MembershipChange): string | undefined
  * match, and its term there. The leader skips all of its own entries with a higher term, so it
  * needs about one probe per term instead of one per entry.
  */
-function appendRefused(core: RaftCore, progress: Progress, message: Message): void {
+function handleAppendRejected(core: RaftCore, progress: Progress, message: Message): void {
   const { logTerm, rejectHint } = message;
   const hint = logTerm > 0 ? core.log.lastPossibleMatch(rejectHint, logTerm).index : rejectHint;
   if (!progress.reject(message.index, hint)) return;
@@ -145,9 +145,9 @@ function appendRefused(core: RaftCore, progress: Progress, message: Message): vo
   sendAppend(core, progress, true);
 }
 
-function appendAccepted(core: RaftCore, progress: Progress, index: number): void {
-  const isNews = progress.acknowledge(index);
-  if (!isNews && !(progress.match === index && progress.state === "probe")) return;
+function handleAppendAccepted(core: RaftCore, progress: Progress, index: number): void {
+  const hasAdvanced = progress.acknowledge(index);
+  if (!hasAdvanced && !(progress.match === index && progress.state === "probe")) return;
   if (progress.state === "probe") {
     progress.becomeReplicate();
   } else if (progress.state === "replicate") {
@@ -158,14 +158,14 @@ function appendAccepted(core: RaftCore, progress: Progress, index: number): void
     progress.becomeProbe();
     progress.becomeReplicate();
   }
-  const isOther = progress.id !== core.id;
+  const isFollower = progress.id !== core.id;
   if (maybeCommit(core)) {
-    answerPostponedReads(core);
+    startPostponedReads(core);
     broadcastAppend(core);
-  } else if (isOther && progress.canBumpCommit(core.log.committed)) {
+  } else if (isFollower && progress.canBumpCommit(core.log.committed)) {
     sendAppend(core, progress, true);
   }
-  if (isOther) {
+  if (isFollower) {
     // The acknowledgement may have freed several slots in the in-flight window.
     while (sendAppend(core, progress, false));
   }
@@ -174,7 +174,7 @@ function appendAccepted(core: RaftCore, progress: Progress, index: number): void
   }
 }
 
-function heartbeatAnswered(core: RaftCore, progress: Progress, message: Message): void {
+function handleHeartbeatResponse(core: RaftCore, progress: Progress, message: Message): void {
   progress.recentActive = true;
   progress.appendsPaused = false;
   if (progress.match < core.log.lastIndex() || progress.state === "probe") {
@@ -189,9 +189,9 @@ function heartbeatAnswered(core: RaftCore, progress: Progress, message: Message)
  * Handles the outcome of a snapshot transfer. Appends stay paused until the follower acknowledges
  * the snapshot or a heartbeat.
  */
-function snapshotReported(progress: Progress, arrived: boolean): void {
+function handleSnapshotStatus(progress: Progress, wasDelivered: boolean): void {
   if (progress.state !== "snapshot") return;
-  if (!arrived) progress.snapshotFailed();
+  if (!wasDelivered) progress.snapshotFailed();
   progress.becomeProbe();
   progress.appendsPaused = true;
 }

@@ -36,16 +36,16 @@ const maxPastTerms = 256;
  * Compacted slots are removed from the array once there are this many and they make up at least
  * half of it.
  */
-const minForgotten = 1024;
+const minCompactedSlots = 1024;
 
 const emptyHardState: HardState = { term: 0, vote: 0n, commit: 0 };
 /** A placeholder for compacted entries, which lets their payloads be garbage collected. */
-const forgotten: Entry = { term: 0, index: 0, type: 0, data: new Uint8Array(0) };
+const placeholder: Entry = { term: 0, index: 0, type: 0, data: new Uint8Array(0) };
 
 export class LogStorage {
   /** Entry `i` is at `#entries[#compactedSlots + i - #baseIndex - 1]`. */
   #entries: Entry[];
-  #forgotten = 0;
+  #compactedSlots = 0;
   /** The index and term of the last compacted entry. */
   #baseIndex: number;
   #baseTerm: number;
@@ -84,7 +84,7 @@ export class LogStorage {
   }
 
   lastIndex(): number {
-    return this.#baseIndex + this.#entries.length - this.#forgotten;
+    return this.#baseIndex + this.#entries.length - this.#compactedSlots;
   }
 
   /** The total payload size of the stored entries. */
@@ -98,7 +98,7 @@ export class LogStorage {
   term(index: number): number | undefined {
     if (index === this.#baseIndex) return this.#baseTerm;
     if (index < this.#baseIndex) return undefined;
-    return this.#entries[this.#forgotten + index - this.#baseIndex - 1]?.term;
+    return this.#entries[this.#compactedSlots + index - this.#baseIndex - 1]?.term;
   }
 
   /** Like `term`, but also knows the entries of recent terms that `compact` has discarded. */
@@ -114,7 +114,7 @@ export class LogStorage {
   entries(low: number, high: number, maxBytes: number): readonly Entry[] | undefined {
     if (low <= this.#baseIndex) return undefined;
     assert(high <= this.lastIndex() + 1, `entry ${high - 1} is past the end of the log`);
-    const shift = this.#forgotten - this.#baseIndex - 1;
+    const shift = this.#compactedSlots - this.#baseIndex - 1;
     const end = endWithin(this.#entries, low + shift, high + shift, maxBytes);
     return this.#entries.slice(low + shift, end);
   }
@@ -155,7 +155,7 @@ export class LogStorage {
     this.#pastTerms = [{ index, term }];
     this.#confState = confState;
     this.#entries = [];
-    this.#forgotten = 0;
+    this.#compactedSlots = 0;
     this.#entryBytes = 0;
   }
 
@@ -166,8 +166,8 @@ export class LogStorage {
   compact(index: number): void {
     if (index <= this.#baseIndex) return;
     assert(index <= this.lastIndex(), `entry ${index} is past the end of the log`);
-    const end = this.#forgotten + index - this.#baseIndex;
-    for (let i = this.#forgotten; i < end; i++) {
+    const end = this.#compactedSlots + index - this.#baseIndex;
+    for (let i = this.#compactedSlots; i < end; i++) {
       const entry = this.#entries[i] as Entry;
       if (entry.term !== this.#baseTerm) {
         this.#baseTerm = entry.term;
@@ -175,21 +175,21 @@ export class LogStorage {
         this.#pastTerms.push({ index: entry.index, term: entry.term });
       }
       this.#entryBytes -= entry.data.length;
-      this.#entries[i] = forgotten;
+      this.#entries[i] = placeholder;
     }
     this.#baseIndex = index;
-    this.#forgotten = end;
+    this.#compactedSlots = end;
     if (end === this.#entries.length) {
       this.#entries = [];
-      this.#forgotten = 0;
-    } else if (end >= minForgotten && end * 2 >= this.#entries.length) {
+      this.#compactedSlots = 0;
+    } else if (end >= minCompactedSlots && end * 2 >= this.#entries.length) {
       this.#entries = this.#entries.slice(end);
-      this.#forgotten = 0;
+      this.#compactedSlots = 0;
     }
   }
 
   #truncate(from: number): void {
-    const length = this.#forgotten + from - this.#baseIndex - 1;
+    const length = this.#compactedSlots + from - this.#baseIndex - 1;
     for (let i = length; i < this.#entries.length; i++) {
       this.#entryBytes -= (this.#entries[i] as Entry).data.length;
     }

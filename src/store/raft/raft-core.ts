@@ -85,7 +85,7 @@ export class RaftCore {
     // term has changed.
     else if (type === MessageType.prop || type === MessageType.readIndex) message.term = 0;
     else message.term = this.term;
-    if (waitsForDisk(type) && !this.#goesEarly(type)) {
+    if (waitsForDisk(type) && !this.#skipsDiskWait(type)) {
       this.messagesAfterAppend.push(message);
       return;
     }
@@ -93,7 +93,7 @@ export class RaftCore {
     this.messages.push(message);
   }
 
-  #goesEarly(type: MessageType): boolean {
+  #skipsDiskWait(type: MessageType): boolean {
     return type === MessageType.vote && this.config.voteRequestsBeforeDisk;
   }
 

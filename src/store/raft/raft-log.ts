@@ -17,7 +17,7 @@ export interface LogPosition {
   readonly term: number;
 }
 
-const nothing: readonly Entry[] = [];
+const noEntries: readonly Entry[] = [];
 
 export class RaftLog {
   readonly storage: LogStorage;
@@ -190,7 +190,7 @@ export class RaftLog {
    * that are not durable locally.
    */
   nextCommitted(allowUnstable: boolean): readonly Entry[] {
-    if (!this.hasNextCommitted(allowUnstable)) return nothing;
+    if (!this.hasNextCommitted(allowUnstable)) return noEntries;
     const end = this.#maxAppliable(allowUnstable) + 1;
     const entries = this.slice(
       this.#applying + 1,
@@ -259,13 +259,13 @@ export class RaftLog {
       `commit index ${committed} is outside [${this.committed}, ${this.lastIndex()}]`,
     );
     if (!isNew) this.committed = committed;
-    if (applied > 0) this.appliedTo(applied, nothing);
+    if (applied > 0) this.appliedTo(applied, noEntries);
   }
 
   /** Returns the entries from `index` to the end of the log, limited as in `slice`. */
   entriesFrom(index: number, maxBytes: number): readonly Entry[] | undefined {
     const last = this.lastIndex();
-    return index > last ? nothing : this.slice(index, last + 1, maxBytes);
+    return index > last ? noEntries : this.slice(index, last + 1, maxBytes);
   }
 
   /**
@@ -274,7 +274,7 @@ export class RaftLog {
    */
   slice(low: number, high: number, maxBytes: number): readonly Entry[] | undefined {
     if (low < this.firstIndex()) return undefined;
-    if (low >= high) return nothing;
+    if (low >= high) return noEntries;
     const { entries: unstable, offset } = this.unstable;
     if (low >= offset) {
       const end = endWithin(unstable, low - offset, high - offset, maxBytes);

@@ -37,7 +37,7 @@ import { type Entry, EntryType, type HardState, type Proposal } from "./types.ts
 export type { RaftConfig } from "./raft-config.ts";
 
 /** The reason why `step` rejected a message. */
-export type StepRefusal = "unknownPeer" | "dropped" | "local";
+export type StepError = "unknownPeer" | "dropped" | "local";
 
 export class RawNode {
   readonly #core: RaftCore;
@@ -179,7 +179,7 @@ export class RawNode {
    * Processes a message from another member or a response from local storage. Returns undefined
    * unless it is rejected.
    */
-  step(message: Message): StepRefusal | undefined {
+  step(message: Message): StepError | undefined {
     const { type, from } = message;
     if (!isLocalThread(from)) {
       if (isLocalMessage(type)) return "local";

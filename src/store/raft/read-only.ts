@@ -13,7 +13,7 @@ export interface WaitingRead {
 
 /** Maximum number of waiting reads. Further requests are dropped, and their senders retry. */
 const maxWaiting = 10_000;
-const none: readonly WaitingRead[] = [];
+const noReads: readonly WaitingRead[] = [];
 const noContext = new Uint8Array(0);
 
 export class ReadOnly {
@@ -60,7 +60,7 @@ export class ReadOnly {
   /** Removes and returns the reads up to number `position`, which a quorum has confirmed. */
   confirmTo(position: number): readonly WaitingRead[] {
     const count = Math.min(position - this.#confirmed, this.#waiting.length);
-    if (count <= 0) return none;
+    if (count <= 0) return noReads;
     this.#confirmed += count;
     return this.#waiting.splice(0, count);
   }

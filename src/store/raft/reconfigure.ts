@@ -14,25 +14,25 @@ import { broadcastAppend, maybeCommit, sendAppend } from "./replication.ts";
  */
 export function applyMembershipChange(core: RaftCore, change: MembershipChange): ConfState {
   const result = applyChange(core.tracker.config, change);
-  assert("config" in result, `cannot apply the configuration change: ${refusal(result)}`);
+  assert("config" in result, `cannot apply the configuration change: ${reasonOf(result)}`);
   core.tracker.change(result, core.log.lastIndex());
-  adapt(core);
+  updateLeaderForConfig(core);
   return core.tracker.config;
 }
 
 /** Installs a configuration from storage or from a snapshot, discarding all progress. */
 export function restoreConfig(core: RaftCore, confState: ConfState): void {
   const result = restore(confState);
-  assert("config" in result, `cannot restore the configuration: ${refusal(result)}`);
+  assert("config" in result, `cannot restore the configuration: ${reasonOf(result)}`);
   core.tracker.restart(result.config, core.log.lastIndex());
 }
 
-function refusal(result: object): string {
+function reasonOf(result: object): string {
   return "refused" in result ? String(result.refused) : "";
 }
 
 /** Updates the leader's state after a configuration change. */
-function adapt(core: RaftCore): void {
+function updateLeaderForConfig(core: RaftCore): void {
   if (core.role !== "leader") return;
   const { tracker } = core;
   const own = tracker.progress(core.id);

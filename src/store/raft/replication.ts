@@ -57,7 +57,7 @@ export function broadcastAppend(core: RaftCore): void {
  * also sends an append without entries, which carries the commit index. Returns whether it sent a
  * message.
  */
-export function sendAppend(core: RaftCore, progress: Progress, evenEmpty: boolean): boolean {
+export function sendAppend(core: RaftCore, progress: Progress, sendIfEmpty: boolean): boolean {
   if (progress.isPaused) return false;
   const { log } = core;
   const previous = progress.next - 1;
@@ -65,14 +65,16 @@ export function sendAppend(core: RaftCore, progress: Progress, evenEmpty: boolea
   if (previousTerm === undefined || progress.state === "probe") {
     const { backlog } = log.storage;
     if (backlog?.holds(progress.id, previous))
-      return sendBacklog(core, progress, backlog, evenEmpty);
+      return sendBacklog(core, progress, backlog, sendIfEmpty);
   }
   if (previousTerm === undefined) return sendSnapshot(core, progress);
   // When the window is full, send only an empty append. If all in-flight appends were lost, the
   // follower's rejection shows where to resume.
-  const mayFill = progress.state !== "replicate" || !progress.inflights.isFull;
-  const entries = mayFill ? log.entriesFrom(progress.next, core.config.maxSizePerMsg) : noEntries;
-  if ((entries === undefined || entries.length === 0) && !evenEmpty) return false;
+  const hasWindowSpace = progress.state !== "replicate" || !progress.inflights.isFull;
+  const entries = hasWindowSpace
+    ? log.entriesFrom(progress.next, core.config.maxSizePerMsg)
+    : noEntries;
+  if ((entries === undefined || entries.length === 0) && !sendIfEmpty) return false;
   if (entries === undefined) return sendSnapshot(core, progress);
   sendEntries(core, progress, previousTerm, entries);
   return true;
@@ -86,7 +88,7 @@ function sendBacklog(
   core: RaftCore,
   progress: Progress,
   backlog: Backlog,
-  evenEmpty: boolean,
+  sendIfEmpty: boolean,
 ): boolean {
   const previousTerm =
     core.log.term(progress.next - 1) ?? core.log.storage.pastTerm(progress.next - 1);
@@ -96,7 +98,7 @@ function sendBacklog(
     isProbe || progress.inflights.isFull
       ? noEntries
       : backlog.entries(progress.id, progress.next, core.config.maxSizePerMsg);
-  if (entries === undefined || (entries.length === 0 && !evenEmpty)) return false;
+  if (entries === undefined || (entries.length === 0 && !sendIfEmpty)) return false;
   sendEntries(core, progress, previousTerm, entries);
   if (isProbe) progress.appendsPaused = true;
   return true;

@@ -3,7 +3,7 @@
 
 import { stepCandidate } from "./candidate.ts";
 import { leaveJointProposal } from "./confchange/conf-change.ts";
-import { answerVoteRequest, ignoresElection, startElection } from "./election.ts";
+import { handleVoteRequest, isDisruptiveVoteRequest, startElection } from "./election.ts";
 import { payloadSizeOf } from "./entry-size.ts";
 import { stepFollower } from "./follower.ts";
 import { checkQuorum, propose, stepLeader } from "./leader.ts";
@@ -61,10 +61,10 @@ function tickLeader(core: RaftCore): void {
 /** Processes one message. Returns "dropped" for a proposal that cannot be accepted now. */
 export function step(core: RaftCore, message: Message): "dropped" | undefined {
   if (message.term > core.term) {
-    if (ignoresElection(core, message)) return undefined;
-    followHigherTerm(core, message);
+    if (isDisruptiveVoteRequest(core, message)) return undefined;
+    handleHigherTerm(core, message);
   } else if (message.term !== 0 && message.term < core.term) {
-    answerLowerTerm(core, message);
+    handleLowerTerm(core, message);
     return undefined;
   }
   switch (message.type) {
@@ -80,14 +80,14 @@ export function step(core: RaftCore, message: Message): "dropped" | undefined {
       return undefined;
     case MessageType.vote:
     case MessageType.preVote:
-      answerVoteRequest(core, message);
+      handleVoteRequest(core, message);
       return undefined;
   }
   if (core.role === "leader") return stepLeader(core, message);
   return core.role === "follower" ? stepFollower(core, message) : stepCandidate(core, message);
 }
 
-function followHigherTerm(core: RaftCore, message: Message): void {
+function handleHigherTerm(core: RaftCore, message: Message): void {
   const { type, term, from } = message;
   // A pre-vote request and a granted response carry a term that has not started, so they do not
   // change this member's term.
@@ -98,7 +98,7 @@ function followHigherTerm(core: RaftCore, message: Message): void {
   core.becomeFollower(term, isFromLeader ? from : 0n);
 }
 
-function answerLowerTerm(core: RaftCore, message: Message): void {
+function handleLowerTerm(core: RaftCore, message: Message): void {
   const { type, from } = message;
   const { checkQuorum, preVote } = core.config;
   if (type === MessageType.heartbeat || type === MessageType.app) {
@@ -109,9 +109,9 @@ function answerLowerTerm(core: RaftCore, message: Message): void {
   } else if (type === MessageType.preVote) {
     // Reject explicitly, so that the sender learns the current term. Otherwise a member with a
     // longer log but a lower term could never win, and the cluster could stay without a leader.
-    const answer = makeMessage(MessageType.preVoteResp, from, 0n, core.term);
-    answer.reject = true;
-    core.send(answer);
+    const response = makeMessage(MessageType.preVoteResp, from, 0n, core.term);
+    response.reject = true;
+    core.send(response);
   } else if (type === MessageType.storageAppendResp && message.snapshot !== undefined) {
     // Ignore the response's entries, which may have been replaced since (see unstable-log.ts). A
     // snapshot holds only committed state, so it is valid in any term.

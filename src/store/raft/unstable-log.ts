@@ -46,7 +46,7 @@ import { assert } from "../../base/assert.ts";
 import type { Snapshot } from "./message.ts";
 import type { Entry, Proposal } from "./types.ts";
 
-const nothing: readonly Entry[] = [];
+const noEntries: readonly Entry[] = [];
 
 export class UnstableLog {
   entries: Entry[] = [];
@@ -86,7 +86,7 @@ export class UnstableLog {
    * log.
    */
   next(): readonly Entry[] {
-    return this.hasNext() ? this.entries.slice(this.offsetInProgress - this.offset) : nothing;
+    return this.hasNext() ? this.entries.slice(this.offsetInProgress - this.offset) : noEntries;
   }
 
   nextSnapshot(): Snapshot | undefined {
@@ -165,7 +165,7 @@ export class UnstableLog {
    * storage.
    */
   truncate(from: number): readonly Entry[] {
-    if (from >= this.offset + this.entries.length) return nothing;
+    if (from >= this.offset + this.entries.length) return noEntries;
     if (this.offsetInProgress > from) this.offsetInProgress = from;
     return this.entries.splice(from - this.offset);
   }

@@ -40,14 +40,14 @@
 import { updateCrc32c } from "../../base/encoding/crc32c.ts";
 import { FieldReader, WireType } from "../../base/encoding/varint.ts";
 import type { DiskFile } from "../../io/disk/disk.ts";
-import { frameHeadBytes, RecordType, sectorBytes } from "./format.ts";
+import { frameHeaderBytes, RecordType, sectorBytes } from "./format.ts";
 import type { SegmentStop } from "./segment-reader.ts";
 
 /**
  * The state of the end of the last segment. For a torn write, `tornEnd` is the offset after its
  * last non-zero byte.
  */
-export type TailVerdict =
+export type TailState =
   | { readonly kind: "clean" }
   | { readonly kind: "torn"; readonly garbageEnd: number }
   | { readonly kind: "damaged"; readonly text: string };
@@ -59,13 +59,13 @@ const zeros = Buffer.alloc(chunkBytes);
  * Classifies the bytes at `offset` of the last segment, where reading stopped. `lastIndex` is the
  * index of the last valid entry.
  */
-export async function judgeTail(
+export async function classifyTail(
   file: DiskFile,
   offset: number,
   sizeBytes: number,
   stop: SegmentStop,
   lastIndex: number,
-): Promise<TailVerdict> {
+): Promise<TailState> {
   if (stop.kind === "end") return { kind: "clean" };
   // Space is preallocated before it is written, so a crash cannot leave a record that extends past
   // the end of the file.
@@ -74,18 +74,18 @@ export async function judgeTail(
   if (garbageEnd === offset) return { kind: "clean" };
   const rest = Buffer.allocUnsafeSlow(garbageEnd - offset);
   await file.read(rest, offset);
-  const frameEnd = stop.kind === "broken" ? stop.end - offset : frameHeadBytes;
+  const frameEnd = stop.kind === "broken" ? stop.end - offset : frameHeaderBytes;
   if (stop.kind === "zero") {
     const sectorEnd = sectorBytes - (offset % sectorBytes);
     if (!isZero(rest, 0, Math.min(sectorEnd, rest.length))) {
       return { kind: "damaged", text: "expected a frame header, found zeros followed by data" };
     }
-  } else if (!hasZeroSector(rest, offset, frameEnd) || deniesItsLength(rest)) {
+  } else if (!hasZeroSector(rest, offset, frameEnd) || isShorterThanFrame(rest)) {
     return { kind: "damaged", text: stop.text };
   }
   if (wasFollowedByAppends(rest, lastIndex)) {
-    const what = stop.kind === "broken" ? stop.text : "expected a frame header, found zeros";
-    return { kind: "damaged", text: `${what}, followed by later appends` };
+    const problem = stop.kind === "broken" ? stop.text : "expected a frame header, found zeros";
+    return { kind: "damaged", text: `${problem}, followed by later appends` };
   }
   return { kind: "torn", garbageEnd };
 }
@@ -126,7 +126,7 @@ function isZero(source: Buffer, start: number, end: number): boolean {
  * at file offset `offset`.
  */
 function hasZeroSector(rest: Buffer, offset: number, frameEnd: number): boolean {
-  let at = frameHeadBytes;
+  let at = frameHeaderBytes;
   while (at < frameEnd) {
     const sectorEnd = Math.min(frameEnd, at + sectorBytes - ((offset + at) % sectorBytes));
     // The file contains only zeros after `rest`, so clamping the range does not change the result.
@@ -141,14 +141,14 @@ function hasZeroSector(rest: Buffer, offset: number, frameEnd: number): boolean 
  * flipped bit in that length extends the frame into the zeros after the log, which would otherwise
  * look like a torn write.
  */
-function deniesItsLength(rest: Buffer): boolean {
+function isShorterThanFrame(rest: Buffer): boolean {
   try {
-    const fields = new FieldReader(rest, frameHeadBytes, rest.length);
+    const fields = new FieldReader(rest, frameHeaderBytes, rest.length);
     for (const field of [1, 2, 3]) if (!fields.next() || fields.field !== field) return false;
     // A zeroed sector can start inside the data's length varint and shorten it. That is a torn
     // write.
     if (fields.wireType !== WireType.bytes || rest[fields.valueStart - 1] === 0) return false;
-    return fields.valueEnd < frameHeadBytes + rest.readUInt32LE(0);
+    return fields.valueEnd < frameHeaderBytes + rest.readUInt32LE(0);
   } catch {
     return false;
   }
@@ -162,16 +162,16 @@ function deniesItsLength(rest: Buffer): boolean {
  */
 function wasFollowedByAppends(rest: Buffer, lastIndex: number): boolean {
   let committed = false;
-  let at = frameHeadBytes;
+  let at = frameHeaderBytes;
   let previous: Frame | undefined;
-  while (at + frameHeadBytes < rest.length) {
+  while (at + frameHeaderBytes < rest.length) {
     const frame = parseFrame(rest, at);
     // Trust a record only if its checksum continues from the checksum of the preceding record.
-    const believed =
+    const isIntact =
       frame !== undefined &&
       previous !== undefined &&
       updateCrc32c(previous.crc, rest, frame.dataStart, frame.dataEnd) === frame.crc;
-    if (believed) {
+    if (isIntact) {
       if (committed && frame.type === RecordType.entry) return true;
       if (frame.type === RecordType.hardState && commitOf(rest, frame) > lastIndex)
         committed = true;
@@ -197,7 +197,7 @@ interface Frame {
 function parseFrame(source: Buffer, at: number): Frame | undefined {
   const low = source.readUInt32LE(at);
   const high = source.readUInt32LE(at + 4);
-  const start = at + frameHeadBytes;
+  const start = at + frameHeaderBytes;
   const recordEnd = start + low;
   const end = recordEnd + (high >>> 24 >= 0x80 ? (high >>> 24) & 7 : 0);
   if (low < 4 || (high & 0xff_ffff) !== 0 || recordEnd > source.length || end % 8 !== at % 8) {

@@ -11,10 +11,10 @@ export class WalCorruptError extends StatusError {
   /** The file offset at which the damaged record begins. */
   readonly offsetBytes: number;
 
-  constructor(file: string, offsetBytes: number, what: string) {
+  constructor(file: string, offsetBytes: number, problem: string) {
     super(
       Status.DATA_LOSS,
-      `Cannot open the log: ${file} is damaged at byte ${offsetBytes}: ${what}. Nothing was changed. ` +
+      `Cannot open the log: ${file} is damaged at byte ${offsetBytes}: ${problem}. Nothing was changed. ` +
         "Restore this member's data directory from a backup, or remove the member from its cluster and add it " +
         "again with an empty data directory; deleting log files loses acknowledged writes.",
     );
@@ -32,7 +32,7 @@ export abstract class WalRefusedError extends StatusError {
    * Tests whether a batch of the same size is likely to succeed now, without appending to the WAL.
    * Never rejects.
    */
-  hasPassed: () => Promise<boolean> = async () => true;
+  canRetry: () => Promise<boolean> = async () => true;
 }
 
 /** The disk is full. */
@@ -74,7 +74,7 @@ export class WalFailedError extends StatusError {
  * Converts a transient system error to a WalRefusedError. Returns undefined for any other error,
  * which counts as a disk failure.
  */
-export function refusalOf(file: string, error: unknown): WalRefusedError | undefined {
+export function toRefusedError(file: string, error: unknown): WalRefusedError | undefined {
   if (isNoSpace(error)) return new WalFullError(file, error);
   const code = (error as NodeJS.ErrnoException | undefined)?.code;
   return code === "EMFILE" || code === "ENFILE" ? new WalDescriptorsError(file, error) : undefined;

@@ -10,11 +10,11 @@
 
 export const RecordType = { metadata: 1, entry: 2, hardState: 3, crc: 4, snapshot: 5 } as const;
 
-export const frameHeadBytes = 8;
+export const frameHeaderBytes = 8;
 /** The unit that a disk is assumed to write atomically. */
 export const sectorBytes = 512;
 /** The size at which the WAL starts a new segment. */
-export const segmentBytesDefault = 64_000_000;
+export const defaultSegmentBytes = 64_000_000;
 
 export interface WalEntry {
   readonly term: number;
@@ -75,7 +75,7 @@ export function parseSegmentFileName(name: string): SegmentName | undefined {
  * Writes the frame header for a record of `recordBytes` at `at`. Returns the number of padding
  * bytes that must follow the record.
  */
-export function writeFrameHead(target: DataView, at: number, recordBytes: number): number {
+export function writeFrameHeader(target: DataView, at: number, recordBytes: number): number {
   const padding = (8 - (recordBytes & 7)) & 7;
   target.setUint32(at, recordBytes >>> 0, true);
   const high = Math.floor(recordBytes / 0x1_0000_0000);

@@ -12,22 +12,22 @@ import {
   writeVarintBig,
 } from "../../base/encoding/varint.ts";
 import {
-  frameHeadBytes,
+  frameHeaderBytes,
   RecordType,
   type WalHardState,
   type WalMetadata,
   type WalSnapshot,
-  writeFrameHead,
+  writeFrameHeader,
 } from "./format.ts";
 
-const startBytes = 64 * 1024;
+const initialBytes = 64 * 1024;
 /** A buffer that has grown beyond this size is released at the next reset. */
 const maxKeptBytes = 16 * 1024 * 1024;
 /**
  * An upper bound on a record's size excluding its data: frame header, type, CRC, data length and
  * padding.
  */
-const recordOverheadBytes = frameHeadBytes + 2 + 6 + 11 + 8;
+const recordOverheadBytes = frameHeaderBytes + 2 + 6 + 11 + 8;
 /**
  * The space reserved for the CRC field: a tag and a 5-byte varint. One checksum in 16 is shorter,
  * and the data is then moved.
@@ -45,7 +45,7 @@ export class RecordEncoder {
   #dataAt = 0;
 
   constructor() {
-    this.#buffer = Buffer.alloc(startBytes);
+    this.#buffer = Buffer.alloc(initialBytes);
     this.#view = viewOf(this.#buffer);
   }
 
@@ -66,7 +66,7 @@ export class RecordEncoder {
   reset(crc: number): void {
     this.#length = 0;
     this.#crc = crc;
-    if (this.#buffer.length > maxKeptBytes) this.#replaceBuffer(startBytes);
+    if (this.#buffer.length > maxKeptBytes) this.#replaceBuffer(initialBytes);
   }
 
   /** Encodes an entry whose data is source[start, end). */
@@ -151,7 +151,7 @@ export class RecordEncoder {
     this.#reserve(recordOverheadBytes);
     const buffer = this.#buffer;
     const frameAt = this.#length;
-    let at = frameAt + frameHeadBytes;
+    let at = frameAt + frameHeaderBytes;
     buffer[at++] = 0x08;
     buffer[at++] = RecordType.crc;
     buffer[at++] = 0x10;
@@ -167,7 +167,7 @@ export class RecordEncoder {
     this.#reserve(recordOverheadBytes + dataBytes);
     const buffer = this.#buffer;
     this.#frameAt = this.#length;
-    let at = this.#frameAt + frameHeadBytes;
+    let at = this.#frameAt + frameHeaderBytes;
     buffer[at++] = 0x08;
     buffer[at++] = type;
     this.#crcAt = at;
@@ -215,7 +215,7 @@ export class RecordEncoder {
  * the next frame.
  */
 function closeFrame(view: DataView, buffer: Buffer, frameAt: number, recordEnd: number): number {
-  const padding = writeFrameHead(view, frameAt, recordEnd - frameAt - frameHeadBytes);
+  const padding = writeFrameHeader(view, frameAt, recordEnd - frameAt - frameHeaderBytes);
   for (let i = 0; i < padding; i++) buffer[recordEnd + i] = 0;
   return recordEnd + padding;
 }

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { FieldReader } from "../../base/encoding/varint.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Disk, DiskFile } from "../../io/disk/disk.ts";
-import { isZeroFrom, judgeTail } from "./damage.ts";
+import { classifyTail, isZeroFrom } from "./damage.ts";
 import { WalCorruptError } from "./errors.ts";
 import {
   parseSegmentFileName,
@@ -83,51 +83,54 @@ export async function recover(
   if (segments.length === 0) {
     throw new StatusError(Status.NOT_FOUND, `Cannot open the log: ${folder} contains no segments`);
   }
-  const first = chooseFirst(folder, segments, start);
-  const firstIndex = firstOf(segments, first);
-  const collector = new Collector(start ?? { index: Math.max(0, firstIndex - 1) }, firstIndex);
+  const first = findFirstSegment(folder, segments, start);
+  const firstIndex = firstIndexAt(segments, first);
+  const replayer = new RecordReplayer(start ?? { index: Math.max(0, firstIndex - 1) }, firstIndex);
   let crc: number | undefined;
   let position = 0;
   let garbageEnd = 0;
   let path = "";
   for (let i = first; i < segments.length; i++) {
-    path = join(folder, segmentFileName(firstName(segments, i).sequence, firstOf(segments, i)));
+    path = join(
+      folder,
+      segmentFileName(segmentAt(segments, i).sequence, firstIndexAt(segments, i)),
+    );
     const file = await disk.open(path, "read");
     try {
       const reader = new SegmentReader(file, await file.size(), crc);
-      await readSegment(reader, path, collector);
+      await readSegment(reader, path, replayer);
       if (i < segments.length - 1) await checkFinished(file, path, reader);
-      else garbageEnd = await checkTail(file, path, reader, collector.lastIndex);
+      else garbageEnd = await checkTail(file, path, reader, replayer.lastIndex);
       crc = reader.crc;
       position = reader.offset;
     } finally {
       await file.close();
     }
   }
-  const recovered = collector.result(path, position, garbageEnd - position);
+  const recovered = replayer.result(path, position, garbageEnd - position);
   return { recovered, tail: { segments, position, garbageEnd, crc: crc ?? 0 } };
 }
 
-function firstName(segments: readonly SegmentName[], at: number): SegmentName {
+function segmentAt(segments: readonly SegmentName[], at: number): SegmentName {
   return segments[at] as SegmentName;
 }
 
-function firstOf(segments: readonly SegmentName[], at: number): number {
-  return firstName(segments, at).firstIndex;
+function firstIndexAt(segments: readonly SegmentName[], at: number): number {
+  return segmentAt(segments, at).firstIndex;
 }
 
 /**
  * Returns the position of the segment at which to start reading. Throws if that segment or any
  * later one is missing.
  */
-function chooseFirst(
+function findFirstSegment(
   folder: string,
   segments: readonly SegmentName[],
   start: WalStart | undefined,
 ): number {
   let first = start === undefined ? 0 : segments.length - 1;
-  while (first > 0 && firstOf(segments, first) > (start?.index ?? 0)) first--;
-  const chosen = firstName(segments, first);
+  while (first > 0 && firstIndexAt(segments, first) > (start?.index ?? 0)) first--;
+  const chosen = segmentAt(segments, first);
   if (start !== undefined && chosen.firstIndex > start.index) {
     const missing = join(folder, segmentFileName(Math.max(0, chosen.sequence - 1), 0));
     throw new WalCorruptError(
@@ -137,8 +140,8 @@ function chooseFirst(
     );
   }
   for (let i = first + 1; i < segments.length; i++) {
-    const expected = firstName(segments, i - 1).sequence + 1;
-    const found = firstName(segments, i);
+    const expected = segmentAt(segments, i - 1).sequence + 1;
+    const found = segmentAt(segments, i);
     if (found.sequence === expected) continue;
     const missing = `${expected.toString(16).padStart(16, "0")}-*.wal`;
     throw new WalCorruptError(
@@ -153,7 +156,7 @@ function chooseFirst(
 async function readSegment(
   reader: SegmentReader,
   path: string,
-  collector: Collector,
+  replayer: RecordReplayer,
 ): Promise<void> {
   for (let count = 0; await reader.next(); count++) {
     const expected = count === 0 ? RecordType.crc : count === 1 ? RecordType.metadata : undefined;
@@ -161,7 +164,7 @@ async function readSegment(
       const text = `expected a record of type ${expected} in the segment header, found type ${reader.type}`;
       throw new WalCorruptError(path, reader.offset, text);
     }
-    const problem = collector.take(reader);
+    const problem = replayer.replay(reader);
     if (problem !== undefined) throw new WalCorruptError(path, reader.offset, problem);
   }
 }
@@ -195,9 +198,9 @@ async function checkTail(
       stop.kind === "broken" || stop.kind === "short" ? stop.text : "the segment is empty";
     throw new WalCorruptError(path, 0, `invalid segment header: ${found}`);
   }
-  const verdict = await judgeTail(file, offset, sizeBytes, stop, lastIndex);
-  if (verdict.kind === "damaged") throw new WalCorruptError(path, offset, verdict.text);
-  return verdict.kind === "torn" ? verdict.garbageEnd : offset;
+  const tailState = await classifyTail(file, offset, sizeBytes, stop, lastIndex);
+  if (tailState.kind === "damaged") throw new WalCorruptError(path, offset, tailState.text);
+  return tailState.kind === "torn" ? tailState.garbageEnd : offset;
 }
 
 /**
@@ -205,7 +208,7 @@ async function checkTail(
  * turn an entry into a hard state or the reverse. Only checking the fields of each record detects
  * that.
  */
-class Collector {
+class RecordReplayer {
   readonly #start: WalStart;
   readonly #fields = new FieldReader(Buffer.alloc(0));
   readonly #entries: WalEntry[] = [];
@@ -235,18 +238,18 @@ class Collector {
    * Replays the reader's current record. Returns a description of the problem if the record is
    * invalid.
    */
-  take(reader: SegmentReader): string | undefined {
+  replay(reader: SegmentReader): string | undefined {
     this.#fields.reset(reader.source, reader.dataStart, reader.dataEnd);
     try {
       switch (reader.type) {
         case RecordType.entry:
-          return this.#takeEntry();
+          return this.#replayEntry();
         case RecordType.hardState:
-          return this.#takeHardState();
+          return this.#replayHardState();
         case RecordType.metadata:
-          return this.#takeMetadata();
+          return this.#replayMetadata();
         case RecordType.snapshot:
-          return this.#takeSnapshot();
+          return this.#replaySnapshot();
         default:
           return undefined;
       }
@@ -280,7 +283,7 @@ class Collector {
     };
   }
 
-  #takeEntry(): string | undefined {
+  #replayEntry(): string | undefined {
     const fields = this.#fields;
     let type = 0;
     let term = 0;
@@ -308,28 +311,28 @@ class Collector {
       return `expected entry ${last + 1} or an earlier one, found entry ${index}`;
     }
     this.#lastIndex = index;
-    const place = index - this.#start.index - 1;
-    if (place < 0) {
+    const slot = index - this.#start.index - 1;
+    if (slot < 0) {
       // This entry is at or before the start index, so it replaces every entry collected so far.
       this.#entries.length = 0;
-      this.#termAtStart = place === -1 ? term : undefined;
+      this.#termAtStart = slot === -1 ? term : undefined;
       return undefined;
     }
-    if (place > this.#entries.length) {
+    if (slot > this.#entries.length) {
       return `expected entry ${this.#start.index + this.#entries.length + 1}, found entry ${index}`;
     }
-    const termBefore = this.#entries[place - 1]?.term ?? 0;
+    const termBefore = this.#entries[slot - 1]?.term ?? 0;
     if (term < termBefore) {
       return `expected entry ${index} in term ${termBefore} or a later one, found term ${term}`;
     }
-    this.#entries.length = place;
+    this.#entries.length = slot;
     const data = Buffer.allocUnsafe(dataEnd - dataStart);
     (fields.source as Buffer).copy(data, 0, dataStart, dataEnd);
     this.#entries.push({ term, index, type, data });
     return undefined;
   }
 
-  #takeHardState(): string | undefined {
+  #replayHardState(): string | undefined {
     let term = 0;
     let vote = 0n;
     let commit = 0;
@@ -349,7 +352,7 @@ class Collector {
     return undefined;
   }
 
-  #takeMetadata(): string | undefined {
+  #replayMetadata(): string | undefined {
     let nodeId = 0n;
     let clusterId = 0n;
     while (this.#fields.next()) {
@@ -365,7 +368,7 @@ class Collector {
     return undefined;
   }
 
-  #takeSnapshot(): string | undefined {
+  #replaySnapshot(): string | undefined {
     let index = 0;
     let term = 0;
     let confState: Uint8Array = Buffer.alloc(0);

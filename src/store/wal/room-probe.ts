@@ -9,7 +9,7 @@ import { SegmentFile } from "./segment-file.ts";
 const minProbeBytes = 256 * 1024;
 const maxProbeBytes = 4 * 1024 * 1024;
 
-export class RoomProbe {
+export class SpaceProbe {
   readonly #path: string;
   readonly #disk: Disk;
   #running: Promise<boolean> | undefined;
@@ -24,7 +24,7 @@ export class RoomProbe {
    * Resolves to whether a probe file could be written. Concurrent calls share one probe. Never
    * rejects.
    */
-  async hasRoom(sizeBytes: number): Promise<boolean> {
+  async hasSpace(sizeBytes: number): Promise<boolean> {
     if (this.#isClosed) return false;
     this.#running ??= this.#write(sizeBytes).finally(() => {
       this.#running = undefined;

@@ -6,9 +6,9 @@ import { updateCrc32c } from "../../base/encoding/crc32c.ts";
 import { FieldReader, WireType } from "../../base/encoding/varint.ts";
 import { StatusError } from "../../base/status.ts";
 import type { DiskFile } from "../../io/disk/disk.ts";
-import { frameHeadBytes, RecordType } from "./format.ts";
+import { frameHeaderBytes, RecordType } from "./format.ts";
 
-const windowBytesDefault = 1024 * 1024;
+const defaultWindowBytes = 1024 * 1024;
 
 /** The reason why reading stopped at `offset`. */
 export type SegmentStop =
@@ -61,7 +61,7 @@ export class SegmentReader {
     file: DiskFile,
     sizeBytes: number,
     crc: number | undefined,
-    windowBytes = windowBytesDefault,
+    windowBytes = defaultWindowBytes,
   ) {
     this.#file = file;
     this.#windowBytes = windowBytes;
@@ -83,7 +83,7 @@ export class SegmentReader {
     const at = this.#frameEnd;
     this.offset = at;
     if (at === this.sizeBytes) return this.#stopAt({ kind: "end" });
-    if (!this.#has(at, frameHeadBytes) && !(await this.#load(at, frameHeadBytes))) {
+    if (!this.#has(at, frameHeaderBytes) && !(await this.#load(at, frameHeaderBytes))) {
       return this.#stopAt({
         kind: "short",
         text: `a frame header is truncated at byte ${this.sizeBytes}`,
@@ -95,7 +95,7 @@ export class SegmentReader {
     if (low === 0 && high === 0) return this.#stopAt({ kind: "zero" });
     const recordBytes = (high & 0xff_ffff) * 0x1_0000_0000 + low;
     const paddingBytes = high >= 0x8000_0000 ? (high >>> 24) & 7 : 0;
-    const frameBytes = frameHeadBytes + recordBytes + paddingBytes;
+    const frameBytes = frameHeaderBytes + recordBytes + paddingBytes;
     if (at + frameBytes > this.sizeBytes) {
       const text = `expected a record of ${recordBytes} bytes, but the file ends at byte ${this.sizeBytes}`;
       return this.#stopAt({ kind: "short", text });
@@ -106,7 +106,7 @@ export class SegmentReader {
         text: "the file was truncated while it was being read",
       });
     }
-    local = at - this.#windowStart + frameHeadBytes;
+    local = at - this.#windowStart + frameHeaderBytes;
     const top = high >>> 24;
     const problem =
       (recordBytes + paddingBytes) % 8 !== 0 || top !== (paddingBytes && 0x80 | paddingBytes)

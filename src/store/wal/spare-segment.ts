@@ -41,15 +41,15 @@ export class SpareSegment {
    * calling `prepare` again.
    */
   async take(): Promise<SegmentFile> {
-    return (await this.#letGo()) ?? this.#create();
+    return (await this.#takePrepared()) ?? this.#create();
   }
 
   async close(): Promise<void> {
-    const file = await this.#letGo();
+    const file = await this.#takePrepared();
     if (file !== undefined) await this.#remove(file);
   }
 
-  #letGo(): Promise<SegmentFile | undefined> | undefined {
+  #takePrepared(): Promise<SegmentFile | undefined> | undefined {
     const prepared = this.#prepared;
     this.#prepared = undefined;
     return prepared;

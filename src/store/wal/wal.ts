@@ -11,10 +11,10 @@ import { failpoints } from "../../base/failpoint.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { EntryReader } from "./entry-reader.ts";
-import { refusalOf, WalFailedError } from "./errors.ts";
+import { toRefusedError, WalFailedError } from "./errors.ts";
 import {
+  defaultSegmentBytes,
   type SegmentName,
-  segmentBytesDefault,
   segmentFileName,
   type WalEntry,
   type WalHardState,
@@ -29,7 +29,7 @@ import {
   type WalStart,
   type WalTail,
 } from "./recover.ts";
-import { RoomProbe } from "./room-probe.ts";
+import { SpaceProbe } from "./room-probe.ts";
 import { SegmentFile } from "./segment-file.ts";
 import { SpareSegment } from "./spare-segment.ts";
 
@@ -63,7 +63,7 @@ export class Wal {
   readonly #maxWals: number;
   readonly #metadata: WalMetadata;
   readonly #segments: SegmentName[];
-  readonly #probe: RoomProbe;
+  readonly #probe: SpaceProbe;
   #tail: SegmentFile;
   #position: number;
   #crc: number;
@@ -74,7 +74,7 @@ export class Wal {
   #deferredState: WalHardState | undefined;
   readonly #records = new RecordEncoder();
   #lastCall = Promise.resolve();
-  #calls = 0;
+  #pendingCalls = 0;
   readonly #spare: SpareSegment;
   #finishing: Promise<void> = Promise.resolve();
   #failure: WalFailedError | undefined;
@@ -88,9 +88,9 @@ export class Wal {
   ) {
     this.#disk = dependencies.disk;
     this.#folder = options.folder;
-    this.#segmentBytes = options.segmentBytes ?? segmentBytesDefault;
+    this.#segmentBytes = options.segmentBytes ?? defaultSegmentBytes;
     this.#maxWals = options.maxWals ?? 1;
-    this.#probe = new RoomProbe(options.folder, dependencies.disk);
+    this.#probe = new SpaceProbe(options.folder, dependencies.disk);
     this.#spare = new SpareSegment(options.folder, dependencies.disk);
     this.#metadata = metadata;
     this.#segments = [...state.at.segments];
@@ -125,32 +125,34 @@ export class Wal {
     }
     // Do not replace an existing directory, because it may be a mount point or a symlink, or
     // contain other files.
-    const isGiven = await disk.exists(folder);
-    const building = isGiven ? join(folder, "first.tmp") : `${folder.replace(/\/+$/, "")}.tmp`;
-    await disk.remove(building);
-    await disk.makeFolder(building);
+    const folderExists = await disk.exists(folder);
+    const stagingFolder = folderExists
+      ? join(folder, "first.tmp")
+      : `${folder.replace(/\/+$/, "")}.tmp`;
+    await disk.remove(stagingFolder);
+    await disk.makeFolder(stagingFolder);
     const name = { sequence: 0, firstIndex: 0 };
     const fileName = segmentFileName(0, 0);
-    const head = new RecordEncoder();
-    head.openingCrc();
-    head.metadata({ nodeId, clusterId });
-    head.snapshot({ index: 0, term: 0, confState: Buffer.alloc(0) });
-    const tail = await SegmentFile.create(disk, join(building, fileName));
+    const header = new RecordEncoder();
+    header.openingCrc();
+    header.metadata({ nodeId, clusterId });
+    header.snapshot({ index: 0, term: 0, confState: Buffer.alloc(0) });
+    const tail = await SegmentFile.create(disk, join(stagingFolder, fileName));
     try {
-      await tail.write(head.buffer, head.length, 0);
-      await disk.syncFolder(building);
-      if (isGiven) {
+      await tail.write(header.buffer, header.length, 0);
+      await disk.syncFolder(stagingFolder);
+      if (folderExists) {
         await disk.rename(tail.path, join(folder, fileName));
         await disk.syncFolder(folder);
-        await disk.remove(building);
-      } else await disk.rename(building, folder);
+        await disk.remove(stagingFolder);
+      } else await disk.rename(stagingFolder, folder);
       await disk.syncFolder(dirname(folder));
     } catch (error) {
       await tail.close();
       throw error;
     }
     tail.path = join(folder, fileName);
-    const at = { segments: [name], position: head.length, garbageEnd: 0, crc: head.crc };
+    const at = { segments: [name], position: header.length, garbageEnd: 0, crc: header.crc };
     return new Wal(
       options,
       dependencies,
@@ -229,7 +231,7 @@ export class Wal {
     hardState: WalHardState | undefined,
     mustSync: boolean,
   ): Promise<void> {
-    return this.#inTurn(() => {
+    return this.#enqueue(() => {
       if (mustSync || entries.length > 0) return this.#write({ entries, hardState });
       this.#deferredState = hardState ?? this.#deferredState;
       return undefined;
@@ -242,7 +244,7 @@ export class Wal {
    */
   saveSnapshot(snapshot: WalSnapshot): Promise<void> {
     // Recovery trusts the last record. An older one must not follow the record of a snapshot that is being installed.
-    return this.#inTurn(() =>
+    return this.#enqueue(() =>
       snapshot.index < this.#snapshotIndex ? undefined : this.#write({ snapshot }),
     );
   }
@@ -274,7 +276,7 @@ export class Wal {
    */
   async close(): Promise<void> {
     if (this.#closed) return;
-    const last = this.#inTurn(() => this.#deferredState && this.#write({}));
+    const last = this.#enqueue(() => this.#deferredState && this.#write({}));
     this.#closed = true;
     await last.catch(() => undefined); // A deferred hard state need not be durable.
     await this.#finishing;
@@ -287,38 +289,40 @@ export class Wal {
    * Runs `work` after all earlier calls. If none is pending, it starts synchronously, so that the
    * write reaches the disk sooner.
    */
-  #inTurn(work: () => Promise<void> | undefined): Promise<void> {
+  #enqueue(work: () => Promise<void> | undefined): Promise<void> {
     assert(!this.#closed || this.#failure !== undefined, "cannot write to a closed WAL");
     const run = async () => {
       try {
         if (this.#failure !== undefined) throw this.#failure;
         await work();
       } finally {
-        this.#calls--;
+        this.#pendingCalls--;
       }
     };
-    this.#lastCall = this.#calls++ === 0 ? run() : this.#lastCall.then(run, run);
+    this.#lastCall = this.#pendingCalls++ === 0 ? run() : this.#lastCall.then(run, run);
     return this.#lastCall;
   }
 
   async #write({ entries = [], hardState = this.#deferredState, snapshot }: Batch): Promise<void> {
     const records = this.#records;
-    const cuts = this.#position >= this.#segmentBytes;
+    const startsSegment = this.#position >= this.#segmentBytes;
     records.reset(this.#crc);
-    if (cuts) {
+    if (startsSegment) {
       records.openingCrc();
       records.metadata(this.#metadata);
       if (this.#hardState !== undefined) records.hardState(this.#hardState);
     }
-    const headBytes = records.length;
+    const headerBytes = records.length;
     const lastIndex = this.#encode(entries);
     if (snapshot !== undefined) records.snapshot(snapshot);
     if (hardState !== undefined) records.hardState(hardState);
-    const end = (cuts ? 0 : this.#position) + records.length;
+    const end = (startsSegment ? 0 : this.#position) + records.length;
     try {
-      await (cuts ? this.#cut(records, headBytes) : this.#extend(records, end));
+      await (startsSegment
+        ? this.#writeToNewSegment(records, headerBytes)
+        : this.#writeToTail(records, end));
     } catch (error) {
-      throw await this.#takeBack(error, cuts ? undefined : end);
+      throw await this.#rollBack(error, startsSegment ? undefined : end);
     }
     this.#position = end;
     this.#crc = records.crc;
@@ -326,7 +330,7 @@ export class Wal {
     this.#snapshotIndex = Math.max(this.#snapshotIndex, snapshot?.index ?? 0);
     this.#hardState = hardState ?? this.#hardState;
     this.#deferredState = undefined;
-    this.#layAhead();
+    this.#preallocate();
   }
 
   /** Encodes `entries` and returns the last index that the WAL will have after they are written. */
@@ -340,7 +344,7 @@ export class Wal {
     return lastIndex;
   }
 
-  async #extend(records: RecordEncoder, end: number): Promise<void> {
+  async #writeToTail(records: RecordEncoder, end: number): Promise<void> {
     if (this.#tail.zeroedTo < end) await this.#tail.ensure(end);
     if (failpoints.walBeforeSync !== undefined) await failpoints.walBeforeSync.reach();
     await this.#tail.write(records.buffer, records.length, this.#position);
@@ -351,7 +355,7 @@ export class Wal {
    * Writes the batch to a new segment. The file gets its final name only after the batch is
    * durable.
    */
-  async #cut(records: RecordEncoder, headBytes: number): Promise<void> {
+  async #writeToNewSegment(records: RecordEncoder, headerBytes: number): Promise<void> {
     const file = await this.#spare.take();
     const last = this.#segments[this.#segments.length - 1] as SegmentName;
     const name = { sequence: last.sequence + 1, firstIndex: this.#lastIndex + 1 };
@@ -363,7 +367,7 @@ export class Wal {
       file.path = path;
       await this.#disk.syncFolder(this.#folder);
     } catch (error) {
-      await this.#discard(file, file.path === path ? headBytes : undefined);
+      await this.#discard(file, file.path === path ? headerBytes : undefined);
       throw error;
     }
     const finished = this.#tail;
@@ -382,10 +386,10 @@ export class Wal {
    * Removes a new segment after a failure. If it was already renamed, it could reappear after a
    * crash, so it is first truncated to its header to remove the rejected batch.
    */
-  async #discard(file: SegmentFile, headBytes: number | undefined): Promise<void> {
-    if (headBytes === undefined) await file.close();
+  async #discard(file: SegmentFile, headerBytes: number | undefined): Promise<void> {
+    if (headerBytes === undefined) await file.close();
     else {
-      await file.finish(headBytes).catch((cause: unknown) => {
+      await file.finish(headerBytes).catch((cause: unknown) => {
         throw new Error(`failed to remove a rejected batch from ${file.path}`, { cause });
       });
     }
@@ -397,12 +401,12 @@ export class Wal {
    * last segment up to `end`. Any other error, including a failure to erase, makes the WAL fail
    * permanently.
    */
-  async #takeBack(error: unknown, end: number | undefined): Promise<Error> {
+  async #rollBack(error: unknown, end: number | undefined): Promise<Error> {
     try {
-      const refusal = refusalOf(this.#tail.path, error);
+      const refusal = toRefusedError(this.#tail.path, error);
       if (refusal === undefined) throw error;
       const sizeBytes = this.#records.length;
-      refusal.hasPassed = () => this.#probe.hasRoom(sizeBytes);
+      refusal.canRetry = () => this.#probe.hasSpace(sizeBytes);
       if (end !== undefined)
         await this.#tail.erase(this.#position, Math.min(end, this.#tail.zeroedTo));
       return refusal;
@@ -417,7 +421,7 @@ export class Wal {
    * half of its preallocated space is used, so a member with few writes uses little disk space. The
    * next segment is prepared when this one is half full.
    */
-  #layAhead(): void {
+  #preallocate(): void {
     const { zeroedTo } = this.#tail;
     if (this.#position > zeroedTo / 2) {
       this.#tail.fillTo(Math.min(this.#segmentBytes, zeroedTo * 4));

@@ -3,9 +3,9 @@
 
 import {
   type ConfigResult,
-  changeSimply,
   enterJoint,
   leaveJoint,
+  simpleChange,
 } from "../../../src/store/raft/confchange/changer.ts";
 import type { MemberChange } from "../../../src/store/raft/confchange/conf-change.ts";
 import { Tracker } from "../../../src/store/raft/tracker/tracker.ts";
@@ -31,7 +31,7 @@ export class ConfChangeHarness {
     const changes = parseChanges(command.input);
     switch (command.name) {
       case "simple":
-        return changeSimply(config, changes);
+        return simpleChange(config, changes);
       case "enter-joint": {
         const autoLeave = command.args.find((arg) => arg.key === "autoleave")?.values[0] === "true";
         return enterJoint(config, autoLeave, changes);

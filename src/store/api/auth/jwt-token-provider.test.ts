@@ -23,7 +23,7 @@ const asker = { sender: "10.0.0.1" };
 
 test("verifies a token once, accepts it until it expires and keeps its revision", async () => {
   const { clock, auth, kind } = world();
-  auth.raiseRevision();
+  auth.bumpRevision();
   const token = await kind.issue("alice");
   expect(kind.isUndecided(token)).toBe(true);
   await Promise.all([kind.whenDecided(token, asker), kind.whenDecided(token, asker)]);
@@ -32,7 +32,7 @@ test("verifies a token once, accepts it until it expires and keeps its revision"
   expect(holder).toBe(kind.find(token));
   const info = holder?.use(auth);
   expect(info).toMatchObject({ user: "alice", revision: auth.revision });
-  auth.raiseRevision();
+  auth.bumpRevision();
   expect(holder?.use(auth)).toBe(info);
   clock.advance(9_999);
   expect(holder?.use(auth)).toBe(info);

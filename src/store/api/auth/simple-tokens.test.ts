@@ -40,7 +40,7 @@ test("returns the same AuthInfo object until the auth store changes", () => {
   const token = tokens.find("a");
   const before = token?.use(auth);
   expect(token?.use(auth)).toBe(before);
-  auth.raiseRevision();
+  auth.bumpRevision();
   expect(token?.use(auth)?.revision).toBe(auth.revision);
 });
 

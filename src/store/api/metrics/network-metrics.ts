@@ -80,7 +80,7 @@ function registerPeers(registry: MetricRegistry, sources: NetworkMetricSources):
       samplesOf(
         sources,
         (id) => ({ To: id.toString(16) }),
-        (one) => one.snapshotSendsUnderWay,
+        (one) => one.snapshotSendsInFlight,
       ),
   );
   registry.labelled(
@@ -91,7 +91,7 @@ function registerPeers(registry: MetricRegistry, sources: NetworkMetricSources):
       samplesOf(
         sources,
         (id) => ({ From: id.toString(16) }),
-        (one) => one.snapshotReceivesUnderWay,
+        (one) => one.snapshotReceivesInFlight,
       ),
   );
 }

@@ -11,7 +11,7 @@ import type {
   RequestOp,
   TxnRequest,
 } from "../../../wire/generated/rpc.ts";
-import { type AuthInfo, nobody } from "../../auth/auth-info.ts";
+import { type AuthInfo, anonymous } from "../../auth/auth-info.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
 import { keyAfter } from "../../auth/key-ranges.ts";
 import type { Lessor } from "../../lease/lessor.ts";
@@ -21,7 +21,7 @@ const checksPerStep = 1024;
 
 export class AuthGate {
   /** The principal of the command that is being applied. */
-  asker: AuthInfo = nobody;
+  asker: AuthInfo = anonymous;
   readonly #auth: AuthStore;
   readonly #lessor: Lessor;
 
@@ -47,7 +47,7 @@ export class AuthGate {
    */
   afterPut(lease: bigint): void {
     if (!this.#auth.enabled) return;
-    this.#lessor.vouch(lease, this.#auth.permissionsOf(this.asker));
+    this.#lessor.markAuthorized(lease, this.#auth.permissionsOf(this.asker));
   }
 
   deleteRange(request: DeleteRangeRequest): EtcdError | undefined {
@@ -148,8 +148,8 @@ export function checkLease(
   const keyCount = lessor.keyCount(id);
   if (keyCount === 0) return undefined;
   if (auth.checkAdmin(asker) === undefined) return undefined;
-  const permissions = auth.permissionsOf(asker ?? nobody);
-  if (lessor.isVouched(id, permissions)) return auth.checkRevision(asker);
+  const permissions = auth.permissionsOf(asker ?? anonymous);
+  if (lessor.isAuthorized(id, permissions)) return auth.checkRevision(asker);
   // One permission range usually covers all the keys, which avoids checking them one by one.
   const [lowestKey, highestKey] = lessor.boundsOf(id);
   if (permissions.writes.hasRange(lowestKey, keyAfter(highestKey)))
@@ -170,6 +170,6 @@ function* checkEachKey(
     if (refusal) return refusal;
     if (++looked % checksPerStep === 0) yield;
   }
-  lessor.vouch(id, auth.permissionsOf(asker ?? nobody));
+  lessor.markAuthorized(id, auth.permissionsOf(asker ?? anonymous));
   return undefined;
 }

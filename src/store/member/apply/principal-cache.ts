@@ -3,7 +3,7 @@
 // needs no string allocation and no lookup by name.
 
 import { FieldReader, WireType } from "../../../base/encoding/varint.ts";
-import { AuthInfo, nobody } from "../../auth/auth-info.ts";
+import { AuthInfo, anonymous } from "../../auth/auth-info.ts";
 
 /**
  * Size of the direct-mapped cache, a power of two. Principals that collide evict each other, which
@@ -18,7 +18,7 @@ export class Askers {
 
   /** Returns the principal encoded in source[start, end), the range that CommandView reports. */
   read(source: Uint8Array, start: number, end: number): AuthInfo {
-    if (start === end) return nobody;
+    if (start === end) return anonymous;
     let hash = 0;
     for (let at = start; at < end; at++) hash = (hash * 31 + (source[at] as number)) | 0;
     const place = (hash ^ (hash >>> 16)) & (places - 1);

@@ -15,7 +15,7 @@ import {
 import { ConfChange } from "../../../wire/generated/raft.ts";
 import { AlarmRequest, AlarmResponse, TxnRequest } from "../../../wire/generated/rpc.ts";
 import { HeaderEncoder, ReplyWriter } from "../../../wire/reply-writer.ts";
-import { nobody } from "../../auth/auth-info.ts";
+import { anonymous } from "../../auth/auth-info.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
 import type { Lessor } from "../../lease/lessor.ts";
 import type { Store } from "../../mvcc/store.ts";
@@ -186,7 +186,7 @@ export class StateMachine {
     try {
       this.#gate.asker = this.#auth.enabled
         ? this.#askers.read(data, command.askerStart, command.askerEnd)
-        : nobody;
+        : anonymous;
       return this.#dispatch(command, data, entry.index, term);
     } catch (error) {
       // A malformed request fails before it changes anything, and it fails the same way on every

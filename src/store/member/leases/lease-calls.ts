@@ -137,7 +137,7 @@ export class LeaseCalls {
       if (replica.canReadNow() && replica.fullDisk !== undefined) return;
       throw error;
     }
-    for (const id of ids) lessor.renewed(id, proposedMs);
+    for (const id of ids) lessor.renewalApplied(id, proposedMs);
   }
 
   /**

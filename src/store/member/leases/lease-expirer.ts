@@ -78,6 +78,6 @@ export class LeaseUpkeep {
    * permissions.
    */
   #propose(field: CommandField, message: Uint8Array, end = message.length): void {
-    this.#replica.propose(field, undefined, message, 0, end, this.#parts.auth.ownInfo);
+    this.#replica.propose(field, undefined, message, 0, end, this.#parts.auth.rootInfo);
   }
 }

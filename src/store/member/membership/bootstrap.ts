@@ -6,7 +6,7 @@ import { firstMatch } from "../../../base/async/first-match.ts";
 import { Status } from "../../../base/status.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import { memberJson } from "../../../wire/member-json.ts";
-import { firstAnswer, type PeerClient, type RemoteCluster } from "../../peer/peer-client.ts";
+import { firstReply, type PeerClient, type RemoteCluster } from "../../peer/peer-client.ts";
 import { BootstrapError } from "./bootstrap-error.ts";
 import { compareVersions } from "./cluster-version.ts";
 import { clusterIdOf, memberIdOf } from "./identity.ts";
@@ -141,7 +141,7 @@ async function found(
   const beginning = await foundingMembers(options, lookUpHost);
   const { memberId, members } = beginning;
   const others = urlsOfOthers(members, options.name);
-  const seen = await firstAnswer(others, (url) => peerClient.members(url, foundingTimeoutMs)).catch(
+  const seen = await firstReply(others, (url) => peerClient.members(url, foundingTimeoutMs)).catch(
     () => undefined,
   );
   const before = seen?.members.find((member) => member.ID === memberId);
@@ -189,7 +189,7 @@ async function fetchCluster(
   peerClient: PeerClient,
 ): Promise<RemoteCluster> {
   const prefix = "cannot fetch cluster info from peer urls:";
-  const cluster = await firstAnswer(urls, (url) => peerClient.members(url, joiningTimeoutMs)).catch(
+  const cluster = await firstReply(urls, (url) => peerClient.members(url, joiningTimeoutMs)).catch(
     () => {
       throw new BootstrapError(
         `${prefix} could not retrieve cluster information from the given URLs`,
@@ -247,7 +247,7 @@ async function isCompatible(
   const { requestTimeoutMs: timeoutMs, version } = options;
   const versions = await Promise.all(
     remotes.map(({ peerURLs }) =>
-      firstAnswer(peerURLs, (url) => peerClient.versions(url, timeoutMs)).catch(() => undefined),
+      firstReply(peerURLs, (url) => peerClient.versions(url, timeoutMs)).catch(() => undefined),
     ),
   );
   const isDowngrading = await asksForDowngrade(remotes, timeoutMs, peerClient);
@@ -273,7 +273,7 @@ async function asksForDowngrade(
 ): Promise<boolean> {
   for (const { peerURLs } of remotes) {
     try {
-      return await firstAnswer(peerURLs, (url) => peerClient.downgradeEnabled(url, timeoutMs));
+      return await firstReply(peerURLs, (url) => peerClient.downgradeEnabled(url, timeoutMs));
     } catch {
       // Try the next member.
     }

@@ -5,7 +5,7 @@ import { Status, StatusError } from "../../../base/status.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import type { Member } from "../../../wire/generated/rpc.ts";
 import type { LeaseTimes } from "../../lease/lessor.ts";
-import { firstAnswer, type PeerClient } from "../../peer/peer-client.ts";
+import { firstReply, type PeerClient } from "../../peer/peer-client.ts";
 import type { Versions } from "./cluster-version.ts";
 import type { PeerCalls } from "./peer-calls.ts";
 
@@ -19,7 +19,7 @@ export class RemoteMembers implements PeerCalls {
   }
 
   renewLease(urls: readonly string[], id: bigint, timeoutMs: number): Promise<number> {
-    return settle(firstAnswer(urls, (url) => this.#client.renewLease(url, id, timeoutMs)));
+    return settle(firstReply(urls, (url) => this.#client.renewLease(url, id, timeoutMs)));
   }
 
   async leaseTimes(
@@ -29,7 +29,7 @@ export class RemoteMembers implements PeerCalls {
     timeoutMs: number,
   ): Promise<LeaseTimes | undefined> {
     try {
-      return await firstAnswer(urls, (url) =>
+      return await firstReply(urls, (url) =>
         this.#client.leaseTimeToLive(url, id, withKeys, timeoutMs),
       );
     } catch (error) {
@@ -44,11 +44,11 @@ export class RemoteMembers implements PeerCalls {
     timeoutMs: number,
     token: string | undefined,
   ): Promise<readonly Member[]> {
-    return settle(firstAnswer(urls, (url) => this.#client.promote(url, id, timeoutMs, token)));
+    return settle(firstReply(urls, (url) => this.#client.promote(url, id, timeoutMs, token)));
   }
 
   versions(urls: readonly string[]): Promise<Versions | undefined> {
-    return firstAnswer(urls, (url) => this.#client.versions(url, versionTimeoutMs)).catch(
+    return firstReply(urls, (url) => this.#client.versions(url, versionTimeoutMs)).catch(
       () => undefined,
     );
   }

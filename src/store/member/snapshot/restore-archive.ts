@@ -6,7 +6,7 @@
 
 import { assert } from "../../../base/assert.ts";
 import { emptyBytes, latin1Bytes } from "../../../base/bytes.ts";
-import { withoutEnd } from "../../lease/lease.ts";
+import { withoutDeadline } from "../../lease/lease.ts";
 import { leaseClockRows } from "../../lease/lessor.ts";
 import { ChunkWriter } from "../../mvcc/import-export/chunk-writer.ts";
 import { readMetadata } from "../../mvcc/import-export/history-export.ts";
@@ -64,7 +64,7 @@ function replaceCluster(backend: Backend, batch: WriteBatch, { members, point }:
 function renewLeases(backend: Backend, batch: WriteBatch): void {
   for (const name of leaseClockRows) batch.delete("meta", name);
   backend.scan("lease", {}, (id, row) => {
-    batch.put("lease", id, withoutEnd(row), row.length);
+    batch.put("lease", id, withoutDeadline(row), row.length);
     return undefined;
   });
 }

@@ -36,7 +36,7 @@ import type { Disk } from "../../../io/disk/disk.ts";
 import type { Transport } from "../../peer/types.ts";
 import type { Message, Snapshot } from "../../raft/message.ts";
 import type { HardState } from "../../raft/types.ts";
-import { refusalOf, WalFailedError, WalRefusedError } from "../../wal/errors.ts";
+import { toRefusedError, WalFailedError, WalRefusedError } from "../../wal/errors.ts";
 import type { Log } from "../loop/log.ts";
 import type { MemberMetrics } from "../member-metrics.ts";
 import { encodeConfState } from "../membership/conf-state.ts";
@@ -179,7 +179,7 @@ export class SnapshotExchange {
       if (error instanceof WalRefusedError || error instanceof WalFailedError) throw error;
       // Report a lack of space or file descriptors as a refused WAL write, so that `LogWriter`
       // retries. An installation can be repeated after failing at any step.
-      throw refusalOf(path, (error as Error).cause ?? error) ?? error;
+      throw toRefusedError(path, (error as Error).cause ?? error) ?? error;
     } finally {
       metrics.snapshotsBeingInstalled -= 1;
     }

@@ -10,7 +10,7 @@ import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
 import { systemClock } from "../../../io/time/clock.ts";
 import { Role } from "../../../wire/generated/auth.ts";
 import { encodeUser } from "../../auth/auth-rows.ts";
-import { withoutEnd } from "../../lease/lease.ts";
+import { withoutDeadline } from "../../lease/lease.ts";
 import { Lessor } from "../../lease/lessor.ts";
 import { readMetadata } from "../../mvcc/import-export/history-export.ts";
 import { Store } from "../../mvcc/store.ts";
@@ -134,7 +134,7 @@ function rootUser(): Uint8Array {
 function rowsOf(backend: Backend, table: Parameters<Backend["scan"]>[0]): [string, string][] {
   const rows: [string, string][] = [];
   backend.scan(table, {}, (key, value) => {
-    const row = table === "lease" ? withoutEnd(value) : value;
+    const row = table === "lease" ? withoutDeadline(value) : value;
     rows.push([key.toString("latin1"), row.toString("latin1")]);
     return undefined;
   });

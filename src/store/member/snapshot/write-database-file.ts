@@ -7,7 +7,7 @@ import { storageVersionIn } from "../../../base/versions.ts";
 import type { Disk } from "../../../io/disk/disk.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { TimeSlicer } from "../../../io/time/time-slicer.ts";
-import { withoutEnd } from "../../lease/lease.ts";
+import { withoutDeadline } from "../../lease/lease.ts";
 import {
   HistoryExport,
   readMetadata,
@@ -166,7 +166,7 @@ async function copyTable(
     snapshot.scan(table, { start, limit: pieceRows }, (key, value) => {
       rows++;
       last = Buffer.concat([key, Buffer.alloc(1)]);
-      const row = table === "lease" ? withoutEnd(value) : value;
+      const row = table === "lease" ? withoutDeadline(value) : value;
       bucket.addRange(key, 0, key.length, row, 0, row.length);
       return undefined;
     });

@@ -10,11 +10,11 @@ import {
   allVoters,
   applyChange,
   type ConfigResult,
-  changeSimply,
   emptyConfState,
   enterJoint,
   leaveJoint,
   restore,
+  simpleChange,
 } from "./changer.ts";
 import { decodeMembershipChange, leaveJointProposal, type MemberChange } from "./conf-change.ts";
 
@@ -34,7 +34,7 @@ function configOf(result: ConfigResult): ConfState {
 const config = fc.array(change, { maxLength: 20 }).map((steps) => {
   let reached: ConfState = { ...emptyConfState, voters: [1n] };
   for (const step of steps) {
-    const result = changeSimply(reached, [step]);
+    const result = simpleChange(reached, [step]);
     if (!("refused" in result)) reached = result.config;
   }
   return reached;
@@ -44,7 +44,7 @@ describe("changing a configuration", () => {
   it("gives the same result directly and through a joint configuration", () => {
     fc.assert(
       fc.property(config, changes, (before, parts) => {
-        const simple = changeSimply(before, parts);
+        const simple = simpleChange(before, parts);
         if ("refused" in simple) return;
         const joint = configOf(enterJoint(before, false, parts));
         expect(joint.votersOutgoing).toEqual(before.voters);
@@ -57,7 +57,7 @@ describe("changing a configuration", () => {
   it("never changes two voters in a simple change or removes the last voter", () => {
     fc.assert(
       fc.property(config, changes, (before, parts) => {
-        const result = changeSimply(before, parts);
+        const result = simpleChange(before, parts);
         if ("refused" in result) return;
         const after = result.config.voters;
         const left = before.voters.filter((id) => !after.includes(id)).length;
@@ -87,12 +87,12 @@ describe("changing a configuration", () => {
 
   it("reports a member that was removed and added again, but not one that was demoted", () => {
     const before = { ...emptyConfState, voters: [1n, 2n], learners: [3n] };
-    const result = changeSimply(before, [
+    const result = simpleChange(before, [
       { kind: "remove", id: 3n },
       { kind: "addLearner", id: 3n },
     ]);
     expect(result).toEqual({ config: before, forgotten: new Set([3n]) });
-    const demoted = changeSimply(before, [{ kind: "addLearner", id: 2n }]);
+    const demoted = simpleChange(before, [{ kind: "addLearner", id: 2n }]);
     expect(demoted).toMatchObject({ forgotten: new Set() });
   });
 

@@ -41,7 +41,7 @@ export type ConfigResult = ConfigChanged | ConfigRefused;
 export function applyChange(config: ConfState, change: MembershipChange): ConfigResult {
   switch (change.procedure.name) {
     case "simple":
-      return changeSimply(config, change.changes);
+      return simpleChange(config, change.changes);
     case "enterJoint":
       return enterJoint(config, change.procedure.autoLeave, change.changes);
     case "leaveJoint":
@@ -50,14 +50,14 @@ export function applyChange(config: ConfState, change: MembershipChange): Config
 }
 
 /** Changes at most one voter, and any number of learners, without joint consensus. */
-export function changeSimply(config: ConfState, changes: readonly MemberChange[]): ConfigResult {
-  const broken = brokenRule(config);
-  if (broken !== undefined) return { refused: broken };
+export function simpleChange(config: ConfState, changes: readonly MemberChange[]): ConfigResult {
+  const violation = violatedInvariant(config);
+  if (violation !== undefined) return { refused: violation };
   if (isJoint(config)) return { refused: "can't apply simple config change in joint config" };
   const draft = new Draft(config);
   draft.change(changes);
   if (draft.voters.size === 0) return { refused: "removed all voters" };
-  if (differences(config.voters, draft.voters) > 1) {
+  if (symmetricDifferenceSize(config.voters, draft.voters) > 1) {
     return { refused: "more than one voter changed without entering joint config" };
   }
   return draft.finish();
@@ -72,8 +72,8 @@ export function enterJoint(
   autoLeave: boolean,
   changes: readonly MemberChange[],
 ): ConfigResult {
-  const broken = brokenRule(config);
-  if (broken !== undefined) return { refused: broken };
+  const violation = violatedInvariant(config);
+  if (violation !== undefined) return { refused: violation };
   if (isJoint(config)) return { refused: "config is already joint" };
   if (config.voters.length === 0) return { refused: "can't make a zero-voter config joint" };
   const draft = new Draft({ ...config, votersOutgoing: config.voters });
@@ -88,8 +88,8 @@ export function enterJoint(
  * become learners.
  */
 export function leaveJoint(config: ConfState): ConfigResult {
-  const broken = brokenRule(config);
-  if (broken !== undefined) return { refused: broken };
+  const violation = violatedInvariant(config);
+  if (violation !== undefined) return { refused: violation };
   if (!isJoint(config)) return { refused: "can't leave a non-joint config" };
   const draft = new Draft(config);
   draft.dropOutgoing();
@@ -99,8 +99,8 @@ export function leaveJoint(config: ConfState): ConfigResult {
 /** Validates a configuration from a snapshot or from disk, and sorts its lists. */
 export function restore(state: ConfState): ConfigResult {
   if (state.voters.length === 0 && !isEmpty(state)) return { refused: "removed all voters" };
-  const broken = brokenRule(state);
-  if (broken !== undefined) return { refused: broken };
+  const violation = violatedInvariant(state);
+  if (violation !== undefined) return { refused: violation };
   return new Draft(state).finish();
 }
 
@@ -165,8 +165,10 @@ class Draft {
       learnersNext: sorted(this.#learnersNext),
       autoLeave: this.autoLeave,
     };
-    const broken = brokenRule(config);
-    return broken === undefined ? { config, forgotten: this.#forgotten } : { refused: broken };
+    const violation = violatedInvariant(config);
+    return violation === undefined
+      ? { config, forgotten: this.#forgotten }
+      : { refused: violation };
   }
 
   #addVoter(id: bigint): void {
@@ -197,7 +199,7 @@ class Draft {
 /**
  * Returns a description of the first invariant that `config` violates, or undefined if it is valid.
  */
-function brokenRule(config: ConfState): string | undefined {
+function violatedInvariant(config: ConfState): string | undefined {
   const { voters, votersOutgoing, learners, learnersNext } = config;
   for (const id of learnersNext) {
     if (!votersOutgoing.includes(id)) return `${id} is in LearnersNext, but not Voters[1]`;
@@ -214,7 +216,7 @@ function brokenRule(config: ConfState): string | undefined {
 }
 
 /** Returns the size of the symmetric difference of two sets of ids. */
-function differences(before: readonly bigint[], after: ReadonlySet<bigint>): number {
+function symmetricDifferenceSize(before: readonly bigint[], after: ReadonlySet<bigint>): number {
   let kept = 0;
   for (const id of before) if (after.has(id)) kept++;
   return before.length - kept + (after.size - kept);

@@ -40,13 +40,13 @@ export interface MembershipChange {
   readonly context: Uint8Array;
 }
 
-const nothing = new Uint8Array(0);
+const noBytes = new Uint8Array(0);
 
 /**
  * The proposal that leaves a joint configuration. It is an empty ConfChangeV2, which encodes to
  * zero bytes.
  */
-export const leaveJointProposal: Proposal = { type: EntryType.confChangeV2, data: nothing };
+export const leaveJointProposal: Proposal = { type: EntryType.confChangeV2, data: noBytes };
 
 /**
  * Decodes the data of a log entry of the given type. Throws if it is not a valid configuration
@@ -62,7 +62,7 @@ export function membershipChangeOfV1(change: WireConfChange): MembershipChange {
   return {
     procedure: { name: "simple" },
     changes: [memberChange(change.type ?? 0, change.nodeId ?? 0n)],
-    context: change.context ?? nothing,
+    context: change.context ?? noBytes,
   };
 }
 
@@ -70,7 +70,7 @@ export function membershipChangeOfV2(change: WireConfChangeV2): MembershipChange
   return {
     procedure: procedureOf(change.transition ?? 0, change.changes.length),
     changes: change.changes.map((one) => memberChange(one.type ?? 0, one.nodeId ?? 0n)),
-    context: change.context ?? nothing,
+    context: change.context ?? noBytes,
   };
 }
 
@@ -79,11 +79,11 @@ export function membershipChangeOfV2(change: WireConfChangeV2): MembershipChange
  * simple change would be enough depends on the configuration at apply time, which the proposer
  * cannot know.
  */
-function procedureOf(transition: ConfChangeTransition, parts: number): ChangeProcedure {
+function procedureOf(transition: ConfChangeTransition, changeCount: number): ChangeProcedure {
   switch (transition) {
     case ConfChangeTransition.ConfChangeTransitionAuto:
-      if (parts === 0) return { name: "leaveJoint" };
-      return parts === 1 ? { name: "simple" } : { name: "enterJoint", autoLeave: true };
+      if (changeCount === 0) return { name: "leaveJoint" };
+      return changeCount === 1 ? { name: "simple" } : { name: "enterJoint", autoLeave: true };
     case ConfChangeTransition.ConfChangeTransitionJointImplicit:
       return { name: "enterJoint", autoLeave: true };
     case ConfChangeTransition.ConfChangeTransitionJointExplicit:

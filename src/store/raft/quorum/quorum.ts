@@ -79,14 +79,14 @@ export function majorityVote(
   if (voters.length === 0) return "won";
   const needed = majorityOf(voters.length);
   let granted = 0;
-  let open = 0;
+  let outstanding = 0;
   for (const id of voters) {
     const vote = votes.get(id);
-    if (vote === undefined) open++;
+    if (vote === undefined) outstanding++;
     else if (vote) granted++;
   }
   if (granted >= needed) return "won";
-  return granted + open >= needed ? "pending" : "lost";
+  return granted + outstanding >= needed ? "pending" : "lost";
 }
 
 /**

@@ -25,22 +25,22 @@ export class Chaos {
    * True with preVote or checkQuorum. Without them, a former voter with a higher term ignores the
    * leader permanently.
    */
-  readonly #isFreedFromHighTerms: boolean;
+  readonly #recoversFromHighTerms: boolean;
   /** The average number of steps between changes of the fault profile. */
-  readonly #weatherSteps: number;
+  readonly #profileSteps: number;
   #lossRate = 0;
   #crashRate = 0;
   readonly #slowDisks = new Set<bigint>();
   readonly #slowAppliers = new Set<bigint>();
   /** The partition of each member. Only members in the same partition can communicate. */
-  #part = new Map<bigint, number>();
+  #partition = new Map<bigint, number>();
   #proposed = 0;
 
   constructor(seed: number) {
     this.#random = new Random(seed);
-    this.#weatherSteps = this.#random.pick([300, 1_500, 4_000]);
+    this.#profileSteps = this.#random.pick([300, 1_500, 4_000]);
     const settings = this.#settings();
-    this.#isFreedFromHighTerms = settings.preVote === true || settings.checkQuorum === true;
+    this.#recoversFromHighTerms = settings.preVote === true || settings.checkQuorum === true;
     const ids = [1n, 2n, 3n, 4n, 5n];
     const voters = ids.slice(0, this.#random.pick([1, 3, 3, 4, 5]));
     const founders = configOf(voters, ids.slice(voters.length, voters.length + 1));
@@ -68,7 +68,7 @@ export class Chaos {
   /** Runs random steps, changing the fault profile from time to time. */
   run(steps: number): void {
     for (let i = 0; i < steps; i++) {
-      if (this.#random.chance(1 / this.#weatherSteps)) this.#changeWeather();
+      if (this.#random.chance(1 / this.#profileSteps)) this.#changeFaultProfile();
       this.#step();
     }
   }
@@ -76,16 +76,16 @@ export class Chaos {
   /** Stops injecting faults and runs until all members have converged under one leader. */
   heal(): void {
     this.#lossRate = 0;
-    this.#part.clear();
+    this.#partition.clear();
     this.#slowDisks.clear();
     this.#slowAppliers.clear();
     for (const member of this.members) if (!member.isUp) this.#restart(member);
     for (let round = 0; round < maxFairRounds; round++) {
       if (round % 200 === 0) this.#propose(this.#leader() ?? this.#random.pick(this.members));
       this.#fairRound();
-      if (this.#isTogether()) return;
+      if (this.#hasConverged()) return;
     }
-    assert(!this.#isFreedFromHighTerms, `the group did not converge: ${this.describe()}`);
+    assert(!this.#recoversFromHighTerms, `the group did not converge: ${this.describe()}`);
   }
 
   describe(): string {
@@ -102,20 +102,20 @@ export class Chaos {
    * Picks a new fault profile. Some have no faults, because a group under constant faults rarely
    * elects a leader or commits.
    */
-  #changeWeather(): void {
+  #changeFaultProfile(): void {
     const random = this.#random;
-    const isStormy = random.chance(0.6);
-    this.#lossRate = isStormy ? random.pick([0, 0.02, 0.1, 0.4]) : 0;
-    this.#crashRate = isStormy ? random.pick([0, 0.002, 0.01]) : 0;
-    this.#part.clear();
+    const hasFaults = random.chance(0.6);
+    this.#lossRate = hasFaults ? random.pick([0, 0.02, 0.1, 0.4]) : 0;
+    this.#crashRate = hasFaults ? random.pick([0, 0.002, 0.01]) : 0;
+    this.#partition.clear();
     this.#slowDisks.clear();
     this.#slowAppliers.clear();
-    if (!isStormy) return;
-    const isDivided = random.chance(0.6);
+    if (!hasFaults) return;
+    const isPartitioned = random.chance(0.6);
     for (const { id, raft } of this.members) {
       // Usually this leaves the leader in the minority partition, possibly without it noticing.
       const isLeader = raft.role === "leader";
-      if (isDivided) this.#part.set(id, isLeader || random.chance(0.35) ? 1 : 0);
+      if (isPartitioned) this.#partition.set(id, isLeader || random.chance(0.35) ? 1 : 0);
       if (random.chance(0.2)) this.#slowDisks.add(id);
       if (random.chance(0.2)) this.#slowAppliers.add(id);
     }
@@ -132,30 +132,29 @@ export class Chaos {
       member.crash();
       return;
     }
-    const dice = random.below(1000);
-    if (dice < 350) this.#deliverSome(random.between(1, 4));
-    else if (dice < 720) this.#work(member);
-    else if (dice < 830) member.raft.tick();
-    else if (dice < 900) this.#propose(random.chance(0.5) ? (this.#leader() ?? member) : member);
-    else if (dice < 940) this.#read(member);
-    else if (dice < 965) this.#proposeConfChange(this.#leader() ?? member);
-    else if (dice < 970) member.raft.transferLeader(random.pick(this.members).id);
-    else if (dice < 980) member.compact();
-    else if (dice < 982) member.raft.campaign();
-    else if (dice < 984) member.raft.forgetLeader();
+    const roll = random.below(1000);
+    if (roll < 350) this.#deliverSome(random.between(1, 4));
+    else if (roll < 720) this.#work(member);
+    else if (roll < 830) member.raft.tick();
+    else if (roll < 900) this.#propose(random.chance(0.5) ? (this.#leader() ?? member) : member);
+    else if (roll < 940) this.#read(member);
+    else if (roll < 965) this.#proposeConfChange(this.#leader() ?? member);
+    else if (roll < 970) member.raft.transferLeader(random.pick(this.members).id);
+    else if (roll < 980) member.compact();
+    else if (roll < 982) member.raft.campaign();
+    else if (roll < 984) member.raft.forgetLeader();
     this.checker.observe(member);
   }
 
   /** Runs one of the member's pending tasks, chosen at random. */
   #work(member: TestMember): void {
     const { id, raft, appendWork, applyWork } = member;
-    const isWorkedOff = (slow: ReadonlySet<bigint>) => !slow.has(id) || this.#random.chance(0.03);
+    const shouldRun = (slow: ReadonlySet<bigint>) => !slow.has(id) || this.#random.chance(0.03);
     const tasks: (() => void)[] = [];
     if (raft.hasReady()) tasks.push(() => this.#send(member.handleReady()));
-    if (appendWork.length > 0 && isWorkedOff(this.#slowDisks))
+    if (appendWork.length > 0 && shouldRun(this.#slowDisks))
       tasks.push(() => this.#send(member.writeNext()));
-    if (applyWork.length > 0 && isWorkedOff(this.#slowAppliers))
-      tasks.push(() => member.applyNext());
+    if (applyWork.length > 0 && shouldRun(this.#slowAppliers)) tasks.push(() => member.applyNext());
     if (tasks.length === 0) return;
     this.#random.pick(tasks)();
     this.checker.observe(member);
@@ -184,8 +183,8 @@ export class Chaos {
   #deliver(message: Message): void {
     const to = this.#find(message.to);
     const from = this.#find(message.from);
-    const isHeard = this.#part.get(to.id) === this.#part.get(from.id);
-    const isLost = !to.isUp || !isHeard || this.#random.chance(this.#lossRate);
+    const isConnected = this.#partition.get(to.id) === this.#partition.get(from.id);
+    const isLost = !to.isUp || !isConnected || this.#random.chance(this.#lossRate);
     if (!isLost) {
       to.raft.step(message);
       this.checker.observe(to);
@@ -218,7 +217,7 @@ export class Chaos {
 
   #read(member: TestMember): void {
     const context = this.#random.bytes(8);
-    this.checker.askedToRead(context);
+    this.checker.readRequested(context);
     member.raft.readIndex(context);
   }
 
@@ -255,7 +254,7 @@ export class Chaos {
    * Returns whether all members of the configuration have applied the leader's whole log, including
    * an entry from its term.
    */
-  #isTogether(): boolean {
+  #hasConverged(): boolean {
     const leader = this.#leader();
     if (leader === undefined || leader.state.term !== leader.raft.term) return false;
     const { voters, votersOutgoing, learners } = leader.raft.confState;

@@ -17,7 +17,7 @@ interface MemberView {
   term: number;
   commit: number;
   /** The last term in which Leader Completeness was checked for this member. */
-  ledIn: number;
+  checkedTerm: number;
 }
 
 interface Committed {
@@ -58,19 +58,19 @@ export class SafetyChecker implements MemberEvents {
     this.observe(member);
   }
 
-  askedToRead(context: Uint8Array): void {
+  readRequested(context: Uint8Array): void {
     this.#reads.set(Buffer.from(context).toString("hex"), this.commitIndex);
   }
 
   mayRead(member: TestMember, { index, context }: ReadState): void {
-    const least = this.#reads.get(Buffer.from(context).toString("hex"));
+    const minIndex = this.#reads.get(Buffer.from(context).toString("hex"));
     assert(
-      least !== undefined,
+      minIndex !== undefined,
       `member ${member.id} received a read state that was never requested`,
     );
     assert(
-      index >= least,
-      `read index ${index} is below index ${least}, which was committed before the read`,
+      index >= minIndex,
+      `read index ${index} is below index ${minIndex}, which was committed before the read`,
     );
     this.readsAnswered++;
   }
@@ -84,13 +84,13 @@ export class SafetyChecker implements MemberEvents {
     }
     const first = ready.entries[0];
     if (first !== undefined) {
-      const isNews = first.index > view.lastIndex;
+      const isAppend = first.index > view.lastIndex;
       const wasLeader = isLeader && view.log.get(view.lastIndex) === member.raft.term;
-      assert(isNews || !wasLeader, `leader ${member.id} overwrote its own entry ${first.index}`);
+      assert(isAppend || !wasLeader, `leader ${member.id} overwrote its own entry ${first.index}`);
       this.#extend(view, ready.entries);
     }
-    if (isLeader && view.ledIn < member.raft.term) {
-      view.ledIn = member.raft.term;
+    if (isLeader && view.checkedTerm < member.raft.term) {
+      view.checkedTerm = member.raft.term;
       this.#checkCompleteness(member, view);
     }
     for (const entry of ready.committedEntries) this.#noteCommitted(member, entry);
@@ -170,7 +170,13 @@ export class SafetyChecker implements MemberEvents {
   #view(member: TestMember): MemberView {
     let view = this.#views.get(member.id);
     if (view === undefined) {
-      view = { log: new Map(), lastIndex: member.disk.lastIndex(), term: 0, commit: 0, ledIn: 0 };
+      view = {
+        log: new Map(),
+        lastIndex: member.disk.lastIndex(),
+        term: 0,
+        commit: 0,
+        checkedTerm: 0,
+      };
       for (let i = member.disk.firstIndex(); i <= view.lastIndex; i++) {
         view.log.set(i, member.disk.term(i) as number);
       }

@@ -144,7 +144,7 @@ export class TestGroup implements MemberEvents {
 
   read(id: bigint, context: string): void {
     const bytes = Buffer.from(context);
-    this.#checker.askedToRead(bytes);
+    this.#checker.readRequested(bytes);
     this.raft(id).readIndex(bytes);
     this.settle();
   }

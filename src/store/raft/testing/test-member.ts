@@ -93,11 +93,11 @@ export class TestMember {
     const ready = this.raft.ready();
     this.#events.handledReady(this, ready);
     for (const read of ready.readStates) this.#events.mayRead(this, read);
-    const outward: Message[] = [];
+    const toPeers: Message[] = [];
     for (const message of ready.messages) {
       if (message.to === localAppendThread) this.appendWork.push(message);
       else if (message.to === localApplyThread) this.applyWork.push(message);
-      else outward.push(message);
+      else toPeers.push(message);
     }
     if (this.#settings.asyncStorageWrites === false) {
       this.#write(ready);
@@ -105,7 +105,7 @@ export class TestMember {
       this.#apply(ready.committedEntries);
       this.raft.advance();
     }
-    return outward;
+    return toPeers;
   }
 
   /** Completes the next queued write. Returns the responses that can now be sent to peers. */
@@ -117,7 +117,7 @@ export class TestMember {
     if (work.snapshot !== undefined) while (this.applyWork.length > 0) this.applyNext();
     this.#write(work);
     if (term !== 0) this.disk.setHardState({ term, vote, commit });
-    return responses.filter((response) => !this.#take(response));
+    return responses.filter((response) => !this.#stepIfLocal(response));
   }
 
   /** Applies the next queued batch of entries. */
@@ -125,7 +125,7 @@ export class TestMember {
     const work = this.applyWork.shift();
     if (work === undefined) return;
     this.#apply(work.entries);
-    for (const response of work.responses) this.#take(response);
+    for (const response of work.responses) this.#stepIfLocal(response);
   }
 
   /**
@@ -210,7 +210,7 @@ export class TestMember {
     return this.raft.applyConfChange(codec.decode(data));
   }
 
-  #take(response: Message): boolean {
+  #stepIfLocal(response: Message): boolean {
     if (response.to !== this.id) return false;
     this.raft.step(response);
     return true;

@@ -1,7 +1,7 @@
 // Tests the commit index, quorum activity and election result that Tracker computes.
 
 import { describe, expect, it } from "vitest";
-import { changeSimply, emptyConfState, enterJoint, leaveJoint } from "../confchange/changer.ts";
+import { emptyConfState, enterJoint, leaveJoint, simpleChange } from "../confchange/changer.ts";
 import type { ConfState } from "../message.ts";
 import { Tracker } from "./tracker.ts";
 
@@ -69,7 +69,7 @@ describe("Tracker", () => {
   it("keeps the progress of existing members and starts new ones as active probes", () => {
     const tracker = make({ voters: [1n, 2n] });
     acknowledge(tracker, { 2: 5 });
-    const added = changeSimply(tracker.config, [{ kind: "addVoter", id: 3n }]);
+    const added = simpleChange(tracker.config, [{ kind: "addVoter", id: 3n }]);
     if ("refused" in added) throw new Error(added.refused);
     tracker.change(added, 8);
     expect(tracker.progress(2n)?.match).toBe(5);

@@ -68,7 +68,7 @@ export class Tracker {
    * of the log.
    */
   change(changed: ConfigChanged, lastIndex: number): void {
-    this.#adopt(changed.config, lastIndex, (id) =>
+    this.#install(changed.config, lastIndex, (id) =>
       changed.forgotten.has(id) ? undefined : this.#progress.get(id),
     );
   }
@@ -78,7 +78,7 @@ export class Tracker {
    */
   restart(config: ConfState, lastIndex: number): void {
     this.#votes.clear();
-    this.#adopt(config, lastIndex, () => undefined);
+    this.#install(config, lastIndex, () => undefined);
   }
 
   /**
@@ -128,12 +128,16 @@ export class Tracker {
     return { granted, rejected, result: jointVote(voters, votersOutgoing, this.#votes) };
   }
 
-  #adopt(config: ConfState, lastIndex: number, known: (id: bigint) => Progress | undefined): void {
+  #install(
+    config: ConfState,
+    lastIndex: number,
+    existingProgress: (id: bigint) => Progress | undefined,
+  ): void {
     const voters = allVoters(config);
     const progress = new Map<bigint, Progress>();
     for (const id of [...voters, ...config.learners].sort((a, b) => (a < b ? -1 : 1))) {
       const isLearner = config.learners.includes(id);
-      const kept = known(id);
+      const kept = existingProgress(id);
       if (kept !== undefined) kept.isLearner = isLearner;
       progress.set(id, kept ?? new Progress(id, Math.max(lastIndex, 1), isLearner, this.#limits));
     }
