@@ -11,7 +11,10 @@ const entryOf = (bytes: number): CacheEntry => ({
 });
 const get = (cache: ByteCache, key: string) => cache.get(key, 0, Number.NEGATIVE_INFINITY);
 
-/** Requests by Zipf's law for 10,000 keys; a fifth of the time every other one is for a key that never comes again. */
+/**
+ * Yields Zipf-distributed requests for 10,000 keys. For a fifth of the time, every second request
+ * is for a key that never recurs.
+ */
 function* requests(count: number): Generator<string, void> {
   const random = new Random(1);
   const sums = new Float64Array(10_000);
@@ -61,7 +64,7 @@ describe.each(evictions)("ByteCache, %s", (eviction) => {
     for (let seed = 1; seed <= 4; seed++) {
       const random = new Random(seed);
       const cache = new ByteCache(maxBytes, eviction);
-      // All that was set and not deleted since, evicted or not.
+      // Every entry that was set and not deleted, whether or not the cache has evicted it.
       const model = new Map<string, CacheEntry>();
       const counted = { gets: 0, hits: 0, evictions: 0 };
       let items = 0;
@@ -94,13 +97,13 @@ describe.each(evictions)("ByteCache, %s", (eviction) => {
           cache.set(key, entry);
           model.set(key, entry);
           const isKept = cache.peek(key) === entry;
-          // The memory of what had to go takes a little.
+          // The ghost table uses a small part of the capacity.
           if (sizeOf(entry, key) < 0.98 * maxBytes) expect(isKept, `seed ${seed}`).toBe(true);
           if (!isKept) expect(cache.peek(key)).toBeUndefined();
           gone = Number(wasThere) - Number(isKept);
         }
         const { stats } = cache;
-        // What is there no more, and neither was deleted nor had expired, was evicted.
+        // Any entry that disappeared without being deleted or expiring was evicted.
         counted.evictions += items - gone - stats.items;
         items = stats.items;
         expect(stats, `seed ${seed}`).toMatchObject(counted);

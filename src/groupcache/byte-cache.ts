@@ -1,14 +1,16 @@
-// Entries up to a number of bytes, with what they expire by and what they were good for. Keys, values and what an entry
-// itself takes count, so that a flood of tiny entries is bounded as well. Which entries stay is the policy's.
+// A cache with a size limit in bytes. It handles expiry and hit statistics, and delegates eviction
+// to a policy. Keys, values and per-entry overhead all count toward the limit, so a flood of tiny
+// entries is bounded too.
 //
-// Measured on published traces (bench/RESULTS.md): S3-FIFO has as many hits as two lists or more, and those more than one
-// list. LFU and ARC do not win on a key-value cache's trace.
+// On published traces, S3-FIFO has at least as many hits as segmented LRU, and segmented LRU has
+// more than plain LRU. LFU and ARC did not win on a key-value cache trace. The benchmark is in
+// bench/cache-traces.
 
 import type { CacheEntry, Entries } from "./entries.ts";
 import { S3Fifo } from "./s3-fifo.ts";
 import { TwoLists } from "./two-lists.ts";
 
-/** Exact, since the cache was made. */
+/** Exact statistics since the cache was created. */
 export interface CacheStats {
   readonly bytes: number;
   readonly items: number;
@@ -20,22 +22,22 @@ export interface CacheStats {
 const policies = { lru: TwoLists, "s3-fifo": S3Fifo };
 
 /**
- * Who goes when there is no more room. `lru`: the least recently used, and what was asked for only once before others.
- * `s3-fifo`: by S3-FIFO, often with more hits.
+ * The eviction policy. `lru` evicts the least recently used entry, preferring entries that were
+ * requested only once. `s3-fifo` uses the S3-FIFO algorithm, which often has a higher hit rate.
  */
 export type Eviction = keyof typeof policies;
 
 export const evictions = Object.keys(policies) as readonly Eviction[];
 
 export class ByteCache {
-  /** What the policy leaves for entries. */
+  /** The capacity that remains for entries after the policy's own overhead. */
   readonly entryBytesMax: number;
   readonly #maxBytes: number;
   readonly #eviction: Eviction;
   #entries: Entries;
   #gets = 0;
   #hits = 0;
-  /** Of entries before the last `clear`. */
+  /** Number of evictions before the last `clear`. */
   #evictionsBefore = 0;
 
   constructor(maxBytes: number, eviction: Eviction = "lru") {
@@ -55,7 +57,10 @@ export class ByteCache {
     return this.#maxBytes - this.#entries.bytes;
   }
 
-  /** Undefined, too, when the entry has expired or was loaded before `trustedFromMs`. */
+  /**
+   * Returns the entry for `key`. An entry that has expired or was loaded before `trustedFromMs` is
+   * deleted and counts as a miss.
+   */
   get(key: string, nowMs: number, trustedFromMs: number): CacheEntry | undefined {
     this.#gets++;
     const entry = this.#entries.use(key);
@@ -68,12 +73,12 @@ export class ByteCache {
     return entry;
   }
 
-  /** Without counting, and without an effect on what stays. */
+  /** Returns an entry without affecting the statistics or the eviction order. */
   peek(key: string): CacheEntry | undefined {
     return this.#entries.peek(key);
   }
 
-  /** What is larger than the whole cache is not kept. */
+  /** Stores an entry, unless it is larger than the whole cache. */
   set(key: string, entry: CacheEntry): void {
     this.#entries.set(key, entry);
   }
@@ -82,13 +87,13 @@ export class ByteCache {
     this.#entries.delete(key);
   }
 
-  /** Takes the same time however much there is. */
+  /** Removes all entries in constant time. */
   clear(): void {
     this.#evictionsBefore += this.#entries.evictions;
     this.#entries = this.#makeEntries();
   }
 
-  /** First what is most likely to be asked for again. */
+  /** Yields the keys, starting with those most likely to be requested again. */
   keys(): Generator<string, void> {
     return this.#entries.keys();
   }

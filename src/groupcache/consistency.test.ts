@@ -1,5 +1,6 @@
-// Peers join and leave, see each other late, and get, set and remove at random, all at once. The model is one number per
-// key, which only grows: whoever asks after a change has resolved must see that number or a later one.
+// A randomized consistency test. Peers join, leave, discover each other late, and concurrently get,
+// set and remove keys. The model is an increasing number per key: a get that starts after a change
+// has resolved must return that number or a higher one.
 
 import { expect, it } from "vitest";
 import { Random } from "../base/random.ts";
@@ -11,7 +12,10 @@ import { GroupCache } from "./group-cache.ts";
 const steps = 250;
 const keys = Array.from({ length: 12 }, (_, i) => `k${i}`);
 
-/** What the keys have: `written` is there to load, `settled` is the least that may still be answered. */
+/**
+ * The reference model. `written` is the value in the source, and `settled` is the lowest value that
+ * a get may still return.
+ */
 class Model {
   readonly written = new Map<string, number>(keys.map((key) => [key, 0]));
   readonly settled = new Map<string, number>(keys.map((key) => [key, 0]));
@@ -21,7 +25,7 @@ class Model {
     this.#random = random;
   }
 
-  /** Reads at once and answers late. */
+  /** Reads the value immediately but returns it after a delay. */
   async load(key: string): Promise<Uint8Array> {
     const bytes = Buffer.from(String(this.written.get(key)));
     await pause(this.#random.below(4));
@@ -47,7 +51,7 @@ class Model {
   }
 }
 
-/** A list that everybody else hears of a little later, each at another time. */
+/** A directory that notifies each peer of a change after a different random delay. */
 class SlowDirectory implements PeerDirectory {
   readonly #members = new Map<string, PeerDirectoryEvents>();
   readonly #random: Random;
@@ -76,7 +80,10 @@ class SlowDirectory implements PeerDirectory {
   }
 }
 
-/** Loopback on which each connection stops now and then, so that messages pass each other. */
+/**
+ * Returns a loopback network whose connections stall at random, so that messages on different
+ * connections are reordered.
+ */
 function unevenNetwork(random: Random, signal: AbortSignal): Network {
   const disturb = (connection: Connection) => {
     const stop = () => {
@@ -114,7 +121,8 @@ async function run(seed: number): Promise<void> {
   const network = unevenNetwork(random.fork(), end.signal);
   const peers: { readonly cache: GroupCache; readonly group: Group }[] = [];
   const join = async () => {
-    // On a slow machine nobody may count as not reachable: what is allowed then is another test's.
+    // Use long timeouts, so that no peer counts as unreachable on a slow machine.
+    // unreachable.test.ts covers that case.
     const patience = { peerTimeoutMs: 60_000, stalenessMs: 600_000 };
     const cache = await GroupCache.start({ peers: directory, ...patience }, { network });
     const group = cache.group("g", { load: (key) => model.load(key), bytesMax: 64 * 1024 });
@@ -148,7 +156,7 @@ async function run(seed: number): Promise<void> {
       begin(join());
     } else if (die === 97 && peers.length > 2) {
       const [leaving] = peers.splice(random.below(peers.length), 1);
-      // What its own callers still wait for.
+      // Let the gets in flight finish before closing the peer.
       if (leaving) begin(Promise.all(underWay).then(() => leaving.cache.close()));
     }
     if (random.chance(0.3)) await pause(random.below(3));
@@ -159,7 +167,7 @@ async function run(seed: number): Promise<void> {
   expect(failures, `seed ${seed}`).toEqual([]);
 }
 
-/** GROUPCACHE_SEEDS="7" runs that one again, "1-100" a hundred of them. */
+/** Set GROUPCACHE_SEEDS="7" to repeat one seed, or "1-100" to run a range. */
 const [first, last = first] = (process.env.GROUPCACHE_SEEDS ?? "").split("-").map(Number);
 const seeds = first
   ? Array.from({ length: (last as number) - first + 1 }, (_, i) => first + i)

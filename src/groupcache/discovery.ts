@@ -1,5 +1,6 @@
-// Peers that find each other through Portal or etcd: each has a key `{service}/{address}` on a lease, and follows the
-// others'. A process that dies is off the list when its lease ends.
+// Peer discovery through Portal or etcd. Each peer keeps the key `{service}/{address}` on a lease
+// and watches the keys of the others. A process that dies drops off the list when its lease
+// expires.
 
 import type { Logger } from "../base/log/logger.ts";
 import { LenientRules } from "../base/options/lenient-rules.ts";
@@ -9,29 +10,38 @@ import { Status, StatusError } from "../base/status.ts";
 import { ClientKeySource, KeptKeys, type KeyspaceClient, LiveView } from "../client/index.ts";
 import type { KeyChange } from "../client/watch/key-source.ts";
 
-/** Where a cache learns of its peers. Write one of your own for another directory. */
+/** The source of a cache's peer list. Implement it to use another discovery system. */
 export interface PeerDirectory {
-  /** Makes `address` known and follows the list. Resolves after the first `onPeers`. */
+  /**
+   * Registers `address` and starts watching the peer list. Resolves after the first call to
+   * `onPeers`.
+   */
   register(address: string, events: PeerDirectoryEvents): Promise<PeerMembership>;
 }
 
 export interface PeerDirectoryEvents {
-  /** All that are on the list, with or without this process. Resolves when the cache has greeted them. */
+  /**
+   * Receives the full peer list, which may or may not include this process. Resolves when the cache
+   * has contacted every peer.
+   */
   readonly onPeers: (addresses: readonly string[]) => Promise<void>;
-  /** This process was off the list for a while, and so was not told of all changes. */
+  /**
+   * Reports that this process was missing from the list for a while, and may therefore have missed
+   * invalidations.
+   */
   readonly onGap: () => void;
   readonly log: Logger;
 }
 
 export interface PeerMembership {
-  /** Resolves when this process is off the list. */
+  /** Removes this process from the peer list. */
   leave(): Promise<void>;
 }
 
 export interface DiscoverOptions {
-  /** The first part of the keys. All caches of one service are peers. */
+  /** The key prefix of the peer list. All caches with the same service name are peers. */
   readonly service: string;
-  /** How long a process that died stays on the list. Default 5,000. */
+  /** How long a dead process stays on the peer list. Defaults to 5,000. */
   readonly ttlMs?: number;
   /** @deprecated Use `ttlMs`. */
   readonly ttlSeconds?: number;
@@ -43,7 +53,10 @@ const rules = new LenientRules<DiscoverOptions>("discover", {
   ttlSeconds: Kind.number,
 });
 
-/** The client stays yours: close it after the cache. */
+/**
+ * Returns a peer directory backed by Portal or etcd. The caller still owns the client and must
+ * close it after the cache.
+ */
 export function discover(client: KeyspaceClient, given: DiscoverOptions): PeerDirectory {
   const options = withoutNullish(rules.read(given));
   const { service } = options;
@@ -62,7 +75,7 @@ class Registration implements PeerMembership {
   readonly #ownKey: string;
   readonly #events: PeerDirectoryEvents;
   #view: LiveView | undefined;
-  /** Of this process's own key. */
+  /** The create revision of this process's own key. */
   #createRevision = 0;
   #isReady = false;
 
@@ -102,7 +115,10 @@ class Registration implements PeerMembership {
     await this.#keys.close();
   }
 
-  /** First its own key, then the list: of two that join at the same time one sees the other for certain. */
+  /**
+   * Writes this process's key before reading the list. If two peers join at the same time, at least
+   * one of them is then certain to see the other.
+   */
   async #join(client: KeyspaceClient, address: string): Promise<void> {
     await this.#keys.put(this.#ownKey, JSON.stringify({ address }));
     this.#view = new LiveView(
@@ -121,7 +137,8 @@ class Registration implements PeerMembership {
     this.#createRevision = revision;
     if (!this.#isReady) return;
     const greeted = this.#events.onPeers(this.#addresses());
-    // Only now everybody knows again that this process is there.
+    // Report the gap only after the peers know this process again, so that no further invalidation
+    // is missed.
     if (wasAway) void greeted.then(this.#events.onGap);
   }
 

@@ -1,39 +1,42 @@
-// What a cache keeps, and what an eviction policy has to offer to it. A policy knows sizes and uses; times, expiry and
-// hits are the cache's (`byte-cache.ts`).
+// Defines cache entries and the interface of an eviction policy. A policy tracks only sizes and
+// accesses. `ByteCache` handles expiry and statistics.
 
 export interface CacheEntry {
-  /** Undefined: it is known that there is no such value. */
+  /** The cached value, or undefined for a cached "not found" result. */
   readonly value: Uint8Array | undefined;
-  /** Infinity: it does not expire. */
+  /** The expiry time, or Infinity if the entry does not expire. */
   readonly expiresAtMs: number;
-  /** When its loading began, or when it was asked for. */
+  /** The time at which the load or the request to the owner began. */
   readonly loadedAtMs: number;
 }
 
-/** Entries up to a number of bytes, which `bytes` never exceeds. */
+/** A set of entries with an eviction policy. `bytes` never exceeds the capacity. */
 export interface Entries {
   readonly size: number;
-  /** With what the policy remembers besides entries. */
+  /** Total size, including the policy's own bookkeeping. */
   readonly bytes: number;
-  /** How many had to go for others. */
+  /** Number of entries evicted to make room for others. */
   readonly evictions: number;
 
-  /** Without an effect on what stays. */
+  /** Returns an entry without affecting the eviction order. */
   peek(key: string): CacheEntry | undefined;
-  /** Counts as a use of the entry, which speaks for keeping it. */
+  /** Returns an entry and records the access, which makes its eviction less likely. */
   use(key: string): CacheEntry | undefined;
-  /** The latest one stays, whatever has to go for it. What is larger than all the room is not kept, nor what it replaces. */
+  /**
+   * Stores an entry and evicts others as needed. An entry larger than the capacity is not stored,
+   * and the key's previous entry is removed.
+   */
   set(key: string, entry: CacheEntry): void;
   delete(key: string): void;
-  /** First what is most likely to be asked for again. */
+  /** Yields the keys, starting with those most likely to be requested again. */
   keys(): Generator<string, void>;
 }
 
-/** Measured: an entry with its places in the Map and the lists takes 200 to 300 bytes. */
+/** Per-entry overhead. An entry with its Map and list nodes was measured at 200 to 300 bytes. */
 const entryBytes = 256;
 
-/** What an entry takes of the cache's bytes. */
+/** Returns the number of bytes that an entry counts toward the cache's limit. */
 export function sizeOf(entry: Pick<CacheEntry, "value">, key: string): number {
-  // Two bytes per character at most.
+  // V8 stores at most two bytes per character.
   return entryBytes + 2 * key.length + (entry.value?.length ?? 0);
 }

@@ -1,8 +1,10 @@
-// Work that is done once for all who ask at the same time (singleflight). Whoever changes a key detaches its flight:
-// those who wait for it still get its outcome, but who comes later begins anew, and the outcome is not kept.
+// Deduplicates concurrent work for the same key, like Go's singleflight.
+//
+// A change to a key detaches its flight. Callers that are already waiting still get the result, but
+// later callers start a new flight, and the detached result is not cached.
 
 export interface Flight {
-  /** False once the key has changed since the flight began: its outcome may be old. */
+  /** False if the key has changed since the flight began, in which case its result may be stale. */
   readonly isCurrent: boolean;
 }
 
@@ -15,17 +17,17 @@ export class Flights<T> {
   readonly #byKey = new Map<string, RunningFlight<T>>();
   #running = 0;
 
-  /** How many are under way, detached ones too. */
+  /** Number of running flights, including detached ones. */
   get running(): number {
     return this.#running;
   }
 
-  /** The flight that is under way for the key. */
+  /** Returns the result of the key's current flight, if there is one. */
   get(key: string): Promise<T> | undefined {
     return this.#byKey.get(key)?.outcome;
   }
 
-  /** Begins one; the caller has seen that there is none. */
+  /** Starts a flight. The caller must have checked that the key has none. */
   begin(key: string, work: (flight: Flight) => Promise<T>): Promise<T> {
     const flight = new RunningFlight<T>();
     this.#byKey.set(key, flight);

@@ -1,14 +1,16 @@
-// Remembers keys that had to go, until as many bytes of others have gone as the cache has. A key is a hash in the one place
-// that it can have, so the memory is small and fixed: with very many small entries the latest push out some that came
-// before.
+// The ghost queue of S3-FIFO. It remembers an evicted key until other evictions add up to the
+// cache's capacity.
+//
+// Keys are stored as hashes in a direct-mapped table, so its memory is small and fixed. With very
+// many small entries, newer keys overwrite some older ones early.
 
-/** A place, of eight bytes, for so many bytes of the cache. */
+/** The table has one 8-byte slot for this many bytes of cache capacity. */
 const bytesPerPlace = 1_024;
 
 export class Ghosts {
   readonly #cacheKib: number;
   readonly #hashes: Uint32Array;
-  /** How many KiB had gone before, modulo 2^32. */
+  /** For each slot, the running total of evicted KiB when its key was added, modulo 2^32. */
   readonly #gone: Uint32Array;
   #goneBytes = 0;
 
@@ -19,12 +21,12 @@ export class Ghosts {
     this.#gone = new Uint32Array(places);
   }
 
-  /** What the memory itself takes. */
+  /** The size of the table itself. */
   get bytes(): number {
     return this.#hashes.byteLength + this.#gone.byteLength;
   }
 
-  /** `bytes`: what the entry took of the cache. */
+  /** Remembers an evicted key. `bytes` is the size that its entry had in the cache. */
   add(hash: number, bytes: number): void {
     const place = hash & (this.#hashes.length - 1);
     this.#goneBytes += bytes;
@@ -32,10 +34,10 @@ export class Ghosts {
     this.#gone[place] = this.#goneBytes / 1_024;
   }
 
-  /** Whether it is remembered; from then on it is not. */
+  /** Reports whether a key was evicted recently, and forgets it. */
   take(hash: number): boolean {
     const place = hash & (this.#hashes.length - 1);
-    // An empty place is zero, and so is the hash of hardly any key.
+    // Zero marks an empty slot. The rare key whose hash is zero is never remembered.
     if (hash === 0 || this.#hashes[place] !== hash) return false;
     this.#hashes[place] = 0;
     const sinceKib = (this.#goneBytes / 1_024 - (this.#gone[place] as number)) >>> 0;

@@ -1,4 +1,4 @@
-// Several caches in one process, over loopback: who loads, who keeps what, and what a change does to it.
+// Runs several caches in one process over loopback, to test loading, ownership and invalidation.
 
 import { Registry } from "prom-client";
 import { afterEach, describe, expect, it, vi } from "vitest";
@@ -20,13 +20,13 @@ afterEach(async () => {
 });
 
 async function start(options: GroupCacheOptions = {}): Promise<GroupCache> {
-  // Nothing here is about a peer that is slow, and the machine may be.
+  // Use long timeouts, because these tests are not about slow peers and the machine may be busy.
   const cache = await GroupCache.start({ peerTimeoutMs: 15_000, stalenessMs: 60_000, ...options });
   caches.push(cache);
   return cache;
 }
 
-/** Caches that know each other, each with the group "g". */
+/** Starts caches that are peers of each other, each with the group "g". */
 async function startCluster(count: number, options: (place: number) => GroupOptions) {
   const all = await Promise.all(Array.from({ length: count }, () => start()));
   const addresses = all.map((cache) => cache.address);
@@ -73,7 +73,7 @@ describe("GroupCache", () => {
         expect(large.equals((await group.get("k")) as Uint8Array)).toBe(true);
         expect(group.stats).toMatchObject({ main: { items: 0 }, copies: { items: 0 } });
       }
-      // What no message between peers holds is loaded once more, by who asks.
+      // A value that exceeds the peer message limit is loaded a second time, by the requester.
       const oversized = peers.reduce((sum, { group }) => sum + group.stats.oversized, 0);
       expect(oversized).toBe(mebibytes === 5 ? 2 : 3);
     },
@@ -117,7 +117,8 @@ describe("GroupCache", () => {
       load: () => new Promise((resolve) => answers.push((value) => resolve(bytes(value)))),
     }));
     const early = [a?.group.get("k"), b?.group.get("k")];
-    // Both wait for the owner's load: its own get, and the other's, which it counts once more.
+    // Wait until both gets depend on the owner's load. The owner counts the other peer's get a
+    // second time.
     const loads = () => (a?.group.stats.loads ?? 0) + (b?.group.stats.loads ?? 0);
     await vi.waitFor(() => expect(loads()).toBe(3), patience);
     expect(answers).toHaveLength(1);
@@ -158,7 +159,7 @@ describe("GroupCache", () => {
     for (const key of keys) expect(text(await peer?.group.get(key))).toBe("by 0");
     expect(peer?.group.stats.peerErrors).toBeGreaterThan(0);
     expect(peer?.group.stats.localLoads).toBe(50);
-    // Nor does a change wait for it.
+    // A removal must not wait for the dead peer either.
     await peer?.group.remove("k0");
   });
 
@@ -170,7 +171,8 @@ describe("GroupCache", () => {
       },
     }));
     if (!a || !b || !c) throw new Error("three were started");
-    // Each takes the next one for the owner of about half of the keys, and nobody but itself for that of the others.
+    // Each peer considers the next one the owner of about half of the keys, and itself the owner of
+    // the rest.
     await a.cache.setPeers([b.cache.address]);
     await b.cache.setPeers([c.cache.address]);
     await c.cache.setPeers([a.cache.address]);
@@ -199,7 +201,7 @@ describe("GroupCache", () => {
     const group = newcomer.group("g", { load });
     await Promise.all([a, b].map((peer) => peer?.cache.setPeers([...addresses, newcomer.address])));
     await vi.waitFor(() => expect(group.stats.copies.items).toBeGreaterThan(30), patience);
-    // What it took over goes on to the others when it leaves, as does what the second one loaded.
+    // A leaving peer passes on both the entries that it took over and those that it loaded.
     await newcomer.close();
     await b?.cache.close();
     expect(a?.cache.peers).toEqual([a?.cache.address]);
@@ -216,7 +218,7 @@ describe("GroupCache", () => {
     await peer?.cache.setPeers([address]);
     for (let round = 0; round < 3; round++) {
       await other.close();
-      // It is missed.
+      // The closed peer misses this removal.
       await peer?.group.remove("k");
       other = await start({ listen: address, peers: [peer?.cache.address as string] });
       const group = other.group("g", { load });

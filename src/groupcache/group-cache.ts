@@ -1,4 +1,5 @@
-// One process's part of a cache that many processes share. Each key has an owner among them, who loads it once for all.
+// One process's part of a distributed cache. Each key has one owner among the peers, which loads
+// the value on behalf of all of them.
 
 import { randomUUID } from "node:crypto";
 import type { ConnectionOptions, TlsOptions } from "node:tls";
@@ -27,28 +28,45 @@ import { Peers } from "./peers.ts";
 import { WarmUp } from "./warm-up.ts";
 
 export interface GroupCacheOptions {
-  /** "host:port" for the other peers; port 0 takes a free one. Default "127.0.0.1:0". */
+  /**
+   * The "host:port" on which to accept other peers. Port 0 selects a free port. Defaults to
+   * "127.0.0.1:0".
+   */
   readonly listen?: string;
-  /** Where the others reach it, if that is another address than `listen`. */
+  /** The address at which other peers reach this process, if it differs from `listen`. */
   readonly advertise?: string;
-  /** All addresses of the cache, its own or not; or a directory: see `discover`. Default: there are none yet. */
+  /**
+   * The addresses of all peers, with or without this process, or a directory such as `discover`
+   * returns. By default, there are no other peers.
+   */
   readonly peers?: readonly string[] | PeerDirectory;
-  /** For connections that come, and for those to others. */
+  /** TLS settings for incoming (`server`) and outgoing (`client`) peer connections. */
   readonly tls?: { readonly server: TlsOptions; readonly client: ConnectionOptions };
-  /** What all groups may take of this process's memory. Default 1 GiB. */
+  /** Memory limit for all groups of this process together. Defaults to 1 GiB. */
   readonly bytesMax?: number;
-  /** A larger value is given to who asks, and not kept. Default 4 MiB. */
+  /**
+   * Maximum size of a cached value. Larger values are returned to the caller but not cached.
+   * Defaults to 4 MiB.
+   */
   readonly valueBytesMax?: number;
   /**
-   * For how long at most a peer that can not be reached goes on giving a value that was removed meanwhile. Default
-   * 15,000. A directory has to know of a dead process before that time.
+   * Maximum time for which an unreachable peer may keep serving a value that has been removed. A
+   * directory must detect a dead process within this time. Defaults to 15,000.
    */
   readonly stalenessMs?: number;
-  /** How long a peer may take to hear of a change before it counts as not reachable. Default 5,000. */
+  /**
+   * How long a peer may take to acknowledge a change before it is considered unreachable. Defaults
+   * to 5,000.
+   */
   readonly peerTimeoutMs?: number;
-  /** Where the metrics go. Default: a registry of its own, see `metrics`. */
+  /**
+   * The Prometheus registry for the cache's metrics. By default, the cache creates its own, which
+   * `metrics` exposes.
+   */
   readonly registry?: Registry;
-  /** Default: values that can not be kept as they were given are process warnings. */
+  /**
+   * The logger. By default, only errors such as oversized values are reported, as process warnings.
+   */
   readonly log?: Logger;
 }
 
@@ -91,6 +109,8 @@ const groupRules = new LenientRules<GroupOptions>(
 );
 
 /**
+ * A read-through cache that is shared by several processes.
+ *
  * ```ts
  * await using cache = await GroupCache.start({ listen: "10.0.0.5:7800", peers: discover(client, { service: "web" }) });
  * const users = cache.group("users", { ttlMs: 60_000, load: (id) => readUser(id) });
@@ -98,7 +118,7 @@ const groupRules = new LenientRules<GroupOptions>(
  * ```
  */
 export class GroupCache implements AsyncDisposable {
-  /** Where the other peers reach this process. */
+  /** The address at which other peers reach this process. */
   readonly address: string;
   readonly #options: GroupCacheOptions;
   readonly #clock: Clock;
@@ -114,7 +134,10 @@ export class GroupCache implements AsyncDisposable {
   #isLeaving = false;
   #closing: Promise<void> | undefined;
 
-  /** Resolves when the other peers know of this one. Rejects when it can not listen, or not reach the directory. */
+  /**
+   * Starts a cache and resolves once the other peers know about it. Rejects if it cannot listen or
+   * cannot reach the directory.
+   */
   static async start(
     given: GroupCacheOptions = {},
     dependencies: GroupCacheDependencies = {},
@@ -185,24 +208,27 @@ export class GroupCache implements AsyncDisposable {
     }).register(server);
   }
 
-  /** All peers that share the keys at the moment, this one among them. */
+  /** The addresses of the peers that currently share the keys, including this process. */
   get peers(): readonly string[] {
     return this.#peers.addresses;
   }
 
-  /** By the names of the groups. */
+  /** Statistics by group name. */
   get stats(): Readonly<Record<string, GroupStats>> {
     return Object.fromEntries([...this.#groups.values()].map(({ name, stats }) => [name, stats]));
   }
 
-  /** All counters as text for Prometheus, with whatever else is in the registry. */
+  /**
+   * Returns the registry's metrics, including the cache's counters, in the Prometheus text format.
+   */
   metrics(): Promise<string> {
     return this.#registry.metrics();
   }
 
   /**
-   * Makes a group. Every peer makes the same ones, with the same options. Throws a StatusError when there is one with that
-   * name, or when there is no room for what it may take.
+   * Creates a group. Every peer must create the same groups with the same options. Throws a
+   * `StatusError` if the name is taken or the group's `bytesMax` exceeds the cache's remaining
+   * memory.
    */
   group(name: string, given: GroupOptions): Group {
     checkName(name);
@@ -244,15 +270,18 @@ export class GroupCache implements AsyncDisposable {
     return group;
   }
 
-  /** For programs that know the peers themselves: all addresses, this process's own or not. Replaces those from before. */
+  /**
+   * Replaces the peer list, for programs that do their own discovery. The list may include this
+   * process's address.
+   */
   async setPeers(addresses: readonly string[]): Promise<void> {
     for (const address of addresses) parseTargets(address);
     await this.#peers.setListed(addresses);
   }
 
   /**
-   * Ends this process's part. The others take over what they can use of it first, for up to `peerTimeoutMs`; gets are
-   * answered until then.
+   * Leaves the cache. The other peers first get up to `peerTimeoutMs` to take over this process's
+   * entries, and gets are served until then.
    */
   close(): Promise<void> {
     this.#closing ??= this.#close();
@@ -287,7 +316,9 @@ export class GroupCache implements AsyncDisposable {
     for (const group of this.#groups.values()) group.forgetAll();
   }
 
-  /** In the background, and as much as leaves room for what others have. */
+  /**
+   * Fetches entries from a peer in the background. Each peer gets an equal share of the free space.
+   */
   #takeOver(group: LocalGroup, link: PeerLink): void {
     const share = group.store.freeBytes / Math.max(1, this.#peers.links.length);
     this.#warmUp.add(group, link, Math.min(maxTakeOverBytes, Math.floor(share)));
@@ -295,9 +326,9 @@ export class GroupCache implements AsyncDisposable {
 }
 
 const defaultPeerTimeoutMs = 5_000;
-/** From one peer for one group. */
+/** Maximum amount that one group takes over from one peer. */
 const maxTakeOverBytes = 64 * 1024 * 1024;
-/** For calls whose answer is ready. */
+/** Time for calls in flight to send their responses during shutdown. */
 const closeGraceMs = 1_000;
 
 function checkName(name: unknown): void {
@@ -312,7 +343,7 @@ function valueBytesMax(options: GroupCacheOptions): number {
   return options.valueBytesMax ?? 4 * 1024 * 1024;
 }
 
-/** One value, its key, and changes that go with it. */
+/** Returns the message size limit, which fits one value, its key and a batch of changes. */
 function messageBytesMax(options: GroupCacheOptions): number {
   return valueBytesMax(options) + 8 * 1024 * 1024;
 }
@@ -323,7 +354,8 @@ function channelOptions(options: GroupCacheOptions, timeoutMs: number): ChannelO
     maxReceiveMessageBytes: messageBytesMax(options),
     connectTimeoutMs: timeoutMs,
     backoff: { initialMs: 100, maxMs: 2_000 },
-    // A peer that is gone without a word: whoever waits for it loads the value itself then.
+    // Keepalive detects a peer that has silently disappeared, so that waiting callers can load the
+    // value locally.
     keepalive: { timeMs: timeoutMs, timeoutMs, permitWithoutStream: false },
   };
 }

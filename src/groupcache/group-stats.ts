@@ -1,34 +1,43 @@
-// What a group counts. The names are groupcache's, so that its dashboards and habits go on working.
+// A group's statistics. The names match Go's groupcache, so existing dashboards keep working.
 
 import type { CacheStats } from "./byte-cache.ts";
 
 export interface GroupStats {
-  /** All gets, those of peers too. */
+  /** Number of gets, including those from peers. */
   readonly gets: number;
-  /** Gets that came from peers. */
+  /** Number of gets that came from peers. */
   readonly peerGets: number;
-  /** Gets that one of the two caches answered. */
+  /** Number of gets served from the main cache or the cache of copies. */
   readonly hits: number;
-  /** Gets that no cache of this process answered. */
+  /** Number of gets that missed both local caches. */
   readonly loads: number;
-  /** What was left of them once those for the same key at the same time were one. */
+  /** Number of loads that remained after concurrent loads of the same key were merged. */
   readonly loadsDeduped: number;
-  /** Values that another peer gave. */
+  /** Number of values fetched from other peers. */
   readonly peerLoads: number;
-  /** Asking another peer failed: no way to it, or its `load` threw. */
+  /** Number of failed fetches, because the peer was unreachable or its `load` threw. */
   readonly peerErrors: number;
-  /** How often `load` ran here and gave a value or undefined, and how often it failed. */
+  /**
+   * Number of successful local `load` calls, including those that found no value. `localLoadErrs`
+   * counts the failures.
+   */
   readonly localLoads: number;
   readonly localLoadErrs: number;
-  /** Not kept, for being larger than `valueBytesMax` or than the group. */
+  /**
+   * Number of values that were not cached because they exceeded `valueBytesMax` or the group's
+   * capacity.
+   */
   readonly oversized: number;
-  /** What this process owns or loaded. */
+  /** The cache of values that this process owns or loaded. */
   readonly main: CacheStats;
-  /** Copies of what other peers own. */
+  /** The cache of copies of values that other peers own. */
   readonly copies: CacheStats;
 }
 
-/** All numbers with their names; those of the two caches as "main.hits". */
+/**
+ * Flattens the statistics to name-value pairs. The two caches' counters get names such as
+ * "main.hits".
+ */
 export function countersOf(stats: GroupStats): [name: string, value: number][] {
   const { main, copies, ...counters } = stats;
   const nested = Object.entries({ main, copies }).flatMap(([cache, numbers]) =>
@@ -37,7 +46,7 @@ export function countersOf(stats: GroupStats): [name: string, value: number][] {
   return [...Object.entries(counters), ...nested];
 }
 
-/** What is counted, without what the caches tell. */
+/** The group's own counters. The two caches keep theirs separately. */
 export class GroupCounters {
   gets = 0;
   peerGets = 0;

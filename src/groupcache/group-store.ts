@@ -1,6 +1,9 @@
-// What a group keeps in this process. `main` has what was loaded here, or was set here as at its owner; `copies` what
-// came from other peers. They are apart because changes go around in two rounds: first every peer forgets what it loaded,
-// then every peer forgets its copies, which until then may have been made of something that was not forgotten yet.
+// Stores a group's entries in this process. `main` holds values that were loaded here or set on
+// this process as their owner. `copies` holds values that came from other peers.
+//
+// The two caches are separate because invalidation runs in two rounds. In the first round, every
+// peer drops the value that it loaded. In the second, every peer drops its copy, which it may have
+// fetched from a peer that had not finished the first round yet.
 
 import type { Clock } from "../io/time/clock.ts";
 import type { Change, Entry } from "../wire/generated/groupcache.ts";
@@ -13,13 +16,19 @@ import { offerEntries, TakeOver } from "./take-over.ts";
 export interface GroupStoreOptions {
   readonly bytesMax: number;
   readonly eviction: Eviction;
-  /** After this time no change that a copy could have missed is under way any more: it is as good as loaded here. */
+  /**
+   * Age after which any change that a copy could have missed has completed. The copy can then be
+   * treated as if it were loaded here.
+   */
   readonly copiesSettleMs: number;
 }
 
 export interface GroupStoreDependencies {
   readonly clock: Clock;
-  /** Entries that are older may have been removed by a peer that can not be reached. -Infinity: all are good. */
+  /**
+   * Returns the oldest load time that is still trusted. Older entries may have been removed by an
+   * unreachable peer. The result is -Infinity if all entries are trusted.
+   */
   readonly trustedFromMs: (nowMs: number) => number;
 }
 
@@ -51,12 +60,12 @@ export class GroupStore {
     return this.#copies.stats;
   }
 
-  /** Room for copies. */
+  /** Free space in the cache of copies. */
   get freeBytes(): number {
     return this.#copies.freeBytes;
   }
 
-  /** False for what is larger than all the room. */
+  /** Reports whether an entry fits into the main cache at all. */
   canKeep(key: string, value: Uint8Array | undefined): boolean {
     return sizeOf({ value }, key) <= this.#main.entryBytesMax;
   }
@@ -67,7 +76,7 @@ export class GroupStore {
     return this.#main.get(key, nowMs, trustedFromMs) ?? this.#copies.get(key, nowMs, trustedFromMs);
   }
 
-  /** As `find`, for a peer. `isSettled`: the peer may make a copy that it gives to others. */
+  /** Looks up a key for a peer. `isSettled` is true if that peer may cache the result. */
   findForPeer(key: string): {
     readonly entry: CacheEntry | undefined;
     readonly isSettled: boolean;
@@ -80,14 +89,14 @@ export class GroupStore {
     if (copy === undefined) return { entry: undefined, isSettled: true };
     const isSettled = nowMs - copy.loadedAtMs > this.#copiesSettleMs;
     if (isSettled) {
-      // Peers take this process for the owner, so that is its place.
+      // Peers treat this process as the key's owner, so the entry belongs in the main cache.
       this.#copies.delete(key);
       this.#main.set(key, copy);
     }
     return { entry: copy, isSettled };
   }
 
-  /** Whether the key is there, for those who have counted their get already. */
+  /** Returns a valid entry from the main cache without counting another get. */
   peek(key: string): CacheEntry | undefined {
     const nowMs = this.#clock.now();
     const entry = this.#main.peek(key);
@@ -103,7 +112,7 @@ export class GroupStore {
     this.#copies.set(key, entry);
   }
 
-  /** A change of one key. */
+  /** Applies a set or removal of one key. */
   change(key: string, { onlyCopies, entry }: Pick<Change, "onlyCopies" | "entry">): void {
     this.#copies.delete(key);
     for (const takeOver of this.#takeOvers) takeOver.onChange(key);
@@ -118,7 +127,7 @@ export class GroupStore {
     if (!onlyCopies) this.#main.clear();
   }
 
-  /** Entries for a peer that owns them now, as `offerEntries` gives them. */
+  /** Yields batches of entries for a peer that now owns them. See `offerEntries`. */
   offer(isWanted: (key: string) => boolean, bytesMax: number): Generator<Entry[], void> {
     const toEntry = (key: string, { value, expiresAtMs }: CacheEntry) => {
       const nowMs = this.#clock.now();
@@ -129,7 +138,7 @@ export class GroupStore {
     return offerEntries(this.#main, isWanted, toEntry, bytesMax);
   }
 
-  /** Keeps what another peer offers, as far as there is room for it. */
+  /** Stores the entries that another peer hands over, while there is free space. */
   async takeOver(batches: AsyncIterable<{ readonly entries: readonly Entry[] }>): Promise<void> {
     const takeOver = new TakeOver();
     this.#takeOvers.add(takeOver);
@@ -157,7 +166,10 @@ export class GroupStore {
 
 const maxWireTtl = 0xffff_ffff;
 
-/** Zero says "for ever": what ends right now has one millisecond left. */
+/**
+ * Encodes a TTL for the wire. Zero means "no expiry", so an entry that is about to expire gets one
+ * millisecond.
+ */
 export function toWireTtl(ttlMs: number): number {
   if (ttlMs === Number.POSITIVE_INFINITY) return 0;
   return Math.min(maxWireTtl, Math.max(1, Math.floor(ttlMs)));

@@ -1,4 +1,5 @@
-// A group of keys as programs see it: one function that loads values, and the same answers in every process.
+// The public interface of a group: a set of keys with one load function, whose values are shared by
+// all peers.
 
 import type { GivenBytes } from "../base/encoding/to-bytes.ts";
 import type { Eviction } from "./byte-cache.ts";
@@ -6,68 +7,86 @@ import type { GroupStats } from "./group-stats.ts";
 import type { Load } from "./loader.ts";
 
 export interface GroupOptions {
-  /** Asked for a value that no peer has; once for all who want it at the same time, in the whole cluster. */
+  /**
+   * Loads a value that no peer has cached. Concurrent requests for a key, across all peers, share
+   * one call.
+   */
   readonly load: Load;
-  /** What the group may take of this process's memory. Default 64 MiB. */
+  /** Memory limit for the group in this process. Defaults to 64 MiB. */
   readonly bytesMax?: number;
-  /** Who goes when there is no more room. Default "lru". */
+  /** The eviction policy. Defaults to "lru". */
   readonly eviction?: Eviction;
-  /** How long values are kept. Default: until they are removed, or others need the space. */
+  /** How long values stay cached. By default, they stay until they are removed or evicted. */
   readonly ttlMs?: number;
-  /** How long it is remembered that `load` found nothing; 0: not at all. Default 5,000, `ttlMs` at most. */
+  /**
+   * How long a "not found" result stays cached. A value of 0 disables negative caching. Defaults to
+   * 5,000, or to `ttlMs` if that is lower.
+   */
   readonly notFoundTtlMs?: number;
-  /** Default 30,000. */
+  /** Time limit for one `load` call. Defaults to 30,000. */
   readonly loadTimeoutMs?: number;
-  /** Values that may be on their way at the same time; gets for more are refused. Default 10,000. */
+  /**
+   * Maximum number of loads and peer fetches in flight. Gets that would exceed it are rejected.
+   * Defaults to 10,000.
+   */
   readonly loadsMax?: number;
 }
 
 export interface SetOptions {
-  /** Default: that of the group. */
+  /** How long the value stays cached. Defaults to the group's `ttlMs`. */
   readonly ttlMs?: number;
 }
 
 export interface Group {
   readonly name: string;
-  /** What was counted since the start, and what the two caches hold. */
+  /** The counters since the group was created, and the sizes of its two caches. */
   readonly stats: GroupStats;
   readonly isClosed: boolean;
   /**
-   * The value, or undefined when there is none. Do not change the bytes: they are the cache's own. Rejects with what
-   * `load` threw; when another process ran it, with a StatusError that has its text.
+   * Returns the value, or undefined if there is none. The bytes belong to the cache and must not be
+   * modified.
+   *
+   * Rejects with the error that `load` threw. If `load` ran in another process, the error is a
+   * `StatusError` with the same message.
    */
   get(key: string): Promise<Uint8Array | undefined>;
-  /** As `get`. Rejects with DATA_LOSS for a value that is not UTF-8. */
+  /** Returns the value as a string. Rejects with DATA_LOSS if it is not valid UTF-8. */
   getText(key: string): Promise<string | undefined>;
-  /** As `getText`, parsed: an object of the caller's own each time. `toJson` writes such values. */
+  /**
+   * Returns the value parsed as JSON, as a new object on every call. Use `toJson` to produce such
+   * values.
+   */
   getJson<Value = unknown>(key: string): Promise<Value | undefined>;
   /**
-   * Gives the key a value, text or bytes, after it was written to where `load` reads. Resolves when no peer answers with an older one any
-   * more; see `remove`. Of several at the same time any one may win: `remove` is better where there are many writers.
+   * Caches a value that has just been written to the source that `load` reads. Resolves when no
+   * peer returns an older value any more, with the exception that `remove` describes.
+   *
+   * If several sets of a key overlap, any of them may win. Prefer `remove` when there are many
+   * writers.
    */
   set(key: string, value: GivenBytes, options?: SetOptions): Promise<void>;
-  /** As `set` of `toJson(value)`. */
+  /** Caches `toJson(value)`. See `set`. */
   setJson(key: string, value: unknown, options?: SetOptions): Promise<void>;
   /**
-   * Resolves when no peer answers with the value from before any more. A peer that can not be reached at the moment
-   * forgets it a little later; docs/groupcache.md says when.
+   * Invalidates a key. Resolves when no reachable peer returns the previous value any more. An
+   * unreachable peer stops returning it within `stalenessMs`.
    */
   remove(key: string): Promise<void>;
-  /** As `remove`, for all keys of the group. Takes the same time however many there are. */
+  /** Invalidates all keys of the group, in constant time. See `remove`. */
   removeAll(): Promise<void>;
 
   /** @deprecated Use `stats`. */
   readonly store: Pick<GroupStats, "main" | "copies">;
-  /** @deprecated Only peers have a use for it. */
+  /** @deprecated This field is internal to the peer protocol. */
   readonly epoch: number;
   /** @deprecated Use `get`. */
   serve(key: string, epoch: number): Promise<{ readonly value?: Uint8Array | undefined }>;
   /** @deprecated Use `set` or `remove`. */
   apply(change: object): void;
-  /** @deprecated Use `removeAll`, which tells the peers. */
+  /** @deprecated Use `removeAll`, which also notifies the peers. */
   forgetAll(onlyCopies?: boolean): void;
   /** @deprecated Use `removeAll`. */
   learnEpoch(epoch: number): void;
-  /** @deprecated Close the cache. */
+  /** @deprecated Close the cache instead. */
   close(): void;
 }

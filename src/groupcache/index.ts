@@ -1,6 +1,6 @@
-// The entry `portal-kv/groupcache`: one cache that processes share.
+// The entry point `portal-kv/groupcache`, a cache that several processes share.
 
-// For users
+// Exports for applications.
 
 export { toJson } from "../base/encoding/strict-json.ts";
 export type { GivenBytes } from "../base/encoding/to-bytes.ts";
@@ -12,7 +12,7 @@ export { GroupCache, type GroupCacheOptions } from "./group-cache.ts";
 export type { GroupStats } from "./group-stats.ts";
 export type { Load, Loaded } from "./loader.ts";
 
-// For those who build on it
+// Exports for libraries that build on the cache.
 
 export type { PeerDirectory, PeerDirectoryEvents, PeerMembership } from "./discovery.ts";
 export type { GroupCacheDependencies } from "./group-cache.ts";

@@ -1,4 +1,4 @@
-// Runs a group's own function that loads values: in time, not too many at once, and with an outcome that can be kept.
+// Runs a group's `load` function with a timeout, and validates its result for caching.
 
 import { orAborted } from "../base/async/or-aborted.ts";
 import { type GivenBytes, toBytes, typeName, viewAsBytes } from "../base/encoding/to-bytes.ts";
@@ -7,16 +7,19 @@ import { Kind } from "../base/options/option-rules.ts";
 import { Status, StatusError } from "../base/status.ts";
 import type { Clock } from "../io/time/clock.ts";
 
-/** What a program gives to load a value that no peer has. */
+/** The application's function that loads a value on a cache miss. */
 export type Load = (
   key: string,
   context: {
-    /** Aborts when loading takes too long, and when the cache is closed. */
+    /** Aborts when the load times out or the cache is closed. */
     readonly signal: AbortSignal;
   },
 ) => Promise<Loaded> | Loaded;
 
-/** A value, one with a life of its own, or undefined or null: there is none. */
+/**
+ * The result of `load`: a value, a value with its own TTL, or undefined or null if the key has no
+ * value.
+ */
 export type Loaded =
   | GivenBytes
   | { readonly value: GivenBytes; readonly ttlMs?: number }
@@ -31,11 +34,14 @@ export interface LoaderOptions {
 
 export interface LoadedValue {
   readonly value: Uint8Array | undefined;
-  /** Undefined: as the group says. */
+  /** The value's own TTL, or undefined to use the group's. */
   readonly ttlMs: number | undefined;
 }
 
-/** A row of a database that has a column "value" looks the same, and would lose its other columns. */
+/**
+ * Checks for extra properties. A database row with a column named "value" looks like a wrapped
+ * result, and its other columns would be dropped silently.
+ */
 const loadedRules = new LenientRules("what load gives (write objects with toJson)", {
   value: Kind.any,
   ttlMs: Kind.any,
@@ -51,7 +57,10 @@ export class Loader {
     this.#clock = clock;
   }
 
-  /** Rejects with whatever the program's function throws, or a StatusError. */
+  /**
+   * Loads a value. Rejects with the error that the application's function threw, or with a
+   * `StatusError`.
+   */
   async load(key: string): Promise<LoadedValue> {
     const { load, timeoutMs } = this.#options;
     const abort = new AbortController();
@@ -96,8 +105,8 @@ export class Loader {
 }
 
 /**
- * The bytes of what a program gives, in memory of their own: what it does with its value afterwards changes nothing.
- * Throws INVALID_ARGUMENT for what is no value.
+ * Copies an application's value into new memory, so that later changes to the original do not
+ * affect the cache. Throws INVALID_ARGUMENT if it is neither a well-formed string nor bytes.
  */
 export function ownValue(value: unknown, cannot: string): Uint8Array {
   if (typeof value === "string" && /\p{Surrogate}/u.test(value)) {
@@ -107,7 +116,7 @@ export function ownValue(value: unknown, cannot: string): Uint8Array {
   return new Uint8Array(toBytes(value, cannot));
 }
 
-/** Throws INVALID_ARGUMENT for what is no time. */
+/** Validates an optional TTL. Throws INVALID_ARGUMENT if it is not a number. */
 export function checkTtl(ttlMs: number | undefined, cannot: string): number | undefined {
   if (ttlMs === undefined || ttlMs === null) return undefined;
   if (typeof ttlMs === "number" && !Number.isNaN(ttlMs)) return ttlMs;
@@ -116,12 +125,15 @@ export function checkTtl(ttlMs: number | undefined, cannot: string): number | un
   throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
 }
 
-/** For error texts: keys may be long. */
+/** Formats a group and key for an error message, truncating long keys. */
 export function nameOf(groupName: string, key: string): string {
   return JSON.stringify(`${groupName}/${key.length > 100 ? `${key.slice(0, 100)}...` : key}`);
 }
 
-/** A plain Uint8Array that keeps no larger buffer alive, as small Buffers and received messages do. */
+/**
+ * Returns a plain Uint8Array that owns its memory. Pooled Buffers and slices of received messages
+ * would keep a larger buffer alive.
+ */
 export function ownBytes(value: Uint8Array): Uint8Array {
   const isPlain = Object.getPrototypeOf(value) === Uint8Array.prototype;
   return isPlain && value.length === value.buffer.byteLength ? value : new Uint8Array(value);

@@ -1,4 +1,5 @@
-// One group with made-up peers and a clock of its own: expiry, what is remembered of nothing, memory.
+// Tests a single group with fake peers and a manual clock: expiry, negative caching and memory
+// limits.
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { describe, expect, it } from "vitest";

@@ -1,5 +1,9 @@
-// This process's part of a group: where a value comes from, and what becomes of changes. A value that may be old is never kept: every
-// change detaches the loads that are under way. docs/groupcache.md has the rules that this adds up to.
+// This process's part of a group. It serves gets from the local caches, the key's owner or `load`,
+// and applies sets and removals.
+//
+// Invariant: a value that may be stale is never cached. Every change detaches the key's loads and
+// fetches in flight, so their results are discarded. docs/groupcache.md describes the resulting
+// guarantees.
 
 import { isUtf8 } from "node:buffer";
 import { inRootContext } from "../base/async/call-context.ts";
@@ -20,19 +24,25 @@ import { GroupCounters, type GroupStats } from "./group-stats.ts";
 import { fromWireTtl, GroupStore, toWireTtl } from "./group-store.ts";
 import { checkTtl, type LoadedValue, Loader, nameOf, ownBytes, ownValue } from "./loader.ts";
 
-/** Another process that owns a key. */
+/** A remote peer that owns a key. */
 export interface Owner {
-  /** Rejects when there is no way to it, or when it does not know the group. */
+  /**
+   * Requests a value from the owner. Rejects if the owner is unreachable or does not have the
+   * group.
+   */
   fetch(groupname: string, key: string, epoch: number, timeoutMs: number): Promise<FetchResponse>;
 }
 
-/** What a group needs of the other peers. */
+/** The view of the other peers that a group needs. */
 export interface GroupPeers {
-  /** Undefined: this process. */
+  /** Returns the key's owner, or undefined if it is this process. */
   ownerOf(groupName: string, key: string): Owner | undefined;
-  /** See GroupStoreDependencies. */
+  /** See `GroupStoreDependencies.trustedFromMs`. */
   trustedFromMs(nowMs: number): number;
-  /** Resolves when all peers that can be reached have acted on it. Only `owner` is told of the change's entry. */
+  /**
+   * Sends a change to all peers and resolves when the reachable ones have applied it. Only `owner`
+   * receives the new value.
+   */
   tell(change: Change, owner?: Owner): Promise<void>;
 }
 
@@ -46,7 +56,7 @@ export interface GroupDependencies {
 
 export const defaultMaxGroupBytes = 64 * 1024 * 1024;
 const maxKeyLength = 32 * 1024;
-/** What the way to the owner and back may take beyond loading. */
+/** Time allowed for the round trip to the owner, in addition to the load timeout. */
 const fetchSlackMs = 5_000;
 
 const setRules = new LenientRules<SetOptions>(
@@ -61,16 +71,19 @@ export class LocalGroup implements Group {
   readonly #dependencies: GroupDependencies;
   readonly #loader: Loader;
   readonly #store: GroupStore;
-  /** Loads by this process, for itself and for peers. They wait for no peer: rings that disagree can not deadlock. */
+  /**
+   * Local loads, for this process and for peers. They never wait for another peer, so peers whose
+   * rings disagree cannot deadlock.
+   */
   readonly #loads = new Flights<CacheEntry>();
-  /** What this process's own callers wait for from other peers. */
+  /** Fetches from other peers on behalf of local callers. */
   readonly #fetches = new Flights<CacheEntry>();
   readonly #counters = new GroupCounters();
-  /** How often the whole group was removed. */
+  /** Number of times that the whole group has been invalidated. */
   #epoch = 0;
   #isClosed = false;
 
-  /** For GroupCache. */
+  /** Called by `GroupCache.group`. */
   constructor(name: string, options: GroupOptions, dependencies: GroupDependencies) {
     this.name = name;
     this.#options = options;
@@ -96,7 +109,7 @@ export class LocalGroup implements Group {
     return { ...this.#counters, main: this.#store.main, copies: this.#store.copies };
   }
 
-  /** For peers: what is kept. */
+  /** The group's local caches, which are also used to hand entries over to peers. */
   get store(): GroupStore {
     return this.#store;
   }
@@ -105,7 +118,7 @@ export class LocalGroup implements Group {
     return this.#isClosed;
   }
 
-  /** How often the whole group was removed, as far as this process knows. */
+  /** Number of times that the whole group has been invalidated, as far as this process knows. */
   get epoch(): number {
     return this.#epoch;
   }
@@ -153,7 +166,8 @@ export class LocalGroup implements Group {
     if (this.#fits(bytes) && !this.#store.canKeep(key, bytes)) this.#noteOversized(bytes);
     if (this.#fits(bytes))
       return this.#change({ key, entry: { key, value: bytes, ttlMs: toWireTtl(ttlMs) } });
-    // The source has the new value, so the old one is wrong in any case.
+    // The new value is too large to cache, but the source has changed, so the old value must still
+    // be removed.
     await this.#change({ key });
     const state = `its value has ${bytes.length} bytes, and ${this.#dependencies.valueBytesMax} are allowed`;
     throw new StatusError(
@@ -176,7 +190,7 @@ export class LocalGroup implements Group {
     await this.#change({ epoch: this.#epoch + 1 });
   }
 
-  /** For peers, which take this process for the owner. */
+  /** Serves a get from a peer that considers this process the key's owner. */
   async serve(key: string, epoch: number): Promise<FetchResponse> {
     this.#counters.gets++;
     this.#counters.peerGets++;
@@ -191,7 +205,8 @@ export class LocalGroup implements Group {
       this.#counters.hits++;
     }
     const nowMs = this.#dependencies.clock.now();
-    // Who is cut off from a peer may not know of its changes.
+    // While this process is cut off from any peer, it may have missed changes, so the requester
+    // must not cache the value.
     const isInTouch = this.#dependencies.peers.trustedFromMs(nowMs) === Number.NEGATIVE_INFINITY;
     return {
       value: entry.value,
@@ -202,7 +217,7 @@ export class LocalGroup implements Group {
     };
   }
 
-  /** A change by this process or a peer, in its first round, or in its second, with `onlyCopies`. */
+  /** Applies a local or remote change. `onlyCopies` marks the second round of the invalidation. */
   apply(change: Change): void {
     const { key, onlyCopies } = change;
     if (key === undefined) {
@@ -221,7 +236,7 @@ export class LocalGroup implements Group {
     this.#store.clear(onlyCopies);
   }
 
-  /** Whoever has missed the removal of the group hears of it with the next value. */
+  /** Clears the group if a peer's epoch shows that this process has missed a `removeAll`. */
   learnEpoch(epoch: number): void {
     if (epoch <= this.#epoch) return;
     this.#epoch = epoch;
@@ -247,13 +262,14 @@ export class LocalGroup implements Group {
     await peers.tell(second);
   }
 
-  /** By this process, once for all who want it. */
+  /** Loads a value in this process. Concurrent callers share one load. */
   #load(key: string): Promise<CacheEntry> {
     const running = this.#loads.get(key);
     if (running !== undefined) return running;
     this.#checkRoom(key);
     this.#counters.loadsDeduped++;
-    // Others wait for it as well: it is no part of the call that happens to begin it.
+    // The load is shared, so it must not run in the async context of the caller that happens to
+    // start it.
     return this.#loads.begin(key, (flight) => inRootContext(() => this.#loadOnce(key, flight)));
   }
 
@@ -275,7 +291,7 @@ export class LocalGroup implements Group {
     return entry;
   }
 
-  /** Told once; the counter has the rest. */
+  /** Counts an oversized value. Only the first one is logged. */
   #noteOversized(value: Uint8Array | undefined): void {
     if (this.#counters.oversized++ > 0) return;
     const limit = this.#fits(value) ? "the group's bytesMax" : "valueBytesMax";
@@ -295,7 +311,7 @@ export class LocalGroup implements Group {
     return ttlMs ?? groupTtlMs;
   }
 
-  /** From its owner, once for all callers of this process. */
+  /** Fetches a value from its owner. Concurrent local callers share one fetch. */
   #fetch(owner: Owner, key: string): Promise<CacheEntry> {
     const running = this.#fetches.get(key);
     if (running !== undefined) return running;
@@ -314,7 +330,8 @@ export class LocalGroup implements Group {
     } catch {
       this.#counters.peerErrors++;
       this.#check(key);
-      // Meanwhile it may have been loaded for a peer.
+      // The owner is unavailable, so load locally, unless the value has meanwhile been loaded for a
+      // peer.
       return this.#store.peek(key) ?? this.#load(key);
     }
     this.#counters.loadsDeduped++;
@@ -322,7 +339,8 @@ export class LocalGroup implements Group {
     const { value, failure, ttlMs } = response;
     if (failure !== undefined) {
       this.#counters.peerErrors++;
-      // So a service takes what `load` has thrown for its own fault, in whichever process that was.
+      // `notExecuted` makes a service treat an error from `load` as its own failure, whichever
+      // process ran the load.
       const notExecuted = failure.code === Status.UNKNOWN;
       throw new StatusError(failure.code as StatusCode, failure.message, { notExecuted });
     }
@@ -333,7 +351,7 @@ export class LocalGroup implements Group {
     return entry;
   }
 
-  /** Throws a StatusError when nothing can be done with the key. */
+  /** Throws a `StatusError` if the key is invalid or the group is closed. */
   #check(key: string): void {
     if (typeof key !== "string") {
       const text = `Cannot use ${typeName(key)} as a key of ${this.name}: give text`;

@@ -1,5 +1,5 @@
-// A cache's counters as Prometheus metrics, in a registry of the program or of its own. They are read when somebody asks,
-// so that counting costs nothing more.
+// Exposes a cache's statistics as Prometheus metrics. They are collected at scrape time, so they
+// add no cost to gets.
 
 import { Counter, Gauge, type Registry } from "prom-client";
 import type { GroupStats } from "./group-stats.ts";
@@ -36,7 +36,10 @@ export interface Counted {
   readonly stats: GroupStats;
 }
 
-/** Adds metrics `groupcache_...`; the function takes them out again. Throws when the registry has such ones. */
+/**
+ * Registers the `groupcache_*` metrics and returns a function that removes them. Throws if the
+ * registry already has them.
+ */
 export function addMetrics(registry: Registry, groups: () => Iterable<Counted>): () => void {
   const registers = [registry];
   const names: string[] = [];

@@ -1,6 +1,8 @@
-// The way to one other peer: its channel, and the changes that it has yet to be told of. They go in order, one call at a
-// time with all that has gathered. What a failed call carried is kept for the next one, as plain removals; when that gets
-// too much the peer is told to remove everything. A call without changes keeps the two in touch.
+// The connection to one remote peer, and the queue of changes to send to it.
+//
+// Changes are sent in order, in batches, with one call in flight. The changes of a failed call are
+// kept as plain removals for the next call. If too many accumulate, the peer is asked to clear
+// everything instead. A call without changes serves as a heartbeat.
 
 import type { Network } from "../io/net/network.ts";
 import type { Clock } from "../io/time/clock.ts";
@@ -18,21 +20,29 @@ import type { LocalGroup, Owner } from "./local-group.ts";
 
 export interface PeerLinkOptions {
   readonly address: string;
-  /** Where this process serves. */
+  /** This process's own advertised address. */
   readonly ownAddress: string;
   readonly timeoutMs: number;
   readonly channel: ChannelOptions;
-  /** The peer had forgotten this process, and did not tell it of changes meanwhile. */
+  /**
+   * Called when the peer had forgotten this process, and so did not send it changes for a while.
+   */
   readonly onGap: () => void;
 }
 
 interface Waiting {
-  /** Undefined: it is part of "everything", or only waits for those before it. */
+  /**
+   * The change to send. It is undefined if a pending "remove everything" covers it, or if the
+   * waiter only needs the earlier changes to be delivered.
+   */
   readonly change: Change | undefined;
   readonly settle: (isTold: boolean) => void;
 }
 
-/** What one call takes of the waiting changes, how many may wait, and how many removals are remembered; in bytes. */
+/**
+ * Limits in bytes for the changes in one call, the queued changes and the remembered missed
+ * removals.
+ */
 const maxCallBytes = 1024 * 1024;
 const maxWaitingBytes = 16 * 1024 * 1024;
 const maxMissedBytes = 2 * 1024 * 1024;
@@ -46,7 +56,7 @@ export class PeerLink implements Owner {
   readonly #client: Client<typeof GroupCachePeerDefinition>;
   #waiting: Waiting[] = [];
   #waitingBytes = 0;
-  /** By group and key. */
+  /** Removals that the peer has missed, by group and key. */
   readonly #missed = new Map<string, Change>();
   #missedBytes = 0;
   #missedEverything = false;
@@ -70,17 +80,17 @@ export class PeerLink implements Owner {
     this.#client = createClient(GroupCachePeerDefinition, this.#channel);
   }
 
-  /** Why the last call did not reach the peer; undefined when it did. */
+  /** The error of the last call to the peer, or undefined if it succeeded. */
   get failure(): unknown {
     return this.#failure;
   }
 
-  /** Everything that the peer had changed by then is known here. */
+  /** The time up to which this process has received all of the peer's changes. */
   get syncedMs(): number {
     return this.#syncedMs;
   }
 
-  /** For how long changes have been waiting for the peer. */
+  /** How long the oldest undelivered change has been waiting for the peer. */
   get behindMs(): number {
     if (this.#behindSinceMs === undefined) return 0;
     return Math.ceil(this.#clock.now() - this.#behindSinceMs);
@@ -92,14 +102,14 @@ export class PeerLink implements Owner {
     epoch: number,
     timeoutMs: number,
   ): Promise<FetchResponse> {
-    // Until it has heard of the changes that it missed, it would answer with what was removed here.
+    // Deliver missed changes first. Otherwise the peer could return a value that was removed here.
     const hasMissed =
       this.#missed.size > 0 || this.#missedEverything || this.#failure !== undefined;
     if (hasMissed && !(await this.#catchUp())) throw this.#failure;
     return this.#client.fetch({ groupname, key, epoch }, { timeoutMs });
   }
 
-  /** Entries of the peer that belong to this process now. */
+  /** Streams the peer's entries that this process now owns. */
   takeOver(
     group: LocalGroup,
     maxBytes: number,
@@ -111,7 +121,10 @@ export class PeerLink implements Owner {
     return this.#client.takeOver({ address, groupname, bytesMax: maxBytes, epoch }, options);
   }
 
-  /** Resolves when the peer has acted on the change. False: it can not be reached now, and will be told later. */
+  /**
+   * Sends a change and resolves to true when the peer has applied it. Resolves to false if the peer
+   * is unreachable, in which case the change is delivered later.
+   */
   tell(change: Change): Promise<boolean> {
     this.#behindSinceMs ??= this.#clock.now();
     if (this.#failure !== undefined) {
@@ -131,13 +144,19 @@ export class PeerLink implements Owner {
     });
   }
 
-  /** Tells what there is to tell, be it nothing. False when the peer can not be reached. */
+  /**
+   * Sends all pending changes, or a heartbeat if there are none. Resolves to false if the peer is
+   * unreachable.
+   */
   sync(): Promise<boolean> {
     this.#sending ??= this.#sendAll();
     return this.#sending;
   }
 
-  /** The peer has said that it is there: it can be reached again, or will be in a moment. */
+  /**
+   * Clears the failure state after the peer has contacted this process, which shows that it is or
+   * will soon be reachable.
+   */
   expect(): void {
     if (this.#failure === undefined) return;
     this.#failure = undefined;
@@ -145,9 +164,13 @@ export class PeerLink implements Owner {
     void this.sync();
   }
 
-  /** Says good-bye; the peer takes what it can use before it answers. */
+  /**
+   * Announces that this process is leaving. The peer takes over the entries that it can use before
+   * it responds.
+   */
   async leave(timeoutMs: number): Promise<void> {
-    // What was said before must not come after it: the peer would take this process for a new one.
+    // An earlier call must not arrive after the announcement, or the peer would treat this process
+    // as having rejoined.
     await this.#sending;
     this.#isLeaving = true;
     await this.#send(timeoutMs);
@@ -158,7 +181,10 @@ export class PeerLink implements Owner {
     await this.#channel.close();
   }
 
-  /** Unlike `sync`, it does not wait for changes that come later: they may never end. */
+  /**
+   * Waits until the changes queued so far are delivered. Unlike `sync`, it ignores later changes,
+   * which may never stop arriving.
+   */
   #catchUp(): Promise<boolean> {
     return new Promise((settle) => {
       this.#waiting.push({ change: undefined, settle });
@@ -171,7 +197,8 @@ export class PeerLink implements Owner {
     do {
       isTold = await this.#send(this.#options.timeoutMs);
     } while (isTold && this.#hasMore);
-    // In the same turn as the last look: what is told from now on begins a new round.
+    // Clear this synchronously after the last check, so that any later change starts a new send
+    // loop.
     this.#sending = undefined;
     return isTold;
   }
@@ -204,7 +231,7 @@ export class PeerLink implements Owner {
     } catch (error) {
       this.#failure = error;
       this.#missedEverything ||= removeEverything;
-      // Nobody waits for a peer that can not be reached.
+      // Release all waiters, because callers must not block on an unreachable peer.
       batch.push(...this.#waiting);
       this.#waiting = [];
       this.#waitingBytes = 0;
@@ -216,7 +243,7 @@ export class PeerLink implements Owner {
     return isTold;
   }
 
-  /** The first of the waiting changes, one at least. */
+  /** Dequeues the changes for one call. The batch has at least one change if any is queued. */
   #takeBatch(): Waiting[] {
     let bytes = 0;
     let count = 0;
@@ -238,7 +265,10 @@ export class PeerLink implements Owner {
     this.#syncedMs = Math.max(this.#syncedMs, sentMs - response.behindMs);
   }
 
-  /** Keeps it for later. A value that was set is old by then, and a removal does for both rounds. */
+  /**
+   * Remembers an undelivered change as a removal. A set's value would be outdated by the time of
+   * delivery, and one removal covers both invalidation rounds.
+   */
   #miss(change: Change): void {
     if (this.#missedEverything) return;
     const id = idOf(change);
@@ -254,7 +284,7 @@ export class PeerLink implements Owner {
 
   #forget(change: Change): void {
     const id = idOf(change);
-    // Another one for the same key may have come meanwhile.
+    // A newer change to the same key may have been recorded meanwhile.
     if (this.#missed.get(id) !== change) return;
     this.#missed.delete(id);
     this.#missedBytes -= sizeOf(change);

@@ -1,5 +1,6 @@
-// What other processes can ask of this one. Nothing here asks a further peer for a value: whoever is asked answers from
-// its caches or loads, so that peers whose lists differ never wait for each other in a circle.
+// The gRPC services that a cache offers to other processes. A request is served from the local
+// caches or by a local load, and is never forwarded. Peers with different lists therefore cannot
+// wait for each other in a cycle.
 
 import { errorText } from "../base/error-text.ts";
 import { Status, type StatusCode, StatusError } from "../base/status.ts";
@@ -27,9 +28,9 @@ export interface PeerServiceDependencies {
   readonly groups: ReadonlyMap<string, LocalGroup>;
   readonly peers: Peers;
   readonly warmUp: WarmUp;
-  /** Another one for each start. */
+  /** A random ID that changes with every start of the cache. */
   readonly instance: string;
-  /** Where this process serves. */
+  /** This process's advertised address. */
   readonly address: string;
   readonly isLeaving: () => boolean;
 }
@@ -63,13 +64,17 @@ export class PeerService {
     return this.#serve(this.#groupOf(groupname, Status.FAILED_PRECONDITION), key, epoch);
   }
 
-  /** What `load` throws is an answer too; the call itself fails only when this process can not answer. */
+  /**
+   * Serves a get. An error from `load` is returned inside the response. The RPC itself fails only
+   * if this process cannot serve requests.
+   */
   async #serve(group: LocalGroup, key: string, epoch: number): Promise<FetchResponse> {
     try {
       return await group.serve(key, epoch);
     } catch (error) {
       if (group.isClosed) throw new StatusError(Status.UNAVAILABLE, "The peer is ending");
-      // A mistake of `load` itself is no answer about the key, and must not pass for a fault of whoever asks.
+      // An invalid result from `load` is a bug on this side. Report it as UNKNOWN, so that it does
+      // not look like an invalid argument from the requester.
       const isAnswer =
         error instanceof StatusError &&
         !(error.notExecuted && error.code === Status.INVALID_ARGUMENT);
@@ -82,7 +87,8 @@ export class PeerService {
 
   async #exchange(request: ExchangeRequest): Promise<ExchangeResponse> {
     const { groups, peers, warmUp, instance, address } = this.#dependencies;
-    // Its own address, written in another way in somebody's list.
+    // This process is calling itself, because its peer list has its own address in a different
+    // spelling.
     if (request.address === address) return { instance, acquaintance: 0, behindMs: 0 };
     if (request.removeEverything) for (const group of groups.values()) group.forgetAll();
     for (const change of request.changes) groups.get(change.groupname)?.apply(change);

@@ -1,6 +1,8 @@
-// All peers of a cache, as this process knows them: who owns a key, who has to hear of changes, and whether anybody may
-// have changed something that was not heard here. Who is listed is on the ring. Who is not, but says that it is there, is
-// told of changes all the same: it may have joined a moment ago, or see another list.
+// This process's view of the cache's peers. It determines the owner of each key, broadcasts
+// changes, and tracks whether changes from other peers may have been missed.
+//
+// Only listed peers are on the hash ring. An unlisted peer that contacts this process still
+// receives changes, because it may have just joined or may have a different list.
 
 import { repeat } from "../base/async/repeat.ts";
 import type { Logger } from "../base/log/logger.ts";
@@ -14,17 +16,20 @@ import { PeerLink } from "./peer-link.ts";
 import { PeerRing } from "./peer-ring.ts";
 
 export interface PeersOptions {
-  /** Where this process serves, as the others know it. */
+  /** This process's advertised address. */
   readonly address: string;
-  /** How long a value may be given here after a peer that can not be reached has removed it. */
+  /**
+   * Maximum time for which a value may still be served here after an unreachable peer has removed
+   * it.
+   */
   readonly stalenessMs: number;
   readonly timeoutMs: number;
   readonly channel: ChannelOptions;
-  /** Changes were missed: all that is kept may be old. */
+  /** Called when changes were missed, so that any cached entry may be stale. */
   readonly onGap: () => void;
-  /** A change is told once more, which goes for this process too. */
+  /** Called when a change is broadcast again, so that this process applies it again too. */
   readonly onAgain: (change: Change) => void;
-  /** There is one more. */
+  /** Called when a new peer becomes known. */
   readonly onPeer: (link: PeerLink) => void;
 }
 
@@ -36,16 +41,22 @@ export interface PeersDependencies {
 
 interface Peer {
   readonly link: PeerLink;
-  /** Another one each time that the peer becomes known. */
+  /**
+   * A number that changes whenever the peer is added again. The peer uses it to detect that it had
+   * been forgotten.
+   */
   readonly acquaintance: number;
   isListed: boolean;
-  /** When it said something last; -Infinity: never. */
+  /** The time of the peer's last message, or -Infinity if it has sent none. */
   heardMs: number;
   hasLeft: boolean;
 }
 
 const maxPeers = 1_000;
-/** Changes that are told again one by one; with more of them it is the whole group. */
+/**
+ * Maximum number of keys awaiting a repeated broadcast. Beyond it, the whole group is invalidated
+ * instead.
+ */
 const maxAgain = 1_000;
 
 export class Peers implements GroupPeers {
@@ -60,7 +71,7 @@ export class Peers implements GroupPeers {
   #acquaintances = 0;
   #inTouchUntilMs = Number.NEGATIVE_INFINITY;
   #isCutOff = false;
-  /** Changes to tell again, by group and key. */
+  /** Changes awaiting a repeated broadcast, by group and key. */
   readonly #again = new Map<string, { readonly change: Change; readonly dueMs: number }>();
   #againTimer: Timer | undefined;
 
@@ -73,12 +84,12 @@ export class Peers implements GroupPeers {
     this.#heartbeat = repeat(clock, options.stalenessMs / 5, () => void this.#keepInTouch());
   }
 
-  /** Who is on the ring, this process among them. */
+  /** The addresses on the hash ring, including this process. */
   get addresses(): readonly string[] {
     return this.#ring.addresses;
   }
 
-  /** Ways to all that are known. */
+  /** The links to all known peers, listed or not. */
   get links(): readonly PeerLink[] {
     return [...this.#peers.values()].map((peer) => peer.link);
   }
@@ -89,7 +100,10 @@ export class Peers implements GroupPeers {
     return this.#peers.get(address)?.link;
   }
 
-  /** Whether the key belongs to `address`, which may not be on the ring yet; `leaving` is not on it any more. */
+  /**
+   * Returns a predicate for the keys that `address` owns. The ring that it uses includes `address`,
+   * even if that is not listed yet, and excludes `leaving`.
+   */
   ownedBy(address: string, groupName: string, leaving?: string): (key: string) => boolean {
     const others = this.#ring.addresses.filter((one) => one !== leaving);
     const ring = new PeerRing([...others, address]);
@@ -97,8 +111,9 @@ export class Peers implements GroupPeers {
   }
 
   /**
-   * What was loaded before may have been removed by a peer that can not be reached: that is known only of the time up to
-   * the last word from each. -Infinity while all are in touch.
+   * Returns the oldest load time that can still be trusted, or -Infinity while every peer has
+   * synced within `stalenessMs`. An unreachable peer may have removed any key since its last sync,
+   * so entries then live for only `stalenessMs`.
    */
   trustedFromMs(nowMs: number): number {
     if (nowMs < this.#inTouchUntilMs) return Number.NEGATIVE_INFINITY;
@@ -122,10 +137,7 @@ export class Peers implements GroupPeers {
     if (!change.onlyCopies && told.includes(false)) this.#tellAgain(withoutEntry);
   }
 
-  /**
-   * The others, as a list or a directory has them. Resolves when each has heard of this process, or could not be
-   * reached.
-   */
+  /** Replaces the peer list. Resolves when every peer has been contacted or found unreachable. */
   async setListed(addresses: readonly string[]): Promise<void> {
     if (this.#isLeaving) return;
     const listed = new Set(addresses);
@@ -143,7 +155,10 @@ export class Peers implements GroupPeers {
     await this.#keepInTouch();
   }
 
-  /** A peer says that it is there, or that it leaves; `hasJustLeft` the first time that it says so. */
+  /**
+   * Records a peer's heartbeat or its announcement that it is leaving. `hasJustLeft` is true only
+   * for the first such announcement.
+   */
   hear({ address, isLeaving }: ExchangeRequest): Peer & { readonly hasJustLeft: boolean } {
     const peer = this.#peers.get(address) ?? this.#add(address);
     peer.heardMs = this.#clock.now();
@@ -154,7 +169,10 @@ export class Peers implements GroupPeers {
     return { ...peer, hasJustLeft: isNews && isLeaving };
   }
 
-  /** Tells all others that this process ends; each takes what it can use before it answers. */
+  /**
+   * Announces to all peers that this process is leaving. Each takes over the entries that it can
+   * use before it responds.
+   */
   async leave(timeoutMs: number): Promise<void> {
     this.#isLeaving = true;
     this.#heartbeat.cancel();
@@ -219,14 +237,15 @@ export class Peers implements GroupPeers {
   }
 
   /**
-   * Who did not hear of a change may give its old value to others, until it hears of it or knows that it is cut off. After
-   * that time all forget their copies once more.
+   * Schedules a repeated broadcast of a change that some peer missed. That peer may hand its stale
+   * value to others until it receives the change or notices that it is cut off. Once that time has
+   * passed, all peers drop their copies again.
    */
   #tellAgain(change: Change): void {
     const { groupname } = change;
     const key = this.#again.size < maxAgain ? change.key : undefined;
     const id = JSON.stringify([groupname, key]);
-    // At the end, so that the map is in the order of time.
+    // Delete the key first, so that the map stays ordered by due time.
     this.#again.delete(id);
     const dueMs = this.#clock.now() + this.#options.stalenessMs + this.#options.timeoutMs;
     this.#again.set(id, { change: { ...change, key, onlyCopies: true }, dueMs });

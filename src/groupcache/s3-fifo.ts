@@ -1,6 +1,9 @@
-// Which entries stay, by S3-FIFO (Yang and others, SOSP 2023): queues in which the first goes first. What is new goes
-// through `small`, a tenth of the bytes. What was used there, or comes again soon after it had to go, gets into `main`;
-// there each use, up to three, is worth another round. A use moves nothing: it only counts.
+// The S3-FIFO eviction policy (Yang et al., SOSP 2023).
+//
+// New entries enter the `small` FIFO queue, which gets a tenth of the capacity. An entry moves to
+// the `main` queue if it is accessed often enough in `small`, or is inserted again soon after its
+// eviction. In `main`, each access, up to three, earns one reinsertion. An access only increments a
+// counter and never moves the entry.
 
 import { hashText } from "../base/text/hash-text.ts";
 import { type CacheEntry, type Entries, sizeOf } from "./entries.ts";
@@ -14,7 +17,7 @@ interface Slot {
 
 const smallShare = 0.1;
 const maxUses = 3;
-/** Uses in `small` that make an entry one for `main`. */
+/** Number of accesses in `small` that promote an entry to `main`. */
 const usesForMain = 2;
 
 export class S3Fifo implements Entries {
@@ -60,7 +63,7 @@ export class S3Fifo implements Entries {
       queue.replace(old, entry, bytes);
       return;
     }
-    // Out of the way first, so that it is not the one that has to go.
+    // Remove the old entry first, so that the eviction loop cannot select it.
     if (old !== undefined) queue.take(key);
     else if (this.#ghosts.take(hashText(key))) queue = this.#main;
     if (bytes > this.#maxBytes - this.#ghosts.bytes) return;
@@ -77,7 +80,7 @@ export class S3Fifo implements Entries {
     yield* this.#small.keys();
   }
 
-  /** One step: an entry goes, or gets another chance, of which each has a few. */
+  /** Performs one eviction step: it evicts, promotes or reinserts the oldest entry of one queue. */
   #makeRoom(): void {
     const isSmall = this.#main.size === 0 || this.#small.bytes > smallShare * this.#maxBytes;
     const [key, slot] = (isSmall ? this.#small : this.#main).takeFirst();
@@ -96,7 +99,10 @@ export class S3Fifo implements Entries {
 
 class Queue {
   readonly #slots = new Map<string, Slot>();
-  /** Goes on from call to call: a new one would begin by passing all places whose entries are gone. */
+  /**
+   * A long-lived iterator over the oldest entries. A fresh iterator would first have to skip all
+   * the deleted slots in the Map's table.
+   */
   #first = this.#slots.entries();
   #takes = 0;
   bytes = 0;
@@ -109,13 +115,13 @@ class Queue {
     return this.#slots.get(key);
   }
 
-  /** The key must not be there. */
+  /** Appends a slot. The key must not be in the queue. */
   add(key: string, slot: Slot): void {
     this.#slots.set(key, slot);
     this.bytes += slot.bytes;
   }
 
-  /** In place. The slot must be one of this queue. */
+  /** Replaces a slot's entry without moving it. The slot must belong to this queue. */
   replace(slot: Slot, entry: CacheEntry, bytes: number): void {
     this.bytes += bytes - slot.bytes;
     slot.entry = entry;
@@ -126,7 +132,8 @@ class Queue {
     const slot = this.#slots.get(key);
     if (slot === undefined) return undefined;
     this.#slots.delete(key);
-    // An iterator that stands still keeps every table that the Map has had since, with the values in them.
+    // An idle iterator retains every backing table that the Map has had since, including their
+    // values. Replace it periodically to release them.
     if (++this.#takes > this.#slots.size) {
       this.#takes = 0;
       this.#first = this.#slots.entries();
@@ -135,11 +142,11 @@ class Queue {
     return slot;
   }
 
-  /** The queue must not be empty. */
+  /** Removes and returns the oldest slot. The queue must not be empty. */
   takeFirst(): [string, Slot] {
     let first = this.#first.next();
     if (first.done) {
-      // It had come to the end, and then there were more.
+      // The iterator was exhausted before more entries were added.
       this.#first = this.#slots.entries();
       first = this.#first.next();
     }

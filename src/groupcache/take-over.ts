@@ -1,13 +1,14 @@
-// A new owner gets entries from the one before, so that a deploy does not leave the cluster cold. What is changed while
-// they are on their way is not taken: the old value could come after the change.
+// Transfers entries from a key's previous owner to its new owner, so that a deployment does not
+// leave the cache cold. Keys that change during the transfer are skipped, because the old value
+// could arrive after the change.
 
 import type { Entry } from "../wire/generated/groupcache.ts";
 import type { CacheEntry } from "./entries.ts";
 
-/** Changes that are remembered during one take-over; with more it ends. */
+/** Maximum number of changed keys to track. The transfer stops if there are more. */
 const maxChanges = 10_000;
 
-/** What the receiving side remembers for as long as it takes. */
+/** The receiver's state for one transfer. */
 export class TakeOver {
   readonly #changed = new Set<string>();
   #isOver = false;
@@ -31,21 +32,23 @@ export class TakeOver {
   }
 }
 
-/** What the giving side reads its entries from. */
+/** The cache from which the sender reads its entries. */
 export interface Offered {
-  /** The latest used first. */
+  /** Returns the keys, starting with the most valuable. */
   keys(): Iterable<string>;
   peek(key: string): CacheEntry | undefined;
 }
 
-/** Keys that are looked at, whoever they belong to, and how many between two pauses. */
+/**
+ * Limits on the keys that one transfer examines in total, and between two yields to the event loop.
+ */
 const maxKeys = 200_000;
 const keysPerStep = 2_000;
 const batchBytes = 64 * 1024;
 
 /**
- * Batches of the entries that `isWanted`, up to `maxBytes`. Empty batches are pauses: the caller lets others run before it
- * goes on.
+ * Yields batches of the entries that `isWanted` selects, up to `maxBytes` in total. An empty batch
+ * asks the caller to yield to the event loop.
  */
 export function* offerEntries(
   offered: Offered,
@@ -54,7 +57,7 @@ export function* offerEntries(
   maxBytes: number,
 ): Generator<Entry[], void> {
   const keys: string[] = [];
-  // A copy of the order: the cache changes it with every get.
+  // Copy the keys first, because every get changes their order.
   for (const key of offered.keys()) if (keys.push(key) === maxKeys) break;
   let batch: Entry[] = [];
   let bytes = 0;

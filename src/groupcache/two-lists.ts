@@ -1,5 +1,6 @@
-// Which entries stay, by least recent use in two lists: an entry begins in `seen`, and its first use moves it to `proven`.
-// A scan of keys that nobody asks for twice goes through `seen` alone. Within a list the least recently used goes first.
+// The segmented LRU eviction policy. A new entry enters the probationary segment, and its first hit
+// promotes it to the protected segment. A scan of keys that are requested only once therefore
+// cannot evict protected entries. Each segment evicts its least recently used entry first.
 
 import { LRUCache } from "lru-cache";
 import { type CacheEntry, type Entries, sizeOf } from "./entries.ts";
@@ -21,7 +22,7 @@ export class TwoLists implements Entries {
         if (reason === "evict") this.#evictions++;
       },
     });
-    // What it has no room for gets another chance.
+    // An entry evicted from the protected segment is demoted to the probationary segment.
     this.#proven = new LRUCache<string, CacheEntry>({
       maxSize: Math.ceil(maxBytes * provenShare),
       sizeCalculation: sizeOf,
@@ -54,16 +55,17 @@ export class TwoLists implements Entries {
     if (entry === undefined) return undefined;
     this.#seen.delete(key);
     this.#proven.set(key, entry);
-    // One that is too large for that list goes on as it was.
+    // An entry that is too large for the protected segment stays probationary.
     if (!this.#proven.has(key)) this.#seen.set(key, entry);
     return entry;
   }
 
   set(key: string, entry: CacheEntry): void {
     if (this.#proven.has(key)) this.#proven.set(key, entry);
-    // Also when it has become too large for the other list, which has let go of it then.
+    // This also covers an entry that has grown too large for the protected segment and was dropped
+    // from it.
     if (!this.#proven.has(key)) this.#seen.set(key, entry);
-    // The latest one stays, be it at the cost of proven ones.
+    // Keep the new entry, even if protected entries must be evicted for it.
     const minSeen = this.#proven.has(key) ? 0 : 1;
     while (this.bytes > this.#maxBytes) {
       if (this.#seen.size > minSeen) this.#seen.pop();

@@ -1,4 +1,4 @@
-// Peers that can not reach each other: how long they go on with what they have, and that they come to agree again.
+// Tests partitioned peers: how long they serve stale values, and that they converge afterwards.
 
 import { afterEach, expect, it, vi } from "vitest";
 import { ignoreStalls } from "../../test/support/ignore-stalls.ts";
@@ -11,7 +11,7 @@ ignoreStalls();
 
 const text = (value: Uint8Array | undefined) => value && Buffer.from(value).toString();
 
-/** A process's network, which can be cut towards some addresses. */
+/** A process's network, in which connections to chosen addresses can be cut. */
 class BreakableNetwork implements Network {
   readonly listen = systemNetwork.listen;
   readonly #cut = new Set<string>();
@@ -100,7 +100,7 @@ it("who heard of a change does not stay with a copy from a peer that did not", a
   deaf.network.cut(a.cache.address);
   source.value = "new";
   await Promise.all(keys.map((key) => a.group.remove(key)));
-  // Some of them come from the peer that did not hear.
+  // Some of these values come from the peer that missed the removal.
   await read(b);
   await vi.waitFor(async () => {
     for (const peer of [a, b, deaf]) expect(new Set(await read(peer))).toEqual(new Set(["new"]));

@@ -1,5 +1,8 @@
-// Gets entries for this process from those who had them before: when it is new, when a group is, and when a peer leaves. One
-// after the other, in the background. It is a favour, not a duty: what fails is left, and loaded when it is asked for.
+// Warms the cache with entries from their previous owners when this process starts, a group is
+// created or a peer leaves.
+//
+// Transfers run one at a time in the background and are best effort. An entry that is not
+// transferred is loaded on demand.
 
 import { BoundedQueue } from "../base/collections/bounded-queue.ts";
 import type { Logger } from "../base/log/logger.ts";
@@ -7,7 +10,7 @@ import type { LocalGroup } from "./local-group.ts";
 import type { PeerLink } from "./peer-link.ts";
 
 const maxWaiting = 10_000;
-/** The least that is worth a call. */
+/** Minimum free space that justifies a transfer. */
 const minBytes = 1_024;
 
 interface Job {
@@ -26,13 +29,13 @@ export class WarmUp {
     this.#log = log;
   }
 
-  /** Later, and at most `bytesMax` of them. */
+  /** Queues a background transfer with a size limit. */
   add(group: LocalGroup, link: PeerLink, bytesMax: number): void {
     if (this.#abort.signal.aborted || !this.#waiting.push({ group, link, bytesMax })) return;
     if (!this.#isRunning) void this.#run();
   }
 
-  /** Now, from a peer that leaves. */
+  /** Immediately takes over the entries of a peer that is leaving. */
   async takeAll(groups: Iterable<LocalGroup>, link: PeerLink): Promise<void> {
     for (const group of groups) await this.#take({ group, link, bytesMax: group.store.freeBytes });
   }
@@ -57,7 +60,7 @@ export class WarmUp {
       const batches = link.takeOver(group, limit, this.#abort.signal)[Symbol.asyncIterator]();
       const first = await batches.next();
       if (first.done) return;
-      // Before anything is kept: it would go again as soon as the group's epoch became known.
+      // Apply the epoch before storing anything, because learning a newer epoch clears the group.
       group.learnEpoch(first.value.epoch);
       await group.store.takeOver({ [Symbol.asyncIterator]: () => batches });
     } catch (error) {
