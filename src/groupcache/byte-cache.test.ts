@@ -34,7 +34,7 @@ function* requests(count: number): Generator<string, void> {
 }
 
 describe.each(evictions)("ByteCache, %s", (eviction) => {
-  it("has more hits than one list where scans come between", () => {
+  it("has more hits than plain LRU on a workload with scans", () => {
     const [maxBytes, count] = [200_000, 40_000];
     const cache = new ByteCache(maxBytes, eviction);
     const entry = entryOf(100);
@@ -53,13 +53,13 @@ describe.each(evictions)("ByteCache, %s", (eviction) => {
     expect(cache.stats.evictions).toBe(count - cache.stats.hits - cache.stats.items);
   });
 
-  it("uses all of its bytes before the first hit", () => {
+  it("uses its full capacity before the first hit", () => {
     const cache = new ByteCache(10_000, eviction);
     for (let i = 0; i < 9; i++) cache.set(`${i}`, entryOf(700));
     expect(cache.stats).toMatchObject({ items: 9, evictions: 0 });
   });
 
-  it("never gives what is old, never takes more than its bytes, and counts exactly", () => {
+  it("never returns a stale entry or exceeds its capacity, and keeps exact statistics", () => {
     const maxBytes = 10_000;
     for (let seed = 1; seed <= 4; seed++) {
       const random = new Random(seed);
@@ -114,7 +114,7 @@ describe.each(evictions)("ByteCache, %s", (eviction) => {
     }
   });
 
-  it("keeps the latest, large as it is, and nothing that is too large", () => {
+  it("keeps a large new entry, but not one that exceeds its capacity", () => {
     const cache = new ByteCache(10_000, eviction);
     for (let i = 0; i < 30; i++) {
       cache.set(`${i}`, entryOf(500));

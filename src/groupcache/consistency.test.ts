@@ -173,4 +173,8 @@ const seeds = first
   ? Array.from({ length: (last as number) - first + 1 }, (_, i) => first + i)
   : [1, Math.floor(Math.random() * 1e9)];
 
-it.each(seeds)("never answers what was replaced before the question (seed %i)", run, 60_000);
+it.each(seeds)(
+  "never returns a value that was replaced before the get began (seed %i)",
+  run,
+  60_000,
+);

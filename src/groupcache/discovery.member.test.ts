@@ -23,7 +23,7 @@ async function start(service: string): Promise<GroupCache> {
 }
 
 describe("discover", () => {
-  it("brings together whoever has the same service, and lets go of who leaves", async () => {
+  it("connects the caches of one service and drops those that leave", async () => {
     const [a, b, c] = await Promise.all([start("s1"), start("s1"), start("s1")]);
     const other = await start("s2");
     const addresses = [a, b, c].map((cache) => cache?.address).sort();
@@ -38,7 +38,7 @@ describe("discover", () => {
     await vi.waitFor(() => expect(a?.peers).toHaveLength(2), patience);
   });
 
-  it("forgets what it kept when it was off the list for a while", async () => {
+  it("clears the cache after it was missing from the peer list", async () => {
     const cache = await start("s3");
     let loads = 0;
     const group = cache.group("g", { load: () => new Uint8Array([++loads]) });
@@ -52,7 +52,7 @@ describe("discover", () => {
     expect(cache.peers).toEqual([cache.address]);
   });
 
-  it("says what is wrong with a service's name", () => {
+  it("rejects an invalid service name", () => {
     const discovered = () => discover(portal.client, { service: "a/" });
     expect(discovered).toThrow(expect.objectContaining({ code: Status.INVALID_ARGUMENT }));
   });

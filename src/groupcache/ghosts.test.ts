@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { Ghosts } from "./ghosts.ts";
 
-it("remembers what had to go, once, until as many bytes of others have gone", () => {
+it("remembers an evicted key once, until a cache's worth of other entries is evicted", () => {
   const ghosts = new Ghosts(64 * 1024);
   ghosts.add(1, 1024);
   expect(ghosts.take(2)).toBe(false);

@@ -35,7 +35,7 @@ async function startCluster(count: number, options: (place: number) => GroupOpti
 }
 
 describe("GroupCache", () => {
-  it("loads once in the whole cluster, however many ask", async () => {
+  it("loads a key once across all peers, however many callers request it", async () => {
     const loads = new Map<string, number>();
     const peers = await startCluster(5, () => ({
       load: async (key) => {
@@ -60,7 +60,7 @@ describe("GroupCache", () => {
   });
 
   it.each([5, 13])(
-    "gives a value of %i MiB to whoever asks, and keeps neither it nor the one before",
+    "returns a value of %i MiB without caching it or keeping the previous value",
     async (mebibytes) => {
       const large = Buffer.alloc(mebibytes * 1024 * 1024, "x");
       const peers = await startCluster(2, () => ({
@@ -79,7 +79,7 @@ describe("GroupCache", () => {
     },
   );
 
-  it("answers from copies, and no peer has an old value once a change has resolved", async () => {
+  it("serves copies, and no peer returns an old value after a change resolves", async () => {
     let source: string | undefined = "1";
     const peers = await startCluster(3, () => ({
       load: async () => (source === undefined ? undefined : bytes(source)),
@@ -111,7 +111,7 @@ describe("GroupCache", () => {
     expect(peers.map(({ group }) => group.stats.localLoads)).toEqual(loads);
   });
 
-  it("does not keep a value whose loading began before a change", async () => {
+  it("does not cache a value whose load began before a change", async () => {
     const answers: ((value: string) => void)[] = [];
     const [a, b] = await startCluster(2, () => ({
       load: () => new Promise((resolve) => answers.push((value) => resolve(bytes(value)))),
@@ -134,7 +134,7 @@ describe("GroupCache", () => {
     expect(answers).toHaveLength(2);
   });
 
-  it("hands on what load throws, and asks no other peer then", async () => {
+  it("propagates an error from load without trying another peer", async () => {
     let loads = 0;
     const peers = await startCluster(3, () => ({
       load: () => {
@@ -149,7 +149,7 @@ describe("GroupCache", () => {
     expect(peers.reduce((total, { group }) => total + group.stats.localLoadErrs, 0)).toBe(3);
   });
 
-  it("loads itself what a dead peer owns", async () => {
+  it("loads a key locally when its owner is dead", async () => {
     const [peer] = await startCluster(2, (place) => ({ load: async () => bytes(`by ${place}`) }));
     const gone = await start();
     await gone.close();
@@ -163,7 +163,7 @@ describe("GroupCache", () => {
     await peer?.group.remove("k0");
   });
 
-  it("never deadlocks when peers disagree about who owns what", async () => {
+  it("does not deadlock when peers disagree about ownership", async () => {
     const [a, b, c] = await startCluster(3, (place) => ({
       load: async (key) => {
         await new Promise((resolve) => setTimeout(resolve, 5));
@@ -186,7 +186,7 @@ describe("GroupCache", () => {
     }
   });
 
-  it("hands entries over to who joins, and those of who leaves to the others", async () => {
+  it("transfers entries to a joining peer and from a leaving peer", async () => {
     const loads: string[] = [];
     const load = async (key: string) => {
       loads.push(key);
@@ -209,7 +209,7 @@ describe("GroupCache", () => {
     expect(loads.length).toBeLessThan(230);
   });
 
-  it("tells a peer that comes back at its address of changes, at once", async () => {
+  it("immediately sends changes to a peer that restarts at the same address", async () => {
     let source = "1";
     const load = async () => bytes(source);
     const [peer] = await startCluster(1, () => ({ load }));
@@ -230,7 +230,7 @@ describe("GroupCache", () => {
     }
   });
 
-  it("answers other programs through GroupCache.Get", async () => {
+  it("serves other programs through GroupCache.Get", async () => {
     const cache = await start();
     cache.group("g", { load: (key) => (key === "k" ? bytes("v") : undefined) });
     const channel = new Channel(cache.address);
@@ -245,7 +245,7 @@ describe("GroupCache", () => {
     await channel.close();
   });
 
-  it("tells Prometheus what it counted, in its own registry or in the program's", async () => {
+  it("exports its counters to its own Prometheus registry or the application's", async () => {
     const registry = new Registry();
     const cache = await start({ registry });
     const group = cache.group("g", { load: () => bytes("v") });
@@ -261,7 +261,7 @@ describe("GroupCache", () => {
     expect(await registry.metrics()).toBe("\n");
   });
 
-  it("has room for as many groups as it was given bytes", async () => {
+  it("rejects groups that exceed the cache's memory limit or have invalid options", async () => {
     const cache = await start({ bytesMax: 1024 * 1024 });
     const make = (name: string, maxBytes: number) => () =>
       cache.group(name, { bytesMax: maxBytes, load: () => undefined });
@@ -280,7 +280,7 @@ describe("GroupCache", () => {
     await expect(start({ listen: "0.0.0.0:0" })).rejects.toThrow("set the option advertise");
   });
 
-  it("refuses what can not be a key, and too much at a time", async () => {
+  it("rejects invalid keys and loads beyond the concurrency limit", async () => {
     const cache = await start();
     const group = cache.group("g", { load: () => new Promise(() => undefined), loadsMax: 2 });
     await expect(group.get("\ud800")).rejects.toMatchObject({ code: Status.INVALID_ARGUMENT });

@@ -43,7 +43,7 @@ function makeGroup(
 const one = new Uint8Array([1]);
 
 describe("LocalGroup", () => {
-  it("keeps values for as long as the group, the value or the setter says", async () => {
+  it("applies the TTL from the group, the loaded value or the set call", async () => {
     const { group, time, loads } = makeGroup(
       (key) => (key === "short" ? { value: one, ttlMs: 10 } : one),
       { ttlMs: 100 },
@@ -62,7 +62,7 @@ describe("LocalGroup", () => {
     expect(loads.slice(3)).toEqual(["short", "long", "set"]);
   });
 
-  it("remembers for a while that there is no value, unless told not to", async () => {
+  it("caches a missing value briefly, unless negative caching is disabled", async () => {
     const { group, time, loads } = makeGroup(() => undefined);
     for (let i = 0; i < 3; i++) expect(await group.get("k")).toBeUndefined();
     expect(loads).toHaveLength(1);
@@ -77,7 +77,7 @@ describe("LocalGroup", () => {
   });
 
   it.each(evictions)(
-    "stays within its bytes whatever the keys and values, and keeps what is used: %s",
+    "stays within its memory limit and keeps frequently used entries: %s",
     async (eviction) => {
       const maxBytes = 1024 * 1024;
       const { group, loads } = makeGroup(
@@ -106,7 +106,7 @@ describe("LocalGroup", () => {
     },
   );
 
-  it("counts exactly", async () => {
+  it("keeps exact counters", async () => {
     const { group } = makeGroup((key) => {
       if (key === "bad") throw new Error("no");
       return one;
@@ -129,7 +129,7 @@ describe("LocalGroup", () => {
     });
   });
 
-  it("loads in a context that belongs to none of the callers", async () => {
+  it("runs load outside the callers' async contexts", async () => {
     const storage = new AsyncLocalStorage<string>();
     const seen: unknown[] = [];
     const { group } = makeGroup((key) => {
@@ -145,7 +145,7 @@ describe("LocalGroup", () => {
     expect(seen).toEqual([undefined, undefined, undefined]);
   });
 
-  it("gives up a load that takes too long, and tells it", async () => {
+  it("times out a slow load and aborts its signal", async () => {
     let aborted: unknown;
     const { group } = makeGroup(() => one, {
       loadTimeoutMs: 10,
@@ -156,7 +156,7 @@ describe("LocalGroup", () => {
     expect(aborted).toMatchObject({ code: Status.DEADLINE_EXCEEDED });
   });
 
-  it("has what it was given, text and all forms of bytes, whatever becomes of those", async () => {
+  it("copies strings and every kind of byte buffer, so that later mutations have no effect", async () => {
     const shared = Buffer.from("3.50 and more");
     const given: Record<string, Loaded> = {
       text: "3.50",
@@ -184,7 +184,7 @@ describe("LocalGroup", () => {
     }
   });
 
-  it("reads and writes text and JSON, and says when a value is neither", async () => {
+  it("reads and writes text and JSON, and rejects values that are neither", async () => {
     const { group } = makeGroup(() => undefined);
     await group.setJson("k", { name: "Zoë" });
     await expect(group.setJson("k", Promise.resolve(1))).rejects.toThrow("await it first");
@@ -199,7 +199,7 @@ describe("LocalGroup", () => {
     await expect(group.getText("k")).rejects.toThrow("not UTF-8");
   });
 
-  it("takes null for nothing, and refuses what is no value, key or time", async () => {
+  it("treats null as a missing value, and rejects invalid values, keys and TTLs", async () => {
     const { group } = makeGroup((key) => {
       if (key === "null") return null;
       const wrong: unknown = { number: 5, promise: { value: Promise.resolve("x") }, row: { a: 1 } };

@@ -23,7 +23,7 @@ describe("PeerRing", () => {
     }
   });
 
-  it("moves only what belongs to the peer that comes or goes, whatever the addresses", () => {
+  it("moves only the keys of the peer that joins or leaves, for any addresses", () => {
     const someKeys = keys.slice(0, 100);
     const lists = uniqueArray(string({ minLength: 1 }), { minLength: 2, maxLength: 8 });
     check(

@@ -2,7 +2,7 @@ import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, it } from "vitest";
 
-it("lets go of expired values, also when the cache never fills up", async () => {
+it("releases expired values even if the cache never fills up", async () => {
   const program = `
     import { GroupCache } from "portal-kv/groupcache";
     const cache = await GroupCache.start();

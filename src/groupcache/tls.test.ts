@@ -9,7 +9,7 @@ import { GroupCache } from "./group-cache.ts";
 const caches: GroupCache[] = [];
 afterEach(() => Promise.all(caches.splice(0).map((cache) => cache.close())));
 
-it("peers with certificates share keys, and strangers hear nothing", async () => {
+it("peers with certificates share keys, and clients without one are rejected", async () => {
   const authority = await TestAuthority.create("cache");
   const start = async () => {
     const { cert, key } = await authority.issue("peer");

@@ -60,7 +60,7 @@ async function startPeers(count: number, options: GroupCacheOptions, source: { v
   }));
 }
 
-it("a peer that is cut off gives an old value for a bounded time, and catches up", async () => {
+it("a partitioned peer serves a stale value for a bounded time and then catches up", async () => {
   const source = { value: "old" };
   const options = { stalenessMs: 60_000, peerTimeoutMs: 5_000 };
   const [a, b] = await startPeers(2, options, source);
@@ -88,7 +88,7 @@ it("a peer that is cut off gives an old value for a bounded time, and catches up
   }, patience);
 });
 
-it("who heard of a change does not stay with a copy from a peer that did not", async () => {
+it("a peer eventually drops a stale copy from another peer that missed the change", async () => {
   const source = { value: "old" };
   const [a, b, deaf] = await startPeers(3, { stalenessMs: 1_000, peerTimeoutMs: 500 }, source);
   if (!a || !b || !deaf) throw new Error("three were started");
@@ -107,7 +107,7 @@ it("who heard of a change does not stay with a copy from a peer that did not", a
   }, patience);
 });
 
-it("does not fetch back what it removed while the owner was away", async () => {
+it("does not fetch a value that it removed while the owner was unreachable", async () => {
   const source = { value: "old" };
   const [a, b] = await startPeers(2, { stalenessMs: 600_000 }, source);
   if (!a || !b) throw new Error("two were started");
