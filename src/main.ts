@@ -88,7 +88,7 @@ function processIo(): ServerIo {
       if (signal !== "SIGHUP" || !outlivesTerminal) process.on(signal, listener);
     },
     uptimeMs: () => process.uptime() * 1000,
-    notifyReady: (facts) => process.send?.(facts, () => undefined),
+    notifyReady: (status) => process.send?.(status, () => undefined),
   };
 }
 

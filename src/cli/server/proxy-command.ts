@@ -46,7 +46,7 @@ export async function runProxyCommand<const Table extends FlagTable>(
       return { exitCode: 0 };
     }
     const level = command.isDebugging(values) ? "debug" : "info";
-    const settings = { level, format: "json", outputs: ["default"], isExplicit: true } as const;
+    const settings = { level, format: "json", outputs: ["default"], isStructured: true } as const;
     const log = openServerLog(settings, io);
     log.named(`cli/${command.name}`).info("Running: ", { args: [command.name, ...argv] });
     notices = new SystemdNotifier(io.environment, log);

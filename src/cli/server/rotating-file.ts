@@ -62,18 +62,18 @@ export class RotatingFile {
   #rotate(): void {
     const path = this.#path;
     const { mode } = fstatSync(this.#file);
-    let aside = this.#backupPath(this.#now());
-    for (let later = 1; exists(aside) || exists(`${aside}.gz`); later++) {
-      aside = this.#backupPath(new Date(this.#now().getTime() + later));
+    let backup = this.#backupPath(this.#now());
+    for (let later = 1; exists(backup) || exists(`${backup}.gz`); later++) {
+      backup = this.#backupPath(new Date(this.#now().getTime() + later));
     }
-    renameSync(path, aside);
+    renameSync(path, backup);
     // Close the old descriptor only after the new file is open. Otherwise a failed open would leave
     // a stale descriptor number, and later lines would go to whichever file reuses it.
     const full = this.#file;
     try {
       this.#file = openSync(path, "a", mode & 0o777);
     } catch (error) {
-      renameSync(aside, path);
+      renameSync(backup, path);
       throw error;
     }
     this.#bytes = 0;
@@ -98,28 +98,23 @@ export class RotatingFile {
   }
 
   async #cleanUpBackups(): Promise<void> {
-    const {
-      maxBackups: backupsMax,
-      maxAgeDays: ageMaxDays,
-      isCompressed,
-      isLocalTime,
-    } = this.#rotation;
+    const { maxBackups, maxAgeDays, isCompressed, isLocalTime } = this.#rotation;
     const folder = dirname(this.#path);
     const extension = extname(this.#path);
     const start = `${basename(this.#path, extension)}-`;
-    const aside: { readonly name: string; readonly stamp: string }[] = [];
+    const backups: { readonly name: string; readonly stamp: string }[] = [];
     for (const name of await readdir(folder)) {
       const plain = name.endsWith(".gz") ? name.slice(0, -3) : name;
       if (!plain.startsWith(start) || !plain.endsWith(extension)) continue;
       const stamp = plain.slice(start.length, plain.length - extension.length);
-      if (stampPattern.test(stamp)) aside.push({ name, stamp });
+      if (stampPattern.test(stamp)) backups.push({ name, stamp });
     }
-    aside.sort((a, b) => (a.stamp < b.stamp ? 1 : -1));
-    const oldest = new Date(this.#now().getTime() - ageMaxDays * dayMs);
-    const oldestStamp = ageMaxDays > 0 ? stampOf(oldest, isLocalTime) : "";
-    for (const [at, { name, stamp }] of aside.entries()) {
+    backups.sort((a, b) => (a.stamp < b.stamp ? 1 : -1));
+    const oldest = new Date(this.#now().getTime() - maxAgeDays * dayMs);
+    const oldestStamp = maxAgeDays > 0 ? stampOf(oldest, isLocalTime) : "";
+    for (const [at, { name, stamp }] of backups.entries()) {
       const path = join(folder, name);
-      const isTooMany = backupsMax > 0 && at >= backupsMax;
+      const isTooMany = maxBackups > 0 && at >= maxBackups;
       if (isTooMany || stamp < oldestStamp) await rm(path, { force: true });
       else if (isCompressed && !name.endsWith(".gz")) await compress(path);
     }

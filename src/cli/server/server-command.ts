@@ -44,7 +44,7 @@ export interface ServerIo {
   /** Milliseconds since the process started. */
   uptimeMs(): number;
   /** Notifies the parent process that the server is ready. */
-  notifyReady?(facts: { readonly clientUrls: readonly string[]; readonly dataDir: string }): void;
+  notifyReady?(status: { readonly clientUrls: readonly string[]; readonly dataDir: string }): void;
 }
 
 export type ServerExit = { readonly exitCode: number } | { readonly signal: Signal };
@@ -75,11 +75,11 @@ export async function runServer(
   } catch (error) {
     return reportConfigError(error, program, io);
   }
-  const { config, warnings, loggableSettings: facts } = parsed;
-  if (config.log.isExplicit) {
+  const { config, warnings, loggableSettings } = parsed;
+  if (config.log.isStructured) {
     const lines = log.named("cli/server");
     lines.info("Running: ", { args: [program, ...loggableArguments(argv)] });
-    lines.info("starting an etcd server", { "etcd-version": serverVersion, ...facts });
+    lines.info("starting an etcd server", { "etcd-version": serverVersion, ...loggableSettings });
   }
   switchLevelOnSignal(log, io);
   for (const warning of warnings) log.named("config").warn(warning);
@@ -135,7 +135,7 @@ function reportSlowQuorum(config: ServerConfig, log: Logger, io: ServerIo): () =
   if (others.length === 0) return () => undefined;
   const timer = setTimeout(() => {
     const addresses = others.map(({ name, peerUrls }) => `${name} at ${peerUrls.join(" or ")}`);
-    if (config.log.isExplicit) {
+    if (config.log.isStructured) {
       log.named("cli/server").info("waiting for a quorum of the members", { others: addresses });
     } else {
       io.stdout.write(`waiting for a quorum: looking for ${addresses.join(", ")} ...\n`);
@@ -187,7 +187,7 @@ async function reportConfigError(
   const hint = spellCommands(error.hint, io.tool);
   if (program === "etcd" && exitCode === 1) {
     const outputs = ["default"];
-    const settings = { level: "info", format: "json", outputs, isExplicit: true } as const;
+    const settings = { level: "info", format: "json", outputs, isStructured: true } as const;
     const fields = hint === "" ? { error: message } : { error: message, hint };
     openServerLog(settings, io).named("cli/server").error("failed to verify flags", fields);
     return { exitCode };
@@ -204,7 +204,7 @@ async function reportConfigError(
 }
 
 function announce(server: RunningServer, config: ServerConfig, log: Logger, io: ServerIo): void {
-  if (!config.log.isExplicit) {
+  if (!config.log.isStructured) {
     void printBanner(server, config, io);
     return;
   }
@@ -234,8 +234,8 @@ async function printBanner(
   const colors = io.stdout.isTTY === true && !io.environment.NO_COLOR;
   const { clientUrls, nativeUrls } = server;
   const dashboardUrl = io.environment.PORTAL_DASHBOARD_URL;
-  const facts = { config, clientUrls, nativeUrls, dashboardUrl, startMs, tool: io.tool, colors };
-  io.stdout.write(bannerText(facts));
+  const banner = { config, clientUrls, nativeUrls, dashboardUrl, startMs, tool: io.tool, colors };
+  io.stdout.write(bannerText(banner));
 }
 
 async function stop(
@@ -268,7 +268,7 @@ function reportShutdown(
   const { dataDir } = config;
   const { name } = config.member;
   log.named("cli/server").info("closed the member", { name, "data-dir": dataDir });
-  if (!config.log.isExplicit) io.stdout.write("\nPortal has stopped; all data is on disk.\n");
+  if (!config.log.isStructured) io.stdout.write("\nPortal has stopped; all data is on disk.\n");
   return config.program === "etcd" ? { signal } : { exitCode: 0 };
 }
 
@@ -285,7 +285,7 @@ function reportRemoval(
   const { dataDir } = config;
   const { name } = config.member;
   const advice = "its data has been kept; to rejoin the cluster, first remove the data directory";
-  if (config.log.isExplicit) {
+  if (config.log.isStructured) {
     log.named("cli/server").warn(message, { name, "data-dir": dataDir, advice });
   } else {
     io.stdout.write(`\n${message}\n${advice}: ${dataDir}\n`);
@@ -303,7 +303,7 @@ async function reportFailure(
   const { explainServerFailure } = await import("./server-failure.ts");
   const { message, hint: advice, stack } = explainServerFailure(error, config.dataDir);
   const hint = spellCommands(advice, io.tool);
-  if (config.log.isExplicit) {
+  if (config.log.isStructured) {
     const more = { ...(hint === "" ? {} : { hint }), ...(stack === undefined ? {} : { stack }) };
     log.named("cli/server").fatal(what, { error: message, ...more });
   } else {

@@ -27,7 +27,7 @@ export function openServerLog(settings: LogSettings, streams: LogStreams): Logge
     for (const writer of writers) writer(line);
   };
   const now = preciseWallClock();
-  if (!settings.isExplicit) {
+  if (!settings.isStructured) {
     return createLogger({ level: "warn", format: "console", write, now }, "portal");
   }
   return createLogger({ level: settings.level, format: settings.format, write, now }, "portal");

@@ -60,7 +60,7 @@ test("log rotation requires exactly one file and valid JSON", () => {
 });
 
 test("uses etcd's deprecation warnings and never logs secrets", () => {
-  const { warnings, loggableSettings: facts } = build({
+  const { warnings, loggableSettings } = build({
     "max-snapshots": "10",
     "v2-deprecation": "gone",
     "discovery-password": "secret",
@@ -70,8 +70,11 @@ test("uses etcd's deprecation warnings and never logs secrets", () => {
   expect(warnings).toContain(
     "--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8.",
   );
-  expect(facts).toMatchObject({ "v2-deprecation": "write-only", "snapshot-catchup-entries": 1000 });
-  expect(JSON.stringify([warnings, facts])).not.toContain("secret");
+  expect(loggableSettings).toMatchObject({
+    "v2-deprecation": "write-only",
+    "snapshot-catchup-entries": 1000,
+  });
+  expect(JSON.stringify([warnings, loggableSettings])).not.toContain("secret");
   const logged = loggableArguments([
     "--name",
     "a",

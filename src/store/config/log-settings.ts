@@ -24,7 +24,7 @@ export interface LogSettings
    * True when running as etcd or when a log flag is set. If false, the server prints human-readable
    * output instead of a full log.
    */
-  readonly isExplicit: boolean;
+  readonly isStructured: boolean;
 }
 
 const mebibyte = 1024 * 1024;
@@ -33,7 +33,7 @@ const streamOutputs: readonly string[] = ["default", "stderr", "stdout", "system
 /** Throws a ConfigError if the outputs conflict or the rotation settings are invalid. */
 export function resolveLogSettings(
   { rotates, rotationJson, logger: _, ...settings }: FlagSettings["log"],
-  isExplicit: boolean,
+  isStructured: boolean,
 ): LogSettings {
   const outputs = settings.outputs.length === 0 ? ["default"] : settings.outputs;
   for (const alone of ["default", "systemd/journal"]) {
@@ -49,7 +49,7 @@ export function resolveLogSettings(
     // /dev/null among the outputs disables logging entirely.
     outputs: outputs.includes("/dev/null") ? ["/dev/null"] : outputs,
     rotation,
-    isExplicit,
+    isStructured,
   };
 }
 

@@ -98,7 +98,7 @@ test("uses etcd's defaults", async () => {
   expect(warnings.join()).toContain("default name");
   const portal = await parse([], { program: "portal" });
   expect(portal.config.dataDir).toBe("./portal-data");
-  expect(portal.config.log.isExplicit).toBe(false);
+  expect(portal.config.log.isStructured).toBe(false);
   expect(portal.warnings).toEqual([]);
 });
 

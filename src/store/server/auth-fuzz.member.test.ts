@@ -10,20 +10,20 @@ import { AuthFixture, addUser, bytes, type Caller } from "./testing/auth-fixture
 
 ignoreStalls();
 
-let world: AuthFixture;
+let fixture: AuthFixture;
 let root: Caller;
 let alice: Caller;
 let users: string[];
 
 beforeAll(async () => {
-  world = await AuthFixture.start();
-  root = await world.enable();
+  fixture = await AuthFixture.start();
+  root = await fixture.enable();
   await addUser(root, "alice", "a");
-  alice = await world.user("alice", "a");
+  alice = await fixture.user("alice", "a");
   users = (await root.auth.userList({}, root.options)).users;
 });
 
-afterAll(() => world.close());
+afterAll(() => fixture.close());
 
 const paths = Object.values(rpc.AuthDefinition.methods).map(
   ({ name }) => `/etcdserverpb.Auth/${name}`,
@@ -45,7 +45,7 @@ async function isUnchanged(): Promise<void> {
 }
 
 test("random Auth requests from anonymous and unprivileged callers change nothing", async () => {
-  const callers = [world.caller(), alice];
+  const callers = [fixture.caller(), alice];
   await fc.assert(
     fc.asyncProperty(fc.constantFrom(...paths), message, fc.nat(1), async (path, body, who) => {
       const caller = callers[who] as Caller;
@@ -100,7 +100,7 @@ test("no random string is accepted as a token", async () => {
 });
 
 test("a flood of wrong passwords does not starve reads", async () => {
-  const bad = world.caller();
+  const bad = fixture.caller();
   let flooding = true;
   const flood = Array.from({ length: 50 }, async () => {
     while (flooding) await bad.outcome(() => bad.logIn("alice", "wrong"));

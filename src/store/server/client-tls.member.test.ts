@@ -74,13 +74,17 @@ const mutual: Flags = {
   "client-cert-auth": "true",
 };
 
-type How = tls.ConnectionOptions & { readonly expectsHello?: boolean };
+type HandshakeOptions = tls.ConnectionOptions;
 
 /**
  * Connects and sends a request. Returns the ALPN protocol ("h2", "http/1.1" or "none") if the
  * server responds, or else the reason for the failure.
  */
-function shake(url: string, pair: Partial<TestPair>, how: How = {}): Promise<string> {
+function handshake(
+  url: string,
+  pair: Partial<TestPair>,
+  options: HandshakeOptions = {},
+): Promise<string> {
   const { protocol, hostname, port } = new URL(url);
   const place =
     protocol === "unixs:" ? { path: url.slice(8) } : { host: hostname, port: Number(port) };
@@ -92,7 +96,7 @@ function shake(url: string, pair: Partial<TestPair>, how: How = {}): Promise<str
       ...(cert ? { cert, key } : {}),
       ALPNProtocols: ["h2"],
       checkServerIdentity: () => undefined,
-      ...how,
+      ...options,
     });
     const end = (text: string): void => {
       socket.destroy();
@@ -121,17 +125,17 @@ function rejections(): string[] {
 
 test("serves HTTP/2 by ALPN, and HTTP/1.1 with or without ALPN, on one port", async () => {
   const [url = ""] = (await start({})).clientUrls;
-  expect(await shake(url, {})).toBe("h2");
-  expect(await shake(url, {}, { ALPNProtocols: ["h2", "http/1.1"] })).toBe("h2");
-  expect(await shake(url, {}, { ALPNProtocols: ["http/1.1"] })).toBe("http/1.1");
-  expect(await shake(url, {}, { ALPNProtocols: [] })).toBe("none");
+  expect(await handshake(url, {})).toBe("h2");
+  expect(await handshake(url, {}, { ALPNProtocols: ["h2", "http/1.1"] })).toBe("h2");
+  expect(await handshake(url, {}, { ALPNProtocols: ["http/1.1"] })).toBe("http/1.1");
+  expect(await handshake(url, {}, { ALPNProtocols: [] })).toBe("none");
 });
 
 test("admits only certificates signed by the trusted CA, and logs rejections", async () => {
   const [url = ""] = (await start(mutual)).clientUrls;
-  expect(await shake(url, client)).toBe("h2");
-  expect(await shake(url, {})).not.toBe("h2");
-  expect(await shake(url, await stranger.issue("client"))).not.toBe("h2");
+  expect(await handshake(url, client)).toBe("h2");
+  expect(await handshake(url, {})).not.toBe("h2");
+  expect(await handshake(url, await stranger.issue("client"))).not.toBe("h2");
   await expect
     .poll(rejections)
     .toEqual([
@@ -143,12 +147,12 @@ test("admits only certificates signed by the trusted CA, and logs rejections", a
 test("admits only the allowed host names or common names", async () => {
   const names = { "client-cert-allowed-hostname": "a.host,client.host" };
   const [byHost = ""] = (await start({ ...mutual, ...names })).clientUrls;
-  expect(await shake(byHost, client)).toBe("h2");
-  expect(await shake(byHost, other)).not.toBe("h2");
+  expect(await handshake(byHost, client)).toBe("h2");
+  expect(await handshake(byHost, other)).not.toBe("h2");
   const [byName = ""] = (await start({ ...mutual, "client-cert-allowed-cn": "other" })).clientUrls;
-  expect(await shake(byName, other)).toBe("h2");
+  expect(await handshake(byName, other)).toBe("h2");
   for (const ALPNProtocols of [["h2"], ["http/1.1"], []]) {
-    expect(await shake(byName, client, { ALPNProtocols })).not.toBe(ALPNProtocols[0] ?? "none");
+    expect(await handshake(byName, client, { ALPNProtocols })).not.toBe(ALPNProtocols[0] ?? "none");
   }
   expect(rejections()).toEqual(Array(4).fill("client certificate authentication failed"));
 });
@@ -156,15 +160,15 @@ test("admits only the allowed host names or common names", async () => {
 test("rejects a revoked certificate over HTTP/2 and HTTP/1.1 as soon as the list changes", async () => {
   await writeFile(path("crl"), await authority.revoke(other.serial));
   const [url = ""] = (await start({ ...mutual, "client-crl-file": path("crl") })).clientUrls;
-  expect(await shake(url, client)).toBe("h2");
-  expect(await shake(url, other)).not.toBe("h2");
-  expect(await shake(url, other, { ALPNProtocols: ["http/1.1"] })).not.toBe("http/1.1");
+  expect(await handshake(url, client)).toBe("h2");
+  expect(await handshake(url, other)).not.toBe("h2");
+  expect(await handshake(url, other, { ALPNProtocols: ["http/1.1"] })).not.toBe("http/1.1");
   expect(rejections()[0]).toBe(
     `transport: certificate serial ${other.serial.replace(/^0+/, "")} revoked`,
   );
   await writeFile(path("crl"), await authority.revoke(client.serial));
-  expect(await shake(url, client)).not.toBe("h2");
-  expect(await shake(url, other)).toBe("h2");
+  expect(await handshake(url, client)).not.toBe("h2");
+  expect(await handshake(url, other)).toBe("h2");
 });
 
 test("does not resume TLS sessions, which would skip the revocation check", async () => {
@@ -200,21 +204,21 @@ test("reloads certificates, CAs and keys without a restart, and ignores half-wri
   const renewed = await stranger.issue("renewed");
   const guest = await stranger.issue("guest");
   const servedBy = async (pair: TestPair) =>
-    (await shake(url, client, { ca: pairCa(pair) })) === "h2";
+    (await handshake(url, client, { ca: pairCa(pair) })) === "h2";
   const pairCa = (pair: TestPair): string => (pair === renewed ? stranger : authority).cert;
-  expect(await shake(url, guest)).not.toBe("h2");
+  expect(await handshake(url, guest)).not.toBe("h2");
   const held = await keepOpen(url);
 
   // Write the bundle in two steps: first truncated inside the second CA, then complete.
   const bundle = authority.cert + stranger.cert;
   // Write synchronously, or the member might see an empty file and log a second warning.
   writeFileSync(path("ca.pem"), bundle.slice(0, -60));
-  expect(await shake(url, guest)).not.toBe("h2");
-  expect(await shake(url, client)).toBe("h2");
-  expect(await shake(url, client)).toBe("h2");
+  expect(await handshake(url, guest)).not.toBe("h2");
+  expect(await handshake(url, client)).toBe("h2");
+  expect(await handshake(url, client)).toBe("h2");
   expect(lines.filter((line) => line.includes("kept the old certificates"))).toHaveLength(1);
   await writeFile(path("ca.pem"), bundle);
-  expect(await shake(url, guest)).toBe("h2");
+  expect(await handshake(url, guest)).toBe("h2");
 
   // Replace the certificate first. It does not match the old key, so the old pair stays in use.
   await writeFile(path("cert.pem"), renewed.cert);
@@ -226,8 +230,8 @@ test("reloads certificates, CAs and keys without a restart, and ignores half-wri
 
   // Remove a CA from the bundle.
   await writeFile(path("ca.pem"), authority.cert);
-  expect(await shake(url, guest, { ca: stranger.cert })).not.toBe("h2");
-  expect(await shake(url, client, { ca: stranger.cert })).toBe("h2");
+  expect(await handshake(url, guest, { ca: stranger.cert })).not.toBe("h2");
+  expect(await handshake(url, client, { ca: stranger.cert })).toBe("h2");
   expect(await held()).toContain("200 OK");
 });
 
@@ -254,18 +258,20 @@ async function keepOpen(url: string): Promise<() => Promise<string>> {
 test("enforces the configured TLS versions and cipher suites", async () => {
   const suites = { "cipher-suites": "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384" };
   const [narrow = ""] = (await start(suites)).clientUrls;
-  const with12 = (ciphers: string): How => ({ maxVersion: "TLSv1.2", ciphers });
-  expect(await shake(narrow, {}, with12("ECDHE-ECDSA-AES256-GCM-SHA384"))).toBe("h2");
-  expect(await shake(narrow, {}, with12("ECDHE-ECDSA-AES128-GCM-SHA256"))).not.toBe("h2");
-  expect(await shake(narrow, {}, { minVersion: "TLSv1.3" })).toBe("h2");
+  const with12 = (ciphers: string): HandshakeOptions => ({ maxVersion: "TLSv1.2", ciphers });
+  expect(await handshake(narrow, {}, with12("ECDHE-ECDSA-AES256-GCM-SHA384"))).toBe("h2");
+  expect(await handshake(narrow, {}, with12("ECDHE-ECDSA-AES128-GCM-SHA256"))).not.toBe("h2");
+  expect(await handshake(narrow, {}, { minVersion: "TLSv1.3" })).toBe("h2");
   const [only13 = ""] = (await start({ "tls-min-version": "TLS1.3" })).clientUrls;
-  expect(await shake(only13, {}, { maxVersion: "TLSv1.2" })).not.toBe("h2");
-  expect(await shake(only13, {})).toBe("h2");
+  expect(await handshake(only13, {}, { maxVersion: "TLSv1.2" })).not.toBe("h2");
+  expect(await handshake(only13, {})).toBe("h2");
   const [only12 = ""] = (await start({ "tls-max-version": "TLS1.2" })).clientUrls;
-  expect(await shake(only12, {}, { minVersion: "TLSv1.3" })).not.toBe("h2");
-  expect(await shake(only12, {})).toBe("h2");
+  expect(await handshake(only12, {}, { minVersion: "TLSv1.3" })).not.toBe("h2");
+  expect(await handshake(only12, {})).toBe("h2");
   const [usual = ""] = (await start({})).clientUrls;
-  expect(await shake(usual, {}, { minVersion: "TLSv1.1", maxVersion: "TLSv1.1" })).not.toBe("h2");
+  expect(await handshake(usual, {}, { minVersion: "TLSv1.1", maxVersion: "TLSv1.1" })).not.toBe(
+    "h2",
+  );
 });
 
 test("serves http and https on a shared port, alongside unix and unixs sockets", async () => {
@@ -280,16 +286,16 @@ test("serves http and https on a shared port, alongside unix and unixs sockets",
     "http://127.0.0.1:0",
   ];
   const server = await start({ ...mutual, "listen-client-urls": urls.join(",") });
-  const told = server.clientUrls;
-  expect(told.slice(0, -1).every((url) => !url.endsWith(":0"))).toBe(true);
-  expect(await shake(`https://127.0.0.1:${port}`, client)).toBe("h2");
-  expect(await shake(`https://127.0.0.1:${port}`, {})).not.toBe("h2");
+  const bound = server.clientUrls;
+  expect(bound.slice(0, -1).every((url) => !url.endsWith(":0"))).toBe(true);
+  expect(await handshake(`https://127.0.0.1:${port}`, client)).toBe("h2");
+  expect(await handshake(`https://127.0.0.1:${port}`, {})).not.toBe("h2");
   expect(await get({ port })).toContain("ok");
   expect(await get({ socketPath: unix })).toContain("ok");
-  expect(await shake(`unixs://${unixs}`, client)).toBe("h2");
-  const alone = told.find((url) => url.startsWith("http:") && !url.endsWith(`:${port}`)) ?? "";
+  expect(await handshake(`unixs://${unixs}`, client)).toBe("h2");
+  const alone = bound.find((url) => url.startsWith("http:") && !url.endsWith(`:${port}`)) ?? "";
   expect(await get({ port: new URL(alone).port })).toContain("ok");
-  expect(await shake(alone.replace("http:", "https:"), client)).not.toBe("h2");
+  expect(await handshake(alone.replace("http:", "https:"), client)).not.toBe("h2");
 });
 
 test("a silent connection on a shared http and https port does not block shutdown", async () => {
@@ -312,7 +318,7 @@ test("logs a client that disconnects during the handshake, and releases the port
     `http://127.0.0.1:${port},https://127.0.0.1:${port}`,
   ]) {
     await start({ "listen-client-urls": urls });
-    await shake(`https://127.0.0.1:${port}`, {}, { ca: stranger.cert });
+    await handshake(`https://127.0.0.1:${port}`, {}, { ca: stranger.cert });
     await expect.poll(() => rejections().at(-1)).toMatch(/^EOF: the other end may not accept/);
     expect(lines.join()).toContain('"remote-addr":"127.0.0.1:');
     await servers.splice(0)[0]?.close();
@@ -327,8 +333,8 @@ test("applies the same TLS rules to separate gRPC and HTTP listeners", async () 
   const flags = { "listen-client-http-urls": pages, "client-crl-file": path("crl2") };
   const [grpc = ""] = (await start({ ...mutual, ...flags })).clientUrls;
   for (const url of [grpc, pages]) {
-    expect(await shake(url, client), url).toBe("h2");
-    expect(await shake(url, other), url).not.toBe("h2");
+    expect(await handshake(url, client), url).toBe("h2");
+    expect(await handshake(url, other), url).not.toBe("h2");
   }
   const { cert, key } = client;
   const secure = { ca: authority.cert, cert, key };
@@ -343,7 +349,7 @@ test("reuses a generated certificate, and regenerates it if the key is missing",
   const first = await readFile(file, "utf8");
   const [url = ""] = (await start(flags)).clientUrls;
   expect(await readFile(file, "utf8")).toBe(first);
-  expect(await shake(url, {}, { ca: first })).toBe("h2");
+  expect(await handshake(url, {}, { ca: first })).toBe("h2");
   await copyFile(file, path("lost"));
   await rm(path("data/fixtures/client/key.pem"));
   await start(flags);

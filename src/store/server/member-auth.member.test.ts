@@ -5,7 +5,7 @@ import { Permission_Type } from "../../wire/generated/auth.ts";
 import * as rpc from "../../wire/generated/rpc.ts";
 import { AuthFixture, addRole, addUser, bytes, type Caller } from "./testing/auth-fixture.ts";
 
-let world: AuthFixture;
+let fixture: AuthFixture;
 let root: Caller;
 /** A user that may read and write [a, b), read c and write w. */
 let alice: Caller;
@@ -16,29 +16,29 @@ const empty = "user name is empty";
 const invalid = "invalid auth token";
 
 beforeAll(async () => {
-  world = await AuthFixture.start();
-  root = await world.enable();
+  fixture = await AuthFixture.start();
+  root = await fixture.enable();
   await addRole(root, "r", [
     [Permission_Type.READWRITE, "a", "b"],
     [Permission_Type.READ, "c", ""],
     [Permission_Type.WRITE, "w", ""],
   ]);
   await addUser(root, "alice", "secret-of-alice", ["r"]);
-  token = await world.caller().logIn("alice", "secret-of-alice");
-  alice = world.caller({ token });
+  token = await fixture.caller().logIn("alice", "secret-of-alice");
+  alice = fixture.caller({ token });
   for (const key of ["a", "a1", "b", "c", "d", "w"]) await root.put(key);
 });
 
-afterAll(() => world.close());
+afterAll(() => fixture.close());
 
 test("an anonymous caller may only log in and query the auth status", async () => {
-  const nobody = world.caller();
-  expect(await nobody.put("a")).toBe(empty);
-  expect(await nobody.get("a")).toBe(empty);
-  expect(await nobody.get("a", "", { serializable: true })).toBe(empty);
-  expect(await nobody.get("a", "z")).toBe(empty);
-  expect(await nobody.delete("a")).toBe(empty);
-  const { kv, lease, maintenance, cluster, auth } = nobody;
+  const anonymous = fixture.caller();
+  expect(await anonymous.put("a")).toBe(empty);
+  expect(await anonymous.get("a")).toBe(empty);
+  expect(await anonymous.get("a", "", { serializable: true })).toBe(empty);
+  expect(await anonymous.get("a", "z")).toBe(empty);
+  expect(await anonymous.delete("a")).toBe(empty);
+  const { kv, lease, maintenance, cluster, auth } = anonymous;
   const calls: [string, () => Promise<unknown>][] = [
     ["Txn", () => kv.txn({ compare: [], success: [], failure: [] })],
     ["Compact", () => kv.compact({ revision: 1, physical: false })],
@@ -74,16 +74,16 @@ test("an anonymous caller may only log in and query the auth status", async () =
   for (const [name, call] of calls) {
     // As in etcd, an empty transaction touches no keys, so it is allowed.
     const expected = name === "Txn" ? "ok" : empty;
-    expect(await nobody.outcome(() => call()), name).toBe(expected);
+    expect(await anonymous.outcome(() => call()), name).toBe(expected);
   }
-  expect(await nobody.outcome(() => kv.txn(nothing))).toBe("ok");
+  expect(await anonymous.outcome(() => kv.txn(nothing))).toBe("ok");
   expect((await auth.authStatus({})).enabled).toBe(true);
   expect(await stream(maintenance.snapshot({}))).toBe(empty);
   expect(await stream(kv.rangeStream({ key: bytes("a") }))).toBe(empty);
-  expect(await nobody.watchOnce("a")).toBe(
+  expect(await anonymous.watchOnce("a")).toBe(
     "rpc error: code = InvalidArgument desc = etcdserver: user name is empty",
   );
-  expect(await keepAlive(nobody, 1n)).toBe(empty);
+  expect(await keepAlive(anonymous, 1n)).toBe(empty);
 });
 
 test("enforces a role's key ranges exactly at their boundaries", async () => {
@@ -233,7 +233,7 @@ test("denies admin calls to ordinary users, but lets them view their own user an
 });
 
 test("reads the first token or authorization value, with or without a Bearer prefix", async () => {
-  const get = (metadata: Record<string, string | string[]>) => world.caller(metadata).get("a");
+  const get = (metadata: Record<string, string | string[]>) => fixture.caller(metadata).get("a");
   expect(await get({ token })).toBe("ok");
   expect(await get({ authorization: token })).toBe("ok");
   expect(await get({ authorization: `Bearer ${token}` })).toBe("ok");
@@ -250,15 +250,15 @@ test("reads the first token or authorization value, with or without a Bearer pre
   expect(await get({ "x-token": token })).toBe(empty);
   expect(await get({ "grpcgateway-authorization": token })).toBe(empty);
   expect(await get({ user: "root", username: "root" })).toBe(empty);
-  expect(await world.caller({ token: "x" }).watchOnce("a")).toBe(
+  expect(await fixture.caller({ token: "x" }).watchOnce("a")).toBe(
     "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token",
   );
 });
 
 test("issues no token for a wrong password, an unknown user or a user without a password", async () => {
-  const nobody = world.caller();
+  const anonymous = fixture.caller();
   const logIn = (name: string, password: string) =>
-    nobody.outcome(() => nobody.logIn(name, password));
+    anonymous.outcome(() => anonymous.logIn(name, password));
   const failed = "authentication failed, invalid user ID or password";
   expect(await logIn("alice", "secret-of-alice")).toBe("ok");
   expect(await logIn("alice", "Secret-of-alice")).toBe(failed);
@@ -276,12 +276,12 @@ test("issues no token for a wrong password, an unknown user or a user without a 
 
 test("revokes a token when the password changes or the user is deleted", async () => {
   await addUser(root, "bob", "one", ["r"]);
-  const first = await world.user("bob", "one");
+  const first = await fixture.user("bob", "one");
   expect(await first.put("a")).toBe("ok");
   await root.auth.userChangePassword({ name: "bob", password: "two" }, root.options);
   expect(await first.put("a")).toBe(invalid);
   expect(await first.outcome(() => first.logIn("bob", "one"))).toMatch(/authentication failed/);
-  const second = await world.user("bob", "two");
+  const second = await fixture.user("bob", "two");
   expect(await second.put("a")).toBe("ok");
   await root.auth.userRevokeRole({ name: "bob", role: "r" }, root.options);
   expect(await second.put("a")).toBe(denied);
@@ -294,12 +294,12 @@ test("revokes a token when the password changes or the user is deleted", async (
 test("never reveals a password, token or hash in the log or in an error", async () => {
   await addUser(root, "carol", "hunter2-carol");
   await root.auth.userChangePassword({ name: "carol", password: "hunter3-carol" }, root.options);
-  const carol = await world.caller().logIn("carol", "hunter3-carol");
-  const wrong = await world.caller().outcome(function () {
+  const carol = await fixture.caller().logIn("carol", "hunter3-carol");
+  const wrong = await fixture.caller().outcome(function () {
     return this.logIn("carol", "hunter4-carol");
   });
-  await world.caller({ token: "token-of-mallory" }).get("a");
-  const all = `${world.lines.join("")}${wrong}`;
+  await fixture.caller({ token: "token-of-mallory" }).get("a");
+  const all = `${fixture.lines.join("")}${wrong}`;
   expect(all).toContain("invalid authentication was requested");
   expect(all).toContain("token-fingerprint");
   for (const secret of ["hunter", carol, token, "token-of-mallory", "secret-of-alice", "$2"]) {

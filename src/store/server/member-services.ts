@@ -122,7 +122,7 @@ export function memberServices(
     callers,
     inFlight,
     replica,
-    payloadBytesMax: maxPayloadBytes,
+    maxPayloadBytes,
     causeOfFailure,
   };
   return {

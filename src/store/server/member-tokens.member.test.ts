@@ -17,21 +17,21 @@ import { AuthFixture, addRole, addUser, bytes, type Flags } from "./testing/auth
 ignoreStalls();
 
 let folder: string;
-let world: AuthFixture;
+let fixture: AuthFixture;
 const invalid = "invalid auth token";
 
 beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), "portal-tokens-"));
 });
 
-afterEach(() => world.close());
+afterEach(() => fixture.close());
 
 afterAll(() => rm(folder, { recursive: true }));
 
 /** Starts a member on which alice, with password "a", may read and write the key a. */
 async function start(flags: Flags = {}) {
-  world = await AuthFixture.start(flags);
-  const root = await world.enable();
+  fixture = await AuthFixture.start(flags);
+  const root = await fixture.enable();
   await addRole(root, "r", [[Permission_Type.READWRITE, "a", ""]]);
   await addUser(root, "alice", "a", ["r"]);
   return root;
@@ -39,8 +39,8 @@ async function start(flags: Flags = {}) {
 
 test("keeps a used token alive and expires an idle one, without ending its open streams", async () => {
   await start({ "auth-token-ttl": "2" });
-  const root = await world.user("root", "r");
-  const [used, unused] = [await world.user("alice", "a"), await world.user("alice", "a")];
+  const root = await fixture.user("root", "r");
+  const [used, unused] = [await fixture.user("alice", "a"), await fixture.user("alice", "a")];
   const { ID } = await unused.lease.leaseGrant({ TTL: 60, ID: 0n }, unused.options);
   const alive = unused.lease.leaseKeepAlive(unused.options);
   const renewals = alive[Symbol.asyncIterator]();
@@ -78,7 +78,7 @@ test("keeps a used token alive and expires an idle one, without ending its open 
 
 test("waits for a token's index to be applied instead of rejecting the token", async () => {
   const root = await start();
-  const caller = world.caller({ token: `abcdefghijklmnop.${10_000_000}` });
+  const caller = fixture.caller({ token: `abcdefghijklmnop.${10_000_000}` });
   let outcome = "";
   void caller.get("a").then((text) => {
     outcome = text;
@@ -91,9 +91,9 @@ test("waits for a token's index to be applied instead of rejecting the token", a
 test("revokes all tokens when authentication is disabled and enabled again", async () => {
   const root = await start();
   await root.auth.authDisable({}, root.options);
-  expect(await world.caller().put("a")).toBe("ok");
-  expect(await world.caller({ token: "whatever" }).put("a")).toBe("ok");
-  await world.caller().auth.authEnable({});
+  expect(await fixture.caller().put("a")).toBe("ok");
+  expect(await fixture.caller({ token: "whatever" }).put("a")).toBe("ok");
+  await fixture.caller().auth.authEnable({});
   expect(await root.put("a")).toBe(invalid);
 });
 
@@ -107,30 +107,32 @@ test("accepts a JWT until users or roles change, and rejects forged ones", async
   // Root's token predates the creation of alice, so it gets etcd's error for an old auth revision.
   expect(await root.put("a")).toBe("revision of auth store is old");
   expect(await root.outcome((o) => root.auth.userList({}, o))).toBe("ok");
-  const token = await world.caller().logIn("alice", "a");
+  const token = await fixture.caller().logIn("alice", "a");
   const claims = JSON.parse(Buffer.from(token.split(".")[1] as string, "base64url").toString());
   expect(claims).toMatchObject({ username: "alice", revision: expect.any(Number) });
-  const alice = world.caller({ token });
+  const alice = fixture.caller({ token });
   expect(await alice.put("a")).toBe("ok");
   expect(await alice.get("a")).toBe("ok");
   expect(await alice.put("b")).toBe("permission denied");
   expect(await alice.watchOnce("a")).toBe("ok");
   const [header, , signature] = token.split(".");
   const forged = Buffer.from(JSON.stringify({ ...claims, username: "root" })).toString("base64url");
-  expect(await world.caller({ token: `${header}.${forged}.${signature}` }).put("b")).toBe(invalid);
+  expect(await fixture.caller({ token: `${header}.${forged}.${signature}` }).put("b")).toBe(
+    invalid,
+  );
   expect(
-    await world.caller({ token: `${header}.${forged}.${signature}` }).watchOnce("b"),
+    await fixture.caller({ token: `${header}.${forged}.${signature}` }).watchOnce("b"),
   ).toContain(invalid);
   const none = Buffer.from('{"alg":"none"}').toString("base64url");
-  expect(await world.caller({ token: `${none}.${forged}.` }).put("b")).toBe(invalid);
+  expect(await fixture.caller({ token: `${none}.${forged}.` }).put("b")).toBe(invalid);
 });
 
 test("a member with only a public key cannot issue tokens", async () => {
   const { publicKey } = generateKeyPairSync("ed25519");
   const pub = join(folder, "ed.pub");
   await writeFile(pub, publicKey.export({ type: "spki", format: "pem" }));
-  world = await AuthFixture.start({ "auth-token": `jwt,sign-method=EdDSA,pub-key=${pub}` });
-  await expect(world.enable()).rejects.toThrow(
+  fixture = await AuthFixture.start({ "auth-token": `jwt,sign-method=EdDSA,pub-key=${pub}` });
+  await expect(fixture.enable()).rejects.toThrow(
     "auth: token signing attempted with verify-only key",
   );
 });
@@ -140,16 +142,16 @@ test("authenticates a client by its certificate's common name, except through th
   const [server, alice] = [await authority.issue("localhost"), await authority.issue("alice")];
   const files = { "ca.pem": authority.cert, "cert.pem": server.cert, "key.pem": server.key };
   for (const [name, text] of Object.entries(files)) await writeFile(join(folder, name), text);
-  world = await AuthFixture.start({
+  fixture = await AuthFixture.start({
     "listen-client-urls": "https://127.0.0.1:0,http://127.0.0.1:0",
     "trusted-ca-file": join(folder, "ca.pem"),
     "cert-file": join(folder, "cert.pem"),
     "key-file": join(folder, "key.pem"),
     "client-cert-auth": "true",
   });
-  const plainUrl = world.server.clientUrls.find((url) => url.startsWith("http:")) ?? "";
+  const plainUrl = fixture.server.clientUrls.find((url) => url.startsWith("http:")) ?? "";
   const tls = { ca: authority.cert, ...alice };
-  const byCertificate = (metadata: Record<string, string>) => world.caller(metadata, { tls });
+  const byCertificate = (metadata: Record<string, string>) => fixture.caller(metadata, { tls });
   const anyone = byCertificate({});
   await addUser(anyone, "root", "r", ["root"]);
   await addRole(anyone, "r", [[Permission_Type.READWRITE, "a", ""]]);

@@ -25,26 +25,26 @@ beforeAll(async () => {
 
 afterAll(() => rm(folder, { recursive: true, force: true }));
 
-interface Seat {
+interface Node {
   readonly name: string;
   readonly peerUrl: string;
 }
 
 function start(
-  seat: Seat,
-  seats: readonly Seat[],
+  node: Node,
+  nodes: readonly Node[],
   state: "new" | "existing",
   flags: Partial<Record<FlagName, string>> = {},
   signal?: AbortSignal,
 ): Promise<RunningServer> {
   const texts = new Map(
     Object.entries({
-      name: seat.name,
-      "data-dir": join(folder, new URL(seat.peerUrl).port),
+      name: node.name,
+      "data-dir": join(folder, new URL(node.peerUrl).port),
       "listen-client-urls": "http://127.0.0.1:0",
-      "listen-peer-urls": seat.peerUrl,
-      "initial-advertise-peer-urls": seat.peerUrl,
-      "initial-cluster": seats.map((one) => `${one.name}=${one.peerUrl}`).join(","),
+      "listen-peer-urls": node.peerUrl,
+      "initial-advertise-peer-urls": node.peerUrl,
+      "initial-cluster": nodes.map((one) => `${one.name}=${one.peerUrl}`).join(","),
       "initial-cluster-state": state,
       "heartbeat-interval": "20",
       "election-timeout": "200",
@@ -57,23 +57,23 @@ function start(
   return startServer(config, silentLogger, signal ? { signal } : {});
 }
 
-async function seatsOf(count: number, scheme: "http" | "https"): Promise<Seat[]> {
+async function nodesOf(count: number, scheme: "http" | "https"): Promise<Node[]> {
   const ports = await freePorts(count);
   return ports.map((port, i) => ({ name: `m${i}`, peerUrl: `${scheme}://127.0.0.1:${port}` }));
 }
 
 test("three members bootstrap a cluster, and a fourth joins and is removed", async () => {
-  const seats = await seatsOf(4, "http");
-  const founders = seats.slice(0, 3);
-  const servers = await Promise.all(founders.map((seat) => start(seat, founders, "new")));
+  const nodes = await nodesOf(4, "http");
+  const founders = nodes.slice(0, 3);
+  const servers = await Promise.all(founders.map((node) => start(node, founders, "new")));
   try {
     const client = new Client({ endpoints: servers.flatMap((server) => server.clientUrls) });
     await client.put("a", "1");
     const { members } = await client.cluster.memberList();
     expect(members.map((one) => one.name).sort()).toEqual(["m0", "m1", "m2"]);
-    const peerUrl = seats[3]?.peerUrl as string;
+    const peerUrl = nodes[3]?.peerUrl as string;
     const { member } = await client.cluster.memberAdd([peerUrl], { learner: true });
-    const late = await start(seats[3] as Seat, seats, "existing");
+    const late = await start(nodes[3] as Node, nodes, "existing");
     servers.push(late);
     const own = new Client({ endpoints: late.clientUrls });
     await expect(own.put("b", "2")).rejects.toThrow("rpc not supported for learner");
@@ -93,8 +93,8 @@ test("three members bootstrap a cluster, and a fourth joins and is removed", asy
 });
 
 async function worksWith(flags: Partial<Record<FlagName, string>>): Promise<void> {
-  const seats = await seatsOf(2, "https");
-  const servers = await Promise.all(seats.map((seat) => start(seat, seats, "new", flags)));
+  const nodes = await nodesOf(2, "https");
+  const servers = await Promise.all(nodes.map((node) => start(node, nodes, "new", flags)));
   try {
     const client = new Client({ endpoints: servers[0]?.clientUrls ?? [] });
     await client.put("a", "1");
@@ -126,17 +126,17 @@ test("members connect with mutual TLS, and reject certificates that are not allo
   await worksWith({ ...mutual, "peer-cert-allowed-hostname": "127.0.0.1" });
   await worksWith({ ...mutual, "peer-cert-allowed-cn": "a member" });
   const strange = { ...mutual, "peer-cert-allowed-cn": "somebody else" };
-  const seats = await seatsOf(2, "https");
+  const nodes = await nodesOf(2, "https");
   const signal = AbortSignal.timeout(1000);
-  const starting = seats.map((seat) => start(seat, seats, "new", strange, signal));
+  const starting = nodes.map((node) => start(node, nodes, "new", strange, signal));
   const ends = await Promise.allSettled(starting);
   expect(ends.map((end) => end.status)).toEqual(["rejected", "rejected"]);
 });
 
 test("aborting the signal cancels a start that is waiting for a quorum", async () => {
-  const seats = await seatsOf(3, "http");
+  const nodes = await nodesOf(3, "http");
   const controller = new AbortController();
-  const starting = start(seats[0] as Seat, seats, "new", {}, controller.signal);
+  const starting = start(nodes[0] as Node, nodes, "new", {}, controller.signal);
   setTimeout(() => controller.abort(new Error("told to")), 300);
   await expect(starting).rejects.toThrow("told to");
 });

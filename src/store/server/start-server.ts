@@ -82,8 +82,14 @@ function discoveryFor(settings: DiscoverySettings, log: Logger, options: StartOp
     const logger = log.named("v3discovery/discovery", fields);
     logger.info("Bootstrapping cluster using v3 discovery.");
     const registry = await options.openRegistry(settings);
-    const parts = { registry, token, clock: systemClock, log: logger, signal: options.signal };
-    return discoverMembers(own, id, parts).finally(() => registry.close());
+    const dependencies = {
+      registry,
+      token,
+      clock: systemClock,
+      log: logger,
+      signal: options.signal,
+    };
+    return discoverMembers(own, id, dependencies).finally(() => registry.close());
   };
 }
 
@@ -111,12 +117,12 @@ export async function startServer(
   // Leases and tokens must expire even while the machine is suspended. All components share this
   // clock because they compare timestamps.
   const clock = options.clock ?? suspendAwareClock();
-  const parts: Components = {
+  const components: Components = {
     clock,
     network: await openPeerNetwork(config, disk, log, clock, options),
   };
   try {
-    parts.member = await openMember(memberOptions(config, options.memory === true), {
+    components.member = await openMember(memberOptions(config, options.memory === true), {
       clock,
       uptimeMs: () => uptime() * 1000,
       disk,
@@ -125,13 +131,14 @@ export async function startServer(
       ...(config.discovery && { discover: discoveryFor(config.discovery, log, options) }),
       trace: (line) => log.named("raft/raw-node").info(line),
       ...(config.featureGates.enabled.has("InitialCorruptCheck") && {
-        checkData: (replica) => createMaintenance(replica, config, log, parts).checkBeforeServing(),
+        checkData: (replica) =>
+          createMaintenance(replica, config, log, components).checkBeforeServing(),
       }),
-      ...parts.network?.dependencies,
+      ...components.network?.dependencies,
     });
-    const { replica } = parts.member;
+    const { replica } = components.member;
     warnOfSlowApplies(replica, config, log);
-    const failure = failureOf(parts.member);
+    const failure = failureOf(components.member);
     const { interceptors } = options;
     const services = memberServices(
       replica,
@@ -142,40 +149,40 @@ export async function startServer(
       interceptors,
       limitsFile,
     );
-    parts.network?.serveHttp({
+    components.network?.serveHttp({
       replica,
       callers: services.callers,
       versions: services.versions,
       isDowngrading: () => replica.downgrade.enabled,
     });
-    const metrics = parts.network?.metrics;
+    const metrics = components.network?.metrics;
     if (metrics !== undefined) {
       const { memberId } = replica;
       const peers = () => replica.peers();
       registerNetworkMetrics(services.registry, { memberId, metrics, peers });
     }
-    parts.listeners = new ClientListeners(config, services, tls, log);
-    const clientUrls = await parts.listeners.open();
-    const nativeUrls = await parts.listeners.openNative();
+    components.listeners = new ClientListeners(config, services, tls, log);
+    const clientUrls = await components.listeners.open();
+    const nativeUrls = await components.listeners.openNative();
     const advertised = config.advertiseClientUrls.map((url) =>
       withRealPort(url, config, clientUrls),
     );
     const publishing = replica.publish({ name: config.member.name, clientUrls: advertised });
     await Promise.race([publishing, failure, abortOf(options.signal)]);
-    await parts.member.keepData();
-    parts.upkeep = createMaintenance(replica, config, log, parts);
-    parts.upkeep.start();
+    await components.member.keepData();
+    components.maintenance = createMaintenance(replica, config, log, components);
+    components.maintenance.start();
     if (!options.memory) {
-      parts.logWatch = watchLogFolder(
+      components.logWatch = watchLogFolder(
         config.dataDir,
         config.member.walDir,
         { disk, clock },
         (error) => replica.fail(error),
       );
     }
-    return { clientUrls, nativeUrls, failure, close: () => closeAll(parts) };
+    return { clientUrls, nativeUrls, failure, close: () => closeAll(components) };
   } catch (error) {
-    await closeAll(parts);
+    await closeAll(components);
     throw error;
   }
 }
@@ -189,19 +196,20 @@ async function prepareConversion(config: ServerConfig, disk: Disk): Promise<void
   if (await hasOlderData(config.dataDir, disk)) await probeClientAddresses(config);
 }
 
+/** The components that are open so far. `closeAll` closes them in this order. */
 interface Components {
   logWatch?: Timer;
-  upkeep?: Upkeep;
+  maintenance?: Upkeep;
   listeners?: ClientListeners;
   member?: OpenedMember;
   readonly network: PeerNetwork | undefined;
   readonly clock: Clock;
 }
 
-async function closeAll(parts: Components): Promise<void> {
-  const { logWatch, upkeep, listeners, member, network } = parts;
+async function closeAll(components: Components): Promise<void> {
+  const { logWatch, maintenance, listeners, member, network } = components;
   logWatch?.cancel();
-  upkeep?.stop();
+  maintenance?.stop();
   await listeners?.close(drainMs);
   try {
     await member?.close();

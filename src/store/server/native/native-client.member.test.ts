@@ -131,20 +131,20 @@ test("hello reports the limits, and calls fail after the connection is closed", 
 });
 
 test("rejects anonymous calls and enforces each user's roles", async () => {
-  const world = await AuthFixture.start({ "listen-native-urls": "127.0.0.1:0" });
+  const fixture = await AuthFixture.start({ "listen-native-urls": "127.0.0.1:0" });
   try {
-    const root = await world.enable();
+    const root = await fixture.enable();
     await addRole(root, "r", [[Permission_Type.READWRITE, "a", "b"]]);
     await addUser(root, "alice", "secret", ["r"]);
-    const address = (world.server.nativeUrls[0] as string).replace("tcp://", "");
-    const nobody = await NativeClient.connect({ address });
-    await expect(nobody.get("a")).rejects.toThrow("user name is empty");
-    await expect(nobody.authenticate({ name: "alice", password: "wrong" })).rejects.toThrow(
+    const address = (fixture.server.nativeUrls[0] as string).replace("tcp://", "");
+    const anonymous = await NativeClient.connect({ address });
+    await expect(anonymous.get("a")).rejects.toThrow("user name is empty");
+    await expect(anonymous.authenticate({ name: "alice", password: "wrong" })).rejects.toThrow(
       "authentication failed",
     );
-    const { token } = await nobody.authenticate({ name: "alice", password: "secret" });
+    const { token } = await anonymous.authenticate({ name: "alice", password: "secret" });
     const alice = await NativeClient.connect({ address, user: { token } });
-    for (const one of [nobody, alice]) {
+    for (const one of [anonymous, alice]) {
       await one.set("a", "1");
       expect(text((await one.get("a"))?.value)).toBe("1");
       await expect(one.set("c", "1")).rejects.toMatchObject({ code: Status.PERMISSION_DENIED });
@@ -157,7 +157,7 @@ test("rejects anonymous calls and enforces each user's roles", async () => {
     const mallory = NativeClient.connect({ address, user: { token: "made-up.1" } });
     await expect(mallory).rejects.toThrow("invalid auth token");
   } finally {
-    await world.close();
+    await fixture.close();
   }
 });
 

@@ -37,7 +37,7 @@ export interface NativeServices {
   readonly callers: Callers;
   readonly inFlight: InFlight;
   readonly replica: Replica;
-  readonly payloadBytesMax: number;
+  readonly maxPayloadBytes: number;
   readonly causeOfFailure: (message: string) => string | undefined;
 }
 
@@ -184,11 +184,11 @@ export class MemberSession implements NativeSession, KvSession {
 
   #hello(call: NativeCall): void {
     const { version } = decodeRequest(HelloRequest, call.source, call.start, call.end);
-    const { replica, payloadBytesMax } = this.#services;
+    const { replica, maxPayloadBytes } = this.#services;
     const reply = HelloResponse.encode({
       version: Math.min(version || protocolVersion, protocolVersion),
       server: `Portal ${serverVersion}`,
-      maxPayloadBytes: payloadBytesMax,
+      maxPayloadBytes,
       clusterId: replica.clusterId,
       memberId: replica.memberId,
       requestId: 0n,
