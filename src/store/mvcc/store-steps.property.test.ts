@@ -1,5 +1,6 @@
-// Long work against the plain model, with steps of a few keys: ranges are read a step at a time while transactions,
-// flushes and compactions go on, and transactions pause at every step while others read and begin to watch.
+// Compares stepwise operations with the reference model, using steps of a few keys. Ranges are read
+// one step at a time between transactions, flushes and compactions. Transactions pause at every
+// step while other callers read and start watches.
 
 import { expect, test } from "vitest";
 import { byLength } from "../../../test/support/length.ts";

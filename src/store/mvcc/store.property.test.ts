@@ -1,5 +1,6 @@
-// Random commands against the plain model: same replies, revisions and errors whatever is flushed, compacted,
-// reopened or replayed in between, on both backends.
+// Runs random commands against the store and the reference model, on both backends. Responses,
+// revisions and errors must match regardless of the flushes, compactions, restarts and replays in
+// between.
 
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -54,7 +55,8 @@ type Command =
   | { kind: "settle" }
   | { kind: "crash" };
 
-// Few keys, so that they are overwritten and deleted often; zero bytes, 0xff and folded keys among them.
+// There are few keys, so that they are often overwritten and deleted. They include zero bytes, 0xff
+// and folded keys.
 const long = "l".repeat(949);
 const names = ["a", "a\0", "a\0\xff", "b", "b\xff", "c", "\xff", "\xff\xff", "\0"];
 const longNames = ["", "m", "mm", "m\0", "m\xff", "n"].map((end) => long + end);
@@ -114,7 +116,10 @@ function withoutUndefined<T extends object>(record: T): T {
   return Object.fromEntries(Object.entries(record).filter(([, v]) => v !== undefined)) as T;
 }
 
-/** A store with a log beside it, as a member has: after a crash the commands since the last flush run again. */
+/**
+ * A store with a command log, like a member's. After a crash, the commands since the last flush are
+ * replayed.
+ */
 class Subject {
   readonly log: Command[] = [];
   store: Store;
@@ -142,7 +147,7 @@ class Subject {
   }
 
   async crash(): Promise<void> {
-    // Flushes called for may or may not have reached the disk; with files closing waits for them.
+    // Closing waits for the flushes in progress. Changes that no flush covered are lost.
     await this.store.close();
     this.store = Store.open(this.#options, { backend: await this.#open() });
     for (const command of this.log.slice(this.store.consistentIndex)) run(this.store, command);
@@ -213,7 +218,8 @@ async function check(subject: Subject, model: StoreModel, command: Command): Pro
 }
 
 function checkRange(store: Store, model: StoreModel, asked: ModelRange): void {
-  // Negative: so many revisions ago; 0: now; 1: the future.
+  // A negative number is relative to the current revision, 0 is the current revision and 1 is a
+  // future one.
   const back = asked.revision ?? 0;
   const revision =
     back === 0
@@ -262,7 +268,8 @@ function checkEvents(store: Store, model: StoreModel, revision: number): void {
     }
     next = chunk.nextRevision;
   }
-  // What a compaction has not freed yet may still show up to its own revision: only later ones are exact.
+  // Events up to the compaction revision may appear until their data is removed, so compare only
+  // later ones.
   const exact = (events: unknown[]) =>
     events.filter((event) => (event as { main: number }).main > model.compactRevision);
   const withoutFreed = (events: unknown[]) =>
@@ -284,7 +291,7 @@ function checkHash(store: Store, model: StoreModel, revision: number): void {
     return;
   }
   if ("error" in result) throw new Error(result.error);
-  // A hash taken by a compaction covers what was there before it.
+  // A hash cached by a compaction describes the state before that compaction.
   if (result.compactRevision !== model.compactRevision) return;
   const upTo = revision === 0 ? model.currentRevision : revision;
   expect(result).toEqual({
@@ -318,7 +325,9 @@ async function drainCompaction(store: Store, index: number): Promise<void> {
   while (store.compactionStep()) await new Promise((resolve) => setTimeout(resolve, 0));
 }
 
-/** Nothing compacted may be left, and everything that is readable must still be there. */
+/**
+ * Finishes compaction, then checks that all compacted data is gone and all readable data remains.
+ */
 async function checkEnd(subject: Subject, model: StoreModel): Promise<void> {
   const { store } = subject;
   await drainCompaction(store, subject.log.length);

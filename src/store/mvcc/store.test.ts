@@ -39,7 +39,7 @@ function countOf(store: Store, key: string, rangeEnd: string): number {
   return "error" in result ? -1 : result.count;
 }
 
-/** A backend whose disk can be full. */
+/** A backend that can simulate a full disk. */
 class FullBackend extends MemoryBackend {
   isFull = false;
 

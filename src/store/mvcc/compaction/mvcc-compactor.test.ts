@@ -60,7 +60,7 @@ test("keys that were replaced in another order than they were written cost each 
 
 test("after a crash behind any commit, reads are right and the same is left in the end", async () => {
   const backend = new RecordingBackend();
-  // Several rounds of marks, and many commits.
+  // These small limits force several mark-and-sweep rounds and many commits.
   const store = Store.open({ stepKeys: 1, compactionBatchLimit: 2 }, { backend });
   const keyOf = (number: number) =>
     `${number % 50 === 0 ? "2".repeat(foldedKeyBytes) : ""}${number}`;

@@ -1,5 +1,5 @@
-// A database goes out as rows and comes back as another one: both answer every question alike, also those about
-// the past, and both go on alike.
+// Exports a database as etcd rows and imports them into a new one. Both must give the same answers
+// at every revision, and must stay equal under further commands.
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
@@ -16,7 +16,7 @@ import { StoreImporter } from "./store-importer.ts";
 const bytes = (text: string) => Buffer.from(text, "latin1");
 const turn = () => new Promise<void>((resolve) => setImmediate(resolve));
 
-/** A store with the model beside it and all it was told. */
+/** A store and the reference model, which receive the same commands. */
 class Subject {
   backend = new MemoryBackend();
   readonly model = new StoreModel();
@@ -66,7 +66,7 @@ function applyTo(store: Store, operations: readonly Operation[]): void {
   txn.end();
 }
 
-/** All that a store says of itself. */
+/** Returns everything observable about a store, for comparison. */
 function describeStore(store: Store): unknown {
   const { currentRevision, compactRevision, keyCount } = store;
   const first = Math.max(1, compactRevision);
@@ -196,11 +196,11 @@ test("a database made of exported rows answers as the one they came from", async
         await subject.flush();
         const backend = await copy(subject, groupRows, limitBytes);
         const copied = Store.open({}, { backend });
-        // Opened anew: hashes taken by compactions are remembered in memory only.
+        // Reopen the original, to discard the compaction hashes that it keeps only in memory.
         const original = Store.open({}, { backend: subject.backend });
         expect(describeStore(copied)).toEqual(describeStore(original));
         expect(copied.consistentIndex).toBe(subject.index);
-        // Both go on, compact and end alike.
+        // Apply the same further commands to both, and check that they stay equal.
         let index = subject.index;
         for (const one of after) {
           index++;
@@ -296,7 +296,8 @@ test("watchers get every event once when the store goes on from another database
         });
         runHub(hub);
         for (const watched of watchers) watched.sink.full = watched.stalls;
-        // Not flushed, not delivered: the other database holds it too.
+        // The follower applies one command without flushing or delivering it. The adopted database
+        // contains it too.
         await run(leader, missed);
         if (missed[0]) applyTo(follower, missed[0].operations);
         if (compactAgo !== undefined) leader.apply({ kind: "compact", ago: compactAgo });
@@ -324,7 +325,10 @@ test("watchers get every event once when the store goes on from another database
   );
 });
 
-/** What a watcher got of all events: those from its start on, or, once it ended as compacted, the first of them. */
+/**
+ * Checks that a watcher got all events from its start revision, or a prefix of them if it ended as
+ * compacted.
+ */
 function checkWatched(
   all: readonly string[],
   sink: RecordingSink,
@@ -339,7 +343,8 @@ function checkWatched(
     expect(revisionOf(expected[sink.events.length] as string)).toBeLessThan(compacted);
     return;
   }
-  // Of the compacted revision itself, what it replaced of its own may be gone.
+  // Skip the compaction revision itself, where a change that the same revision superseded may be
+  // gone.
   const isSure = (line: string) => revisionOf(line) !== compacted;
   expect(sink.events.filter(isSure)).toEqual(expected.filter(isSure));
 }

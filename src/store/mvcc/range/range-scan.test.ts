@@ -1,4 +1,4 @@
-// What ranges cost, counted in rows of the database.
+// Tests the cost of range reads, measured in backend rows.
 
 import { beforeAll, expect, test } from "vitest";
 import { KeyValue } from "../../../wire/generated/kv.ts";
@@ -9,7 +9,7 @@ import type { RangeScan } from "./range-scan.ts";
 
 const keys = 30_000;
 const prefix = { key: Buffer.from("k/"), rangeEnd: Buffer.from("k0") };
-/** In no order. */
+/** Returns the i-th key of a pseudo-random permutation. */
 const nameOf = (i: number) => `k/${String((i * 7919 + 12_345) % keys).padStart(5, "0")}`;
 let rows = 0;
 

@@ -1,4 +1,5 @@
-// Watchers that catch up from a real store: with previous values, and through very large revisions.
+// Tests watchers that catch up from a real store, with previous values and through very large
+// revisions.
 
 import { expect, onTestFinished, test, vi } from "vitest";
 import { runSteps, type Steps } from "../../../base/async/steps.ts";
@@ -19,7 +20,10 @@ function write(store: Store, keys: readonly string[], value?: string): void {
   txn.end();
 }
 
-/** Of a watcher of all keys from `key` on: the events of each response, how it ended, and the steps that this took. */
+/**
+ * Catches up a watcher of all keys from `key` onward. Returns the event count of each response, the
+ * compact revision if it was cancelled, and the number of steps.
+ */
 function catchUp(store: Store, key: string, startRevision: number, prevKv: boolean) {
   const hub = new WatchHub(store);
   const seen = { responses: [] as number[], compactRevision: 0, steps: 0 };

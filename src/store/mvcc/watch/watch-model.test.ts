@@ -1,5 +1,6 @@
-// Random histories against a plain model: whatever happens, each watcher gets exactly the events of its range
-// from its start on, in order, once, whole revisions together; or a prefix of them and then "compacted".
+// Runs random histories against a simple model. Each watcher must get exactly the events of its
+// range from its start revision onward, once, in order and in whole revisions. The only alternative
+// is a prefix of those events followed by "compacted".
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
@@ -10,14 +11,14 @@ import { ArrayHistory, type Change, RecordingSink, runHub } from "../testing/wat
 import { WatchHub, type WatchHubLimits } from "./watch-hub.ts";
 import type { Watcher } from "./watcher.ts";
 
-/** What the test needs of a store. */
+/** The store operations that the test uses. */
 interface Subject {
   readonly hub: WatchHub;
   readonly currentRevision: number;
   readonly compactRevision: number;
   apply(changes: readonly Change[]): void;
   compact(revision: number): void;
-  /** Moves data to where older data lies. */
+  /** Flushes the store and runs some compaction steps. */
   settle(): Promise<void>;
   close(): Promise<void>;
 }
@@ -111,7 +112,7 @@ interface ModelEvent {
   readonly was: string | undefined;
 }
 
-/** A watcher, what it should get, and whether it was ever slow. */
+/** A watcher with a description of the events that it should get. */
 interface Watched {
   readonly watcher: Watcher;
   readonly sink: RecordingSink;
@@ -185,7 +186,7 @@ class Run {
     }
   }
 
-  /** Lets everyone catch up and compares with the model. */
+  /** Lets all watchers catch up and compares their events with the model. */
   check(): void {
     for (const watched of this.watched) this.#drain(watched);
     runHub(this.subject.hub);
@@ -258,14 +259,14 @@ class Run {
       wanted.slice(0, isWhole ? wanted.length : got.length).map((event) => event.line),
     );
     for (const [i, [, was]] of got.entries()) {
-      // A value that is compacted by the time it is read is left out, as etcd does.
+      // A previous value that is already compacted when it is read is omitted, as in etcd.
       if (was !== undefined) expect(was).toBe((wanted[i] as ModelEvent).was);
       else if (watched.prevKv && this.subject.compactRevision <= 0) {
         expect((wanted[i] as ModelEvent).was).toBeUndefined();
       }
     }
     if (sink.compactedAt !== undefined) expect(from).toBeLessThan(sink.compactedAt);
-    // No revision is spread over two deliveries, and a prefix ends between revisions.
+    // No revision is split across two deliveries, and a prefix ends at a revision boundary.
     const firsts = sink.revisionRuns.map((run) => run[0] as number);
     const lasts = sink.revisionRuns.map((run) => run[run.length - 1] as number);
     for (let i = 1; i < firsts.length; i++) {

@@ -46,7 +46,7 @@ async function readBucket(file: BboltFile, name: string, start?: Buffer): Promis
   return rows;
 }
 
-/** As toEqual, which takes milliseconds for each of thousands of buffers. */
+/** Compares rows like toEqual, which would take milliseconds for each of thousands of buffers. */
 function expectRows(found: Rows, wanted: Rows): void {
   expect(found.length).toBe(wanted.length);
   const isEqual = ([key, value]: Rows[number], i: number) =>
@@ -266,7 +266,10 @@ async function contentOf(disk: MemoryDisk, path: string): Promise<Buffer> {
   return bytes;
 }
 
-/** Flips, copies or cuts; mostly in page headers and tables, where it matters. */
+/**
+ * Overwrites, copies or truncates bytes, mostly in page headers and element tables, where the
+ * reader can notice.
+ */
 function damage(bytes: Buffer, random: Random): Buffer {
   const pages = bytes.length / 4096;
   const page = 2 + random.below(pages - 2);
@@ -285,7 +288,8 @@ function damage(bytes: Buffer, random: Random): Buffer {
       return bytes;
     }
     case 3: {
-      // A page led to twice, or a cycle: one table copied over another, the id kept.
+      // Copy one page over another but keep its id, which creates a doubly referenced page or a
+      // cycle.
       const from = 2 + random.below(pages - 2);
       bytes.copy(bytes, page * 4096 + 8, from * 4096 + 8, (from + 1) * 4096);
       return bytes;
@@ -301,7 +305,7 @@ function damage(bytes: Buffer, random: Random): Buffer {
   }
 }
 
-/** Numbers that make no sense, under a checksum that is right. */
+/** Writes a meta page with an invalid field and a correct checksum. */
 function damageMeta(bytes: Buffer, random: Random, pages: number): Buffer {
   const meta = decodeMetaPage(bytes);
   if (typeof meta === "string") return bytes;

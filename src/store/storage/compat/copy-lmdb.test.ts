@@ -1,4 +1,5 @@
-// A database of format 1, as the release left it, on its way into sorted files.
+// Tests the conversion of a format 1 (LMDB) database, recorded from the release that wrote that
+// format.
 
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
@@ -12,7 +13,7 @@ import { LsmDatabaseFiles } from "../lsm/lsm-database-files.ts";
 
 const packed = new URL("../../../../test/released/1/data/users/member/db.br", import.meta.url);
 const released = brotliDecompressSync(readFileSync(packed));
-/** Of all its tables, keys and values, as lmdb 3.5.6 reads them. */
+/** Hash of all its tables, keys and values, as read by lmdb 3.5.6. */
 const releasedHash = "2e1b6c5194b7d4b1411dd80dea62a55673b8647538aef3c94a320e9c0842755e";
 
 async function diskWith(bytes: Buffer, seed = 1) {

@@ -1,4 +1,5 @@
-// What sorted files have and other backends have not: merges, checksums, archives, a thread.
+// Tests what is specific to the LSM tree: compaction, checksums, archives and the compaction
+// thread.
 
 import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -23,7 +24,7 @@ import { defaultTuning } from "./tuning.ts";
 
 const key = (number: number) => Buffer.from(String(number).padStart(8, "0"));
 
-/** Puts rows of so many bytes, or deletes them. */
+/** Puts rows with values of size `bytes`, or deletes them if `bytes` is undefined. */
 function write(
   backend: Backend,
   from: number,
@@ -39,7 +40,7 @@ function write(
   return backend.commit(batch);
 }
 
-/** By a scan and by each key: that reads every block. */
+/** Counts the intact rows with both a scan and point lookups, which together read every block. */
 function countRows(backend: Backend): number {
   let count = 0;
   backend.scan("history", {}, (name, value) => {
@@ -158,7 +159,7 @@ test("a bit that flips anywhere is found, and named with file and offset", async
       expect([error.code, error.file], `byte ${at}`).toEqual([Status.DATA_LOSS, file]);
       bytes[at] = byte;
       if (file === "/m/db") continue;
-      // The offset is that of the block with this byte in it.
+      // The reported offset is that of the block containing this byte.
       expect(Math.floor((at - error.offsetBytes) / bytes.readUInt32BE(error.offsetBytes))).toBe(0);
     }
   }
@@ -395,7 +396,7 @@ test("the thread outlasts the pause between a slow writer's sweeps, and then end
   const job = { folder, number: 1, inputs: [], tuning: defaultTuning };
   for (let sweep = 0; sweep < 2; sweep++) {
     await worker.run(job, new AbortController().signal);
-    // A flush each second.
+    // Simulate one flush per second.
     vi.advanceTimersByTime(defaultTuning.l0CompactionFiles * 1000 + 2000);
     expect(worker.isRunning).toBe(true);
   }
