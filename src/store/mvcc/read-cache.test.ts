@@ -10,12 +10,12 @@ function read(cache: ReadCache, key: string): boolean {
   return false;
 }
 
-test("a key is kept from its second read on", () => {
+test("caches a key on its second read", () => {
   const cache = new ReadCache(1024 * 1024);
   expect([1, 2, 3, 4].map(() => read(cache, "a"))).toEqual([false, false, true, true]);
 });
 
-test("keys that are read once do not drive out those that are read again", () => {
+test("keys that are read once do not evict hot keys", () => {
   const cache = new ReadCache(1024 * 1024);
   const hot = Array.from({ length: 500 }, (_, at) => `hot/${at}`);
   for (const key of [...hot, ...hot]) read(cache, key);

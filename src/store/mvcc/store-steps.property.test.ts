@@ -228,7 +228,7 @@ function decode(bytes: Uint8Array) {
 const length = Number(process.env.STORE_RUNS ?? byLength({ short: 8, full: 30 }));
 
 test.each(Array.from({ length }, (_, seed) => seed))(
-  "steps in any order give what the model gives, seed %i",
+  "matches the model under any interleaving of steps, seed %i",
   async (seed) => {
     const databases = new LsmDatabaseFiles(tinyTuning, { disk: new MemoryDisk(seed) });
     await new World(seed, seed % 2 ? new MemoryBackend() : await databases.open("/data/db")).run();

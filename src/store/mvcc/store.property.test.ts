@@ -354,41 +354,44 @@ async function checkEnd(subject: Subject, model: StoreModel): Promise<void> {
   );
 }
 
-describe.each(["memory", "files", "tiny files"])("store against its model: %s", (kind) => {
-  it("answers every sequence of commands as the model does", async () => {
-    await fc.assert(
-      fc.asyncProperty(fc.array(command, { minLength: 1, maxLength: 80 }), async (commands) => {
-        const folder = await mkdtemp(join(tmpdir(), "store-"));
-        const memory = new MemoryBackend();
-        const databases =
-          kind === "files"
-            ? new LsmDatabaseFiles()
-            : new LsmDatabaseFiles(tinyTuning, { disk: new MemoryDisk(1) });
-        const open = async () =>
-          kind === "memory" ? memory : databases.open(join(folder, "data"));
-        // Range deletes are packed always, after the first few changes of a transaction, or never.
-        const packAfterBytes = [0, 400, 1e9][commands.length % 3] as number;
-        const subject = new Subject(await open(), open, packAfterBytes);
-        const model = new StoreModel();
-        try {
-          for (const next of commands) await check(subject, model, next);
-          await checkEnd(subject, model);
-          await subject.crash();
-          await checkEnd(subject, model);
-        } finally {
-          await subject.store.close();
-          await rm(folder, { recursive: true, force: true });
-        }
-      }),
-      {
-        numRuns: Number(
-          process.env.STORE_RUNS ??
-            (kind === "memory"
-              ? byLength({ short: 37, full: 150 })
-              : byLength({ short: 10, full: 40 })),
-        ),
-        seed: Number(process.env.STORE_SEED ?? 7),
-      },
-    );
-  });
-});
+describe.each(["memory", "files", "tiny files"])(
+  "the store compared with its model: %s",
+  (kind) => {
+    it("matches the model for any sequence of commands", async () => {
+      await fc.assert(
+        fc.asyncProperty(fc.array(command, { minLength: 1, maxLength: 80 }), async (commands) => {
+          const folder = await mkdtemp(join(tmpdir(), "store-"));
+          const memory = new MemoryBackend();
+          const databases =
+            kind === "files"
+              ? new LsmDatabaseFiles()
+              : new LsmDatabaseFiles(tinyTuning, { disk: new MemoryDisk(1) });
+          const open = async () =>
+            kind === "memory" ? memory : databases.open(join(folder, "data"));
+          // Range deletes are packed always, after the first few changes of a transaction, or never.
+          const packAfterBytes = [0, 400, 1e9][commands.length % 3] as number;
+          const subject = new Subject(await open(), open, packAfterBytes);
+          const model = new StoreModel();
+          try {
+            for (const next of commands) await check(subject, model, next);
+            await checkEnd(subject, model);
+            await subject.crash();
+            await checkEnd(subject, model);
+          } finally {
+            await subject.store.close();
+            await rm(folder, { recursive: true, force: true });
+          }
+        }),
+        {
+          numRuns: Number(
+            process.env.STORE_RUNS ??
+              (kind === "memory"
+                ? byLength({ short: 37, full: 150 })
+                : byLength({ short: 10, full: 40 })),
+          ),
+          seed: Number(process.env.STORE_SEED ?? 7),
+        },
+      );
+    });
+  },
+);

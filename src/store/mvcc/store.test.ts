@@ -50,7 +50,7 @@ class FullBackend extends MemoryBackend {
 }
 
 describe("Store", () => {
-  it("starts at revision 1 and takes a revision with the first change only", () => {
+  it("starts at revision 1 and uses one revision per transaction that changes something", () => {
     const store = Store.open({}, { backend: new MemoryBackend() });
     expect(store.currentRevision).toBe(1);
     expect(store.compactRevision).toBe(-1);
@@ -64,7 +64,7 @@ describe("Store", () => {
     expect(store.currentRevision).toBe(3);
   });
 
-  it("tells watchers of a command once, with what was there before", () => {
+  it("publishes one batch of events per command, with previous values", () => {
     const store = Store.open({}, { backend: new MemoryBackend() });
     const batches: EventBatch[] = [];
     store.onEvents = (batch) => batches.push(batch);
@@ -81,7 +81,7 @@ describe("Store", () => {
     expect(batches[0]?.events[0]?.prevKv).toBeUndefined();
   });
 
-  it("tells when a key changes its lease, and only then", () => {
+  it("calls onLeaseChange only when a key's lease changes", () => {
     const store = Store.open({}, { backend: new MemoryBackend() });
     const changes: string[] = [];
     store.onLeaseChange = (key, from, to) => changes.push(`${key} ${from} ${to}`);
@@ -94,7 +94,7 @@ describe("Store", () => {
     expect(changes).toEqual(["a 0 5", "a 5 6", "a 6 0", "b 0 6", "b 6 0"]);
   });
 
-  it("writes staged rows and marks with the changes they belong to, and not those that came later", async () => {
+  it("flushes staged rows and metadata with their own changes, and excludes later ones", async () => {
     const backend = new MemoryBackend();
     const store = Store.open({}, { backend });
     put(store, "a");
@@ -113,7 +113,7 @@ describe("Store", () => {
     expect(textOf(store, "b")).toBe("v");
   });
 
-  it("keeps everything when a flush fails, and writes it with the next", async () => {
+  it("loses nothing when a flush fails, and writes it all with the next flush", async () => {
     const backend = new FullBackend();
     const store = Store.open({}, { backend });
     put(store, "a", "1");
@@ -155,7 +155,7 @@ describe("Store", () => {
     expect(again.range(all)).toMatchObject({ count: 10 });
   });
 
-  it("frees nothing before the database knows that it was compacted", async () => {
+  it("removes no versions until the scheduled compaction has been flushed", async () => {
     const backend = new MemoryBackend();
     const store = Store.open({}, { backend });
     for (let i = 0; i < 5; i++) put(store, "a", `${i}`);
@@ -177,7 +177,7 @@ describe("Store", () => {
     expect(store.compactionStep()).toBe(false);
   });
 
-  it("keeps keys far longer than the database takes, in order", async () => {
+  it("stores keys far longer than the backend's limit and keeps them in order", async () => {
     const folder = await mkdtemp(join(tmpdir(), "store-"));
     const open = () => new LsmDatabaseFiles().open(join(folder, "data"));
     let store = Store.open({}, { backend: await open() });

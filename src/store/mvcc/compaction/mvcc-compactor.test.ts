@@ -39,7 +39,7 @@ function rowsOf(backend: Backend, table: TableName) {
   return rows;
 }
 
-test("keys that were replaced in another order than they were written cost each chunk one change", async () => {
+test("rewrites each chunk only once when keys were overwritten in a different order than they were created", async () => {
   const backend = new RecordingBackend();
   const store = Store.open({}, { backend });
   const keys = 20_000;
@@ -58,7 +58,7 @@ test("keys that were replaced in another order than they were written cost each 
   expect(rowsOf(backend, "versions")).toEqual([]);
 });
 
-test("after a crash behind any commit, reads are right and the same is left in the end", async () => {
+test("serves correct reads and reaches the same final state after a crash following any commit", async () => {
   const backend = new RecordingBackend();
   // These small limits force several mark-and-sweep rounds and many commits.
   const store = Store.open({ stepKeys: 1, compactionBatchLimit: 2 }, { backend });
@@ -89,7 +89,7 @@ test("after a crash behind any commit, reads are right and the same is left in t
   }
 });
 
-test("a compacted version is gone, whatever was read before", async () => {
+test("does not serve a compacted version from the reader's cached chunk", async () => {
   const store = Store.open({}, { backend: new MemoryBackend() });
   write(store, "a", "old");
   write(store, "a", "new");
@@ -105,7 +105,7 @@ test("a compacted version is gone, whatever was read before", async () => {
   expect(previous()).toBeUndefined();
 });
 
-test("the hash is of the history before, also when versions go while it is taken", async () => {
+test("hashes the history as it was before the compaction, even if versions are removed during hashing", async () => {
   const store = Store.open({ stepKeys: 1 }, { backend: new MemoryBackend() });
   for (let at = 0; at < 10_000; at++) write(store, `${at % 401}`, `${at}`);
   const before = store.hashKv(0);

@@ -183,7 +183,7 @@ async function finishCompaction(store: Store, index: number): Promise<void> {
   while (store.compactionStep()) await turn();
 }
 
-test("a database made of exported rows answers as the one they came from", async () => {
+test("an imported database gives the same answers as the one that was exported", async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.array(command, { maxLength: 40 }),
@@ -224,7 +224,7 @@ test("a database made of exported rows answers as the one they came from", async
   );
 });
 
-test("rows of leases name the live keys on leases that exist", async () => {
+test("writes leaseKeys rows only for live keys on existing leases", async () => {
   const subject = new Subject();
   const put = (key: string, lease: bigint): Command => ({
     kind: "txn",
@@ -251,7 +251,7 @@ test("rows of leases name the live keys on leases that exist", async () => {
   }
 });
 
-test("watchers get every event once when the store goes on from another database", async () => {
+test("watchers get every event exactly once when the store adopts another database", async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.array(txn, { minLength: 1, maxLength: 12 }),
@@ -355,7 +355,7 @@ const noLeases = {
   remove: () => bytes("x"),
 };
 
-test("refuses rows that can not be", async () => {
+test("rejects rows that etcd could not have written", async () => {
   const importer = () =>
     new StoreImporter(new MemoryBackend(), { pause: turn, leaseKeys: noLeases });
   const revision = (main: number, sub: number) => {
@@ -383,7 +383,7 @@ test("refuses rows that can not be", async () => {
   expect(() => importer().add(huge, kv, 0, kv.length)).toThrow(/not a revision/);
 });
 
-test("a row without a key raises the revision and nothing else", async () => {
+test("a row without a key only raises the revision", async () => {
   const backend = new MemoryBackend();
   const importer = new StoreImporter(backend, { pause: turn, leaseKeys: noLeases });
   const row = Buffer.alloc(17);

@@ -88,7 +88,7 @@ test("packed deletes give the same reads, events and hashes before and after a f
   expect(observations[0]).toEqual(observations[1]);
 });
 
-test("a large delete takes a few bytes per key and leaves its events to be read from history in pieces", async () => {
+test("a large delete takes a few bytes per key, and its events are read from history in chunks", async () => {
   const store = await filled(10_000);
   await store.flush(2);
   const calls: string[] = [];

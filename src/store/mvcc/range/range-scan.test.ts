@@ -55,12 +55,12 @@ test.each([
   ],
   ["first created", { sortOrder: SortOrder.ascend, sortTarget: SortTarget.create }, nameOf(0)],
   ["first of equals", { sortOrder: SortOrder.descend, sortTarget: SortTarget.version }, "k/00000"],
-])("one key of a prefix does not cost all of them: the %s", (_, options, key) => {
+])("finds one key of a prefix without reading all of them: %s", (_, options, key) => {
   expect([first(options), first(options)]).toEqual([key, key]);
   expect(rows).toBeLessThan(keys / 5);
 });
 
-test("the newest key stays cheap while keys change", () => {
+test("finding the newest key stays cheap while keys change", () => {
   const newest = { sortOrder: SortOrder.descend, sortTarget: SortTarget.mod };
   first(newest);
   for (let i = 0; i < 300; i++) put(nameOf(i));
@@ -72,7 +72,7 @@ test.each([
   { sortOrder: SortOrder.ascend, sortTarget: SortTarget.value },
   { minModRevision: 1e9 },
   { countOnly: true, revision: 5 },
-])("no step of a long range is long: %o", (options) => {
+])("each step of a long range reads a bounded number of rows: %o", (options) => {
   const steps = (store.scan({ ...prefix, ...options }) as RangeScan).read(() => rows++);
   for (let isDone = false; !isDone; ) {
     rows = 0;
@@ -81,7 +81,7 @@ test.each([
   }
 });
 
-test("counting a queue does not cost the keys that were taken from its front", () => {
+test("counts a queue without scanning the keys deleted from its head", () => {
   const queue = Store.open({ stepKeys: 16 }, { backend: new MemoryBackend() });
   const txn = queue.begin();
   const names = Array.from({ length: 2000 }, (_, i) => `k/${1000 + i}`);

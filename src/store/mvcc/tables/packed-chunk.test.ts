@@ -18,7 +18,7 @@ const step = fc.record({
   subStep: fc.constantFrom(1, 1, 1, 70_000),
 });
 
-test("a packed chunk comes back byte for byte, whole or change by change", () => {
+test("a packed chunk unpacks to the same bytes, whole or one change at a time", () => {
   let packedChunks = 0;
   fc.assert(
     fc.property(fc.array(step, { maxLength: 80, size: "max" }), (steps) => {
@@ -73,7 +73,7 @@ test("an imported KeyValue with its fields in another order keeps its bytes", ()
   expect(found).toEqual([true]);
 });
 
-test("random keys of 12 bytes with random values of 100 take less than 1.3 times that on disk", async () => {
+test("12-byte random keys with 100-byte random values take less than 1.3 times their size on disk", async () => {
   const backend = await new LsmDatabaseFiles({}, { disk: new MemoryDisk(1) }).open("/m/db");
   const store = Store.open({}, { backend });
   for (let at = 0; at < 10_000; at++) {

@@ -45,7 +45,7 @@ function catchUp(store: Store, key: string, startRevision: number, prevKv: boole
 }
 
 test.each(["new", undefined])(
-  "who wants a previous value that is compacted is told where to go on (%s)",
+  "cancels a watcher whose previous value is compacted, reporting the revision to restart from (%s)",
   async (value) => {
     const store = open();
     write(store, ["a"], "old");
@@ -61,7 +61,7 @@ test.each(["new", undefined])(
   },
 );
 
-test("small events with large previous values do not pile up in one response", () => {
+test("splits small events with large previous values across responses", () => {
   const store = open();
   write(store, ["a", "b", "c"], "v".repeat(300_000));
   for (const key of ["a", "b", "c"]) write(store, [key]);
@@ -97,7 +97,7 @@ test("the watchers of many keys share one pass over a long revision", () => {
 });
 
 test.each(["live", "prepared", "history"])(
-  "one value that many groups want is not held for all of them at once (%s)",
+  "does not buffer one value for all of its watch groups at once (%s)",
   (path) => {
     const store = open();
     const hub = new WatchHub(store, { maxHeldBytes: 30_000 });

@@ -12,7 +12,7 @@ function setUp() {
 }
 
 describe("live events", () => {
-  test("a key's watcher gets that key and nothing else", () => {
+  test("a watcher of one key gets only that key's events", () => {
     const { history, hub } = setUp();
     const sink = new RecordingSink();
     hub.watch({ key: b("a"), rangeEnd: undefined, startRevision: 0 }, sink);
@@ -25,7 +25,7 @@ describe("live events", () => {
     expect(sink.deliveries).toBe(1);
   });
 
-  test("ranges are half open, from-key is open", () => {
+  test("a range excludes its end, and an empty end means no upper bound", () => {
     const { history, hub } = setUp();
     const range = new RecordingSink();
     const open = new RecordingSink();
@@ -37,7 +37,7 @@ describe("live events", () => {
     expect(open.keys()).toEqual(["c", "d", "z"]);
   });
 
-  test("filters and previous values", () => {
+  test("applies event filters and includes previous values on request", () => {
     const { history, hub } = setUp();
     const [noPut, noDelete, previous] = [
       new RecordingSink(),
@@ -57,7 +57,7 @@ describe("live events", () => {
     expect(previous.events).toEqual(["2 put k=1", "3 put k=2 was 1", "4 delete k was 2"]);
   });
 
-  test("a newcomer does not get what is pending for others", () => {
+  test("a new watcher does not get events that were pending before it started", () => {
     const { history, hub } = setUp();
     const [early, late] = [new RecordingSink(), new RecordingSink()];
     const spec = { key: b("k"), rangeEnd: undefined, startRevision: 0 };
@@ -70,7 +70,7 @@ describe("live events", () => {
     expect(late.events).toEqual(["3 put k=2"]);
   });
 
-  test("a start in the future waits for its revision", () => {
+  test("a watcher with a future start revision waits for that revision", () => {
     const { history, hub } = setUp();
     const sink = new RecordingSink();
     const watcher = hub.watch({ key: b("k"), rangeEnd: undefined, startRevision: 4 }, sink);
@@ -95,7 +95,7 @@ describe("live events", () => {
     expect(sink.events).toHaveLength(10);
   });
 
-  test("a revision's events stay together", () => {
+  test("the events of one revision are delivered together", () => {
     const { history, hub } = setUp();
     const sink = new RecordingSink();
     hub.watch({ key: b("a"), rangeEnd: b("z"), startRevision: 0 }, sink);
@@ -107,8 +107,8 @@ describe("live events", () => {
   });
 });
 
-describe("behind", () => {
-  test("a start in the past reads history, then goes on live", () => {
+describe("watchers that are behind", () => {
+  test("a watcher with a past start revision reads history and then gets live events", () => {
     const { history, hub } = setUp();
     for (const value of ["2", "3", "4"]) history.put("k", value);
     history.put("other", "x");
@@ -123,7 +123,7 @@ describe("behind", () => {
     expect(sink.events).toEqual(["3 put k=3", "4 put k=4", "6 put k=6"]);
   });
 
-  test("a full sink falls behind alone and gets everything later", () => {
+  test("a watcher with a full sink catches up later without delaying the others", () => {
     const { history, hub } = setUp();
     const [slow, quick] = [new RecordingSink(), new RecordingSink()];
     const spec = { key: b("k"), rangeEnd: undefined, startRevision: 0 };
@@ -144,7 +144,7 @@ describe("behind", () => {
     expect(hub.progressRevision([watcher])).toBe(3);
   });
 
-  test("compacted history ends the watcher, once the sink takes it", () => {
+  test("a watcher of compacted history ends once its sink accepts the notice", () => {
     const { history, hub } = setUp();
     for (const value of ["2", "3", "4"]) history.put("k", value);
     history.compact(4);
@@ -164,7 +164,7 @@ describe("behind", () => {
     expect(exact.events).toEqual(["4 put k=4"]);
   });
 
-  test("many watchers from many revisions share the reading", () => {
+  test("watchers that start at different revisions share reads of history", () => {
     const { history, hub } = setUp();
     for (let i = 0; i < 500; i++) history.put("k", String(i));
     const sinks = Array.from({ length: 400 }, () => new RecordingSink());
@@ -181,7 +181,7 @@ describe("behind", () => {
 });
 
 describe("cancel", () => {
-  test("from inside a delivery, of itself and of a neighbour", () => {
+  test("a sink can cancel its own watcher and others during a delivery", () => {
     const { history, hub } = setUp();
     const spec = { key: b("k"), rangeEnd: undefined, startRevision: 0 };
     const sinks = [new RecordingSink(), new RecordingSink(), new RecordingSink()];
@@ -199,7 +199,7 @@ describe("cancel", () => {
     expect(hub.watcherCount).toBe(0);
   });
 
-  test("work is signalled once until it is done", () => {
+  test("onWork is called only once until the next flush", () => {
     const { history, hub } = setUp();
     let signals = 0;
     hub.onWork = () => signals++;
@@ -215,7 +215,7 @@ describe("cancel", () => {
   });
 });
 
-test("a jump over the start revision of very many watchers wakes them all", () => {
+test("adopting a database past the start revision of very many watchers queues them all for catch-up", () => {
   const history = new ArrayHistory();
   const hub = new WatchHub(history);
   const spec = { key: Buffer.from("k"), rangeEnd: undefined, startRevision: 3 };

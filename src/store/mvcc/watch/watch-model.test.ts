@@ -293,14 +293,14 @@ const sizes: [string, Limits][] = [
   ["revisions in parts", smallResponses],
 ];
 
-test.each(sizes)("over an array: %s", async (_, limits) => {
+test.each(sizes)("watchers of an array history match the model: %s", async (_, limits) => {
   await fc.assert(
     fc.asyncProperty(steps, (actions) => play(arraySubject(limits), actions)),
     { seed: 11, numRuns: byLength({ short: 100, full: 400 }) },
   );
 });
 
-test.each(sizes)("over the store: %s", async (_, limits) => {
+test.each(sizes)("watchers of a real store match the model: %s", async (_, limits) => {
   await fc.assert(
     fc.asyncProperty(steps, (actions) => play(storeSubject(limits), actions)),
     { seed: 12, numRuns: byLength({ short: 62, full: 250 }) },

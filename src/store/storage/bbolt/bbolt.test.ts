@@ -64,7 +64,7 @@ function numbered(count: number, valueBytes: number): Rows {
 }
 
 describe("a database file", () => {
-  it("gives back what was written, however large", async () => {
+  it("returns the records that were written, including large and empty ones", async () => {
     const content = {
       key: numbered(20_000, 100),
       big: [
@@ -103,7 +103,7 @@ describe("a database file", () => {
     await file.close();
   });
 
-  it("holds any records", async () => {
+  it("round-trips arbitrary records", async () => {
     const size = fc.oneof(
       { weight: 8, arbitrary: fc.nat(60) },
       { weight: 3, arbitrary: fc.nat(5_000) },
@@ -155,7 +155,7 @@ describe("a database file", () => {
     );
   });
 
-  it("ignores what follows the last page", async () => {
+  it("ignores bytes after the last page", async () => {
     const disk = new MemoryDisk(1);
     await disk.makeFolder("/d");
     const path = await write({ key: numbered(50, 50) }, "/d/a", disk);
@@ -184,7 +184,7 @@ describe("a database file", () => {
     expect(await disk.list("/d")).toEqual([]);
   });
 
-  it("is no database before it is finished", async () => {
+  it("cannot be opened before it is finished", async () => {
     const path = newPath();
     const writer = await BboltWriter.create({ disk: systemDisk, path, chunkBytes: 4096 });
     const bucket = writer.bucket("key");
@@ -200,7 +200,7 @@ describe("a database file", () => {
     });
   });
 
-  it("refuses keys out of order and buckets written twice", async () => {
+  it("rejects keys out of order and buckets written twice", async () => {
     const writer = await BboltWriter.create({ disk: systemDisk, path: newPath() });
     const bucket = writer.bucket("key");
     bucket.add(Buffer.from("b"), Buffer.alloc(1));
@@ -214,8 +214,8 @@ describe("a database file", () => {
   });
 });
 
-describe("a damaged file", () => {
-  it("gives an error that says so, or what was written", async () => {
+describe("a corrupt file", () => {
+  it("is either readable or fails with DATA_LOSS", async () => {
     const disk = new MemoryDisk(1);
     await disk.makeFolder("/d");
     const long = Buffer.alloc(6_000, 0x61);

@@ -39,7 +39,7 @@ async function expectUntouched(disk: MemoryDisk, bytes: Buffer) {
   expect(disk.bytesOf("/m/db").equals(bytes)).toBe(true);
 }
 
-test("every row is there; without a commit the folder stays as it was", async () => {
+test("converts every row, and leaves the directory unchanged if nothing is committed", async () => {
   const disk = await diskWith(released);
   const backend = await open(disk);
   expect(hashOf(backend)).toBe(releasedHash);
@@ -47,7 +47,7 @@ test("every row is there; without a commit the folder stays as it was", async ()
   await expectUntouched(disk, released);
 });
 
-test("a power loss at any step of taking over loses nothing", async () => {
+test("loses nothing if the power fails at any step of the conversion", async () => {
   let steps = 0;
   for (let isDone = false; !isDone; steps++) {
     const disk = await diskWith(released, steps);
@@ -63,14 +63,14 @@ test("a power loss at any step of taking over loses nothing", async () => {
   expect(steps).toBeGreaterThan(20);
 });
 
-test("without room for the copy it is refused, and stays as it was", async () => {
+test("fails and leaves the file unchanged if the disk has no space for the copy", async () => {
   const disk = await diskWith(released);
   disk.capacityBytes = released.length + 1000;
   await expect(open(disk)).rejects.toThrow("no space left on the disk");
   await expectUntouched(disk, released);
 });
 
-test("a file that is no database any more is refused and named", async () => {
+test("rejects a corrupt file with an error that names it", async () => {
   for (const [bytes, reason] of [
     [Buffer.from(released).fill(0xa5, 0, 8192), "does not start with a Portal database header"],
     [Buffer.from(released).fill(0, 4096, 8192), "a meta page is invalid"],
@@ -84,7 +84,7 @@ test("a file that is no database any more is refused and named", async () => {
   }
 });
 
-test("whatever is wrong with the heads of its pages is told as damage", async () => {
+test("reports arbitrary corruption of page headers as DatabaseDamagedError", async () => {
   const random = new Random(1);
   for (let round = 0; round < 40; round++) {
     const bytes = Buffer.from(released);

@@ -69,7 +69,7 @@ async function onDisk() {
   return backend;
 }
 
-test("what is deleted is not in use at once, and a thread gives it back to the disk unasked", async () => {
+test("deleted rows stop counting as in use immediately, and the compaction thread reclaims their space", async () => {
   const run = vi.spyOn(CompactionWorker.prototype, "run");
   const backend = await onDisk();
   await write(backend, 0, 3000, 2048);
@@ -82,7 +82,7 @@ test("what is deleted is not in use at once, and a thread gives it back to the d
   expect(countRows(backend)).toBe(100);
 });
 
-test("a large commit is cut into files of bounded size that form one run and survive a restart", async () => {
+test("a large commit is split into files of bounded size that form one run and survive a restart", async () => {
   const { databases, backend } = await inMemory({ segmentBytes: 200_000, freshFiles: 100 });
   await write(backend, 0, 2000, 1000);
   const [run, ...others] = backend.versions.current.history;
@@ -96,7 +96,7 @@ test("a large commit is cut into files of bounded size that form one run and sur
   expect(countRows(reopened)).toBe(2000);
 });
 
-test("when a series of deletes has ended, its last ones are given back too", async () => {
+test("reclaim frees the space of the last deletes in a series", async () => {
   const { backend } = await inMemory({ smallBytes: 1024 });
   await write(backend, 0, 2000, 1000);
   await write(backend, 1000, 2000);
@@ -107,7 +107,7 @@ test("when a series of deletes has ended, its last ones are given back too", asy
   expect(countRows(backend)).toBe(950);
 });
 
-test("during a series of deletes a table is merged once, at the end", async () => {
+test("a series of deletes triggers only one full compaction, at its end", async () => {
   const { backend } = await inMemory({ smallBytes: 1024 });
   await write(backend, 0, 2000, 1000);
   await backend.defragment();
@@ -119,7 +119,7 @@ test("during a series of deletes a table is merged once, at the end", async () =
   await expect.poll(() => backend.size().totalBytes).toBeLessThan(1_260_000);
 });
 
-test("no thread is started for a sweep that keeps its files", async () => {
+test("does not start the thread for an L0 compaction that only moves SSTables", async () => {
   const run = vi.spyOn(CompactionWorker.prototype, "run");
   const backend = await onDisk();
   for (let at = 0; at < 80; at += 10) await write(backend, at, at + 10, 220_000);
@@ -127,7 +127,7 @@ test("no thread is started for a sweep that keeps its files", async () => {
   expect(run).not.toHaveBeenCalled();
 });
 
-test("where no thread can be had, merges go on without", async () => {
+test("compacts on the main thread if the compaction thread cannot start", async () => {
   const backend = await onDisk();
   vi.spyOn(installation, "threadEntry").mockReturnValue(new URL("file:///nowhere.js"));
   await write(backend, 0, 1000, 2048);
@@ -135,7 +135,7 @@ test("where no thread can be had, merges go on without", async () => {
   await expect.poll(() => backend.size().totalBytes).toBeLessThan(100_000);
 });
 
-test("damage that the thread finds is told with its place, and nothing is written after it", async () => {
+test("reports the file and offset of corruption found by the thread, and writes nothing afterwards", async () => {
   const backend = await onDisk();
   backend.onDamage = vi.fn();
   await write(backend, 0, 1000, 2048);
@@ -146,7 +146,7 @@ test("damage that the thread finds is told with its place, and nothing is writte
   expect(backend.onDamage).toHaveBeenCalled();
 });
 
-test("a bit that flips anywhere is found, and named with file and offset", async () => {
+test("detects a flipped bit in any byte and reports the file and offset", async () => {
   const { disk, databases, backend } = await inMemory(tinyTuning);
   await write(backend, 0, 40, 10);
   await backend.close();
@@ -171,7 +171,7 @@ test("a bit that flips anywhere is found, and named with file and offset", async
 });
 
 test.each(["ENOSPC", "EDQUOT"])(
-  "%s is called a full disk, on which a database opens and is read",
+  "reports %s as a full disk, and can still open and read the database",
   async (code) => {
     const { disk, databases, backend } = await inMemory();
     await write(backend, 0, 10, 10);
@@ -187,7 +187,7 @@ test.each(["ENOSPC", "EDQUOT"])(
   },
 );
 
-test("a defragmentation that fails leaves everything as it was, and the next one works", async () => {
+test("a failed defragmentation changes nothing, and the next one succeeds", async () => {
   const { backend } = await inMemory();
   await write(backend, 0, 100, 1000);
   await write(backend, 10, 100);
@@ -205,7 +205,7 @@ test("a defragmentation that fails leaves everything as it was, and the next one
   expect(countRows(backend)).toBe(10);
 });
 
-test("commits wait for merges that fall behind, and what is only appended is not rewritten for ever", async () => {
+test("commits stall when compactions fall behind, and append-only data is not rewritten repeatedly", async () => {
   const { backend } = await inMemory(tinyTuning);
   await write(backend, 0, 48, 10);
   await backend.defragment();
@@ -220,7 +220,7 @@ test("commits wait for merges that fall behind, and what is only appended is not
   expect(countRows(backend)).toBe(1000);
 });
 
-test("a block is read once while it is in the cache, and gives up its slot with its file", async () => {
+test("a cached block is read only once, and its slot is freed when its file is removed", async () => {
   const { backend } = await inMemory();
   const load = vi.spyOn(BlockCache.prototype, "load");
   onTestFinished(() => load.mockRestore());
@@ -239,7 +239,7 @@ test("a block is read once while it is in the cache, and gives up its slot with 
     expect(first.some((one) => one[0] === cache && one[1] === slot)).toBe(true);
 });
 
-test("tombstones that scans pass again and again are merged away", async () => {
+test("compacts away tombstones that scans skip repeatedly", async () => {
   const { backend } = await inMemory();
   await write(backend, 0, 1, 1_000_000, "meta");
   await write(backend, 0, 1000, 1);
@@ -250,7 +250,7 @@ test("tombstones that scans pass again and again are merged away", async () => {
   await expect.poll(tombstones).toBe(0);
 });
 
-test("an archive makes the same database elsewhere; a damaged one is refused and leaves nothing", async () => {
+test("an archive restores the same database, and a corrupt one is rejected without leaving files", async () => {
   const { disk, databases, backend } = await inMemory(tinyTuning);
   for (let at = 0; at < 200; at += 20) await write(backend, at, at + 20, 10);
   await write(backend, 200, 201, 3_000_000);
@@ -275,7 +275,7 @@ test("an archive makes the same database elsewhere; a damaged one is refused and
   expect(countRows(await databases.open("/other/db"))).toBe(230);
 });
 
-test("a database whose name was taken is still read, and writes no manifest over the new one", async () => {
+test("a database replaced by a rename stays readable and does not overwrite the new manifest", async () => {
   const { disk, databases, backend } = await inMemory();
   await write(backend, 0, 5, 10);
   const next = await databases.open("/m/db.next");
@@ -289,7 +289,7 @@ test("a database whose name was taken is still read, and writes no manifest over
   expect(countRows(await databases.open("/m/db"))).toBe(9);
 });
 
-test("the budget of merges shrinks while they slow the log down, not to nothing, and grows back", () => {
+test("the compaction budget shrinks to its minimum while WAL writes are slow, and then recovers", () => {
   const budget = new CompactionBudget();
   const whole = budget.bytesPerSecond;
   let nowMs = 0;
@@ -306,7 +306,7 @@ test("the budget of merges shrinks while they slow the log down, not to nothing,
   ]);
 });
 
-test("a large flush of history is not written again, unless its file has much else", async () => {
+test("a large history SSTable is moved without rewriting, unless other tables take much of its file", async () => {
   const { backend } = await inMemory({ segmentBytes: 1_000_000 });
   for (const [at, otherBytes] of [10, 50_000].entries()) {
     const batch = new WriteBatch();
@@ -320,7 +320,7 @@ test("a large flush of history is not written again, unless its file has much el
   expect(countRows(backend)).toBe(2);
 });
 
-test("a merge gives up before the disk is full", async () => {
+test("a compaction fails before it fills the disk", async () => {
   const { backend, databases } = await inMemory();
   await write(backend, 0, 2000, 2048);
   await write(backend, 1000, 1001, 2048);
@@ -330,7 +330,7 @@ test("a merge gives up before the disk is full", async () => {
   expect(countRows(backend)).toBe(2000);
 });
 
-test("others have turns while a large batch in no order is written", async () => {
+test("yields to the event loop while writing a large unsorted batch", async () => {
   const { backend } = await inMemory();
   const batch = new WriteBatch();
   for (let at = 0; at < 100_000; at++) batch.delete("history", key((at * 7919) % 50_000));
@@ -346,7 +346,7 @@ test.each([
   ["calm", 0, 1, 6, 7],
   ["busy", 10, 0.001, 1, 2],
 ])(
-  "a %s member writes a commit of 6 MB in short or in few writes",
+  "sizes the writes of a 6 MB commit to the load of a %s member",
   async (_, turnMs, stepMs, least, most) => {
     let nowMs = 0;
     let others = setImmediate(function turn() {
@@ -367,7 +367,7 @@ test.each([
   },
 );
 
-test("a filter that many keys ask is fetched in long pieces, once; one key fetches one block", async () => {
+test("reads a Bloom filter ahead once after many lookups, but not after a single lookup", async () => {
   const { backend } = await inMemory();
   await write(backend, 0, 200_000, 1);
   const ahead = vi.spyOn(SSTableFile.prototype, "readAhead");
@@ -384,7 +384,7 @@ test("a filter that many keys ask is fetched in long pieces, once; one key fetch
   ]);
 });
 
-test("the thread outlasts the pause between a slow writer's sweeps, and then ends", async () => {
+test("the compaction thread stays alive between the L0 compactions of a slow writer, and exits when idle", async () => {
   const folder = await mkdtemp(join(tmpdir(), "sorted-"));
   const worker = new CompactionWorker();
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
