@@ -3,7 +3,7 @@
 
 import { systemClock } from "../../src/io/time/clock.ts";
 import type { RawStreamCall } from "../../src/rpc/grpc/types.ts";
-import { anyCaller } from "../../src/store/api/auth/callers.ts";
+import { anyCaller } from "../../src/store/api/testing/any-caller.ts";
 import { WatchService } from "../../src/store/api/watch/watch-service.ts";
 import { AuthStore } from "../../src/store/auth/auth-store.ts";
 import { ArrayHistory } from "../../src/store/mvcc/testing/watch-fakes.ts";

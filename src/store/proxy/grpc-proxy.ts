@@ -208,7 +208,11 @@ export class GrpcProxy {
       "Reads served from the cache.",
       () => this.#cache.hits,
     );
-    registry.gauge(name("cache_misses_total"), "Others.", () => this.#cache.misses);
+    registry.gauge(
+      name("cache_misses_total"),
+      "Serializable reads that missed the cache.",
+      () => this.#cache.misses,
+    );
     const coalesced = () => this.#watches.coalesced;
     registry.gauge(
       name("watchers_coalescing_total"),

@@ -5,7 +5,7 @@ import type { CallContext } from "../../../rpc/grpc/types.ts";
 import { type EtcdError, EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { AlarmRequest, AlarmResponse } from "../../../wire/generated/rpc.ts";
 import { type Alarm, CommandField, type Replica } from "../../member/replica-types.ts";
-import { anyCaller } from "../auth/callers.ts";
+import { anyCaller } from "../testing/any-caller.ts";
 import { ClusterService } from "./cluster-service.ts";
 import { MaintenanceService } from "./maintenance-service.ts";
 

@@ -19,7 +19,7 @@ export class ClusterService implements Handlers {
     this.#callers = callers;
   }
 
-  readonly memberAdd: NonNullable<Handlers["memberAdd"]> = async (request, call) => {
+  readonly memberAdd: Handlers["memberAdd"] = async (request, call) => {
     const urls = parseMemberUrls(request.peerURLs);
     if (typeof urls === "string") throw toStatusError(EtcdErrors.memberBadUrls);
     this.#callers.admin(call);
@@ -27,18 +27,18 @@ export class ClusterService implements Handlers {
     return { ...this.#reply(), member };
   };
 
-  readonly memberRemove: NonNullable<Handlers["memberRemove"]> = async (request) => {
+  readonly memberRemove: Handlers["memberRemove"] = async (request) => {
     await this.#replica.reconfigurer.removeMember(request.ID);
     return this.#reply();
   };
 
   /** Does not validate the URLs. etcd also leaves that check to the client. */
-  readonly memberUpdate: NonNullable<Handlers["memberUpdate"]> = async (request) => {
+  readonly memberUpdate: Handlers["memberUpdate"] = async (request) => {
     await this.#replica.reconfigurer.updateMember(request.ID, request.peerURLs);
     return this.#reply();
   };
 
-  readonly memberPromote: NonNullable<Handlers["memberPromote"]> = async (request, call) => {
+  readonly memberPromote: Handlers["memberPromote"] = async (request, call) => {
     // A follower forwards the promotion to the leader, which needs the token to repeat the
     // authorization check.
     const token = tokenOf(call.headers);
@@ -46,7 +46,7 @@ export class ClusterService implements Handlers {
     return { ...this.#reply(), members: [...members] };
   };
 
-  readonly memberList: NonNullable<Handlers["memberList"]> = async (request, call) => {
+  readonly memberList: Handlers["memberList"] = async (request, call) => {
     if (request.linearizable) await this.#replica.readIndexAsync();
     this.#callers.known(call);
     return this.#reply();

@@ -34,7 +34,7 @@ export class MaintenanceService implements Handlers {
     this.#log = log.named("v3rpc/maintenance");
   }
 
-  readonly status: NonNullable<Handlers["status"]> = () => {
+  readonly status: Handlers["status"] = () => {
     const status = this.#replica.status();
     return {
       header: this.#replica.header(),
@@ -57,12 +57,12 @@ export class MaintenanceService implements Handlers {
    * Returns the same hash as HashKV at the current revision. etcd hashes its whole backend here,
    * but Portal's files are not comparable between members.
    */
-  readonly hash: NonNullable<Handlers["hash"]> = async (_request, { signal }) => {
+  readonly hash: Handlers["hash"] = async (_request, { signal }) => {
     const result = await hashKvInTurns(this.#replica.store, 0, signal);
     return { header: this.#replica.header(), hash: "error" in result ? 0 : result.hash };
   };
 
-  readonly hashKV: NonNullable<Handlers["hashKV"]> = async (request, { signal }) => {
+  readonly hashKV: Handlers["hashKV"] = async (request, { signal }) => {
     const result = await hashKvInTurns(this.#replica.store, request.revision, signal);
     if ("error" in result) {
       const error = result.error === "compacted" ? "compacted" : "futureRevision";
@@ -72,7 +72,7 @@ export class MaintenanceService implements Handlers {
     return { header: this.#replica.header(), hash, hashRevision: revision, compactRevision };
   };
 
-  readonly alarm: NonNullable<Handlers["alarm"]> = async (request) => {
+  readonly alarm: Handlers["alarm"] = async (request) => {
     if (request.action !== AlarmAction.GET) {
       const message = AlarmRequest.encode(request).finish();
       const response = await this.#replica.proposeAsync(CommandField.alarm, message);
@@ -86,7 +86,7 @@ export class MaintenanceService implements Handlers {
     return { header: this.#replica.header(), alarms };
   };
 
-  readonly snapshot: NonNullable<Handlers["snapshot"]> = (_request, { signal, metadata }) => {
+  readonly snapshot: Handlers["snapshot"] = (_request, { signal, metadata }) => {
     const wantsArchive = metadata.get(archiveMetadata.name) === archiveMetadata.value;
     return this.#snapshot(signal, wantsArchive ? "archive" : "etcd");
   };
@@ -95,7 +95,7 @@ export class MaintenanceService implements Handlers {
    * Defragments in the background. Only this call waits, and the member keeps serving other
    * requests.
    */
-  readonly defragment: NonNullable<Handlers["defragment"]> = async () => {
+  readonly defragment: Handlers["defragment"] = async () => {
     const before = this.#replica.status();
     this.#log.info("starting defragment", {
       "current-db-size-bytes": before.dbSizeBytes,
@@ -120,12 +120,12 @@ export class MaintenanceService implements Handlers {
     return { header: undefined };
   };
 
-  readonly moveLeader: NonNullable<Handlers["moveLeader"]> = async ({ targetID }) => {
+  readonly moveLeader: Handlers["moveLeader"] = async ({ targetID }) => {
     await this.#replica.reconfigurer.moveLeader(targetID);
     return { header: undefined };
   };
 
-  readonly downgrade: NonNullable<Handlers["downgrade"]> = async (request) => {
+  readonly downgrade: Handlers["downgrade"] = async (request) => {
     const replica = this.#replica;
     switch (request.action) {
       case DowngradeAction.VALIDATE:

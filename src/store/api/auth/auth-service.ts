@@ -57,7 +57,7 @@ export class AuthService implements Handlers {
     this.#parts = parts;
   }
 
-  readonly authStatus: NonNullable<Handlers["authStatus"]> = async (_request, call) => {
+  readonly authStatus: Handlers["authStatus"] = async (_request, call) => {
     const { replica, callers } = this.#parts;
     callers.of(call);
     await replica.readIndexAsync();
@@ -65,7 +65,7 @@ export class AuthService implements Handlers {
     return { header: replica.header(), enabled, authRevision };
   };
 
-  readonly authenticate: NonNullable<Handlers["authenticate"]> = async (request, call) => {
+  readonly authenticate: Handlers["authenticate"] = async (request, call) => {
     const { replica, log } = this.#parts;
     await replica.readIndexAsync();
     try {
@@ -78,13 +78,13 @@ export class AuthService implements Handlers {
     }
   };
 
-  readonly authEnable: NonNullable<Handlers["authEnable"]> = (request, call) =>
+  readonly authEnable: Handlers["authEnable"] = (request, call) =>
     this.#propose("authEnable", rpc.AuthEnableRequest, rpc.AuthEnableResponse, request, call);
 
-  readonly authDisable: NonNullable<Handlers["authDisable"]> = (request, call) =>
+  readonly authDisable: Handlers["authDisable"] = (request, call) =>
     this.#propose("authDisable", rpc.AuthDisableRequest, rpc.AuthDisableResponse, request, call);
 
-  readonly userAdd: NonNullable<Handlers["userAdd"]> = async (request, call) => {
+  readonly userAdd: Handlers["userAdd"] = async (request, call) => {
     const hashed = request.options?.noPassword ? request : await this.#hashed(request, call);
     return this.#propose(
       "authUserAdd",
@@ -95,10 +95,7 @@ export class AuthService implements Handlers {
     );
   };
 
-  readonly userChangePassword: NonNullable<Handlers["userChangePassword"]> = async (
-    request,
-    call,
-  ) => {
+  readonly userChangePassword: Handlers["userChangePassword"] = async (request, call) => {
     const hashed = request.password === "" ? request : await this.#hashed(request, call);
     const reply = rpc.AuthUserChangePasswordResponse;
     return this.#propose(
@@ -110,13 +107,13 @@ export class AuthService implements Handlers {
     );
   };
 
-  readonly userGet: NonNullable<Handlers["userGet"]> = (request, call) =>
+  readonly userGet: Handlers["userGet"] = (request, call) =>
     this.#propose("authUserGet", rpc.AuthUserGetRequest, rpc.AuthUserGetResponse, request, call);
 
-  readonly userList: NonNullable<Handlers["userList"]> = (request, call) =>
+  readonly userList: Handlers["userList"] = (request, call) =>
     this.#propose("authUserList", rpc.AuthUserListRequest, rpc.AuthUserListResponse, request, call);
 
-  readonly userDelete: NonNullable<Handlers["userDelete"]> = (request, call) =>
+  readonly userDelete: Handlers["userDelete"] = (request, call) =>
     this.#propose(
       "authUserDelete",
       rpc.AuthUserDeleteRequest,
@@ -125,7 +122,7 @@ export class AuthService implements Handlers {
       call,
     );
 
-  readonly userGrantRole: NonNullable<Handlers["userGrantRole"]> = (request, call) =>
+  readonly userGrantRole: Handlers["userGrantRole"] = (request, call) =>
     this.#propose(
       "authUserGrantRole",
       rpc.AuthUserGrantRoleRequest,
@@ -134,7 +131,7 @@ export class AuthService implements Handlers {
       call,
     );
 
-  readonly userRevokeRole: NonNullable<Handlers["userRevokeRole"]> = (request, call) =>
+  readonly userRevokeRole: Handlers["userRevokeRole"] = (request, call) =>
     this.#propose(
       "authUserRevokeRole",
       rpc.AuthUserRevokeRoleRequest,
@@ -143,16 +140,16 @@ export class AuthService implements Handlers {
       call,
     );
 
-  readonly roleAdd: NonNullable<Handlers["roleAdd"]> = (request, call) =>
+  readonly roleAdd: Handlers["roleAdd"] = (request, call) =>
     this.#propose("authRoleAdd", rpc.AuthRoleAddRequest, rpc.AuthRoleAddResponse, request, call);
 
-  readonly roleGet: NonNullable<Handlers["roleGet"]> = (request, call) =>
+  readonly roleGet: Handlers["roleGet"] = (request, call) =>
     this.#propose("authRoleGet", rpc.AuthRoleGetRequest, rpc.AuthRoleGetResponse, request, call);
 
-  readonly roleList: NonNullable<Handlers["roleList"]> = (request, call) =>
+  readonly roleList: Handlers["roleList"] = (request, call) =>
     this.#propose("authRoleList", rpc.AuthRoleListRequest, rpc.AuthRoleListResponse, request, call);
 
-  readonly roleDelete: NonNullable<Handlers["roleDelete"]> = (request, call) =>
+  readonly roleDelete: Handlers["roleDelete"] = (request, call) =>
     this.#propose(
       "authRoleDelete",
       rpc.AuthRoleDeleteRequest,
@@ -161,7 +158,7 @@ export class AuthService implements Handlers {
       call,
     );
 
-  readonly roleGrantPermission: NonNullable<Handlers["roleGrantPermission"]> = (request, call) =>
+  readonly roleGrantPermission: Handlers["roleGrantPermission"] = (request, call) =>
     this.#propose(
       "authRoleGrantPermission",
       rpc.AuthRoleGrantPermissionRequest,
@@ -170,7 +167,7 @@ export class AuthService implements Handlers {
       call,
     );
 
-  readonly roleRevokePermission: NonNullable<Handlers["roleRevokePermission"]> = (request, call) =>
+  readonly roleRevokePermission: Handlers["roleRevokePermission"] = (request, call) =>
     this.#propose(
       "authRoleRevokePermission",
       rpc.AuthRoleRevokePermissionRequest,

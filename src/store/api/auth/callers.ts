@@ -185,14 +185,6 @@ export function refuseStale(auth: AuthStore, asker: AuthInfo | undefined): EtcdE
   return asker.revision === auth.revision ? undefined : EtcdErrors.authOldRevision;
 }
 
-/** A `CallerSource` for tests that behaves as if authentication were disabled. */
-export const anyCaller: CallerSource = {
-  of: () => undefined,
-  known: () => undefined,
-  admin: () => undefined,
-  stream: () => ({ known: () => undefined }),
-};
-
 /**
  * Returns the call's token. As in etcd, the `token` header takes precedence over `authorization`,
  * the first value is used, and a "Bearer " prefix is removed.

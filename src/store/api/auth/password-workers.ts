@@ -22,7 +22,8 @@ type Question =
 
 interface Answer {
   readonly result?: string | boolean;
-  readonly error?: string;
+  /** The error with which the worker thread failed. */
+  readonly error?: unknown;
 }
 
 export interface PasswordAsker {
@@ -92,6 +93,7 @@ export class PasswordWorkers {
       throw new StatusError(
         Status.INTERNAL,
         "password check failed: the bcrypt worker returned no result",
+        { cause: answer.error },
       );
     }
     return answer.result;
@@ -123,7 +125,7 @@ class BcryptWorker {
     this.#worker.unref();
     this.#worker.once("message", library.release).once("exit", library.release);
     this.#worker.on("message", (answer: Answer) => this.#answer(answer));
-    this.#worker.on("error", () => this.#end());
+    this.#worker.on("error", (error) => this.#end(error));
     this.#worker.on("exit", () => this.#end());
   }
 
@@ -150,9 +152,9 @@ class BcryptWorker {
     onAnswer?.(answer);
   }
 
-  #end(): void {
+  #end(error?: unknown): void {
     this.isAlive = false;
-    this.#answer({});
+    this.#answer({ error });
   }
 }
 

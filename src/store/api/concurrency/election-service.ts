@@ -22,14 +22,14 @@ export class ElectionService implements Handlers {
     this.#server = server;
   }
 
-  readonly campaign: NonNullable<Handlers["campaign"]> = async (request, call) => {
+  readonly campaign: Handlers["campaign"] = async (request, call) => {
     const { seat, header } = await waitInQueue(this.#server, call, request);
     if (header === undefined) throw notLeader();
     const { key, revision: rev, lease } = seat;
     return { header: seat.header, leader: { name: request.name, key, rev, lease } };
   };
 
-  readonly proclaim: NonNullable<Handlers["proclaim"]> = async ({ leader, value }, call) => {
+  readonly proclaim: Handlers["proclaim"] = async ({ leader, value }, call) => {
     const client = new CallerClient(this.#server, call);
     const seat = seatOf(leader);
     await leaseOrNew(client, seat.lease);
@@ -38,20 +38,20 @@ export class ElectionService implements Handlers {
     return { header };
   };
 
-  readonly resign: NonNullable<Handlers["resign"]> = async ({ leader }, call) => {
+  readonly resign: Handlers["resign"] = async ({ leader }, call) => {
     const client = new CallerClient(this.#server, call);
     const seat = seatOf(leader);
     await leaseOrNew(client, seat.lease);
     return { header: await leave(client, seat) };
   };
 
-  readonly leader: NonNullable<Handlers["leader"]> = async ({ name }, call) => {
+  readonly leader: Handlers["leader"] = async ({ name }, call) => {
     const leader = await new KeyQueue(name, new CallerClient(this.#server, call)).first();
     if (leader === undefined) throw unknown("election: no leader");
     return leader;
   };
 
-  readonly observe: NonNullable<Handlers["observe"]> = ({ name }, call) =>
+  readonly observe: Handlers["observe"] = ({ name }, call) =>
     untilFailure(new KeyQueue(name, new CallerClient(this.#server, call)).observe());
 }
 

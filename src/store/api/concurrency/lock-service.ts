@@ -16,13 +16,13 @@ export class LockService implements Handlers {
     this.#server = server;
   }
 
-  readonly lock: NonNullable<Handlers["lock"]> = async (request, call) => {
+  readonly lock: Handlers["lock"] = async (request, call) => {
     const { seat, header } = await waitInQueue(this.#server, call, request);
     if (header === undefined) throw unknown("mutex: session is expired");
     return { header, key: seat.key };
   };
 
-  readonly unlock: NonNullable<Handlers["unlock"]> = async ({ key }, call) => {
+  readonly unlock: Handlers["unlock"] = async ({ key }, call) => {
     const client = new CallerClient(this.#server, call);
     return { header: headerOf(await client.deleteRange({ key })) };
   };

@@ -11,10 +11,6 @@ export class MessageWriter {
     this.#target = Buffer.allocUnsafe(Math.max(64, capacity));
   }
 
-  get length(): number {
-    return this.#at;
-  }
-
   /** Returns the bytes written so far. They are valid until the next write. */
   finish(): Buffer {
     return this.#target.subarray(0, this.#at);
@@ -55,11 +51,6 @@ export class MessageWriter {
       this.#at += extra;
     }
     writeVarint(this.#target, start - 1, length);
-  }
-
-  /** Discards everything after the first `length` bytes. */
-  truncate(length: number): void {
-    this.#at = length;
   }
 
   #reserve(bytes: number): void {

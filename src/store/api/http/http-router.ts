@@ -140,11 +140,16 @@ export class HttpPages {
  */
 function countedPage(registry: MetricRegistry): Page {
   let served = 0;
-  registry.labelled("counter", "promhttp_metric_handler_requests_total", "Scrapes.", () => [
-    [{ code: "200" }, served],
-    [{ code: "500" }, 0],
-    [{ code: "503" }, 0],
-  ]);
+  registry.labelled(
+    "counter",
+    "promhttp_metric_handler_requests_total",
+    "Scrapes, by HTTP status.",
+    () => [
+      [{ code: "200" }, served],
+      [{ code: "500" }, 0],
+      [{ code: "503" }, 0],
+    ],
+  );
   registry.gauge(
     "promhttp_metric_handler_requests_in_flight",
     "Number of scrapes in flight.",

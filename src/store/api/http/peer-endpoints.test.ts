@@ -9,7 +9,7 @@ import { LeaseInternalRequest, LeaseInternalResponse } from "../../../wire/gener
 import type { Replica } from "../../member/replica-types.ts";
 import { PeerDialer, PeerListener } from "../../peer/index.ts";
 import { HttpPeerClient } from "../../peer/peer-client.ts";
-import { anyCaller } from "../auth/callers.ts";
+import { anyCaller } from "../testing/any-caller.ts";
 import { PeerPages } from "./peer-endpoints.ts";
 
 const members = [

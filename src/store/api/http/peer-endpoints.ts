@@ -5,7 +5,7 @@
 import { varintSize, writeVarint } from "../../../base/encoding/varint.ts";
 import { errorText } from "../../../base/error-text.ts";
 import { Status, StatusError } from "../../../base/status.ts";
-import { EtcdErrors } from "../../../wire/errors.ts";
+import { type EtcdError, EtcdErrors, findEtcdError } from "../../../wire/errors.ts";
 import { LeaseInternalRequest } from "../../../wire/generated/lease.ts";
 import {
   LeaseKeepAliveRequest,
@@ -208,6 +208,13 @@ export class PeerPages {
   }
 }
 
+const timeouts: ReadonlySet<EtcdError | undefined> = new Set([
+  EtcdErrors.timeout,
+  EtcdErrors.timeoutDueToLeaderFail,
+  EtcdErrors.timeoutDueToConnectionLost,
+  EtcdErrors.timeoutWaitAppliedIndex,
+]);
+
 function notPrimary(path: string): PeerPageReply {
   return failure(path === "/leases" ? 400 : 500, "not a primary lessor");
 }
@@ -220,7 +227,7 @@ function leaseFailure(path: string, error: unknown): PeerPageReply {
     case Status.UNAVAILABLE:
       // Unless the call timed out, leadership has changed. The "not primary" reply makes the peer
       // look for the leader again.
-      return error.message.includes("timed out")
+      return timeouts.has(findEtcdError(error.message))
         ? failure(408, "waiting for node to catch up its applied index has timed out")
         : notPrimary(path);
     default:

@@ -14,7 +14,7 @@ import {
 import { decodeTxn } from "../../member/apply/decode-txn.ts";
 import { CommandField } from "../../member/replica-types.ts";
 import { MemberWorld } from "../../member/testing/member-world.ts";
-import { anyCaller } from "../auth/callers.ts";
+import { anyCaller } from "../testing/any-caller.ts";
 import { KvService } from "./kv-service.ts";
 
 let world: MemberWorld;

@@ -24,7 +24,7 @@ import { noPeerCalls } from "../../member/no-peers.ts";
 import { CommandField } from "../../member/replica-types.ts";
 import { Store } from "../../mvcc/store.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
-import { anyCaller } from "../auth/callers.ts";
+import { anyCaller } from "../testing/any-caller.ts";
 import { FakeStreamCall, settle } from "../testing/fake-stream-call.ts";
 import { type LeaseReplica, LeaseService } from "./lease-service.ts";
 

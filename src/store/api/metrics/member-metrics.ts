@@ -212,7 +212,7 @@ function registerLeasesAndWatch(registry: MetricRegistry, sources: MemberMetricS
   );
   registry.gauge(
     "etcd_debugging_mvcc_watcher_total",
-    "Watchers.",
+    "Active watchers.",
     () => sources.watchers().watchers,
   );
   registry.gauge(

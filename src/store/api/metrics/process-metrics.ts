@@ -52,5 +52,10 @@ export function registerProcessMetrics(
     "JavaScript heap in use.",
     (f) => f.heapUsedBytes,
   );
-  publish("gauge", "nodejs_external_memory_bytes", "Buffers.", (f) => f.externalBytes);
+  publish(
+    "gauge",
+    "nodejs_external_memory_bytes",
+    "Memory in buffers outside the JavaScript heap.",
+    (f) => f.externalBytes,
+  );
 }

@@ -7,9 +7,9 @@ import { WatchRequest, WatchResponse } from "../../../wire/generated/rpc.ts";
 import { AuthStore } from "../../auth/auth-store.ts";
 import { ArrayHistory } from "../../mvcc/testing/watch-fakes.ts";
 import { WatchHub, type WatchHubLimits } from "../../mvcc/watch/watch-hub.ts";
-import { anyCaller } from "../auth/callers.ts";
 import { WatchService, type WatchServiceOptions } from "../watch/watch-service.ts";
 import type { WatchStream } from "../watch/watch-stream.ts";
+import { anyCaller } from "./any-caller.ts";
 import { FakeStreamCall, settle } from "./fake-stream-call.ts";
 
 export class Bench {

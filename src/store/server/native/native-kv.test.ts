@@ -7,7 +7,7 @@ import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { NativeCall } from "../../../rpc/native/native-call.ts";
 import { RequestView } from "../../../rpc/native/request-view.ts";
 import { MessageType } from "../../../wire/generated/portal.ts";
-import { anyCaller } from "../../api/auth/callers.ts";
+import { anyCaller } from "../../api/testing/any-caller.ts";
 import type { Reader } from "../../member/loop/read-rounds.ts";
 import type { Replica } from "../../member/replica-types.ts";
 import { GetQueue } from "./get-queue.ts";

@@ -1,0 +1,10 @@
+// A `CallerSource` for tests that behaves as if authentication were disabled.
+
+import type { CallerSource } from "../auth/callers.ts";
+
+export const anyCaller: CallerSource = {
+  of: () => undefined,
+  known: () => undefined,
+  admin: () => undefined,
+  stream: () => ({ known: () => undefined }),
+};
