@@ -23,20 +23,20 @@ export interface ClusterGuardDependencies {
 const electionsToWait = 2;
 
 export class ClusterGuard implements ServerInterceptor {
-  readonly #parts: ClusterGuardDependencies;
+  readonly #dependencies: ClusterGuardDependencies;
   /** Open streams that require a leader. */
   readonly #streams = new Set<ServerCallBase>();
   readonly #timer: Timer;
   #isClosed = false;
 
-  constructor(parts: ClusterGuardDependencies) {
-    this.#parts = parts;
-    const { clock, electionTimeoutMs } = parts;
+  constructor(dependencies: ClusterGuardDependencies) {
+    this.#dependencies = dependencies;
+    const { clock, electionTimeoutMs } = dependencies;
     this.#timer = repeat(clock, electionTimeoutMs, () => this.#cutOff());
   }
 
   readonly begin = (call: ServerCall): CallObserver | undefined => {
-    const { isLearner, leaderlessSinceMs } = this.#parts.replica();
+    const { isLearner, leaderlessSinceMs } = this.#dependencies.replica();
     if (isLearner && rpcMethods.get(call.method.path)?.learner !== "serve") {
       throw toStatusError(EtcdErrors.notSupportedForLearner);
     }
@@ -62,7 +62,7 @@ export class ClusterGuard implements ServerInterceptor {
   }
 
   #cutOff(): void {
-    const { clock, electionTimeoutMs, replica } = this.#parts;
+    const { clock, electionTimeoutMs, replica } = this.#dependencies;
     const sinceMs = replica().leaderlessSinceMs;
     if (sinceMs === undefined || clock.now() - sinceMs < electionsToWait * electionTimeoutMs)
       return;

@@ -45,20 +45,20 @@ const maxAttempts = 10;
 
 export class AuthService implements Handlers {
   readonly #options: AuthServiceOptions;
-  readonly #parts: AuthServiceDependencies;
+  readonly #dependencies: AuthServiceDependencies;
   /**
    * The hash that is compared when the user does not exist, so that timing does not reveal which
    * users exist.
    */
   #hashOfNobody: Promise<string> | undefined;
 
-  constructor(options: AuthServiceOptions, parts: AuthServiceDependencies) {
+  constructor(options: AuthServiceOptions, dependencies: AuthServiceDependencies) {
     this.#options = options;
-    this.#parts = parts;
+    this.#dependencies = dependencies;
   }
 
   readonly authStatus: Handlers["authStatus"] = async (_request, call) => {
-    const { replica, callers } = this.#parts;
+    const { replica, callers } = this.#dependencies;
     callers.of(call);
     await replica.readIndexAsync();
     const { enabled, revision: authRevision } = replica.auth;
@@ -66,7 +66,7 @@ export class AuthService implements Handlers {
   };
 
   readonly authenticate: Handlers["authenticate"] = async (request, call) => {
-    const { replica, log } = this.#parts;
+    const { replica, log } = this.#dependencies;
     await replica.readIndexAsync();
     try {
       return await this.#logIn(request, askerOf(call));
@@ -184,16 +184,16 @@ export class AuthService implements Handlers {
     call: CallContext,
   ): Promise<Response> {
     const message = requestType.encode(request).finish();
-    const asker = this.#parts.callers.of(call);
-    return responseType.decode(await this.#proposeAs(field, message, asker));
+    const principal = this.#dependencies.callers.of(call);
+    return responseType.decode(await this.#proposeAs(field, message, principal));
   }
 
   #proposeAs(
     field: keyof typeof CommandField,
     message: Uint8Array,
-    asker: AuthInfo | undefined,
+    principal: AuthInfo | undefined,
   ): Promise<Uint8Array> {
-    return this.#parts.replica.proposeAsync(CommandField[field], message, asker);
+    return this.#dependencies.replica.proposeAsync(CommandField[field], message, principal);
   }
 
   /** Returns a copy of the request in which a bcrypt hash replaces the password. */
@@ -202,9 +202,13 @@ export class AuthService implements Handlers {
     call: CallContext,
   ): Promise<Request> {
     // Reject an invalid token before spending CPU time on bcrypt.
-    this.#parts.callers.of(call);
+    this.#dependencies.callers.of(call);
     const { bcryptCost } = this.#options;
-    const hash = await this.#parts.passwords.hash(request.password, bcryptCost, askerOf(call));
+    const hash = await this.#dependencies.passwords.hash(
+      request.password,
+      bcryptCost,
+      askerOf(call),
+    );
     return { ...request, password: "", hashedPassword: Buffer.from(hash).toString("base64") };
   }
 
@@ -214,11 +218,11 @@ export class AuthService implements Handlers {
    */
   async #logIn(
     { name, password }: rpc.AuthenticateRequest,
-    asker: PasswordAsker,
+    requester: PasswordAsker,
   ): Promise<rpc.AuthenticateResponse> {
-    const { replica, tokens } = this.#parts;
+    const { replica, tokens } = this.#dependencies;
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
-      const checkedRevision = await this.#checkPassword(name, password, asker);
+      const checkedRevision = await this.#checkPassword(name, password, requester);
       const simpleToken = tokens.newSeed();
       const entry = InternalAuthenticateRequest.encode({
         name,
@@ -236,21 +240,23 @@ export class AuthService implements Handlers {
   /**
    * Returns the auth revision at which the password was verified. Throws if the password is wrong.
    */
-  async #checkPassword(name: string, password: string, asker: PasswordAsker): Promise<number> {
-    const { auth } = this.#parts.replica;
+  async #checkPassword(name: string, password: string, requester: PasswordAsker): Promise<number> {
+    const { auth } = this.#dependencies.replica;
     if (!auth.enabled) throw toStatusError(EtcdErrors.authNotEnabled);
     const user = auth.user(name);
     if (user?.noPassword) throw new StatusError(Status.UNKNOWN, noPasswordUser);
     const { revision } = auth;
-    const hash = user?.passwordHash ?? (await this.#nobodysHash(asker));
-    const isRight = await this.#parts.passwords.isMatch(password, hash, asker);
+    const hash = user?.passwordHash ?? (await this.#nobodysHash(requester));
+    const isRight = await this.#dependencies.passwords.isMatch(password, hash, requester);
     if (!isRight || user === undefined) throw toStatusError(EtcdErrors.authFailed);
     return revision;
   }
 
-  async #nobodysHash(asker: PasswordAsker): Promise<string> {
-    const { passwords } = this.#parts;
-    this.#hashOfNobody ??= passwords.hash("", this.#options.bcryptCost, { sender: asker.sender });
+  async #nobodysHash(requester: PasswordAsker): Promise<string> {
+    const { passwords } = this.#dependencies;
+    this.#hashOfNobody ??= passwords.hash("", this.#options.bcryptCost, {
+      sender: requester.sender,
+    });
     try {
       return await this.#hashOfNobody;
     } catch (error) {

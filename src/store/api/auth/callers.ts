@@ -76,7 +76,7 @@ interface Credentials {
 }
 
 export class Callers implements CallerSource {
-  readonly #parts: CallersDependencies;
+  readonly #dependencies: CallersDependencies;
   readonly #auth: AuthStore;
   // A cache of one entry is enough. Calls from one connection arrive in runs, and parsing a header
   // list is cheaper than caching many.
@@ -84,9 +84,9 @@ export class Callers implements CallerSource {
   #last: Credentials = { token: undefined, isThroughGateway: false, holder: undefined };
   readonly #certificates = new WeakMap<Peer, AuthInfo>();
 
-  constructor(parts: CallersDependencies) {
-    this.#parts = parts;
-    this.#auth = parts.auth;
+  constructor(dependencies: CallersDependencies) {
+    this.#dependencies = dependencies;
+    this.#auth = dependencies.auth;
   }
 
   of(call: Call): AuthInfo | undefined {
@@ -95,7 +95,7 @@ export class Callers implements CallerSource {
     const info = credentials.holder?.use(this.#auth);
     if (info !== undefined) return info;
     if (credentials.token !== undefined) return this.#ofToken(credentials, credentials.token);
-    const isByCertificate = this.#parts.byCertificate && !credentials.isThroughGateway;
+    const isByCertificate = this.#dependencies.byCertificate && !credentials.isThroughGateway;
     return isByCertificate ? this.#ofCertificate(call.peer) : undefined;
   }
 
@@ -132,7 +132,7 @@ export class Callers implements CallerSource {
     if (!this.#auth.enabled) return false;
     const { token, holder } = this.#credentialsOf(call.headers);
     if (token === undefined || holder?.use(this.#auth) !== undefined) return false;
-    return this.#parts.tokens.isUndecided(token);
+    return this.#dependencies.tokens.isUndecided(token);
   }
 
   /**
@@ -143,7 +143,10 @@ export class Callers implements CallerSource {
     const { token } = this.#credentialsOf(call.headers);
     if (token === undefined) return Promise.resolve();
     const sender = senderOf(call.peer.address);
-    return this.#parts.tokens.whenDecided(token, { sender, isWanted: () => !call.cancelled });
+    return this.#dependencies.tokens.whenDecided(token, {
+      sender,
+      isWanted: () => !call.cancelled,
+    });
   }
 
   #credentialsOf(headers: HeaderList): Credentials {
@@ -155,10 +158,10 @@ export class Callers implements CallerSource {
   }
 
   #ofToken(credentials: Credentials, token: string): AuthInfo {
-    const holder = this.#parts.tokens.find(token);
+    const holder = this.#dependencies.tokens.find(token);
     const info = holder?.use(this.#auth);
     if (info === undefined) {
-      this.#parts.onInvalidToken?.(fingerprintOf(token));
+      this.#dependencies.onInvalidToken?.(fingerprintOf(token));
       throw new CallerRefusedError(EtcdErrors.invalidAuthToken);
     }
     credentials.holder = holder;
@@ -180,9 +183,12 @@ export class Callers implements CallerSource {
  * Returns an error if users or roles have changed since the read was authorized, because the user
  * may have lost access to the result.
  */
-export function refuseStale(auth: AuthStore, asker: AuthInfo | undefined): EtcdError | undefined {
-  if (asker === undefined || asker.revision === 0) return undefined;
-  return asker.revision === auth.revision ? undefined : EtcdErrors.authOldRevision;
+export function refuseStale(
+  auth: AuthStore,
+  principal: AuthInfo | undefined,
+): EtcdError | undefined {
+  if (principal === undefined || principal.revision === 0) return undefined;
+  return principal.revision === auth.revision ? undefined : EtcdErrors.authOldRevision;
 }
 
 /**

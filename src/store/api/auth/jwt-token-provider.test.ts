@@ -19,14 +19,14 @@ function world() {
   return { clock, auth, kind: new JwtKind({ auth, clock, signer }) };
 }
 
-const asker = { sender: "10.0.0.1" };
+const requester = { sender: "10.0.0.1" };
 
 test("verifies a token once, accepts it until it expires and keeps its revision", async () => {
   const { clock, auth, kind } = world();
   auth.bumpRevision();
   const token = await kind.issue("alice");
   expect(kind.isUndecided(token)).toBe(true);
-  await Promise.all([kind.whenDecided(token, asker), kind.whenDecided(token, asker)]);
+  await Promise.all([kind.whenDecided(token, requester), kind.whenDecided(token, requester)]);
   expect(kind.isUndecided(token)).toBe(false);
   const holder = kind.find(token);
   expect(holder).toBe(kind.find(token));
@@ -47,7 +47,7 @@ test("rejects a token with a bad signature and remembers the result", async () =
   const [header, claims] = (await kind.issue("alice")).split(".");
   const forged = `${header}.${claims}.${Buffer.alloc(64).toString("base64url")}`;
   expect(kind.isUndecided(forged)).toBe(true);
-  await kind.whenDecided(forged, asker);
+  await kind.whenDecided(forged, requester);
   expect(kind.isUndecided(forged)).toBe(false);
   expect(kind.find(forged)?.use(auth)).toBeUndefined();
 });
@@ -60,7 +60,7 @@ test("limits a flood of forged tokens from one sender without affecting others",
     signature.writeUInt32BE(i);
     return `${header}.${claims}.${signature.toString("base64url")}`;
   });
-  const outcomes = await Promise.allSettled(forged.map((one) => kind.whenDecided(one, asker)));
+  const outcomes = await Promise.allSettled(forged.map((one) => kind.whenDecided(one, requester)));
   const refused = outcomes.filter((one) => one.status === "rejected");
   expect(refused.length).toBeGreaterThan(500);
   expect(String((refused[0] as PromiseRejectedResult).reason)).toContain("too many requests");

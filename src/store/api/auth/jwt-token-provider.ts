@@ -48,7 +48,7 @@ class JwtToken implements TokenHolder {
 }
 
 export class JwtKind implements TokenKind {
-  readonly #parts: JwtDependencies;
+  readonly #dependencies: JwtDependencies;
   readonly #verified = new Map<string, JwtToken>();
   /**
    * Recently rejected tokens. This keeps a held call from verifying its token a second time when it
@@ -62,15 +62,15 @@ export class JwtKind implements TokenKind {
     waitingMax: maxWaiting,
   });
 
-  constructor(parts: JwtDependencies) {
-    this.#parts = parts;
+  constructor(dependencies: JwtDependencies) {
+    this.#dependencies = dependencies;
   }
 
   find(token: string): TokenHolder | undefined {
     const known = this.#verified.get(token);
     if (known !== undefined || this.#refused.has(token)) return known;
     const read = this.#read(token);
-    if (read === undefined || !this.#parts.signer.isSignedNow(read)) return undefined;
+    if (read === undefined || !this.#dependencies.signer.isSignedNow(read)) return undefined;
     return this.#remember(token, read);
   }
 
@@ -79,13 +79,13 @@ export class JwtKind implements TokenKind {
     return this.#read(token) !== undefined;
   }
 
-  whenDecided(token: string, asker: PasswordAsker): Promise<void> {
+  whenDecided(token: string, requester: PasswordAsker): Promise<void> {
     const verifying = this.#verifying.get(token);
     if (verifying !== undefined) return verifying;
     // The job is not tied to this call's cancellation, because other calls may wait for the same
     // token.
     const decided = this.#queue
-      .run(asker.sender, () => this.#verify(token))
+      .run(requester.sender, () => this.#verify(token))
       .finally(() => this.#verifying.delete(token));
     this.#verifying.set(token, decided);
     return decided;
@@ -96,7 +96,7 @@ export class JwtKind implements TokenKind {
   }
 
   issue(user: string): Promise<string> {
-    const { auth, clock, signer } = this.#parts;
+    const { auth, clock, signer } = this.#dependencies;
     return signer.issue(user, auth.revision, clock.wallNow());
   }
 
@@ -107,7 +107,7 @@ export class JwtKind implements TokenKind {
   async #verify(token: string): Promise<void> {
     const read = this.#read(token);
     if (read === undefined) return;
-    if (await this.#parts.signer.isSigned(read)) {
+    if (await this.#dependencies.signer.isSigned(read)) {
       this.#remember(token, read);
       return;
     }
@@ -118,11 +118,11 @@ export class JwtKind implements TokenKind {
   }
 
   #read(token: string): UnverifiedJwt | undefined {
-    return this.#parts.signer.read(token, this.#parts.clock.wallNow());
+    return this.#dependencies.signer.read(token, this.#dependencies.clock.wallNow());
   }
 
   #remember(token: string, read: UnverifiedJwt): JwtToken {
-    const { auth, clock } = this.#parts;
+    const { auth, clock } = this.#dependencies;
     const made = new JwtToken(auth.infoOf(read.user, read.revision), read.expiresWallMs, clock);
     this.#verified.set(token, made);
     if (this.#verified.size > maxRemembered) {

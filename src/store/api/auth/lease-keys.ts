@@ -19,15 +19,15 @@ const keysAtOnce = 5000;
 export async function checkLeasesReadable(
   auth: AuthStore,
   lessor: Pick<Lessor, "keysOf">,
-  asker: AuthInfo | undefined,
+  principal: AuthInfo | undefined,
   ids: Iterable<bigint>,
 ): Promise<void> {
-  if (auth.checkAdmin(asker) === undefined) return;
+  if (auth.checkAdmin(principal) === undefined) return;
   const { revision } = auth;
   let looked = 0;
   for (const id of ids) {
     for (const key of lessor.keysOf(id)) {
-      const refusal = auth.checkRangeText(asker, key);
+      const refusal = auth.checkRangeText(principal, key);
       if (refusal) throw toStatusError(refusal);
       looked++;
       if (looked % keysAtOnce === 0) await nextTurn();

@@ -4,29 +4,31 @@ import { PasswordWorkers } from "./password-workers.ts";
 
 const workers = new PasswordWorkers();
 afterAll(() => workers.close());
-const asker = { sender: "10.0.0.1" };
+const requester = { sender: "10.0.0.1" };
 
 test("a password matches its own hash, including one from Go, and never a malformed hash", async () => {
-  const hash = await workers.hash("open sesame", 4, asker);
+  const hash = await workers.hash("open sesame", 4, requester);
   expect(hash).toMatch(/^\$2[aby]\$04\$/);
-  expect(await workers.isMatch("open sesame", hash, asker)).toBe(true);
-  expect(await workers.isMatch("open sesame ", hash, asker)).toBe(false);
+  expect(await workers.isMatch("open sesame", hash, requester)).toBe(true);
+  expect(await workers.isMatch("open sesame ", hash, requester)).toBe(false);
   // This hash comes from Go's bcrypt, which etcd uses.
   const byGo = "$2a$10$XajjQvNhvvRt5GSeFk1xFeyqRrsxkhBkUiQeg0dt.wU1qD4aFDcga";
-  expect(await workers.isMatch("allmine", byGo, asker)).toBe(true);
+  expect(await workers.isMatch("allmine", byGo, requester)).toBe(true);
   for (const none of ["", "x", "$2a$10$", "$2a$99$XajjQvNhvvRt5GSeFk1xFeyqRrsxkhBkUiQeg0dt"]) {
-    expect(await workers.isMatch("allmine", none, asker), none).toBe(false);
+    expect(await workers.isMatch("allmine", none, requester), none).toBe(false);
   }
 });
 
 test("handles empty passwords, zero bytes and passwords over 72 bytes", async () => {
-  const empty = await workers.hash("", 4, asker);
-  expect(await workers.isMatch("", empty, asker)).toBe(true);
-  expect(await workers.isMatch("\0", await workers.hash("a\0b", 4, asker), asker)).toBe(false);
+  const empty = await workers.hash("", 4, requester);
+  expect(await workers.isMatch("", empty, requester)).toBe(true);
+  expect(await workers.isMatch("\0", await workers.hash("a\0b", 4, requester), requester)).toBe(
+    false,
+  );
   const longest = "ä".repeat(36);
-  const hash = await workers.hash(longest, 4, asker);
-  expect(await workers.isMatch(`${longest} and more`, hash, asker)).toBe(true);
-  await expect(workers.hash(`${longest}x`, 4, asker)).rejects.toMatchObject({
+  const hash = await workers.hash(longest, 4, requester);
+  expect(await workers.isMatch(`${longest} and more`, hash, requester)).toBe(true);
+  await expect(workers.hash(`${longest}x`, 4, requester)).rejects.toMatchObject({
     code: 2,
     message: "bcrypt: password length exceeds 72 bytes",
   });
@@ -36,14 +38,14 @@ test("hashing neither blocks the main thread nor changes its priority", async ()
   const before = getPriority();
   let turns = 0;
   const timer = setInterval(() => turns++, 2);
-  await workers.hash("slow", 10, asker);
+  await workers.hash("slow", 10, requester);
   clearInterval(timer);
   expect(turns).toBeGreaterThan(5);
   expect(getPriority()).toBe(before);
 });
 
 test("a flood of wrong passwords delays only its sender", async () => {
-  const hash = await workers.hash("right", 8, asker);
+  const hash = await workers.hash("right", 8, requester);
   let compared = 0;
   let flooding = true;
   const flood = Array.from({ length: 100 }, () =>

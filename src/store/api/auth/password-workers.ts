@@ -52,22 +52,23 @@ export class PasswordWorkers {
   /**
    * Returns the bcrypt hash of a password. Rejects with etcd's error if the password is too long.
    */
-  async hash(password: string, cost: number, asker: PasswordAsker): Promise<string> {
+  async hash(password: string, cost: number, requester: PasswordAsker): Promise<string> {
     const bytes = Buffer.from(password);
     if (bytes.length > maxPasswordBytes) {
       throw new StatusError(Status.UNKNOWN, "bcrypt: password length exceeds 72 bytes");
     }
-    return String(await this.#ask({ kind: "hash", password: bytes, cost }, asker));
+    return String(await this.#ask({ kind: "hash", password: bytes, cost }, requester));
   }
 
   /**
    * Returns whether the password matches the hash. A malformed hash matches nothing. Successful
    * checks are cached.
    */
-  async isMatch(password: string, hash: string, asker: PasswordAsker): Promise<boolean> {
+  async isMatch(password: string, hash: string, requester: PasswordAsker): Promise<boolean> {
     if (this.#verified.has(hash, password)) return true;
     const bytes = Buffer.from(password).subarray(0, maxPasswordBytes);
-    const isRight = (await this.#ask({ kind: "compare", password: bytes, hash }, asker)) === true;
+    const isRight =
+      (await this.#ask({ kind: "compare", password: bytes, hash }, requester)) === true;
     if (isRight) this.#verified.add(hash, password);
     return isRight;
   }
@@ -78,9 +79,9 @@ export class PasswordWorkers {
     await Promise.all([...this.#all].map((worker) => worker.stop()));
   }
 
-  #ask(question: Question, asker: PasswordAsker): Promise<string | boolean> {
-    const isWanted = () => !this.#closed && (asker.isWanted?.() ?? true);
-    return this.#queue.run(asker.sender, () => this.#run(question), isWanted);
+  #ask(question: Question, requester: PasswordAsker): Promise<string | boolean> {
+    const isWanted = () => !this.#closed && (requester.isWanted?.() ?? true);
+    return this.#queue.run(requester.sender, () => this.#run(question), isWanted);
   }
 
   async #run(question: Question): Promise<string | boolean> {

@@ -41,17 +41,17 @@ interface Waiter {
 
 export class SimpleTokenKind implements TokenKind {
   readonly #options: SimpleTokenOptions;
-  readonly #parts: SimpleTokenDependencies;
+  readonly #dependencies: SimpleTokenDependencies;
   readonly #tokens: SimpleTokens;
   readonly #sweeps: Timer;
   readonly #waiters = new Set<Waiter>();
   #polls: Timer | undefined;
 
-  constructor(options: SimpleTokenOptions, parts: SimpleTokenDependencies) {
+  constructor(options: SimpleTokenOptions, dependencies: SimpleTokenDependencies) {
     this.#options = options;
-    this.#parts = parts;
+    this.#dependencies = dependencies;
     this.#tokens = new SimpleTokens({ ttlMs: options.ttlMs, tokensMax: maxTokens, manyPerUser });
-    const { auth, clock } = parts;
+    const { auth, clock } = dependencies;
     auth.onTokenAssigned = (user, token) => this.#assign(user, token);
     auth.onChanged = (change) => this.#onChanged(change);
     this.#sweeps = repeat(clock, sweepMs, () => this.#tokens.sweep(clock.now()));
@@ -62,14 +62,16 @@ export class SimpleTokenKind implements TokenKind {
   }
 
   isUndecided(token: string): boolean {
-    return this.#tokens.find(token) === undefined && indexOf(token) >= this.#parts.appliedIndex();
+    return (
+      this.#tokens.find(token) === undefined && indexOf(token) >= this.#dependencies.appliedIndex()
+    );
   }
 
   whenDecided(token: string, { isWanted }: { readonly isWanted?: () => boolean }): Promise<void> {
     if (this.#waiters.size >= maxWaiters) {
       return Promise.reject(toStatusError(EtcdErrors.tooManyRequests));
     }
-    const { clock } = this.#parts;
+    const { clock } = this.#dependencies;
     const untilMs = clock.now() + this.#options.waitMs;
     this.#polls ??= repeat(clock, pollMs, () => this.#poll());
     return new Promise((resolve) => {
@@ -87,7 +89,7 @@ export class SimpleTokenKind implements TokenKind {
   }
 
   close(): void {
-    const { auth } = this.#parts;
+    const { auth } = this.#dependencies;
     auth.onTokenAssigned = undefined;
     auth.onChanged = undefined;
     this.#sweeps.cancel();
@@ -97,14 +99,14 @@ export class SimpleTokenKind implements TokenKind {
   }
 
   #assign(user: string, token: string): void {
-    const { auth, clock } = this.#parts;
+    const { auth, clock } = this.#dependencies;
     const passwordHash = auth.user(user)?.passwordHash ?? "";
     this.#tokens.assign(token, user, passwordHash, clock.now());
     for (const waiter of this.#waiters) if (waiter.token === token) this.#end(waiter);
   }
 
   #onChanged({ type, user }: AuthChange): void {
-    const { auth } = this.#parts;
+    const { auth } = this.#dependencies;
     if (type === "disabled") this.#tokens.revokeWhere(() => true);
     else if (type === "userDeleted" || type === "passwordChanged") {
       this.#tokens.revokeUser(user ?? "");
@@ -119,8 +121,8 @@ export class SimpleTokenKind implements TokenKind {
   }
 
   #poll(): void {
-    const applied = this.#parts.appliedIndex();
-    const nowMs = this.#parts.clock.now();
+    const applied = this.#dependencies.appliedIndex();
+    const nowMs = this.#dependencies.clock.now();
     for (const waiter of this.#waiters) {
       if (waiter.index < applied || nowMs >= waiter.untilMs || !waiter.isWanted())
         this.#end(waiter);

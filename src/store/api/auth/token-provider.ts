@@ -16,7 +16,7 @@ export interface TokenKind {
    * Resolves when the token has been validated or rejected, or after a timeout. Rejects with a
    * `StatusError` if too many calls are waiting.
    */
-  whenDecided(token: string, asker: PasswordAsker): Promise<void>;
+  whenDecided(token: string, requester: PasswordAsker): Promise<void>;
   /**
    * Returns the seed that a login's log entry carries, from which members derive the token. Returns
    * "" if they need none.

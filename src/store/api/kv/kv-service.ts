@@ -122,8 +122,8 @@ export class KvService {
       refuse(call, EtcdErrors.emptyKey);
       return;
     }
-    const asker = this.#callers.of(call);
-    this.#replica.propose(CommandField.deleteRange, call, message, start, end, asker);
+    const principal = this.#callers.of(call);
+    this.#replica.propose(CommandField.deleteRange, call, message, start, end, principal);
   }
 
   #onTxn(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
@@ -143,13 +143,13 @@ export class KvService {
       return;
     }
     const steps = this.#takeLargeTxn(call, message, start, end);
-    const goOn = failing(
+    const resume = failing(
       guarded(() => {
         if (steps.next().done || call.cancelled) return;
-        this.#longRanges.turns.add(() => goOn(call, message, start, end));
+        this.#longRanges.turns.add(() => resume(call, message, start, end));
       }),
     );
-    goOn(call, message, start, end);
+    resume(call, message, start, end);
   }
 
   *#takeLargeTxn(call: RawUnaryCall, message: Buffer, start: number, end: number): Steps {
@@ -176,9 +176,9 @@ export class KvService {
   #serveTxn(call: RawUnaryCall, request: TxnRequest): void {
     const { lessor, auth } = this.#replica;
     if (auth.enabled) {
-      const asker = this.#callers.of(call);
+      const principal = this.#callers.of(call);
       const refusal =
-        runSteps(checkTxnAuth(auth, lessor, asker, request)) ?? refuseStale(auth, asker);
+        runSteps(checkTxnAuth(auth, lessor, principal, request)) ?? refuseStale(auth, principal);
       if (refusal) {
         refuse(call, refusal);
         return;
@@ -214,9 +214,9 @@ export class KvService {
   /** Returns whether the caller may read the key. If not, fails the call. */
   #mayGet(call: RawUnaryCall, source: Buffer, keyStart: number, keyEnd: number): boolean {
     const { auth } = this.#replica;
-    const asker = this.#callers.of(call);
+    const principal = this.#callers.of(call);
     const key = source.latin1Slice(keyStart, keyEnd);
-    const refusal = auth.checkRangeText(asker, key) ?? refuseStale(auth, asker);
+    const refusal = auth.checkRangeText(principal, key) ?? refuseStale(auth, principal);
     if (refusal) refuse(call, refusal);
     return refusal === undefined;
   }
@@ -240,15 +240,15 @@ export class KvService {
 
   #serveRange(call: RawUnaryCall, request: RangeRequest): void {
     const { store, raftTerm, auth } = this.#replica;
-    const asker = this.#callers.of(call);
-    const refusal = auth.checkRange(asker, request.key, request.rangeEnd);
+    const principal = this.#callers.of(call);
+    const refusal = auth.checkRange(principal, request.key, request.rangeEnd);
     if (refusal) {
       refuse(call, refusal);
       return;
     }
     /** Fails the call and returns true if users or roles changed while the range was being read. */
     const isRefused = () => {
-      const stale = refuseStale(auth, asker);
+      const stale = refuseStale(auth, principal);
       if (stale) refuse(call, stale);
       return stale !== undefined;
     };
@@ -272,12 +272,12 @@ export class KvService {
 
   #onCompact(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
     const { physical } = decodeRequest(CompactionRequest, message, start, end);
-    const asker = this.#callers.of(call);
+    const principal = this.#callers.of(call);
     if (!physical) {
-      this.#replica.propose(CommandField.compaction, call, message, start, end, asker);
+      this.#replica.propose(CommandField.compaction, call, message, start, end, principal);
       return;
     }
-    this.#compactPhysically(message.subarray(start, end), asker).then(
+    this.#compactPhysically(message.subarray(start, end), principal).then(
       (reply) => call.reply(reply, 0, reply.length),
       (error: unknown) => failWith(call, error),
     );
@@ -287,8 +287,11 @@ export class KvService {
    * Proposes a compaction and resolves only after the compacted revisions have been removed from
    * disk.
    */
-  async #compactPhysically(message: Uint8Array, asker: AuthInfo | undefined): Promise<Uint8Array> {
-    const reply = await this.#replica.proposeAsync(CommandField.compaction, message, asker);
+  async #compactPhysically(
+    message: Uint8Array,
+    principal: AuthInfo | undefined,
+  ): Promise<Uint8Array> {
+    const reply = await this.#replica.proposeAsync(CommandField.compaction, message, principal);
     await this.#replica.whenCompacted();
     return reply;
   }

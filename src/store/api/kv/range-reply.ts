@@ -307,12 +307,12 @@ class RangeReply {
     }
     if (receiver.cancelled || this.#state !== "sending") return this.#leave();
     if (this.#parts.length === 0 && !this.#measured) return this.#end();
-    const goOn = () => {
+    const resume = () => {
       receiver.onDrain = undefined;
       turns.add(() => this.#send());
     };
-    if (hasRoom) goOn();
-    else receiver.onDrain = goOn;
+    if (hasRoom) resume();
+    else receiver.onDrain = resume;
   }
 
   #takeKept(): Uint8Array {

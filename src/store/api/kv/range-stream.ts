@@ -95,11 +95,11 @@ export class RangeStream implements RawStreamHandler {
     checkRequest(request);
     if (!request.serializable) await this.#replica.readIndexAsync();
     const { auth } = this.#replica;
-    const asker = this.#callers.of(this.#call);
-    const refusal = auth.checkRange(asker, request.key, request.rangeEnd);
+    const principal = this.#callers.of(this.#call);
+    const refusal = auth.checkRange(principal, request.key, request.rangeEnd);
     if (refusal) throw toStatusError(refusal);
     await this.#run(request);
-    const stale = refuseStale(auth, asker);
+    const stale = refuseStale(auth, principal);
     if (stale) throw toStatusError(stale);
   }
 

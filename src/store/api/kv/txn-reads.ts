@@ -49,13 +49,13 @@ export class TxnReads {
     // The transaction's ranges may ask for any revision that is readable now, so block all further
     // compaction.
     const releaseHistory = store.hold(store.compactRevision);
-    this.#goOn(call, run, steps, () => {
+    this.#runSlices(call, run, steps, () => {
       releaseHistory();
       this.#long.leave(client);
     });
   }
 
-  #goOn(call: RawUnaryCall, run: TxnRun, steps: Steps, onEnd: () => void): void {
+  #runSlices(call: RawUnaryCall, run: TxnRun, steps: Steps, onEnd: () => void): void {
     const long = this.#long;
     let heldBytes = 0;
     const piece = (): void => {

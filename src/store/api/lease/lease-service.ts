@@ -77,8 +77,8 @@ export class LeaseService {
     addRawService(server, LeaseDefinition, {
       leaseGrant: (call, message, start, end) => this.#onGrant(call, message, start, end),
       leaseRevoke: (call, message, start, end) => {
-        const asker = callers.known(call);
-        this.#replica.propose(CommandField.leaseRevoke, call, message, start, end, asker);
+        const principal = callers.known(call);
+        this.#replica.propose(CommandField.leaseRevoke, call, message, start, end, principal);
       },
       leaseTimeToLive: (call, message, start, end) => this.#onTimeToLive(call, message, start, end),
       leaseLeases: (call) => this.#onLeases(call),
@@ -104,12 +104,12 @@ export class LeaseService {
     while (reader.next()) {
       if (reader.field === grantIdField) hasId = reader.low !== 0 || reader.high !== 0;
     }
-    const asker = this.#callers.known(call);
+    const principal = this.#callers.known(call);
     const named = hasId
       ? message.subarray(start, end)
       : withId(message, start, end, this.#ids.next());
     const stamped = this.#replica.lessor.stamp(named);
-    this.#replica.propose(CommandField.leaseGrant, call, stamped, 0, stamped.length, asker);
+    this.#replica.propose(CommandField.leaseGrant, call, stamped, 0, stamped.length, principal);
   }
 
   #onTimeToLive(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
@@ -136,9 +136,9 @@ export class LeaseService {
    */
   async #timeToLivePermitted(call: RawUnaryCall, request: LeaseTimeToLiveRequest): Promise<void> {
     const { auth, lessor, leaseCalls } = this.#replica;
-    const asker = this.#callers.known(call);
+    const principal = this.#callers.known(call);
     const { revision } = auth;
-    if (request.keys) await checkLeasesReadable(auth, lessor, asker, [request.ID]);
+    if (request.keys) await checkLeasesReadable(auth, lessor, principal, [request.ID]);
     const times = await leaseCalls.times(request.ID, request.keys);
     if (request.keys && auth.enabled && auth.revision !== revision) {
       throw toStatusError(EtcdErrors.authOldRevision);
@@ -170,18 +170,18 @@ export class LeaseService {
   }
 
   #onLeases(call: RawUnaryCall): void {
-    const asker = this.#callers.known(call);
-    this.#listLeases(call, asker).catch((error: unknown) => failWith(call, error));
+    const principal = this.#callers.known(call);
+    this.#listLeases(call, principal).catch((error: unknown) => failWith(call, error));
   }
 
-  async #listLeases(call: RawUnaryCall, asker: AuthInfo | undefined): Promise<void> {
+  async #listLeases(call: RawUnaryCall, principal: AuthInfo | undefined): Promise<void> {
     const { auth, lessor } = this.#replica;
     const head = LeaseLeasesResponse.encode({
       header: this.#replica.header(),
       leases: [],
     }).finish();
     const ids = await new TimeSlicer(this.#clock).run(lessor.leasesInOrder());
-    if (auth.enabled) await checkLeasesReadable(auth, lessor, asker, ids);
+    if (auth.enabled) await checkLeasesReadable(auth, lessor, principal, ids);
     this.#replyList(call, head, ids, (some) =>
       LeaseLeasesResponse.encode({
         header: undefined,
@@ -201,14 +201,14 @@ export class LeaseService {
     encode: (some: Item[]) => Uint8Array,
   ): void {
     const parts = [head];
-    const goOn = (at: number): void => {
+    const resume = (at: number): void => {
       if (call.cancelled) return;
       if (at < items.length) parts.push(encode(items.slice(at, at + itemsPerStep)));
-      if (at + itemsPerStep < items.length) return void setImmediate(goOn, at + itemsPerStep);
+      if (at + itemsPerStep < items.length) return void setImmediate(resume, at + itemsPerStep);
       const bytes = Buffer.concat(parts);
       call.reply(bytes, 0, bytes.length);
     };
-    goOn(0);
+    resume(0);
   }
 }
 

@@ -31,14 +31,14 @@ export interface LimitsGuardDependencies {
 type KeyReader = (message: Buffer, start: number, end: number) => KeyUses;
 
 export class LimitsGuard implements ServerInterceptor {
-  readonly #parts: LimitsGuardDependencies;
+  readonly #dependencies: LimitsGuardDependencies;
   readonly #put = new PutView();
   readonly #range = new RangeView();
   #rates: RateLimits;
   #quotas: readonly QuotaRule[];
 
-  constructor(rules: LimitRules, parts: LimitsGuardDependencies) {
-    this.#parts = parts;
+  constructor(rules: LimitRules, dependencies: LimitsGuardDependencies) {
+    this.#dependencies = dependencies;
     this.#rates = new RateLimits(rules.rates);
     this.#quotas = rules.quotas;
   }
@@ -108,13 +108,15 @@ export class LimitsGuard implements ServerInterceptor {
   /** Charges the call to its rates, or returns the error that refuses it. */
   check(call: Pick<ServerCall, "headers" | "peer">, uses: KeyUses): EtcdError | undefined {
     const client = clientOf(call.peer.address);
-    const user = this.#parts.callers.of(call)?.user ?? "";
-    return this.#checkQuotas(uses) ?? this.#rates.take(uses, user, client, this.#parts.now());
+    const user = this.#dependencies.callers.of(call)?.user ?? "";
+    return (
+      this.#checkQuotas(uses) ?? this.#rates.take(uses, user, client, this.#dependencies.now())
+    );
   }
 
   #checkQuotas(uses: KeyUses): EtcdError | undefined {
     for (const { prefix, keys } of this.#quotas) {
-      const store = this.#parts.store();
+      const store = this.#dependencies.store();
       // A valid transaction puts no key twice, so each put of an absent key adds one key.
       const added = worstCaseCount(
         uses,

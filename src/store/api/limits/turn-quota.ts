@@ -25,17 +25,17 @@ export class TurnQuota {
   }
 
   /** Calls back once when quota is available again. Use it after `take` has returned false. */
-  later(goOn: () => void): void {
-    this.#waiting.add(goOn);
+  later(resume: () => void): void {
+    this.#waiting.add(resume);
   }
 
   readonly #nextTurn = (): void => {
     this.#isScheduled = false;
     this.#used = 0;
-    for (const goOn of this.#waiting) {
+    for (const resume of this.#waiting) {
       if (this.#used >= this.#perTurn) return;
-      this.#waiting.delete(goOn);
-      goOn();
+      this.#waiting.delete(resume);
+      resume();
     }
   };
 }

@@ -29,7 +29,7 @@ export interface SpanExporterDependencies {
 
 export class SpanExporter {
   readonly #options: SpanExporterOptions;
-  readonly #parts: SpanExporterDependencies;
+  readonly #dependencies: SpanExporterDependencies;
   #queue: Span[] = [];
   #timer: Timer | undefined;
   #sending: Promise<void> | undefined;
@@ -39,9 +39,9 @@ export class SpanExporter {
   dropped = 0;
   exported = 0;
 
-  constructor(options: SpanExporterOptions, parts: SpanExporterDependencies) {
+  constructor(options: SpanExporterOptions, dependencies: SpanExporterDependencies) {
     this.#options = options;
-    this.#parts = parts;
+    this.#dependencies = dependencies;
   }
 
   add(span: Span): void {
@@ -52,7 +52,10 @@ export class SpanExporter {
     this.#queue.push(span);
     if (this.#sending !== undefined) return;
     if (this.#queue.length >= maxBatchSpans) this.#start();
-    else this.#timer ??= this.#parts.clock.setTimer(delayMs, () => this.#start(), { unref: true });
+    else
+      this.#timer ??= this.#dependencies.clock.setTimer(delayMs, () => this.#start(), {
+        unref: true,
+      });
   }
 
   /** Waits for the batch in flight and then sends at most one more. */
@@ -71,7 +74,10 @@ export class SpanExporter {
       this.#sending = undefined;
       if (this.#closed || this.#queue.length === 0) return;
       if (this.#queue.length >= maxBatchSpans) this.#start();
-      else this.#timer = this.#parts.clock.setTimer(delayMs, () => this.#start(), { unref: true });
+      else
+        this.#timer = this.#dependencies.clock.setTimer(delayMs, () => this.#start(), {
+          unref: true,
+        });
     });
   }
 
@@ -79,7 +85,7 @@ export class SpanExporter {
     const spans = this.#queue.slice(0, maxBatchSpans);
     this.#queue = this.#queue.slice(maxBatchSpans);
     try {
-      await this.#parts.send(this.#requestOf(spans));
+      await this.#dependencies.send(this.#requestOf(spans));
       this.exported += spans.length;
     } catch (error) {
       this.dropped += spans.length;
@@ -96,7 +102,7 @@ export class SpanExporter {
   }
 
   #complain(error: unknown): void {
-    const { clock, log } = this.#parts;
+    const { clock, log } = this.#dependencies;
     if (clock.now() - this.#complainedMs < complaintMs) return;
     this.#complainedMs = clock.now();
     const reason = errorText(error);

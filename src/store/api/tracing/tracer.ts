@@ -32,27 +32,27 @@ export interface TracerDependencies {
 }
 
 export class Tracer implements ServerInterceptor {
-  readonly #parts: TracerDependencies;
+  readonly #dependencies: TracerDependencies;
   readonly #random = Buffer.alloc(4096);
   #randomAt = 4096;
 
-  constructor(parts: TracerDependencies) {
-    this.#parts = parts;
+  constructor(dependencies: TracerDependencies) {
+    this.#dependencies = dependencies;
   }
 
   readonly begin = (call: ServerCall): CallObserver | undefined => {
     const context = traceContextOf(call.headers) ?? this.#newContext();
     if (context === undefined || !context.sampled) return undefined;
-    const startNanos = this.#parts.nowNanos();
+    const startNanos = this.#dependencies.nowNanos();
     return {
       onEnd: (code, message) =>
-        this.#parts.add(this.#spanOf(call, context, startNanos, code, message)),
+        this.#dependencies.add(this.#spanOf(call, context, startNanos, code, message)),
     };
   };
 
   /** Starts a new trace if this call is sampled. Returns undefined otherwise. */
   #newContext(): TraceContext | undefined {
-    const { perMillion } = this.#parts;
+    const { perMillion } = this.#dependencies;
     if (perMillion === 0) return undefined;
     const traceId = this.#randomBytes(16);
     // Sample by trace id, so that other systems that do the same reach the same decision.
@@ -78,7 +78,7 @@ export class Tracer implements ServerInterceptor {
       name: path.slice(1),
       kind: serverKind,
       startTimeUnixNano: startNanos,
-      endTimeUnixNano: this.#parts.nowNanos(),
+      endTimeUnixNano: this.#dependencies.nowNanos(),
       attributes: [
         textAttribute("rpc.system", "grpc"),
         textAttribute("rpc.service", service),

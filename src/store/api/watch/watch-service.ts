@@ -71,7 +71,7 @@ export class WatchService {
   readonly largeQuota = new TurnQuota(largeBytesPerTurn);
   readonly unread: UnreadResponses;
   readonly fragmentBytes: number;
-  readonly #parts: WatchServiceDependencies;
+  readonly #dependencies: WatchServiceDependencies;
   readonly #progressIntervalMs: number;
   readonly #maxResponseBytes: number;
   readonly #encoder: HeaderEncoder;
@@ -86,15 +86,21 @@ export class WatchService {
   #term = 0;
   #sendQueued = false;
 
-  constructor(options: WatchServiceOptions, parts: WatchServiceDependencies) {
-    this.#parts = parts;
-    this.hub = parts.replica.watchHub;
+  constructor(options: WatchServiceOptions, dependencies: WatchServiceDependencies) {
+    this.#dependencies = dependencies;
+    this.hub = dependencies.replica.watchHub;
     this.fragmentBytes = options.fragmentBytes ?? 2 * 1024 * 1024;
-    this.unread = new UnreadResponses(options.unreadBytesMax ?? unreadBytesMaxDefault, parts.clock);
+    this.unread = new UnreadResponses(
+      options.unreadBytesMax ?? unreadBytesMaxDefault,
+      dependencies.clock,
+    );
     this.#maxResponseBytes = Math.min(options.responseBytesMax ?? maxMessageBytes, maxMessageBytes);
     const intervalMs = options.progressIntervalMs ?? 600_000;
     this.#progressIntervalMs = Math.max(intervalMs, minProgressIntervalMs);
-    this.#encoder = new HeaderEncoder(parts.replica.clusterId, parts.replica.memberId);
+    this.#encoder = new HeaderEncoder(
+      dependencies.replica.clusterId,
+      dependencies.replica.memberId,
+    );
   }
 
   register(server: GrpcServer): void {
@@ -106,7 +112,11 @@ export class WatchService {
     // As in etcd, each stream's interval is up to 10% longer, so that streams opened together do not tick together.
     const jitter = ((++this.#openedStreams * 0.618_033_988_75) % 1) * 0.1;
     const intervalMs = this.#progressIntervalMs * (1 + jitter);
-    this.#streams.set(stream, { openedMs: this.#parts.clock.now(), intervalMs, timer: undefined });
+    this.#streams.set(stream, {
+      openedMs: this.#dependencies.clock.now(),
+      intervalMs,
+      timer: undefined,
+    });
     return stream;
   }
 
@@ -116,7 +126,7 @@ export class WatchService {
 
   /** Whether authentication is enabled, so that watches need a permission check. */
   get isGuarded(): boolean {
-    return this.#parts.replica.auth.enabled;
+    return this.#dependencies.replica.auth.enabled;
   }
 
   responseLimitOf(call: RawStreamCall): ResponseLimit {
@@ -127,7 +137,7 @@ export class WatchService {
   }
 
   callerOf(call: RawStreamCall): StreamCaller {
-    return this.#parts.callers.stream(call);
+    return this.#dependencies.callers.stream(call);
   }
 
   /**
@@ -136,7 +146,7 @@ export class WatchService {
    */
   refusal(caller: StreamCaller, key: Buffer, rangeEnd: Buffer): EtcdError | undefined {
     try {
-      return this.#parts.replica.auth.checkRange(caller.known(), key, rangeEnd);
+      return this.#dependencies.replica.auth.checkRange(caller.known(), key, rangeEnd);
     } catch (error) {
       if (error instanceof CallerRefusedError) return error;
       throw error;
@@ -166,7 +176,7 @@ export class WatchService {
     ) {
       return header;
     }
-    this.#term = this.#parts.replica.header().raftTerm;
+    this.#term = this.#dependencies.replica.header().raftTerm;
     const writer = this.#writer;
     writer.begin(this.#encoder.size(revision, this.#term));
     this.#encoder.write(writer, revision, this.#term);
@@ -200,7 +210,7 @@ export class WatchService {
   scheduleProgress(stream: WatchStream): void {
     const ticker = this.#streams.get(stream);
     if (ticker === undefined || ticker.timer !== undefined) return;
-    const { clock } = this.#parts;
+    const { clock } = this.#dependencies;
     const { openedMs, intervalMs } = ticker;
     let ticks = 0;
     const wait = () => {
@@ -221,7 +231,7 @@ export class WatchService {
    * gathered.
    */
   send(): void {
-    this.#term = this.#parts.replica.header().raftTerm;
+    this.#term = this.#dependencies.replica.header().raftTerm;
     this.#answerProgress();
     this.#sendOutputs();
     this.#sendQueued = false;
