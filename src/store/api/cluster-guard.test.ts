@@ -3,14 +3,14 @@
 
 import { expect, test } from "vitest";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
-import { KnownLeader } from "../member/leadership/leader-tracker.ts";
+import { LeaderTracker } from "../member/leadership/leader-tracker.ts";
 import { MemberMetrics } from "../member/member-metrics.ts";
 import { ClusterGuard } from "./cluster-guard.ts";
 
 function createWorld() {
   const clock = new ManualClock();
   const times = { clock, electionTimeoutMs: 1000, heartbeatMs: 100 };
-  const known = new KnownLeader({ ...times, metrics: new MemberMetrics() } as never);
+  const known = new LeaderTracker({ ...times, metrics: new MemberMetrics() } as never);
   const replica = () => ({ isLearner: false, leaderlessSinceMs: known.leaderlessSinceMs });
   const guard = new ClusterGuard({ ...times, replica });
   const begin = (kind: string, metadata = new Map([["hasleader", "true"]])) => {

@@ -2,9 +2,9 @@
 // and the cluster version monitor.
 
 import type { LoggedCommand } from "./apply/state-machine.ts";
-import type { KnownLeader } from "./leadership/leader-tracker.ts";
+import type { LeaderTracker } from "./leadership/leader-tracker.ts";
 import { LeaseCalls } from "./leases/lease-calls.ts";
-import { versionOfServer } from "./member-status.ts";
+import { etcdServerVersion } from "./member-status.ts";
 import { VersionMonitor } from "./membership/cluster-version.ts";
 import { type ConfChangeRequest, Reconfigurer } from "./membership/reconfigurer.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "./replica-options.ts";
@@ -16,14 +16,14 @@ import type { Replica } from "./replica-types.ts";
  */
 const electionTimeoutsToConfirm = 2;
 
-export interface ClusterDuties {
+export interface ClusterServices {
   readonly reconfigurer: Reconfigurer;
   readonly leases: LeaseCalls;
   readonly versions: VersionMonitor;
 }
 
 /** The parts of the replica that the services use. */
-export interface DutiesHost {
+export interface ClusterServicesHost {
   readonly replica: Pick<
     Replica,
     | "peers"
@@ -36,17 +36,17 @@ export interface DutiesHost {
   > & {
     readonly isLeader: boolean;
   };
-  readonly leadership: KnownLeader;
+  readonly leadership: LeaderTracker;
   /** Resolves when the change is applied on this member. Rejects with a StatusError. */
   proposeConfChange(change: ConfChangeRequest): Promise<void>;
   transferTo(id: bigint): void;
 }
 
-export function clusterDuties(
+export function createClusterServices(
   options: ReplicaOptions,
   parts: ReplicaDependencies,
-  { replica, leadership, proposeConfChange, transferTo }: DutiesHost,
-): ClusterDuties {
+  { replica, leadership, proposeConfChange, transferTo }: ClusterServicesHost,
+): ClusterServices {
   const { calls, stateMachine } = parts;
   const propose = ([field, message]: LoggedCommand) => replica.proposeAsync(field, message);
   const reconfigurer = new Reconfigurer(
@@ -66,7 +66,7 @@ export function clusterDuties(
   const versions = new VersionMonitor({
     ...parts,
     memberId: options.memberId,
-    version: versionOfServer,
+    version: etcdServerVersion,
     isLeader: () => replica.isLeader,
     versionsOf: (member) => calls.versions(member.peerURLs),
     setClusterVersion: (version) => propose(stateMachine.versionCommand(version)),

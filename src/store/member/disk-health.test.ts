@@ -7,7 +7,7 @@ import { Status, StatusError } from "../../base/status.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { systemError } from "../../io/testing/memory-disk.ts";
 import { EtcdErrors } from "../../wire/errors.ts";
-import { DiskTroubles } from "./disk-health.ts";
+import { DiskHealth } from "./disk-health.ts";
 import type { MemberOptions } from "./open-member.ts";
 import { MemberWorld } from "./testing/member-world.ts";
 
@@ -87,17 +87,17 @@ test("delays writes without reporting a full disk when file descriptors run out"
 test("reports a lack of space for snapshots until one is saved or none has failed for a minute", async () => {
   const clock = new ManualClock();
   const logger = createLogger({ level: "warn", format: "json", write() {}, now: () => 0 });
-  const troubles = new DiskTroubles({ clock, logger });
-  troubles.onSnapshotFailed(new Error("unexpected EOF"));
-  expect(troubles.fullDisk).toBeUndefined();
-  troubles.onSnapshotFailed(systemError("ENOSPC", "file"));
-  troubles.tick();
-  expect(troubles.fullDisk).toBe("the disk is full: no space left for a snapshot");
-  troubles.onSnapshotSaved();
-  expect(troubles.fullDisk).toBeUndefined();
-  troubles.onSnapshotFailed(new Error("cannot build", { cause: unnamedQuota }));
-  expect(troubles.fullDisk).toBeDefined();
+  const health = new DiskHealth({ clock, logger });
+  health.onSnapshotFailed(new Error("unexpected EOF"));
+  expect(health.fullDisk).toBeUndefined();
+  health.onSnapshotFailed(systemError("ENOSPC", "file"));
+  health.tick();
+  expect(health.fullDisk).toBe("the disk is full: no space left for a snapshot");
+  health.onSnapshotSaved();
+  expect(health.fullDisk).toBeUndefined();
+  health.onSnapshotFailed(new Error("cannot build", { cause: unnamedQuota }));
+  expect(health.fullDisk).toBeDefined();
   await clock.advance(60_000);
-  troubles.tick();
-  expect(troubles.fullDisk).toBeUndefined();
+  health.tick();
+  expect(health.fullDisk).toBeUndefined();
 });

@@ -22,11 +22,12 @@ const reminderMs = 60_000;
  */
 const snapshotQuietMs = 60_000;
 
-const makeRoom = "free space on that disk; no data is lost, and the member resumes automatically";
-const troubles = {
-  logFull: { text: "the disk is full: no space left for the log", hint: makeRoom },
-  databaseFull: { text: "the disk is full: no space left for the database", hint: makeRoom },
-  snapshotFull: { text: "the disk is full: no space left for a snapshot", hint: makeRoom },
+const freeSpaceHint =
+  "free space on that disk; no data is lost, and the member resumes automatically";
+const problems = {
+  logFull: { text: "the disk is full: no space left for the log", hint: freeSpaceHint },
+  databaseFull: { text: "the disk is full: no space left for the database", hint: freeSpaceHint },
+  snapshotFull: { text: "the disk is full: no space left for a snapshot", hint: freeSpaceHint },
   noDescriptors: {
     text: "too many open files: the log cannot create its next segment",
     hint: "raise the limit (ulimit -n, LimitNOFILE); writes wait until a descriptor is free",
@@ -37,18 +38,18 @@ const troubles = {
   },
 } as const;
 
-type Trouble = keyof typeof troubles;
-type Place = "log" | "database" | "snapshot";
+type Problem = keyof typeof problems;
+type Component = "log" | "database" | "snapshot";
 
-export class DiskTroubles {
+export class DiskHealth {
   readonly #clock: Clock;
   readonly #logger: Logger;
-  readonly #toldMs = new Map<Trouble, number>();
+  readonly #loggedMs = new Map<Problem, number>();
   /** Components for which a problem has been logged, but not yet its recovery. */
-  readonly #told = new Set<Place>();
+  readonly #unresolved = new Set<Component>();
   #logRefusal: WalRefusedError | undefined;
   #probeAtMs = 0;
-  #flushTrouble: Trouble | undefined;
+  #flushProblem: Problem | undefined;
   #snapshotRefusedMs: number | undefined;
 
   constructor({ clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {
@@ -61,34 +62,34 @@ export class DiskTroubles {
    * has space.
    */
   get fullDisk(): string | undefined {
-    if (this.#logRefusal instanceof WalFullError) return troubles.logFull.text;
-    if (this.isDatabaseFull) return troubles.databaseFull.text;
-    return this.#snapshotRefusedMs === undefined ? undefined : troubles.snapshotFull.text;
+    if (this.#logRefusal instanceof WalFullError) return problems.logFull.text;
+    if (this.isDatabaseFull) return problems.databaseFull.text;
+    return this.#snapshotRefusedMs === undefined ? undefined : problems.snapshotFull.text;
   }
 
   /** True if the last flush failed for lack of space. */
   get isDatabaseFull(): boolean {
-    return this.#flushTrouble === "databaseFull";
+    return this.#flushProblem === "databaseFull";
   }
 
   get hasFlushFailed(): boolean {
-    return this.#flushTrouble !== undefined;
+    return this.#flushProblem !== undefined;
   }
 
   onLogRefused(error: WalRefusedError): void {
     this.#logRefusal = error;
     this.#probeAtMs = this.#clock.now() + probeMs;
-    this.#tell("log", error instanceof WalFullError ? "logFull" : "noDescriptors", error);
+    this.#logProblem("log", error instanceof WalFullError ? "logFull" : "noDescriptors", error);
   }
 
   onFlushFailed(error: unknown): void {
-    this.#flushTrouble = lacksSpace(error) ? "databaseFull" : "flushFailed";
-    this.#tell("database", this.#flushTrouble, error);
+    this.#flushProblem = lacksSpace(error) ? "databaseFull" : "flushFailed";
+    this.#logProblem("database", this.#flushProblem, error);
   }
 
   onFlushed(): void {
-    this.#flushTrouble = undefined;
-    this.#tellEnd("database");
+    this.#flushProblem = undefined;
+    this.#logRecovery("database");
   }
 
   /**
@@ -98,12 +99,12 @@ export class DiskTroubles {
   onSnapshotFailed(error: unknown): void {
     if (!lacksSpace(error) && !lacksSpace((error as Error | undefined)?.cause)) return;
     this.#snapshotRefusedMs = this.#clock.now();
-    this.#tell("snapshot", "snapshotFull", error);
+    this.#logProblem("snapshot", "snapshotFull", error);
   }
 
   onSnapshotSaved(): void {
     this.#snapshotRefusedMs = undefined;
-    this.#tellEnd("snapshot");
+    this.#logRecovery("snapshot");
   }
 
   tick(): void {
@@ -125,16 +126,16 @@ export class DiskTroubles {
     void refusal.canRetry().then((hasPassed) => {
       if (!hasPassed || this.#logRefusal !== refusal) return;
       this.#logRefusal = undefined;
-      this.#tellEnd("log");
+      this.#logRecovery("log");
     });
   }
 
-  #tell(place: Place, trouble: Trouble, error: unknown): void {
+  #logProblem(component: Component, problem: Problem, error: unknown): void {
     const nowMs = this.#clock.now();
-    if (nowMs - (this.#toldMs.get(trouble) ?? Number.NEGATIVE_INFINITY) < reminderMs) return;
-    this.#toldMs.set(trouble, nowMs);
-    this.#told.add(place);
-    const { text, hint } = troubles[trouble];
+    if (nowMs - (this.#loggedMs.get(problem) ?? Number.NEGATIVE_INFINITY) < reminderMs) return;
+    this.#loggedMs.set(problem, nowMs);
+    this.#unresolved.add(component);
+    const { text, hint } = problems[problem];
     this.#logger.error(text, { error, hint });
   }
 
@@ -142,8 +143,9 @@ export class DiskTroubles {
    * Logs the recovery as a warning, so that it is still visible when info messages are filtered
    * out.
    */
-  #tellEnd(place: Place): void {
-    if (this.#told.delete(place)) this.#logger.warn(`the ${place} can be written again`);
+  #logRecovery(component: Component): void {
+    if (this.#unresolved.delete(component))
+      this.#logger.warn(`the ${component} can be written again`);
   }
 }
 

@@ -9,7 +9,7 @@ import { type DirectoryLock, lockDirectory } from "../../io/lock/directory-lock.
 import type { Timer } from "../../io/time/clock.ts";
 import type { MemberDependencies } from "./member-options.ts";
 
-const lookMs = 2_000;
+const checkIntervalMs = 2_000;
 
 /**
  * Creates the data and WAL directories if necessary and locks them. Rejects with
@@ -59,13 +59,13 @@ export function watchLogFolder(
   onGone: (error: StatusError) => void,
 ): Timer {
   const folder = resolve(walDir ?? join(dataDir, "member", "wal"));
-  let isLooking = false;
-  return repeat(clock, lookMs, async () => {
-    if (isLooking) return;
-    isLooking = true;
+  let isChecking = false;
+  return repeat(clock, checkIntervalMs, async () => {
+    if (isChecking) return;
+    isChecking = true;
     // Other disk errors are reported by the code that writes to the disk.
     const names = await disk.list(folder).catch(() => undefined);
-    isLooking = false;
+    isChecking = false;
     if (names === undefined || names.some((name) => name.endsWith(".wal"))) return;
     const text = `Cannot continue: the log in ${folder} was removed or moved while the member ran. Put it back, restore a backup, or add the member to its cluster again.`;
     onGone(new StatusError(Status.DATA_LOSS, text));

@@ -48,7 +48,7 @@ export class MemberMetrics {
   /** Time to write a snapshot file, for another member or for a backup. */
   readonly databaseFileSeconds = new Histogram(exponentialBounds(0.01, 2, 17));
   /** Time to write a snapshot record to the WAL. */
-  readonly snapshotMarkSeconds = new Histogram(exponentialBounds(0.001, 2, 14));
+  readonly snapshotRecordSeconds = new Histogram(exponentialBounds(0.001, 2, 14));
   /** Duration of one slice of a compaction, in milliseconds. */
   readonly compactionPauseMs = new Histogram(exponentialBounds(1, 2, 13));
   /**

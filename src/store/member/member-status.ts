@@ -7,8 +7,8 @@ import { AlarmType } from "./apply/alarm-set.ts";
 import type { Alarm, Replica, ReplicaStatus } from "./replica-types.ts";
 
 /** The etcd version whose API and file formats Portal implements. */
-export const versionOfServer = "3.7.3";
-export const versionOfStorage = "3.7.0";
+export const etcdServerVersion = "3.7.3";
+export const etcdStorageVersion = "3.7.0";
 
 export interface MemberStatusDependencies {
   readonly store: Store;
@@ -31,7 +31,7 @@ export function memberStatus(parts: MemberStatusDependencies): ReplicaStatus {
   if (parts.fullDisk !== undefined) errors.push(parts.fullDisk);
   if (raw.leader === 0n) errors.push("etcdserver: no leader");
   return {
-    version: versionOfServer,
+    version: etcdServerVersion,
     storageVersion: storageVersionIn(parts.clusterVersion),
     dbSizeBytes: size.totalBytes,
     dbSizeInUseBytes: size.inUseBytes,
@@ -49,7 +49,7 @@ export function memberStatus(parts: MemberStatusDependencies): ReplicaStatus {
  * Returns the cluster's alarms, plus a local NOSPACE alarm while this member's disk is full. Other
  * members do not see that alarm.
  */
-export function shownAlarms(
+export function reportedAlarms(
   replica: Pick<Replica, "alarms" | "fullDisk" | "memberId">,
 ): readonly Alarm[] {
   const { memberId, fullDisk } = replica;

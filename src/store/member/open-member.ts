@@ -39,7 +39,7 @@ export interface OpenedMember {
    * Completes the takeover of an etcd data directory. Call it once the member serves. If the member
    * closes before that, etcd can still use the directory.
    */
-  keepData(): Promise<void>;
+  finishTakeover(): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -80,7 +80,7 @@ async function openLocked(
   const state = await openState(options, dependencies);
   let replica: MemberReplica | undefined;
   try {
-    await markAsHavingData(options, dependencies);
+    await createPlaceholder(options, dependencies);
     replica = buildReplica(options, dependencies, state);
     if (state.applied.index > 0) await dependencies.checkData?.(replica);
     await replica.start(
@@ -105,14 +105,14 @@ async function openLocked(
       await lock?.release();
     }
   };
-  return { replica: opened, keepData: async () => state.takeover?.finish(), close };
+  return { replica: opened, finishTakeover: async () => state.takeover?.finish(), close };
 }
 
 /**
  * Writes the placeholder at member/snap/db. Never rejects, because a member must be able to start
  * on a full disk. The next start tries again.
  */
-async function markAsHavingData(
+async function createPlaceholder(
   { dataDir }: MemberOptions,
   { disk, logger }: MemberDependencies,
 ): Promise<void> {

@@ -21,12 +21,12 @@ import { appliedTermOf, confStateOfStore, MetaKey } from "./apply/state-machine.
 import { type Log, MemoryLog } from "./loop/log.ts";
 import { lastSegmentIn } from "./member-folders.ts";
 import type { MemberDependencies, MemberOptions } from "./member-options.ts";
-import { versionOfServer } from "./member-status.ts";
-import { type Beginning, beginMember } from "./membership/bootstrap.ts";
+import { etcdServerVersion } from "./member-status.ts";
+import { type BootstrapState, bootstrapMember } from "./membership/bootstrap.ts";
 import { forceNewCluster } from "./membership/force-new-cluster.ts";
 import { Membership } from "./membership/membership.ts";
 import { noPeerClient, unreachable } from "./no-peers.ts";
-import { adoptEtcdData, LogTakenOver, type Takeover } from "./snapshot/adopt-etcd-data.ts";
+import { adoptEtcdData, type Takeover, TakeoverLog } from "./snapshot/adopt-etcd-data.ts";
 import { databasePath, finishInstall, removeUnusedDatabases } from "./snapshot/database-swap.ts";
 import {
   etcdDatabasePath,
@@ -47,7 +47,7 @@ export interface OpenedState {
   /** The log entries after `applied`. */
   readonly entries: readonly Entry[];
   /** The initial members if this start founds a new cluster. Otherwise empty. */
-  readonly founders: Beginning["founders"];
+  readonly founders: BootstrapState["founders"];
   /** The members to connect to until the log provides the membership. */
   readonly knownMembers: readonly Member[];
   /**
@@ -65,10 +65,10 @@ export async function openState(
 ): Promise<OpenedState> {
   const { dataDir } = options;
   if (dataDir === undefined) {
-    const beginning = await begin(options, dependencies);
+    const bootstrap = await runBootstrap(options, dependencies);
     return newState(
       options,
-      beginning,
+      bootstrap,
       new LsmDatabaseFiles(),
       new MemoryBackend(),
       new MemoryLog(),
@@ -94,7 +94,7 @@ export async function openState(
   try {
     const files = { memberFolder, folder, hasLog, databases };
     const state = await openFiles(files, options, dependencies);
-    return { ...state, takeover, log: new LogTakenOver(state.log, takeover) };
+    return { ...state, takeover, log: new TakeoverLog(state.log, takeover) };
   } catch (error) {
     await takeover.undo();
     throw error;
@@ -114,19 +114,19 @@ async function openFiles(
   options: MemberOptions,
   dependencies: MemberDependencies,
 ): Promise<OpenedState> {
-  if (!hasLog) await refuseHalfRestored(memberFolder, dependencies);
+  if (!hasLog) await checkNotHalfRestored(memberFolder, dependencies);
   let backend = await databases.open(databasePath(memberFolder));
   try {
-    await defragmentWhenWorthIt(backend, options, dependencies);
+    await defragmentIfNeeded(backend, options, dependencies);
     const applied = appliedOf(backend);
     if (!hasLog) {
-      refuseWithoutLog(folder, applied.index);
+      checkEmptyWithoutLog(folder, applied.index);
       if (await isPlaceholder(dependencies.disk, etcdDatabasePath(memberFolder))) {
         throw lonePlaceholderError(memberFolder, folder);
       }
-      const beginning = await begin(options, dependencies);
-      const log = await createLog(folder, beginning, options, dependencies);
-      return newState(options, beginning, databases, backend, log);
+      const bootstrap = await runBootstrap(options, dependencies);
+      const log = await createLog(folder, bootstrap, options, dependencies);
+      return newState(options, bootstrap, databases, backend, log);
     }
     let opened = await openLog(folder, applied, options, dependencies);
     const { snapshot } = opened.recovered;
@@ -146,11 +146,15 @@ async function openFiles(
     await removeUnusedDatabases(databases, memberFolder);
     if (opened.recovered.lastIndex === 0) {
       const { nodeId, hardState = noState } = opened.recovered;
-      const beginning = sameMember(folder, opened, await begin(options, dependencies, nodeId));
-      const state = newState(options, beginning, databases, backend, opened.wal);
+      const bootstrap = checkSameMember(
+        folder,
+        opened,
+        await runBootstrap(options, dependencies, nodeId),
+      );
+      const state = newState(options, bootstrap, databases, backend, opened.wal);
       // A joining member may have voted before it received any entry, so its hard state must be
       // kept.
-      return beginning.founders.length > 0
+      return bootstrap.founders.length > 0
         ? state
         : { ...state, hardState: { ...hardState, commit: 0 } };
     }
@@ -161,37 +165,41 @@ async function openFiles(
   }
 }
 
-async function defragmentWhenWorthIt(
+async function defragmentIfNeeded(
   backend: Backend,
   { bootstrapDefragBytes = 0 }: MemberOptions,
   { logger }: MemberDependencies,
 ): Promise<void> {
   const { totalBytes, inUseBytes } = backend.size();
   if (bootstrapDefragBytes === 0) return;
-  const facts = {
+  const fields = {
     "current-db-size-bytes": totalBytes,
     "current-db-size-in-use-bytes": inUseBytes,
     "bootstrap-defrag-threshold-bytes": bootstrapDefragBytes,
   };
   if (totalBytes - inUseBytes < bootstrapDefragBytes) {
-    logger?.named("node/open-state").info("Skipping defragmentation", facts);
+    logger?.named("node/open-state").info("Skipping defragmentation", fields);
     return;
   }
   await backend.defragment();
   const after = { "defragmented-db-size-bytes": backend.size().totalBytes };
-  logger?.named("node/open-state").info("finished defragmenting", { ...facts, ...after });
+  logger?.named("node/open-state").info("finished defragmenting", { ...fields, ...after });
 }
 
 /**
- * Checks that `beginning` has the ids of the empty WAL that an earlier start created. The member
+ * Checks that `bootstrap` has the ids of the empty WAL that an earlier start created. The member
  * then bootstraps as if the WAL were new.
  */
-function sameMember(folder: string, { recovered }: OpenedLog, beginning: Beginning): Beginning {
+function checkSameMember(
+  folder: string,
+  { recovered }: OpenedLog,
+  bootstrap: BootstrapState,
+): BootstrapState {
   const { nodeId, clusterId } = recovered;
-  if (nodeId === beginning.memberId && clusterId === beginning.clusterId) return beginning;
+  if (nodeId === bootstrap.memberId && clusterId === bootstrap.clusterId) return bootstrap;
   throw new StatusError(
     Status.FAILED_PRECONDITION,
-    `Cannot open ${folder}: it was created for member ${nodeId.toString(16)} of cluster ${clusterId.toString(16)}, but the flags describe member ${beginning.memberId.toString(16)} of cluster ${beginning.clusterId.toString(16)}. The log is empty: remove the data directory, or start with the previous flags.`,
+    `Cannot open ${folder}: it was created for member ${nodeId.toString(16)} of cluster ${clusterId.toString(16)}, but the flags describe member ${bootstrap.memberId.toString(16)} of cluster ${bootstrap.clusterId.toString(16)}. The log is empty: remove the data directory, or start with the previous flags.`,
   );
 }
 
@@ -222,7 +230,7 @@ async function restartedState(
     databases,
     store,
     log: wal,
-    hardState: atLeast(recovered.hardState ?? noState, applied.index),
+    hardState: withMinCommit(recovered.hardState ?? noState, applied.index),
     applied,
     entries: recovered.entries,
     founders: [],
@@ -243,39 +251,39 @@ async function restartedState(
  * Raises the hard state's commit index to `commit`. The persisted one can lag, but every applied
  * entry was committed.
  */
-function atLeast(hardState: HardState, commit: number): HardState {
+function withMinCommit(hardState: HardState, commit: number): HardState {
   return hardState.commit >= commit ? hardState : { ...hardState, commit };
 }
 
 function newState(
   options: MemberOptions,
-  beginning: Beginning,
+  bootstrap: BootstrapState,
   databases: DatabaseFiles,
   backend: Backend,
   log: Log,
 ): OpenedState {
   return {
-    memberId: beginning.memberId,
-    clusterId: beginning.clusterId,
+    memberId: bootstrap.memberId,
+    clusterId: bootstrap.clusterId,
     databases,
     store: Store.open(storeOptionsOf(options), { backend }),
     log,
     hardState: noState,
     applied: { index: 0, term: 0 },
     entries: [],
-    founders: beginning.founders,
-    knownMembers: beginning.members,
+    founders: bootstrap.founders,
+    knownMembers: bootstrap.members,
   };
 }
 
-function begin(
+function runBootstrap(
   options: MemberOptions,
   dependencies: MemberDependencies,
   joinedAs?: bigint,
-): Promise<Beginning> {
+): Promise<BootstrapState> {
   const { peerClient = noPeerClient, lookUpHost = unreachable, discover } = dependencies;
-  const version = versionOfServer;
-  return beginMember({ ...options, version, joinedAs }, { peerClient, lookUpHost, discover });
+  const version = etcdServerVersion;
+  return bootstrapMember({ ...options, version, joinedAs }, { peerClient, lookUpHost, discover });
 }
 
 function appliedOf(backend: Backend): { readonly index: number; readonly term: number } {
@@ -287,7 +295,7 @@ function appliedOf(backend: Backend): { readonly index: number; readonly term: n
  * Rejects a directory that has table files but neither a manifest nor a WAL. A new member creates
  * its WAL before any table file, so this must be an interrupted restore or copy.
  */
-async function refuseHalfRestored(
+async function checkNotHalfRestored(
   memberFolder: string,
   { disk }: MemberDependencies,
 ): Promise<void> {
@@ -303,7 +311,7 @@ async function refuseHalfRestored(
   );
 }
 
-function refuseWithoutLog(folder: string, appliedIndex: number): void {
+function checkEmptyWithoutLog(folder: string, appliedIndex: number): void {
   if (appliedIndex === 0) return;
   throw new StatusError(
     Status.DATA_LOSS,
@@ -313,7 +321,7 @@ function refuseWithoutLog(folder: string, appliedIndex: number): void {
 
 function createLog(
   folder: string,
-  { memberId, clusterId }: Beginning,
+  { memberId, clusterId }: BootstrapState,
   { walSegmentBytes: segmentBytes, maxWals }: MemberOptions,
   { disk }: MemberDependencies,
 ): Promise<Wal> {

@@ -17,22 +17,22 @@ import type { RawNode } from "../raft/raw-node.ts";
 import type { RaftStatus, SoftState } from "../raft/ready.ts";
 import { WalFullError, type WalRefusedError } from "../wal/errors.ts";
 import type { StateMachine } from "./apply/state-machine.ts";
-import { type ClusterDuties, clusterDuties } from "./cluster-services.ts";
-import { hastenFirstElection } from "./leadership/first-election.ts";
-import { KnownLeader } from "./leadership/leader-tracker.ts";
-import { handOver } from "./leadership/transfer-leadership.ts";
+import { type ClusterServices, createClusterServices } from "./cluster-services.ts";
+import { advanceFirstElection } from "./leadership/first-election.ts";
+import { LeaderTracker } from "./leadership/leader-tracker.ts";
+import { transferLeadership } from "./leadership/transfer-leadership.ts";
 import type { LeaseCalls } from "./leases/lease-calls.ts";
 import { AppliedPoll } from "./loop/applied-poll.ts";
 import { Applier } from "./loop/applier.ts";
 import type { Log } from "./loop/log.ts";
 import { ProposalDrain } from "./loop/proposal-drain.ts";
-import { outcomeOf, Proposals, type Proposer } from "./loop/proposals.ts";
+import { awaitProposal, Proposals, type Proposer } from "./loop/proposals.ts";
 import { RaftLoop } from "./loop/raft-loop.ts";
 import { type Reader, ReadRounds } from "./loop/read-rounds.ts";
 import { RequestIds } from "./loop/request-id.ts";
 import { Housekeeping } from "./maintenance/housekeeping.ts";
 import type { MemberMetrics } from "./member-metrics.ts";
-import { memberStatus, shownAlarms } from "./member-status.ts";
+import { memberStatus, reportedAlarms } from "./member-status.ts";
 import type { DowngradeInfo, Membership, MembershipEffect } from "./membership/membership.ts";
 import { publishAttributes } from "./membership/publish-attributes.ts";
 import type { ConfChangeRequest } from "./membership/reconfigurer.ts";
@@ -46,8 +46,8 @@ import type {
 } from "./replica-types.ts";
 import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
 import type { SnapshotFormat, SnapshotReader } from "./snapshot/snapshot-reader.ts";
-import { type KnownPeer, PeerSide } from "./transport-bridge.ts";
-import { SpaceGate } from "./write-admission.ts";
+import { type KnownPeer, TransportBridge } from "./transport-bridge.ts";
+import { WriteAdmission } from "./write-admission.ts";
 
 export class MemberReplica implements Replica {
   readonly clusterId: bigint;
@@ -68,12 +68,12 @@ export class MemberReplica implements Replica {
   readonly #proposals: Proposals;
   readonly #reads: ReadRounds;
   readonly #poll: AppliedPoll;
-  readonly #peerSide: PeerSide;
-  readonly #space: SpaceGate;
+  readonly #bridge: TransportBridge;
+  readonly #admission: WriteAdmission;
   readonly #housekeeping: Housekeeping;
-  readonly #leadership: KnownLeader;
+  readonly #leadership: LeaderTracker;
   readonly #loop: RaftLoop;
-  readonly #duties: ClusterDuties;
+  readonly #services: ClusterServices;
   readonly #applier: Applier;
   readonly #drain: ProposalDrain;
   #isStarted = false;
@@ -107,19 +107,19 @@ export class MemberReplica implements Replica {
     const ids = new RequestIds(options.memberId, clock.wallNow());
     this.#proposals = new Proposals(options, { ids, clock, failed: metrics.proposalsFailed });
     this.#reads = new ReadRounds(options.maxPendingProposals, ids, metrics);
-    this.#leadership = new KnownLeader({ ...parts, ...options, peers: () => this.peers() });
+    this.#leadership = new LeaderTracker({ ...parts, ...options, peers: () => this.peers() });
     this.#applier = new Applier(options, {
       ...parts,
       proposals: this.#proposals,
       onApplied: () => this.#onApplied(),
       isReadBefore: (index) => this.#poll.isReadBefore(index),
-      guard: (slice) => this.#loop.tell(slice),
+      guard: (slice) => this.#loop.withCore(slice),
     });
-    const loopParts = { ...parts, ids, applier: this.#applier, reads: this.#reads };
-    this.#poll = new AppliedPoll(loopParts);
+    const loopDependencies = { ...parts, ids, applier: this.#applier, reads: this.#reads };
+    this.#poll = new AppliedPoll(loopDependencies);
     this.#loop = new RaftLoop({
-      ...loopParts,
-      kept: options,
+      ...loopDependencies,
+      retention: options,
       proposals: this.#proposals,
       poll: this.#poll,
       handler: {
@@ -128,7 +128,7 @@ export class MemberReplica implements Replica {
         sendSnapshot: (message) => this.#snapshots.send(message),
         installSnapshot: async (snapshot, hardState) => {
           await this.#snapshots.install(snapshot, hardState);
-          this.#peerSide.followAll();
+          this.#bridge.syncPeers();
           this.#housekeeping.afterApply();
         },
         onLogWritten: (ms, bytes) => {
@@ -142,16 +142,16 @@ export class MemberReplica implements Replica {
     });
     this.#drain = new ProposalDrain({ clock, loop: this.#loop, proposals: this.#proposals });
     this.#housekeeping = new Housekeeping(this, options, parts);
-    this.#peerSide = new PeerSide({
+    this.#bridge = new TransportBridge({
       ...parts,
-      diskTroubles: this.#housekeeping.disk,
+      diskHealth: this.#housekeeping.disk,
       memberId: options.memberId,
       loop: this.#loop,
       onRemoved: () => this.onRemoved?.(),
     });
     parts.store.onDamage = (error) => this.fail(error);
-    this.#space = new SpaceGate(options, parts, this.#housekeeping);
-    this.#duties = clusterDuties(options, parts, {
+    this.#admission = new WriteAdmission(options, parts, this.#housekeeping);
+    this.#services = createClusterServices(options, parts, {
       replica: this,
       leadership: this.#leadership,
       proposeConfChange: (change) => this.#proposeConfChange(change),
@@ -193,20 +193,20 @@ export class MemberReplica implements Replica {
    * member resolves immediately.
    */
   async start(peers: readonly KnownPeer[] = []): Promise<void> {
-    this.#peerSide.start(peers);
+    this.#bridge.start(peers);
     const { heartbeatMs, flushIntervalMs } = this.#options;
     this.#ticks = [
       repeat(this.#clock, heartbeatMs, () => this.#loop.tick()),
       repeat(this.#clock, flushIntervalMs, () => this.#tick()),
-      hastenFirstElection(this.#options, this.#clock, this.#leadership, this.#loop),
+      advanceFirstElection(this.#options, this.#clock, this.#leadership, this.#loop),
     ];
     this.#loop.run();
-    if (this.#loop.isAlone) await this.#leadership.whenBegun();
+    if (this.#loop.isAlone) await this.#leadership.whenLeading();
     this.#isStarted = true;
-    this.#applier.takesTurns = true;
+    this.#applier.isTimeSliced = true;
     this.#serving = true;
     this.#housekeeping.start();
-    this.#duties.versions.start();
+    this.#services.versions.start();
   }
 
   /**
@@ -222,7 +222,7 @@ export class MemberReplica implements Replica {
       snapshots: this.#snapshots,
     });
     this.#ready = true;
-    this.#poll.mayAsk = true;
+    this.#poll.isEnabled = true;
   }
 
   propose(
@@ -233,7 +233,7 @@ export class MemberReplica implements Replica {
     end: number,
     asker?: AuthInfo,
   ): void {
-    const refusal = this.#refusal() ?? this.#space.refusal(field, message, start, end);
+    const refusal = this.#refusal() ?? this.#admission.refusal(field, message, start, end);
     if (refusal) {
       proposer?.fail(refusal.code, refusal.message);
       return;
@@ -243,7 +243,9 @@ export class MemberReplica implements Replica {
   }
 
   proposeAsync(field: CommandField, message: Uint8Array, asker?: AuthInfo): Promise<Uint8Array> {
-    return outcomeOf((told) => this.propose(field, told, message, 0, message.length, asker));
+    return awaitProposal((proposer) =>
+      this.propose(field, proposer, message, 0, message.length, asker),
+    );
   }
 
   /**
@@ -252,7 +254,9 @@ export class MemberReplica implements Replica {
    */
   canReadNow(): boolean {
     return (
-      this.#serving && this.#loop.isFreeAlone && this.#leadership.establishedTerm === this.#raw.term
+      this.#serving &&
+      this.#loop.isUnblockedSingleMember &&
+      this.#leadership.establishedTerm === this.#raw.term
     );
   }
 
@@ -290,10 +294,10 @@ export class MemberReplica implements Replica {
     return memberStatus({
       store: this.store,
       raw: this.#raw,
-      quotaBytes: this.#space.quotaBytes,
+      quotaBytes: this.#admission.quotaBytes,
       appliedIndex: this.#applier.index,
       isLearner: this.isLearner,
-      alarms: shownAlarms(this),
+      alarms: reportedAlarms(this),
       fullDisk: this.fullDisk,
       clusterVersion: this.clusterVersion,
     });
@@ -344,11 +348,11 @@ export class MemberReplica implements Replica {
   }
 
   get leaseCalls(): LeaseCalls {
-    return this.#duties.leases;
+    return this.#services.leases;
   }
 
   get reconfigurer(): MembershipChanges {
-    return this.#duties.reconfigurer;
+    return this.#services.reconfigurer;
   }
 
   /**
@@ -363,21 +367,21 @@ export class MemberReplica implements Replica {
   async #close(): Promise<void> {
     this.#serving = false;
     this.#ready = false;
-    this.#duties.versions.stop();
-    await this.#handOver();
+    this.#services.versions.stop();
+    await this.#transferLeadership();
     if (!this.#failure) await this.#drain.wait();
     for (const tick of this.#ticks) tick.cancel();
     this.#loop.stop();
-    this.#endRequests(Number.POSITIVE_INFINITY, () => EtcdErrors.stopped);
+    this.#failRequests(Number.POSITIVE_INFINITY, () => EtcdErrors.stopped);
     await this.#transport.close();
     await this.#snapshots.close();
     await this.#housekeeping.stop();
     await this.#log.close();
   }
 
-  async #handOver(): Promise<void> {
+  async #transferLeadership(): Promise<void> {
     if (this.#failure || !this.isLeader || this.#loop.isAlone) return;
-    await handOver({
+    await transferLeadership({
       clock: this.#clock,
       electionTimeoutMs: this.#options.electionTimeoutMs,
       raw: this.#raw,
@@ -393,14 +397,14 @@ export class MemberReplica implements Replica {
 
   #refusal(): EtcdError | undefined {
     if (this.isStopped) return EtcdErrors.stopped;
-    if (!this.#proposals.hasRoom) return EtcdErrors.tooManyRequests;
+    if (!this.#proposals.hasCapacity) return EtcdErrors.tooManyRequests;
     return this.#loop.isLogFull ? EtcdErrors.noSpace : undefined;
   }
 
   async #proposeConfChange(change: ConfChangeRequest): Promise<void> {
     if (this.isStopped) throw toStatusError(EtcdErrors.stopped);
     this.#loop.queueRun();
-    await outcomeOf((proposer) => this.#proposals.addConfChange(change, proposer));
+    await awaitProposal((proposer) => this.#proposals.addConfChange(change, proposer));
   }
 
   #onSoftState(state: SoftState): void {
@@ -416,13 +420,13 @@ export class MemberReplica implements Replica {
   onStoreAdopted(): void {
     this.#stateMachine.reload();
     this.#applier.index = this.store.consistentIndex;
-    this.#poll.onMembers(this.#applier.index);
+    this.#poll.onConfigChange(this.#applier.index);
   }
 
   /** Called by the state machine when a membership change is applied. */
   onMembership(effect: MembershipEffect): void {
-    this.#peerSide.follow(effect);
-    this.#poll.onMembers(this.#applier.index + 1);
+    this.#bridge.onMembership(effect);
+    this.#poll.onConfigChange(this.#applier.index + 1);
   }
 
   /**
@@ -440,10 +444,10 @@ export class MemberReplica implements Replica {
     }
     this.#housekeeping.disk.onLogRefused(error);
     if (!this.#loop.isAlone || !isFull) {
-      void this.#handOver();
+      void this.#transferLeadership();
       return false;
     }
-    this.#proposals.endOlderThan(Number.POSITIVE_INFINITY, () => EtcdErrors.noSpace);
+    this.#proposals.failOlderThan(Number.POSITIVE_INFINITY, () => EtcdErrors.noSpace);
     return true;
   }
 
@@ -454,7 +458,7 @@ export class MemberReplica implements Replica {
     this.#serving = false;
     this.#ready = false;
     this.#loop.stop();
-    this.#endRequests(Number.POSITIVE_INFINITY, () => EtcdErrors.stopped);
+    this.#failRequests(Number.POSITIVE_INFINITY, () => EtcdErrors.stopped);
     this.#drain.cancel();
     this.#leadership.fail(error);
     this.onFatal?.(error);
@@ -464,8 +468,8 @@ export class MemberReplica implements Replica {
     const { term } = this.#raw;
     const leads = this.isLeader && this.#stateMachine.appliedTerm === term;
     if (leads && this.#leadership.establishedTerm !== term) {
-      this.#leadership.begin(term);
-      if (!this.#loop.isAlone) void this.#duties.versions.check();
+      this.#leadership.onTermEstablished(term);
+      if (!this.#loop.isAlone) void this.#services.versions.check();
     }
     this.#housekeeping.afterApply();
   }
@@ -475,12 +479,12 @@ export class MemberReplica implements Replica {
     // Time out old requests. A proposal that the Raft core has already accepted may still be
     // applied.
     const startedMs = this.#clock.now() - this.#options.requestTimeoutMs;
-    this.#endRequests(startedMs, (startMs) => this.#leadership.refusalOfTimeout(startMs));
+    this.#failRequests(startedMs, (startMs) => this.#leadership.timeoutError(startMs));
     if (!this.#closing) this.#housekeeping.tick();
   }
 
-  #endRequests(startedMs: number, refusalOf: (startedMs: number) => EtcdError): void {
-    this.#proposals.endOlderThan(startedMs, refusalOf);
-    this.#reads.endOlderThan(startedMs, refusalOf);
+  #failRequests(startedMs: number, errorFor: (startedMs: number) => EtcdError): void {
+    this.#proposals.failOlderThan(startedMs, errorFor);
+    this.#reads.failOlderThan(startedMs, errorFor);
   }
 }

@@ -4,15 +4,15 @@
 import type { Clock } from "../../io/time/clock.ts";
 import type { Transport, TransportHandler } from "../peer/types.ts";
 import type { RawNode } from "../raft/raw-node.ts";
-import type { DiskTroubles } from "./disk-health.ts";
-import { Succession } from "./leadership/fast-failover.ts";
+import type { DiskHealth } from "./disk-health.ts";
+import { FastFailover } from "./leadership/fast-failover.ts";
 import type { CatchUps } from "./loop/catch-ups.ts";
 import type { RaftLoop } from "./loop/raft-loop.ts";
 import type { Membership, MembershipEffect } from "./membership/membership.ts";
 import type { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
 import { SnapshotRetries } from "./snapshot/snapshot-retries.ts";
 
-export interface PeerSideDependencies {
+export interface TransportBridgeDependencies {
   readonly memberId: bigint;
   readonly clock: Clock;
   readonly raw: RawNode;
@@ -21,7 +21,7 @@ export interface PeerSideDependencies {
   readonly transport: Transport;
   readonly membership: Membership;
   readonly snapshots: SnapshotExchange;
-  readonly diskTroubles: DiskTroubles;
+  readonly diskHealth: DiskHealth;
   /** Called when the cluster has removed this member. */
   onRemoved(): void;
 }
@@ -37,16 +37,16 @@ export interface KnownPeer {
  */
 const removalDelayMs = 1000;
 
-export class PeerSide {
-  readonly #parts: PeerSideDependencies;
-  readonly #succession: Succession;
+export class TransportBridge {
+  readonly #parts: TransportBridgeDependencies;
+  readonly #failover: FastFailover;
   readonly #retries: SnapshotRetries;
 
-  constructor(parts: PeerSideDependencies) {
+  constructor(parts: TransportBridgeDependencies) {
     this.#parts = parts;
-    this.#succession = new Succession({ ...parts, onWork: () => parts.loop.queueRun() });
+    this.#failover = new FastFailover({ ...parts, onWork: () => parts.loop.queueRun() });
     this.#retries = new SnapshotRetries(parts.clock, (id, ok) =>
-      parts.loop.tell((raw) => raw.reportSnapshot(id, ok)),
+      parts.loop.withCore((raw) => raw.reportSnapshot(id, ok)),
     );
   }
 
@@ -76,7 +76,7 @@ export class PeerSide {
   }
 
   /** Updates the transport after a membership change is applied. */
-  follow(effect: MembershipEffect): void {
+  onMembership(effect: MembershipEffect): void {
     const { transport, loop, clock, memberId } = this.#parts;
     loop.isAlone = this.isAlone();
     if (effect.id === memberId) {
@@ -97,7 +97,7 @@ export class PeerSide {
    * Reconciles the transport's peers with the whole membership, for example after a snapshot is
    * installed.
    */
-  followAll(): void {
+  syncPeers(): void {
     const { transport, loop } = this.#parts;
     loop.isAlone = this.isAlone();
     const others = this.#others();
@@ -120,13 +120,13 @@ export class PeerSide {
   }
 
   #handler(): TransportHandler {
-    const { loop, snapshots, membership, diskTroubles, catchUps } = this.#parts;
+    const { loop, snapshots, membership, diskHealth, catchUps } = this.#parts;
     return {
       onMessages: (messages) => loop.receive(messages),
-      onUnreachable: (id) => loop.tell((raw) => raw.reportUnreachable(id)),
+      onUnreachable: (id) => loop.withCore((raw) => raw.reportUnreachable(id)),
       onGone: (id) => {
         catchUps.end(id);
-        this.#succession.onGone(id);
+        this.#failover.onGone(id);
       },
       onSnapshotSent: (id, ok) => {
         snapshots.onSent(id);
@@ -137,10 +137,10 @@ export class PeerSide {
       snapshotPath: (index) => snapshots.pathFor(index),
       onSnapshot: async (message, path) => {
         await snapshots.received(message, path);
-        diskTroubles.onSnapshotSaved();
+        diskHealth.onSnapshotSaved();
         loop.receive([message]);
       },
-      onSnapshotFailed: (error) => diskTroubles.onSnapshotFailed(error),
+      onSnapshotFailed: (error) => diskHealth.onSnapshotFailed(error),
     };
   }
 }

@@ -31,7 +31,7 @@ const keyGroupFull: EtcdError = {
     "portal: too many long keys share their first 950 bytes; delete some, or put the distinguishing part of the key first",
 };
 
-export class SpaceGate {
+export class WriteAdmission {
   readonly #quota: Quota;
   readonly #maxOverlayBytes: number;
   readonly #store: Store;
@@ -51,7 +51,7 @@ export class SpaceGate {
   }
 
   get quotaBytes(): number {
-    return this.#quota.bytesMax;
+    return this.#quota.maxBytes;
   }
 
   /**

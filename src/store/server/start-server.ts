@@ -17,7 +17,7 @@ import type { ServerConfig } from "../config/server-config.ts";
 import { validityWarning } from "../config/tls/pem-files.ts";
 import { ServerTls } from "../config/tls/server-tls.ts";
 import { hasOlderData, refuseOlderMember } from "../member/compat/format-one.ts";
-import { Upkeep } from "../member/maintenance/periodic-maintenance.ts";
+import { PeriodicMaintenance } from "../member/maintenance/periodic-maintenance.ts";
 import { watchLogFolder } from "../member/member-folders.ts";
 import type { Discover } from "../member/membership/bootstrap.ts";
 import { discoverMembers, type Registry } from "../member/membership/discovery.ts";
@@ -169,7 +169,7 @@ export async function startServer(
     );
     const publishing = replica.publish({ name: config.member.name, clientUrls: advertised });
     await Promise.race([publishing, failure, abortOf(options.signal)]);
-    await components.member.keepData();
+    await components.member.finishTakeover();
     components.maintenance = createMaintenance(replica, config, log, components);
     components.maintenance.start();
     if (!options.memory) {
@@ -199,7 +199,7 @@ async function prepareConversion(config: ServerConfig, disk: Disk): Promise<void
 /** The components that are open so far. `closeAll` closes them in this order. */
 interface Components {
   logWatch?: Timer;
-  maintenance?: Upkeep;
+  maintenance?: PeriodicMaintenance;
   listeners?: ClientListeners;
   member?: OpenedMember;
   readonly network: PeerNetwork | undefined;
@@ -269,8 +269,8 @@ function createMaintenance(
   config: ServerConfig,
   log: Logger,
   { network, clock }: Components,
-): Upkeep {
-  return new Upkeep(
+): PeriodicMaintenance {
+  return new PeriodicMaintenance(
     { ...config.maintenance, requestTimeoutMs: requestTimeoutMsOf(config) },
     { replica, clock, log, peerClient: network?.dependencies.peerClient },
   );

@@ -15,8 +15,8 @@ import {
   type SnapshotResponse,
 } from "../../../wire/generated/rpc.ts";
 import { archiveMetadata } from "../../../wire/snapshot-format.ts";
-import { hashKvInTurns } from "../../member/maintenance/incremental-hash.ts";
-import { shownAlarms } from "../../member/member-status.ts";
+import { hashKvIncrementally } from "../../member/maintenance/incremental-hash.ts";
+import { reportedAlarms } from "../../member/member-status.ts";
 import { clusterVersionOf, downgradeTargetOf } from "../../member/membership/cluster-version.ts";
 import { CommandField, type Replica } from "../../member/replica-types.ts";
 import type { SnapshotFormat } from "../../member/snapshot/snapshot-reader.ts";
@@ -58,12 +58,12 @@ export class MaintenanceService implements Handlers {
    * but Portal's files are not comparable between members.
    */
   readonly hash: Handlers["hash"] = async (_request, { signal }) => {
-    const result = await hashKvInTurns(this.#replica.store, 0, signal);
+    const result = await hashKvIncrementally(this.#replica.store, 0, signal);
     return { header: this.#replica.header(), hash: "error" in result ? 0 : result.hash };
   };
 
   readonly hashKV: Handlers["hashKV"] = async (request, { signal }) => {
-    const result = await hashKvInTurns(this.#replica.store, request.revision, signal);
+    const result = await hashKvIncrementally(this.#replica.store, request.revision, signal);
     if ("error" in result) {
       const error = result.error === "compacted" ? "compacted" : "futureRevision";
       throw toStatusError(EtcdErrors[error]);
@@ -80,7 +80,7 @@ export class MaintenanceService implements Handlers {
     }
     // A member whose disk is full cannot apply entries, so a read index would never be reached.
     if (this.#replica.fullDisk === undefined) await this.#replica.readIndexAsync();
-    const alarms = shownAlarms(this.#replica)
+    const alarms = reportedAlarms(this.#replica)
       .filter((alarm) => request.alarm === AlarmType.NONE || alarm.type === request.alarm)
       .map((alarm) => ({ memberID: alarm.memberId, alarm: alarm.type as AlarmType }));
     return { header: this.#replica.header(), alarms };

@@ -14,7 +14,7 @@ import {
   ResponseHeader,
 } from "../../../wire/generated/rpc.ts";
 import { memberJson } from "../../../wire/member-json.ts";
-import { hashKvInTurns } from "../../member/maintenance/incremental-hash.ts";
+import { hashKvIncrementally } from "../../member/maintenance/incremental-hash.ts";
 import type { Replica } from "../../member/replica-types.ts";
 import type { CallerSource } from "../auth/callers.ts";
 import { encodeLeaseKeys } from "../lease/lease-key-list.ts";
@@ -133,7 +133,7 @@ export class PeerPages {
     const revision = readRevision(body);
     if (revision === undefined) return failure(400, "error unmarshalling request");
     const { store } = this.#source.replica;
-    const result = await hashKvInTurns(store, revision);
+    const result = await hashKvIncrementally(store, revision);
     if ("error" in result) {
       const known = result.error === "compacted" ? EtcdErrors.compacted : EtcdErrors.futureRevision;
       return failure(400, known.message.replace("etcdserver: ", ""));

@@ -24,7 +24,7 @@ import {
 } from "../../../wire/reply-writer.ts";
 import type { AuthInfo } from "../../auth/auth-info.ts";
 import { checkTxn as checkTxnAuth } from "../../member/apply/auth-gate.ts";
-import { decodeTxn, promptTxnBytes } from "../../member/apply/decode-txn.ts";
+import { decodeTxn, maxInlineTxnBytes } from "../../member/apply/decode-txn.ts";
 import { rangeOptionsOf } from "../../member/apply/range-options.ts";
 import { CommandField, type Replica } from "../../member/replica-types.ts";
 import { type CallerSource, refuseStale } from "../auth/callers.ts";
@@ -127,7 +127,7 @@ export class KvService {
   }
 
   #onTxn(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
-    if (end - start <= promptTxnBytes) {
+    if (end - start <= maxInlineTxnBytes) {
       if (this.#flatTxns.isSoundWrite(message, start, end)) {
         this.#replica.propose(CommandField.txn, call, message, start, end, this.#callers.of(call));
         return;

@@ -15,7 +15,7 @@ import {
 } from "../../../wire/generated/rpc.ts";
 import { Lessor } from "../../lease/lessor.ts";
 import type { LessorOptions } from "../../lease/lessor-options.ts";
-import type { KnownLeader } from "../../member/leadership/leader-tracker.ts";
+import type { LeaderTracker } from "../../member/leadership/leader-tracker.ts";
 import { LeaseCalls } from "../../member/leases/lease-calls.ts";
 import type { Proposer } from "../../member/loop/proposals.ts";
 import { MemberMetrics } from "../../member/member-metrics.ts";
@@ -90,7 +90,7 @@ class FakeMember {
       store,
       lessor: this.lessor,
       membership: new Membership(undefined),
-      leadership: leadership as unknown as KnownLeader,
+      leadership: leadership as unknown as LeaderTracker,
       metrics: new MemberMetrics(),
       calls: noPeerCalls,
       replica: { ...this.replica, fullDisk },

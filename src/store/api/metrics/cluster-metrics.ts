@@ -1,7 +1,7 @@
 // Publishes a member's cluster metrics under etcd's names: leadership, read index rounds,
 // membership changes, applied commands and snapshots.
 
-import type { AppliedKind } from "../../member/apply/apply-times.ts";
+import type { ApplyTimeSeries } from "../../member/apply/apply-times.ts";
 import type { MemberMetrics } from "../../member/member-metrics.ts";
 import { CommandField } from "../../member/replica-types.ts";
 import type { HistogramSample, MetricRegistry, Sample } from "./metric-registry.ts";
@@ -64,7 +64,7 @@ const commandNames = new Map<number, string>(
   ]),
 );
 
-function sampleOf({ field, success, times }: AppliedKind): HistogramSample {
+function sampleOf({ field, success, times }: ApplyTimeSeries): HistogramSample {
   const op = commandNames.get(field) ?? "unknown";
   return [{ op, success: String(success), version: "v3" }, times];
 }
@@ -84,7 +84,7 @@ function registerSnapshots(registry: MetricRegistry, metrics: MemberMetrics): vo
   registry.histogram(
     "etcd_debugging_snap_save_total_duration_seconds",
     mark,
-    metrics.snapshotMarkSeconds,
+    metrics.snapshotRecordSeconds,
   );
-  registry.histogram("etcd_snap_fsync_duration_seconds", mark, metrics.snapshotMarkSeconds);
+  registry.histogram("etcd_snap_fsync_duration_seconds", mark, metrics.snapshotRecordSeconds);
 }

@@ -1,7 +1,7 @@
 // The flags that configure src/store/member: cluster membership, Raft, storage and periodic maintenance.
 
 import { formatDuration } from "../../../base/text/durations.ts";
-import type { UpkeepOptions } from "../../member/maintenance/periodic-maintenance.ts";
+import type { PeriodicMaintenanceOptions } from "../../member/maintenance/periodic-maintenance.ts";
 import type { MemberOptions } from "../../member/member-options.ts";
 import { parseInitialCluster } from "../initial-cluster.ts";
 import {
@@ -196,4 +196,4 @@ export const maintenanceFlags = {
     false,
     "Clear the NOSPACE alarm automatically once a tenth of the quota is free. Portal only.",
   ),
-} satisfies FlagsFor<UpkeepOptions>;
+} satisfies FlagsFor<PeriodicMaintenanceOptions>;

@@ -26,7 +26,7 @@ import type { AuthStore } from "../../auth/auth-store.ts";
 import { rootRole } from "../../auth/user-permissions.ts";
 import type { Store } from "../../mvcc/store.ts";
 import { CommandField } from "../replica-types.ts";
-import type { Applying } from "./outcome.ts";
+import type { ApplyResult } from "./outcome.ts";
 
 /** A command from the log. Its encoded request is source[start, end). */
 export interface LoggedRequest {
@@ -39,7 +39,7 @@ export interface LoggedRequest {
 }
 
 /** Commands that require the root role. */
-const forAdmins: ReadonlySet<number> = new Set([
+const adminOnlyCommands: ReadonlySet<number> = new Set([
   CommandField.authEnable,
   CommandField.authDisable,
   CommandField.authUserAdd,
@@ -56,7 +56,7 @@ const forAdmins: ReadonlySet<number> = new Set([
 ]);
 
 /** The permission that RoleGet reports for the root role, regardless of what is stored for it. */
-const everything = {
+const rootPermission = {
   permType: Permission_Type.READWRITE,
   key: new Uint8Array(0),
   rangeEnd: Uint8Array.of(0),
@@ -80,8 +80,8 @@ export class AuthApplier {
     this.#writer = writer;
   }
 
-  apply(request: LoggedRequest, asker: AuthInfo, term: number): Applying {
-    if (forAdmins.has(request.field)) {
+  apply(request: LoggedRequest, asker: AuthInfo, term: number): ApplyResult {
+    if (adminOnlyCommands.has(request.field)) {
       const refusal = this.#auth.checkAdmin(asker);
       if (refusal) return refusal;
     }
@@ -89,7 +89,7 @@ export class AuthApplier {
       const { source, start, end } = request;
       return this.#deleteRole(decodeRequest(rpc.AuthRoleDeleteRequest, source, start, end), term);
     }
-    return this.#reply(this.#change(request) ?? this.#answer(request, asker), term);
+    return this.#reply(this.#applyMutation(request) ?? this.#applyQuery(request, asker), term);
   }
 
   *#deleteRole(request: rpc.AuthRoleDeleteRequest, term: number): Steps<EtcdError | undefined> {
@@ -112,7 +112,7 @@ export class AuthApplier {
    * Applies a command that changes users or roles and has an empty reply. Returns undefined for any
    * other command.
    */
-  #change(request: LoggedRequest): Outcome | undefined {
+  #applyMutation(request: LoggedRequest): Outcome | undefined {
     const auth = this.#auth;
     const { source, start, end } = request;
     const read = <T>(codec: { decode(bytes: Uint8Array): T }): T =>
@@ -145,7 +145,7 @@ export class AuthApplier {
   }
 
   /** Applies a command whose reply carries data. */
-  #answer(request: LoggedRequest, asker: AuthInfo): Outcome {
+  #applyQuery(request: LoggedRequest, asker: AuthInfo): Outcome {
     const auth = this.#auth;
     switch (request.field) {
       case CommandField.authenticate:
@@ -213,7 +213,7 @@ export class AuthApplier {
     if (refusal && !this.#auth.hasRole(asker.user, name)) return { refusal };
     const role = this.#auth.role(name);
     if (!role) return { refusal: EtcdErrors.roleNotFound };
-    const perm = name === rootRole ? [everything] : [...role.permissions];
+    const perm = name === rootRole ? [rootPermission] : [...role.permissions];
     const reply = rpc.AuthRoleGetResponse.fromPartial({ perm });
     return { body: rpc.AuthRoleGetResponse.encode(reply).finish() };
   }

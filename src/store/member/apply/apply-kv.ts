@@ -19,9 +19,9 @@ import type { Lessor } from "../../lease/lessor.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { WriteTxn } from "../../mvcc/write-txn.ts";
 import type { AuthGate } from "./auth-gate.ts";
-import { decodeTxn, promptTxnBytes } from "./decode-txn.ts";
+import { decodeTxn, maxInlineTxnBytes } from "./decode-txn.ts";
 import { runFlatTxn } from "./flat-txn-run.ts";
-import { type Applying, afterCheck, isUnfinished, type Outcome } from "./outcome.ts";
+import { type ApplyResult, afterCheck, isUnfinished, type Outcome } from "./outcome.ts";
 import { type ReplyOverflow, TxnRun } from "./txn.ts";
 import { writeResponse } from "./txn-result.ts";
 
@@ -64,7 +64,7 @@ export class KvApplier {
     this.#needsReply = needsReply;
   }
 
-  put(source: Buffer, start: number, end: number, term: number): Applying {
+  put(source: Buffer, start: number, end: number, term: number): ApplyResult {
     const request = this.#put.read(source, start, end);
     const key = source.latin1Slice(request.keyStart, request.keyEnd);
     const check = this.#gate.put(key, request.lease, request.prevKv);
@@ -97,14 +97,14 @@ export class KvApplier {
     return undefined;
   }
 
-  deleteRange(source: Buffer, start: number, end: number, term: number): Applying {
+  deleteRange(source: Buffer, start: number, end: number, term: number): ApplyResult {
     const request = decodeRequest(DeleteRangeRequest, source, start, end);
     return this.#gate.deleteRange(request) ?? this.#run(request, term);
   }
 
-  txn(source: Buffer, start: number, end: number, term: number): Applying {
-    if (end - start > promptTxnBytes) return this.#largeTxn(decodeTxn(source, start, end), term);
-    if (this.#gate.isOpen && this.#flatTxn.read(source, start, end)) {
+  txn(source: Buffer, start: number, end: number, term: number): ApplyResult {
+    if (end - start > maxInlineTxnBytes) return this.#largeTxn(decodeTxn(source, start, end), term);
+    if (this.#gate.isDisabled && this.#flatTxn.read(source, start, end)) {
       const store = this.#store;
       const txn = store.begin();
       const result = runFlatTxn(this.#flatTxn, source, txn, this.#lessor, store.stepKeys);
@@ -161,8 +161,8 @@ export class KvApplier {
     const copying =
       run.buildsReply && writeResponse(this.#writer, this.#header, txn.revision, term, result);
     if (copying) yield* copying;
-    const ending = this.#end(txn);
-    if (ending) yield* ending;
+    const finishing = this.#end(txn);
+    if (finishing) yield* finishing;
     return run.overflow && appliedWithoutReply[run.overflow];
   }
 

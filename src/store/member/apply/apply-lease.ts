@@ -18,7 +18,7 @@ import {
 import type { Lessor } from "../../lease/lessor.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { AuthGate } from "./auth-gate.ts";
-import { type Applying, afterCheck, isUnfinished } from "./outcome.ts";
+import { type ApplyResult, afterCheck, isUnfinished } from "./outcome.ts";
 
 export class LeaseApplier {
   readonly #store: Store;
@@ -52,7 +52,11 @@ export class LeaseApplier {
 
   grant(source: Buffer, start: number, end: number, term: number): EtcdError | undefined {
     const request = decodeRequest(LeaseGrantRequest, source, start, end);
-    const result = this.#lessor.grant(request.ID, request.TTL, this.#timeOf(source, start, end));
+    const result = this.#lessor.grant(
+      request.ID,
+      request.TTL,
+      this.#effectiveTimeOf(source, start, end),
+    );
     if ("error" in result) {
       if (result.error === "exists") return EtcdErrors.leaseExists;
       return result.error === "ttlTooLarge"
@@ -72,13 +76,13 @@ export class LeaseApplier {
     return undefined;
   }
 
-  revoke(source: Buffer, start: number, end: number, term: number): Applying {
+  revoke(source: Buffer, start: number, end: number, term: number): ApplyResult {
     const ID = revokedId(source, start, end);
     if (!this.#lessor.has(ID)) return EtcdErrors.leaseNotFound;
     const check = this.#gate.leaseRevoke(ID);
     if (isUnfinished(check)) return afterCheck(this.#store, check, () => this.#revoke(ID, term));
     if (check) return check;
-    return this.#lessor.keyCount(ID) > 1 ? this.#revoke(ID, term) : this.#revokeAtOnce(ID, term);
+    return this.#lessor.keyCount(ID) > 1 ? this.#revoke(ID, term) : this.#revokeInOneStep(ID, term);
   }
 
   /**
@@ -96,7 +100,7 @@ export class LeaseApplier {
 
   checkpoint(source: Buffer, start: number, end: number, term: number): EtcdError | undefined {
     const request = decodeRequest(LeaseCheckpointRequest, source, start, end);
-    const nowMs = this.#timeOf(source, start, end);
+    const nowMs = this.#effectiveTimeOf(source, start, end);
     for (const { ID, remainingTTL } of request.checkpoints) {
       this.#lessor.checkpoint(ID, remainingTTL, nowMs);
     }
@@ -108,7 +112,7 @@ export class LeaseApplier {
    * Returns the time at which a grant or renewal takes effect on this member. It is never earlier
    * than the client's request.
    */
-  #timeOf(source: Buffer, start: number, end: number): number {
+  #effectiveTimeOf(source: Buffer, start: number, end: number): number {
     return this.#lessor.proposedAtMs(source, start, end) ?? this.#now();
   }
 
@@ -116,7 +120,7 @@ export class LeaseApplier {
    * Revokes a lease with at most one key, without the cost of a generator. Most leases have one
    * key, and thousands may expire together.
    */
-  #revokeAtOnce(id: bigint, term: number): undefined {
+  #revokeInOneStep(id: bigint, term: number): undefined {
     const txn = this.#store.begin();
     const keys = this.#lessor.keysOf(id);
     this.#lessor.revoke(id);

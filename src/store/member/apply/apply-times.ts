@@ -7,7 +7,7 @@ import { Counter, exponentialBounds, Histogram } from "../../../base/metrics/ins
 /** A command that takes longer than this counts as slow. */
 const slowMs = 100;
 
-export interface AppliedKind {
+export interface ApplyTimeSeries {
   /** A CommandField, or the field number of another command that an etcd member logged. */
   readonly field: number;
   readonly success: boolean;
@@ -23,7 +23,7 @@ export class ApplyTimes {
    */
   onSlow: ((field: number, commands: number, totalMs: number) => void) | undefined;
   warnMs = slowMs;
-  readonly #kinds = new Map<number, AppliedKind>();
+  readonly #kinds = new Map<number, ApplyTimeSeries>();
   /** Command type of the current run, or 0 between runs. */
   #field = 0;
   #isApplying = false;
@@ -31,7 +31,7 @@ export class ApplyTimes {
   #refused = 0;
   #startedMs = 0;
 
-  kinds(): Iterable<AppliedKind> {
+  kinds(): Iterable<ApplyTimeSeries> {
     return this.#kinds.values();
   }
 

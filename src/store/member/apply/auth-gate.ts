@@ -15,7 +15,7 @@ import { type AuthInfo, anonymous } from "../../auth/auth-info.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
 import { keyAfter } from "../../auth/key-ranges.ts";
 import type { Lessor } from "../../lease/lessor.ts";
-import { type Applying, isUnfinished, type Outcome } from "./outcome.ts";
+import { type ApplyResult, isUnfinished, type Outcome } from "./outcome.ts";
 
 const checksPerStep = 1024;
 
@@ -31,12 +31,12 @@ export class AuthGate {
   }
 
   /** True when authentication is disabled, so that every command is permitted. */
-  get isOpen(): boolean {
+  get isDisabled(): boolean {
     return !this.#auth.enabled;
   }
 
   /** Checks a put. `key` is a latin1 string, as produced by `latin1Key`. */
-  put(key: string, lease: bigint, prevKv: boolean): Applying {
+  put(key: string, lease: bigint, prevKv: boolean): ApplyResult {
     if (!this.#auth.enabled) return undefined;
     return checkPut(this.#auth, this.#lessor, this.asker, key, lease, prevKv);
   }
@@ -63,7 +63,7 @@ export class AuthGate {
     return checkTxn(this.#auth, this.#lessor, this.asker, request);
   }
 
-  leaseRevoke(id: bigint): Applying {
+  leaseRevoke(id: bigint): ApplyResult {
     if (!this.#auth.enabled) return undefined;
     return checkLease(this.#auth, this.#lessor, this.asker, id);
   }
@@ -99,7 +99,7 @@ function checkOperation(
   asker: AuthInfo | undefined,
   request: RequestOp["request"],
   work: StepCounter,
-): Applying {
+): ApplyResult {
   switch (request?.$case) {
     case "requestRange":
       return auth.checkRange(asker, request.value.key, request.value.rangeEnd);
@@ -127,7 +127,7 @@ function checkPut(
   key: string,
   lease: bigint,
   prevKv: boolean,
-): Applying {
+): ApplyResult {
   let refusal = auth.checkPutText(asker, key);
   if (!refusal && prevKv) refusal = auth.checkRangeText(asker, key);
   // As in etcd, attaching a key to a lease requires write permission on all keys that are already
@@ -144,7 +144,7 @@ export function checkLease(
   lessor: Lessor,
   asker: AuthInfo | undefined,
   id: bigint,
-): Applying {
+): ApplyResult {
   const keyCount = lessor.keyCount(id);
   if (keyCount === 0) return undefined;
   if (auth.checkAdmin(asker) === undefined) return undefined;
@@ -164,11 +164,11 @@ function* checkEachKey(
   asker: AuthInfo | undefined,
   id: bigint,
 ): Steps<Outcome> {
-  let looked = 0;
+  let checked = 0;
   for (const key of lessor.keysOf(id)) {
     const refusal = auth.checkPutText(asker, key);
     if (refusal) return refusal;
-    if (++looked % checksPerStep === 0) yield;
+    if (++checked % checksPerStep === 0) yield;
   }
   lessor.markAuthorized(id, auth.permissionsOf(asker ?? anonymous));
   return undefined;

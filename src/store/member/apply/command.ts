@@ -18,7 +18,7 @@ const headerSize = 1 + requestIdSize;
  * request.
  */
 export const v2RequestField = 2;
-const nobodysHeader = new Uint8Array(0);
+const anonymousHeader = new Uint8Array(0);
 
 /**
  * Encodes message[start, end) as a command. `field` is the request's field number in
@@ -33,7 +33,7 @@ export function encodeCommand(
   start: number,
   end: number,
   memory: SlabAllocator,
-  asker: Uint8Array = nobodysHeader,
+  asker: Uint8Array = anonymousHeader,
 ): Buffer {
   const length = end - start;
   const tag = field * 8 + WireType.bytes;
@@ -66,8 +66,8 @@ export class CommandView {
   /**
    * Range of the header fields that identify the user. It is empty for an unauthenticated command.
    */
-  askerStart = 0;
-  askerEnd = 0;
+  principalStart = 0;
+  principalEnd = 0;
   readonly #reader = new FieldReader(new Uint8Array(0));
   readonly #id = new RequestIdReader();
 
@@ -77,7 +77,7 @@ export class CommandView {
     this.field = 0;
     this.idPrefix = 0;
     this.idCounter = 0;
-    this.askerStart = this.askerEnd = 0;
+    this.principalStart = this.principalEnd = 0;
     while (reader.next()) {
       if (reader.wireType !== WireType.bytes) continue;
       if (reader.field === headerField) {
@@ -96,12 +96,12 @@ export class CommandView {
   }
 
   #readHeader(data: Uint8Array, start: number, end: number): void {
-    this.askerStart = start;
-    this.askerEnd = end;
+    this.principalStart = start;
+    this.principalEnd = end;
     if (start >= end || data[start] !== headerIdTag) return;
     const idEnd = this.#id.read(data, start + 1, end);
     if (idEnd < 0) return;
-    this.askerStart = idEnd;
+    this.principalStart = idEnd;
     this.idPrefix = this.#id.prefix;
     this.idCounter = this.#id.counter;
   }

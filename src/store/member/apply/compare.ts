@@ -47,8 +47,8 @@ const numberCases = ["version", "createRevision", "modRevision", "value", "lease
 function compareNumbers(compare: Compare, actual: bigint): boolean {
   const union = compare.targetUnion;
   // The expected number is used only if it was set for the compared target. Otherwise it is 0.
-  const given = union && union.$case === numberCases[compare.target as number];
-  const wanted = given && typeof union.value === "bigint" ? union.value : 0n;
+  const isForTarget = union && union.$case === numberCases[compare.target as number];
+  const wanted = isForTarget && typeof union.value === "bigint" ? union.value : 0n;
   return outcomeHolds(compare.result, actual < wanted ? -1 : actual > wanted ? 1 : 0);
 }
 

@@ -21,7 +21,7 @@ const nestedBytesPerField = 16;
  * Largest transaction that is decoded without steps. Any request of this size decodes in a few
  * milliseconds.
  */
-export const promptTxnBytes = 16 * 1024;
+export const maxInlineTxnBytes = 16 * 1024;
 const maxDepth = 128;
 const nestedTxnTag = 0x22;
 
@@ -29,7 +29,7 @@ const nestedTxnTag = 0x22;
  * A run of fields that are decoded together, and the large nested transaction that follows it, if
  * any.
  */
-interface Stretch {
+interface Chunk {
   readonly end: number;
   readonly nested?: { branch: "success" | "failure"; start: number; end: number };
 }
@@ -51,7 +51,7 @@ function* decodeLevel(
   const whole: TxnRequest = { compare: [], success: [], failure: [] };
   for (let from = start; from < end && depth <= maxDepth; ) {
     if (from > start) yield;
-    const { end: to, nested } = firstStretch(source, from, end);
+    const { end: to, nested } = firstChunk(source, from, end);
     const part = decodeRequest(TxnRequest, source, from, to);
     for (const compare of part.compare) whole.compare.push(compare);
     for (const operation of part.success) whole.success.push(operation);
@@ -65,7 +65,7 @@ function* decodeLevel(
   return whole;
 }
 
-function firstStretch(source: Uint8Array, start: number, end: number): Stretch {
+function firstChunk(source: Uint8Array, start: number, end: number): Chunk {
   const txn = new FieldReader(source, start, end);
   try {
     for (let fields = 1, at = start; txn.next(); fields++, at = txn.position) {
@@ -74,7 +74,7 @@ function firstStretch(source: Uint8Array, start: number, end: number): Stretch {
       if ((field === 2 || field === 3) && source[valueStart] === nestedTxnTag) {
         const bytes = valueEnd - valueStart;
         const operation = new FieldReader(source, valueStart, valueEnd);
-        if (bytes > promptTxnBytes && operation.next() && operation.valueEnd === valueEnd) {
+        if (bytes > maxInlineTxnBytes && operation.next() && operation.valueEnd === valueEnd) {
           const branch = field === 2 ? "success" : "failure";
           return { end: at, nested: { branch, start: operation.valueStart, end: valueEnd } };
         }

@@ -24,8 +24,8 @@ export function runFlatTxn(
   stepKeys: number,
 ): OperationResult | undefined {
   const { compares } = request;
-  const most = compares.length + Math.max(request.success.length, request.failure.length);
-  if (most * keysPerOperation > stepKeys) return undefined;
+  const maxOperations = compares.length + Math.max(request.success.length, request.failure.length);
+  if (maxOperations * keysPerOperation > stepKeys) return undefined;
   let succeeded = true;
   for (let i = 0; succeeded && i < compares.length; i++)
     succeeded = holds(compares.at(i), source, txn);

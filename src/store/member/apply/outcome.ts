@@ -9,21 +9,21 @@ import type { EtcdError } from "../../../wire/errors.ts";
 import type { Store } from "../../mvcc/store.ts";
 
 export type Outcome = EtcdError | undefined;
-export type Applying = Outcome | Steps<Outcome>;
+export type ApplyResult = Outcome | Steps<Outcome>;
 
-export function isUnfinished(applying: Applying): applying is Steps<Outcome> {
-  return applying !== undefined && "next" in applying;
+export function isUnfinished(result: ApplyResult): result is Steps<Outcome> {
+  return result !== undefined && "next" in result;
 }
 
 /** Runs a long read-only check, and then runs `apply` if the check passed. */
 export function* afterCheck(
   store: Store,
   check: Steps<Outcome>,
-  apply: () => Applying,
+  apply: () => ApplyResult,
 ): Steps<Outcome> {
   const txn = store.begin();
   const refusal = yield* check;
   txn.end();
-  const applying = refusal ?? apply();
-  return isUnfinished(applying) ? yield* applying : applying;
+  const result = refusal ?? apply();
+  return isUnfinished(result) ? yield* result : result;
 }

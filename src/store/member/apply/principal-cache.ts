@@ -9,23 +9,23 @@ import { AuthInfo, anonymous } from "../../auth/auth-info.ts";
  * Size of the direct-mapped cache, a power of two. Principals that collide evict each other, which
  * only costs time.
  */
-const places = 4096;
+const slotCount = 4096;
 const userField = 2;
 const revisionField = 3;
 
-export class Askers {
-  readonly #known: (AuthInfo | undefined)[] = new Array(places).fill(undefined);
+export class PrincipalCache {
+  readonly #slots: (AuthInfo | undefined)[] = new Array(slotCount).fill(undefined);
 
   /** Returns the principal encoded in source[start, end), the range that CommandView reports. */
   read(source: Uint8Array, start: number, end: number): AuthInfo {
     if (start === end) return anonymous;
     let hash = 0;
     for (let at = start; at < end; at++) hash = (hash * 31 + (source[at] as number)) | 0;
-    const place = (hash ^ (hash >>> 16)) & (places - 1);
-    const known = this.#known[place];
-    if (known !== undefined && isSame(known.headerBytes, source, start, end)) return known;
+    const slot = (hash ^ (hash >>> 16)) & (slotCount - 1);
+    const cached = this.#slots[slot];
+    if (cached !== undefined && isSame(cached.headerBytes, source, start, end)) return cached;
     const asker = parse(source, start, end);
-    this.#known[place] = asker;
+    this.#slots[slot] = asker;
     return asker;
   }
 }

@@ -6,7 +6,7 @@ import { TxnRequest } from "../../../wire/generated/rpc.ts";
 import type { Store } from "../../mvcc/store.ts";
 import { CommandField } from "../replica-types.ts";
 
-const quotaDefaultBytes = 2 * 1024 * 1024 * 1024;
+const defaultQuotaBytes = 2 * 1024 * 1024 * 1024;
 /** etcd's estimates of the storage overhead of a key and of a lease. */
 const keyOverheadBytes = 256;
 const leaseOverheadBytes = 64;
@@ -15,14 +15,14 @@ const smallestPutBytes = 7;
 
 export class Quota {
   /** The quota in bytes, or Infinity if it is disabled. */
-  readonly bytesMax: number;
+  readonly maxBytes: number;
   readonly #store: Store;
 
   /** `configuredBytes` is 0 for the default of 2 GiB, or negative to disable the quota. */
   constructor(configuredBytes: number, store: Store) {
     this.#store = store;
-    if (configuredBytes < 0) this.bytesMax = Number.POSITIVE_INFINITY;
-    else this.bytesMax = configuredBytes === 0 ? quotaDefaultBytes : configuredBytes;
+    if (configuredBytes < 0) this.maxBytes = Number.POSITIVE_INFINITY;
+    else this.maxBytes = configuredBytes === 0 ? defaultQuotaBytes : configuredBytes;
   }
 
   fits(field: CommandField, message: Uint8Array, start: number, end: number): boolean {
@@ -31,11 +31,11 @@ export class Quota {
     const used = this.#store.size().inUseBytes + this.#store.memtableBytes;
     // Skip decoding if the request would fit even if it consisted only of minimal puts.
     const maxPuts = 1 + (end - start) / smallestPutBytes;
-    if (used + (end - start) + maxPuts * keyOverheadBytes < this.bytesMax) return true;
+    if (used + (end - start) + maxPuts * keyOverheadBytes < this.maxBytes) return true;
     const cost = costOf(field, message, start, end);
     // Exclude the memory held by a large delete. It must not trigger the alarm that the delete may
     // be meant to prevent.
-    return cost === 0 || used - this.#store.longCommandBytes + cost < this.bytesMax;
+    return cost === 0 || used - this.#store.longCommandBytes + cost < this.maxBytes;
   }
 }
 

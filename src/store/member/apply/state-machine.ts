@@ -36,8 +36,8 @@ import { KvApplier } from "./apply-kv.ts";
 import { LeaseApplier } from "./apply-lease.ts";
 import { AuthGate } from "./auth-gate.ts";
 import { CommandView, v2RequestField } from "./command.ts";
-import { type Applying, isUnfinished, type Outcome } from "./outcome.ts";
-import { Askers } from "./principal-cache.ts";
+import { type ApplyResult, isUnfinished, type Outcome } from "./outcome.ts";
+import { PrincipalCache } from "./principal-cache.ts";
 import { costOfTxn } from "./quota.ts";
 
 export interface StateMachineOptions {
@@ -72,7 +72,7 @@ export const MetaKey = {
  * Commands that are rejected while a CORRUPT alarm is active, so that the members do not diverge
  * further.
  */
-const refusedWhenCorrupt: ReadonlySet<number> = new Set([
+const rejectedWhenCorrupt: ReadonlySet<number> = new Set([
   CommandField.put,
   CommandField.deleteRange,
   CommandField.txn,
@@ -86,7 +86,7 @@ const refusedWhenCorrupt: ReadonlySet<number> = new Set([
  * requests, range (3) and the downgrade version test (9900). The member attributes that etcd 3.4
  * publishes through v2 are also in its database, so nothing is lost.
  */
-const changesNothing: ReadonlySet<number> = new Set([v2RequestField, 3, 9900]);
+const noOpCommands: ReadonlySet<number> = new Set([v2RequestField, 3, 9900]);
 
 export type LoggedCommand = [field: CommandField, message: Uint8Array];
 
@@ -103,7 +103,7 @@ export class StateMachine {
   readonly #auth: AuthStore;
   readonly #authCommands: AuthApplier;
   readonly #gate: AuthGate;
-  readonly #askers = new Askers();
+  readonly #principals = new PrincipalCache();
   readonly #command = new CommandView();
   readonly #now: () => number;
   readonly #changeVoters: (change: MembershipChange) => ConfState;
@@ -171,7 +171,7 @@ export class StateMachine {
    * Applies one entry. `term` is the term to report in the reply header. If the result is steps,
    * the caller must run them to completion before it applies another entry.
    */
-  apply(entry: Entry, term: number): Applying {
+  apply(entry: Entry, term: number): ApplyResult {
     if (entry.term !== this.#appliedTerm) return this.#applyFirstOfTerm(entry, term);
     this.idPrefix = 0;
     this.idCounter = 0;
@@ -185,7 +185,7 @@ export class StateMachine {
     this.#metrics.applyTimes.next(command.field, this.#now);
     try {
       this.#gate.asker = this.#auth.enabled
-        ? this.#askers.read(data, command.askerStart, command.askerEnd)
+        ? this.#principals.read(data, command.principalStart, command.principalEnd)
         : anonymous;
       return this.#dispatch(command, data, entry.index, term);
     } catch (error) {
@@ -236,8 +236,8 @@ export class StateMachine {
     data: Buffer,
     index: number,
     term: number,
-  ): Applying {
-    if (this.alarms.has(AlarmType.corrupt) && refusedWhenCorrupt.has(field)) {
+  ): ApplyResult {
+    if (this.alarms.has(AlarmType.corrupt) && rejectedWhenCorrupt.has(field)) {
       return EtcdErrors.corrupt;
     }
     switch (field) {
@@ -281,7 +281,7 @@ export class StateMachine {
         return this.#saveMembership();
       }
       default: {
-        if (changesNothing.has(field)) {
+        if (noOpCommands.has(field)) {
           this.writer.begin(0);
           return undefined;
         }
@@ -305,7 +305,7 @@ export class StateMachine {
     return this.alarms.has(AlarmType.noSpace);
   }
 
-  #txn(data: Buffer, start: number, end: number, term: number): Applying {
+  #txn(data: Buffer, start: number, end: number, term: number): ApplyResult {
     if (this.#isFull() && costOfTxn(decodeRequest(TxnRequest, data, start, end)) > 0) {
       return EtcdErrors.noSpace;
     }
@@ -335,8 +335,8 @@ export class StateMachine {
           ? []
           : [this.alarms.activate(request.memberID, request.alarm)];
       case 2: {
-        const gone = this.alarms.deactivate(request.memberID, request.alarm);
-        return gone ? [gone] : [];
+        const cleared = this.alarms.deactivate(request.memberID, request.alarm);
+        return cleared ? [cleared] : [];
       }
       default:
         return [];

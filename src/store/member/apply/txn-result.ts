@@ -41,7 +41,7 @@ export type OperationResult =
 /** Protobuf tags of the ResponseOp fields. */
 const responseTags = { range: 0x0a, put: 0x12, delete: 0x1a, txn: 0x22 } as const;
 /** Bytes of a reply that are copied immediately. KeyValues beyond this are copied in steps. */
-const promptBytes = 256 * 1024;
+const maxInlineCopyBytes = 256 * 1024;
 
 /**
  * Encodes the response for `result` as the writer's current message. If steps are returned, the
@@ -147,7 +147,7 @@ class ResponseBody {
 
   #bytes(bytes: Uint8Array): void {
     const writer = this.#writer;
-    if (writer.end - writer.start < promptBytes) return writer.raw(bytes);
+    if (writer.end - writer.start < maxInlineCopyBytes) return writer.raw(bytes);
     this.gaps ??= [];
     this.gaps.push({ at: writer.end, bytes });
     writer.end += bytes.length;

@@ -3,7 +3,7 @@
 import { expect, it } from "vitest";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
-import { Succession } from "./fast-failover.ts";
+import { FastFailover } from "./fast-failover.ts";
 
 function follower(memberId: bigint, voters: readonly bigint[], leader: bigint) {
   const clock = new ManualClock();
@@ -21,7 +21,7 @@ function follower(memberId: bigint, voters: readonly bigint[], leader: bigint) {
     },
   };
   const raw = core as unknown as RawNode;
-  const succession = new Succession({ memberId, clock, raw, onWork: () => {} });
+  const succession = new FastFailover({ memberId, clock, raw, onWork: () => {} });
   return { clock, core, succession };
 }
 

@@ -33,7 +33,7 @@
 import type { Clock } from "../../../io/time/clock.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 
-export interface SuccessionDependencies {
+export interface FastFailoverDependencies {
   readonly memberId: bigint;
   readonly clock: Clock;
   readonly raw: RawNode;
@@ -42,17 +42,17 @@ export interface SuccessionDependencies {
 }
 
 /** Gives the other members time to notice the exit. Until they do, they ignore vote requests. */
-const noticeMs = 30;
+const firstCampaignDelayMs = 30;
 /**
  * Delay between the campaigns of successive voters. It allows for a few round trips and disk
  * writes.
  */
-const turnMs = 60;
+const campaignIntervalMs = 60;
 
-export class Succession {
-  readonly #parts: SuccessionDependencies;
+export class FastFailover {
+  readonly #parts: FastFailoverDependencies;
 
-  constructor(parts: SuccessionDependencies) {
+  constructor(parts: FastFailoverDependencies) {
     this.#parts = parts;
   }
 
@@ -65,15 +65,15 @@ export class Succession {
     if (id !== raw.leader || raw.role !== "follower") return;
     const { term } = raw;
     const others = raw.confState.voters.filter((voter) => voter !== id);
-    const turn = others.indexOf(memberId);
+    const rank = others.indexOf(memberId);
     raw.forgetLeader();
     onWork();
-    if (turn < 0) return;
+    if (rank < 0) return;
     const campaign = () => {
       if (raw.leader !== 0n || raw.role !== "follower" || raw.term !== term) return;
       raw.campaign();
       onWork();
     };
-    clock.setTimer(noticeMs + turn * turnMs, campaign, { unref: true });
+    clock.setTimer(firstCampaignDelayMs + rank * campaignIntervalMs, campaign, { unref: true });
   }
 }

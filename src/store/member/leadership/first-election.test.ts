@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import type { PeerHealth } from "../../peer/types.ts";
-import { hastenFirstElection } from "./first-election.ts";
+import { advanceFirstElection } from "./first-election.ts";
 
 function world(initialElectionTickAdvance = true) {
   const options = { initialElectionTickAdvance, electionTimeoutMs: 1000, heartbeatMs: 100 };
@@ -27,7 +27,7 @@ function world(initialElectionTickAdvance = true) {
       state.ticks += 1;
     },
   };
-  const timer = hastenFirstElection(options, clock, member, core);
+  const timer = advanceFirstElection(options, clock, member, core);
   return { clock, state, timer };
 }
 

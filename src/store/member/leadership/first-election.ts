@@ -18,9 +18,9 @@ export interface ElectingMember {
   readonly leader: bigint;
 }
 
-const lookEveryMs = 50;
+const pollIntervalMs = 50;
 /** Polling stops after this long, because the normal election timeout has passed by then. */
-const lookForMs = 5000;
+const maxPollMs = 5000;
 /**
  * Ticks left on the election timer. A leader sends a heartbeat on every tick, so two are enough to
  * hear from it.
@@ -31,24 +31,24 @@ const ticksLeft = 2;
  * Polls until two peers are connected and then advances the election timer. Does nothing unless the
  * options enable it.
  */
-export function hastenFirstElection(
+export function advanceFirstElection(
   options: FirstElectionOptions,
   clock: Clock,
   member: ElectingMember,
   core: { tick(): void },
 ): Timer {
   const electionTicks = Math.round(options.electionTimeoutMs / options.heartbeatMs);
-  const endMs = clock.now() + lookForMs;
+  const endMs = clock.now() + maxPollMs;
   let isStopped = !options.initialElectionTickAdvance;
-  const look = () => {
+  const poll = () => {
     if (isStopped || member.leader !== 0n) return;
-    if (connectedOf(member.peers()) > 1) {
+    if (countConnected(member.peers()) > 1) {
       for (let i = 0; i < electionTicks - ticksLeft; i++) core.tick();
     } else if (clock.now() < endMs) {
-      clock.setTimer(lookEveryMs, look, { unref: true });
+      clock.setTimer(pollIntervalMs, poll, { unref: true });
     }
   };
-  look();
+  poll();
   return {
     cancel: () => {
       isStopped = true;
@@ -56,6 +56,6 @@ export function hastenFirstElection(
   };
 }
 
-function connectedOf(peers: readonly PeerHealth[]): number {
+function countConnected(peers: readonly PeerHealth[]): number {
   return peers.filter((peer) => peer.activeSinceMs !== undefined).length;
 }

@@ -10,7 +10,7 @@ import type { Role, SoftState } from "../../raft/ready.ts";
 import type { MemberMetrics } from "../member-metrics.ts";
 import type { Membership } from "../membership/membership.ts";
 
-export interface KnownLeaderDependencies {
+export interface LeaderTrackerDependencies {
   readonly memberId: bigint;
   readonly electionTimeoutMs: number;
   readonly heartbeatMs: number;
@@ -26,10 +26,10 @@ const failoverGrace = 1.5;
 /** In election timeouts: enough for a starting member to connect to its peers and to elect a leader with them. */
 const startGrace = 3;
 
-export class KnownLeader {
+export class LeaderTracker {
   /** The term in which this member leads and has applied an entry of that term, or 0. */
   establishedTerm = 0;
-  readonly #parts: KnownLeaderDependencies;
+  readonly #parts: LeaderTrackerDependencies;
   #leader = 0n;
   #role: Role = "follower";
   #electedMs = Number.NEGATIVE_INFINITY;
@@ -38,9 +38,9 @@ export class KnownLeader {
   #hasTimedOut = false;
   #tickedMs = Number.POSITIVE_INFINITY;
   readonly #listeners = new Set<() => void>();
-  readonly #begun = deferred();
+  readonly #firstLeadership = deferred();
 
-  constructor(parts: KnownLeaderDependencies) {
+  constructor(parts: LeaderTrackerDependencies) {
     this.#parts = parts;
     this.#graceEndMs = parts.clock.now() + startGrace * parts.electionTimeoutMs;
   }
@@ -119,23 +119,23 @@ export class KnownLeader {
    * of its term is applied, which means that everything acknowledged by earlier leaders is applied
    * too.
    */
-  begin(term: number): void {
+  onTermEstablished(term: number): void {
     this.establishedTerm = term;
     this.#parts.lessor.promote(this.#parts.clock.now());
-    this.#begun.resolve();
+    this.#firstLeadership.resolve();
   }
 
   /**
    * Resolves the first time that `onTermEstablished` is called. Rejects if the member fails before
    * that.
    */
-  whenBegun(): Promise<void> {
-    return this.#begun.promise;
+  whenLeading(): Promise<void> {
+    return this.#firstLeadership.promise;
   }
 
   /** Rejects `whenLeading` because the member has failed. */
   fail(error: Error): void {
-    this.#begun.reject(error);
+    this.#firstLeadership.reject(error);
   }
 
   /** Resolves at the next leader change, or after `timeoutMs`. */
@@ -161,7 +161,7 @@ export class KnownLeader {
    * Returns the error for a request that started at `startedMs` and timed out. As in etcd, it
    * distinguishes a leader failure and a lost connection from a plain timeout.
    */
-  refusalOfTimeout(startedMs: number): EtcdError {
+  timeoutError(startedMs: number): EtcdError {
     const { electionTimeoutMs, memberId } = this.#parts;
     if (startedMs > this.#electedMs - 2 * electionTimeoutMs && startedMs < this.#electedMs) {
       return EtcdErrors.timeoutDueToLeaderFail;
@@ -169,16 +169,16 @@ export class KnownLeader {
     if (this.#leader === 0n) return EtcdErrors.timeout;
     const isConnected =
       this.#leader === memberId
-        ? this.#reachesQuorumSince(startedMs)
-        : this.#reachesSince(this.#leader, startedMs);
+        ? this.#hasQuorumSince(startedMs)
+        : this.#isConnectedSince(this.#leader, startedMs);
     return isConnected ? EtcdErrors.timeout : EtcdErrors.timeoutDueToConnectionLost;
   }
 
-  #reachesSince(id: bigint, sinceMs: number): boolean {
+  #isConnectedSince(id: bigint, sinceMs: number): boolean {
     return this.#parts.peers().some((peer) => peer.id === id && isActive(peer, sinceMs));
   }
 
-  #reachesQuorumSince(sinceMs: number): boolean {
+  #hasQuorumSince(sinceMs: number): boolean {
     const { membership, memberId } = this.#parts;
     const voters = membership.voters().map((member) => member.ID);
     const active = new Set(

@@ -6,7 +6,7 @@ import { delay } from "../../../io/time/delay.ts";
 import type { PeerHealth } from "../../peer/types.ts";
 import type { RawNode } from "../../raft/raw-node.ts";
 
-export interface HandOverDependencies {
+export interface TransferLeadershipDependencies {
   readonly clock: Clock;
   readonly electionTimeoutMs: number;
   readonly raw: Pick<RawNode, "status" | "role" | "leader">;
@@ -14,7 +14,7 @@ export interface HandOverDependencies {
   transferTo(id: bigint): void;
 }
 
-const lookMs = 5;
+const pollIntervalMs = 5;
 /**
  * Extra wait for proposals that are in flight to this member, or from this member to the new
  * leader.
@@ -25,7 +25,7 @@ const lingerMs = 50;
  * Transfers leadership to the connected voter with the longest log. Resolves when another member
  * leads or after one election timeout. Resolves immediately if no other voter is connected.
  */
-export async function handOver(parts: HandOverDependencies): Promise<void> {
+export async function transferLeadership(parts: TransferLeadershipDependencies): Promise<void> {
   const { clock, electionTimeoutMs, raw, peers } = parts;
   const status = raw.status();
   const active = new Set<bigint>();
@@ -38,6 +38,6 @@ export async function handOver(parts: HandOverDependencies): Promise<void> {
   const deadlineMs = clock.now() + electionTimeoutMs;
   // Until the new leader is known, other members may still forward proposals here.
   const isSuccessorKnown = () => raw.role !== "leader" && raw.leader !== 0n;
-  while (!isSuccessorKnown() && clock.now() < deadlineMs) await delay(clock, lookMs);
+  while (!isSuccessorKnown() && clock.now() < deadlineMs) await delay(clock, pollIntervalMs);
   await delay(clock, lingerMs);
 }

@@ -9,52 +9,52 @@ import type { ReplicaDependencies, ReplicaOptions } from "../replica-options.ts"
 /**
  * A burst is `burstLeases` revokes within `burstMs`. It is considered active for another `burstMs`.
  */
-const rushLeases = 1024;
-const rushMs = 200;
+const burstLeases = 1024;
+const burstMs = 200;
 /**
  * Flushes are postponed up to this multiple of the flush threshold, which is half of where
  * `WriteAdmission` rejects writes.
  */
 const maxWaitingFlushes = 8;
 
-type LeaseRushDependencies = Pick<ReplicaDependencies, "clock" | "store" | "metrics">;
+type ExpiryBurstDependencies = Pick<ReplicaDependencies, "clock" | "store" | "metrics">;
 
-export class LeaseRush {
-  readonly #parts: LeaseRushDependencies;
+export class ExpiryBurstDetector {
+  readonly #parts: ExpiryBurstDependencies;
   readonly #maxOverlayBytes: number;
   readonly #quotaBytes: number;
   /** The revoke count at the start of the current window. */
-  #countedFrom = 0;
-  #countedFromMs = Number.NEGATIVE_INFINITY;
+  #windowStartCount = 0;
+  #windowStartMs = Number.NEGATIVE_INFINITY;
   #untilMs = Number.NEGATIVE_INFINITY;
 
   constructor(
     options: Pick<ReplicaOptions, "flushBytes" | "quotaBytes">,
-    parts: LeaseRushDependencies,
+    parts: ExpiryBurstDependencies,
   ) {
     this.#parts = parts;
     this.#maxOverlayBytes = options.flushBytes * maxWaitingFlushes;
-    this.#quotaBytes = new Quota(options.quotaBytes, parts.store).bytesMax;
+    this.#quotaBytes = new Quota(options.quotaBytes, parts.store).maxBytes;
   }
 
-  get holdsFlush(): boolean {
+  get postponesFlush(): boolean {
     const { clock, store } = this.#parts;
     if (clock.now() >= this.#untilMs) return false;
     // Unflushed changes count against the quota, so use at most half of what is left of it.
-    const roomBytes = (this.#quotaBytes - store.size().inUseBytes) / 2;
-    return store.memtableBytes < Math.min(this.#maxOverlayBytes, roomBytes);
+    const availableBytes = (this.#quotaBytes - store.size().inUseBytes) / 2;
+    return store.memtableBytes < Math.min(this.#maxOverlayBytes, availableBytes);
   }
 
   afterApply(): void {
     const { clock, metrics, store } = this.#parts;
-    const ended = metrics.leasesRevoked.value;
-    if (ended === this.#countedFrom) return;
+    const revoked = metrics.leasesRevoked.value;
+    if (revoked === this.#windowStartCount) return;
     const nowMs = clock.now();
-    if (ended - this.#countedFrom >= rushLeases) {
-      this.#untilMs = nowMs + rushMs;
+    if (revoked - this.#windowStartCount >= burstLeases) {
+      this.#untilMs = nowMs + burstMs;
       store.sortPending();
-    } else if (nowMs - this.#countedFromMs < rushMs) return;
-    this.#countedFrom = ended;
-    this.#countedFromMs = nowMs;
+    } else if (nowMs - this.#windowStartMs < burstMs) return;
+    this.#windowStartCount = revoked;
+    this.#windowStartMs = nowMs;
   }
 }

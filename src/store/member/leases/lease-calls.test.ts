@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { EtcdErrors } from "../../../wire/errors.ts";
 import type { Lessor } from "../../lease/lessor.ts";
-import { KnownLeader, type KnownLeaderDependencies } from "../leadership/leader-tracker.ts";
+import { LeaderTracker, type LeaderTrackerDependencies } from "../leadership/leader-tracker.ts";
 import { MemberMetrics } from "../member-metrics.ts";
 import { Membership } from "../membership/membership.ts";
 import { noPeerCalls } from "../no-peers.ts";
@@ -14,7 +14,7 @@ function open(clock: ManualClock, parts: Partial<LeaseCallsDependencies> = {}): 
     lessor: { renew: () => 10 } as unknown as Lessor,
     store: { openTxn: undefined, whenTxnEnded: async () => {} },
     membership: new Membership(undefined),
-    leadership: { role: "leader", leader: 1n } as KnownLeader,
+    leadership: { role: "leader", leader: 1n } as LeaderTracker,
     metrics: new MemberMetrics(),
     calls: noPeerCalls,
     replica: {
@@ -47,10 +47,10 @@ test("a leader without a quorum fails lease calls long before the request timeou
 
 test("retries a renewal on the new leader when the old one hangs", async () => {
   const clock = new ManualClock();
-  const leadership = new KnownLeader({
+  const leadership = new LeaderTracker({
     clock,
     metrics: new MemberMetrics(),
-  } as unknown as KnownLeaderDependencies);
+  } as unknown as LeaderTrackerDependencies);
   const calls = open(clock, {
     leadership,
     membership: { get: (id: bigint) => ({ peerURLs: [`member ${id}`] }) } as Membership,

@@ -9,7 +9,7 @@ import { EtcdErrors, isEtcdError, toStatusError } from "../../../wire/errors.ts"
 import { LeaseCheckpointRequest } from "../../../wire/generated/rpc.ts";
 import { type LeaseTimes, type Lessor, RenewResult } from "../../lease/lessor.ts";
 import type { Store } from "../../mvcc/store.ts";
-import type { KnownLeader } from "../leadership/leader-tracker.ts";
+import type { LeaderTracker } from "../leadership/leader-tracker.ts";
 import type { MemberMetrics } from "../member-metrics.ts";
 import type { Membership } from "../membership/membership.ts";
 import type { PeerCalls } from "../membership/peer-calls.ts";
@@ -20,7 +20,7 @@ export interface LeaseCallsDependencies {
   readonly lessor: Lessor;
   readonly store: Pick<Store, "openTxn" | "whenTxnEnded">;
   readonly membership: Membership;
-  readonly leadership: KnownLeader;
+  readonly leadership: LeaderTracker;
   readonly metrics: MemberMetrics;
   readonly calls: PeerCalls;
   readonly replica: Pick<
@@ -41,7 +41,7 @@ const renewalsPerEntry = 256;
 export class LeaseCalls {
   readonly #parts: LeaseCallsDependencies;
   /** The renewals collected in this turn of the event loop, which are logged as one entry. */
-  #gathering: { readonly ids: Set<bigint>; readonly logged: Promise<void> } | undefined;
+  #batch: { readonly ids: Set<bigint>; readonly logged: Promise<void> } | undefined;
 
   constructor(parts: LeaseCallsDependencies) {
     this.#parts = parts;
@@ -49,22 +49,22 @@ export class LeaseCalls {
 
   /** Renews a lease and resolves to its TTL in seconds. Rejects if the lease does not exist. */
   renew(id: bigint): Promise<number> {
-    return this.#atLeader(
-      () => this.#renewHere(id),
+    return this.#callLeader(
+      () => this.#renewLocally(id),
       (urls, timeoutMs) => this.#parts.calls.renewLease(urls, id, timeoutMs),
     );
   }
 
   times(id: bigint, withKeys: boolean): Promise<LeaseTimes | undefined> {
-    return this.#atLeader(
-      () => this.#timesHere(id, withKeys),
+    return this.#callLeader(
+      () => this.#timesLocally(id, withKeys),
       (urls, timeoutMs) => this.#parts.calls.leaseTimes(urls, id, withKeys, timeoutMs),
     );
   }
 
-  async #timesHere(id: bigint, withKeys: boolean): Promise<LeaseTimes | undefined> {
+  async #timesLocally(id: bigint, withKeys: boolean): Promise<LeaseTimes | undefined> {
     const { lessor, store, clock, replica } = this.#parts;
-    await this.#confirmedBy(replica.readIndexAsync());
+    await this.#withQuorumTimeout(replica.readIndexAsync());
     // A paused transaction may have attached or detached only some of the lease's keys.
     while (withKeys && store.openTxn) await store.whenTxnEnded();
     if (!lessor.isPrimary) throw toStatusError(EtcdErrors.leaderChanged);
@@ -73,15 +73,15 @@ export class LeaseCalls {
     return { ...times, keys: lessor.keysOf(id) };
   }
 
-  async #renewHere(id: bigint): Promise<number> {
+  async #renewLocally(id: bigint): Promise<number> {
     const { lessor, clock, metrics, replica } = this.#parts;
     let result = lessor.renew(id, clock.now());
     if (result !== RenewResult.needsCheckpoint) {
-      await this.#confirmedBy(replica.readIndexAsync());
+      await this.#withQuorumTimeout(replica.readIndexAsync());
       result = lessor.renew(id, clock.now());
     }
     const term = replica.raftTerm;
-    if (result === RenewResult.needsCheckpoint) await this.#log(id);
+    if (result === RenewResult.needsCheckpoint) await this.#logRenewal(id);
     else if (result === RenewResult.expired) {
       const isGone = await new Promise<boolean>((resolve) => lessor.whenRevoked(id, resolve));
       throw toStatusError(isGone ? EtcdErrors.leaseNotFound : EtcdErrors.leaderChanged);
@@ -100,7 +100,7 @@ export class LeaseCalls {
    * Waits at most `confirmMs` for an operation that needs a quorum. A leader that was replaced
    * without noticing must not promise time that the new leader will not honor.
    */
-  #confirmedBy(round: Promise<unknown>): Promise<unknown> {
+  #withQuorumTimeout(round: Promise<unknown>): Promise<unknown> {
     const { clock, replica, confirmMs } = this.#parts;
     if (replica.canReadNow()) return round;
     return new Promise((resolve, reject) => {
@@ -109,28 +109,28 @@ export class LeaseCalls {
     });
   }
 
-  #log(id: bigint): Promise<void> {
-    if (!this.#gathering || this.#gathering.ids.size === renewalsPerEntry) {
+  #logRenewal(id: bigint): Promise<void> {
+    if (!this.#batch || this.#batch.ids.size === renewalsPerEntry) {
       const ids = new Set<bigint>();
-      this.#gathering = { ids, logged: this.#logAll(ids) };
+      this.#batch = { ids, logged: this.#logBatch(ids) };
     }
-    this.#gathering.ids.add(id);
-    return this.#gathering.logged;
+    this.#batch.ids.add(id);
+    return this.#batch.logged;
   }
 
   /**
    * Logs the renewals as checkpoints with a remaining TTL of 0, which is etcd's encoding for "the
    * full TTL remains".
    */
-  async #logAll(ids: ReadonlySet<bigint>): Promise<void> {
+  async #logBatch(ids: ReadonlySet<bigint>): Promise<void> {
     const { lessor, clock, replica } = this.#parts;
     await new Promise((resolve) => setImmediate(resolve));
-    if (this.#gathering?.ids === ids) this.#gathering = undefined;
+    if (this.#batch?.ids === ids) this.#batch = undefined;
     const checkpoints = Array.from(ids, (ID) => ({ ID, remainingTTL: 0 }));
     const proposedMs = clock.now();
     const message = lessor.stamp(LeaseCheckpointRequest.encode({ checkpoints }).finish());
     try {
-      await this.#confirmedBy(replica.proposeAsync(CommandField.leaseCheckpoint, message));
+      await this.#withQuorumTimeout(replica.proposeAsync(CommandField.leaseCheckpoint, message));
     } catch (error) {
       // A single member has no successor that needs the entry, and a full disk must not cost its
       // clients their leases.
@@ -144,7 +144,7 @@ export class LeaseCalls {
    * Rejects as soon as the leader changes. Otherwise a hung leader could hold the request until the
    * lease has expired.
    */
-  #unlessReplaced<T>(answer: Promise<T>): Promise<T> {
+  #untilLeaderChanges<T>(answer: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const stop = this.#parts.leadership.onChange(() =>
         reject(toStatusError(EtcdErrors.leaderChanged)),
@@ -153,9 +153,9 @@ export class LeaseCalls {
     });
   }
 
-  async #atLeader<T>(
-    here: () => Promise<T>,
-    there: (urls: readonly string[], timeoutMs: number) => Promise<T>,
+  async #callLeader<T>(
+    local: () => Promise<T>,
+    remote: (urls: readonly string[], timeoutMs: number) => Promise<T>,
   ): Promise<T> {
     const { clock, leadership, membership, requestTimeoutMs } = this.#parts;
     const deadlineMs = clock.now() + requestTimeoutMs;
@@ -163,11 +163,11 @@ export class LeaseCalls {
       const leftMs = deadlineMs - clock.now();
       if (leftMs <= 0) throw toStatusError(EtcdErrors.timeout);
       try {
-        if (leadership.role === "leader") return await here();
+        if (leadership.role === "leader") return await local();
         const urls = membership.get(leadership.leader)?.peerURLs ?? [];
-        if (urls.length > 0) return await this.#unlessReplaced(there(urls, leftMs));
+        if (urls.length > 0) return await this.#untilLeaderChanges(remote(urls, leftMs));
       } catch (error) {
-        if (!isPassing(error)) throw error;
+        if (!isRetryable(error)) throw error;
       }
       await leadership.changed(Math.min(retryMs, leftMs));
     }
@@ -178,7 +178,7 @@ export class LeaseCalls {
  * Errors that are worth retrying: the leader changed, is unreachable, or cannot accept proposals at
  * the moment.
  */
-const passing = [
+const retryableErrors = [
   EtcdErrors.leaderChanged,
   EtcdErrors.noLeader,
   EtcdErrors.notLeader,
@@ -186,6 +186,6 @@ const passing = [
   EtcdErrors.tooManyRequests,
 ];
 
-function isPassing(error: unknown): boolean {
-  return error instanceof StatusError && passing.some((known) => isEtcdError(error, known));
+function isRetryable(error: unknown): boolean {
+  return error instanceof StatusError && retryableErrors.some((known) => isEtcdError(error, known));
 }

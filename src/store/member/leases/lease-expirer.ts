@@ -38,18 +38,18 @@ import { CommandField, type Replica } from "../replica-types.ts";
  */
 const maxRevokes = 2048;
 
-type LeaseUpkeepDependencies = Pick<ReplicaDependencies, "clock" | "lessor" | "auth" | "metrics">;
+type LeaseExpirerDependencies = Pick<ReplicaDependencies, "clock" | "lessor" | "auth" | "metrics">;
 
-export class LeaseUpkeep {
+export class LeaseExpirer {
   readonly #replica: Pick<Replica, "propose">;
-  readonly #parts: LeaseUpkeepDependencies;
+  readonly #parts: LeaseExpirerDependencies;
   /**
    * Reusable buffer for a LeaseRevokeRequest: the tag of the id field, followed by space for the
    * varint.
    */
   readonly #revoke = Buffer.alloc(11, 0x08);
 
-  constructor(replica: Pick<Replica, "propose">, parts: LeaseUpkeepDependencies) {
+  constructor(replica: Pick<Replica, "propose">, parts: LeaseExpirerDependencies) {
     this.#replica = replica;
     this.#parts = parts;
   }

@@ -29,7 +29,7 @@ function openCluster({ learnersLogAtStart = 5, etcd = 0n } = {}) {
     const raw = { id, lastIndex, confState };
     const applier = { index: 5, isIdle: false, unfinishedIndex: 11 };
     const poll = new AppliedPoll({ clock, raw, transport, applier, reads, ids });
-    poll.mayAsk = true;
+    poll.isEnabled = true;
     applier.index = 10;
     raw.lastIndex = 11;
     return { raw, applier, reads, poll };
@@ -39,7 +39,7 @@ function openCluster({ learnersLogAtStart = 5, etcd = 0n } = {}) {
   const served: string[] = [];
   const read = (name = "read") => {
     asker.reads.add({ onReadable: () => served.push(name), fail() {} }, 0);
-    asker.reads.confirm(asker.reads.nextQuestion(0) as Uint8Array, 11);
+    asker.reads.confirm(asker.reads.nextRequest(0) as Uint8Array, 11);
     asker.poll.run();
   };
   const deliver = (messages = sent.splice(0)) => {
@@ -65,7 +65,7 @@ test("serves a read ahead of an unapplied entry, using only a poll sent after th
 test("polls in parallel with ReadIndex, but still waits for the leader's confirmation", () => {
   const { asker, served, roundTrip } = openCluster();
   asker.reads.add({ onReadable: () => served.push("read"), fail() {} }, 0);
-  const question = asker.reads.nextQuestion(0) as Uint8Array;
+  const question = asker.reads.nextRequest(0) as Uint8Array;
   asker.poll.run();
   expect(roundTrip()).toEqual([]);
   asker.reads.confirm(question, 11);
@@ -107,7 +107,7 @@ test("requires an answer from every member and ignores late answers to an earlie
 test("after a configuration change, discards the answers and waits for the whole log", () => {
   const { asker, read, roundTrip } = openCluster();
   read();
-  asker.poll.onMembers(10);
+  asker.poll.onConfigChange(10);
   roundTrip();
   expect(roundTrip()).toEqual([]);
 });
@@ -115,7 +115,7 @@ test("after a configuration change, discards the answers and waits for the whole
 test("waits for the whole log of a member that has not applied the configuration change", () => {
   const { asker, learner, read, roundTrip } = openCluster();
   asker.raw.lastIndex = 10;
-  asker.poll.onMembers(10);
+  asker.poll.onConfigChange(10);
   learner.applier.index = 9;
   read();
   expect(roundTrip()).toEqual([]);

@@ -55,10 +55,10 @@ export interface AppliedPollDependencies {
 
 interface Poll {
   readonly context: Uint8Array;
-  readonly askedMs: number;
+  readonly sentMs: number;
   /** The newest read round that began before the poll was sent. */
   readonly round: number;
-  readonly silent: Set<bigint>;
+  readonly unanswered: Set<bigint>;
   /** The highest index reported so far. */
   index: number;
 }
@@ -67,44 +67,44 @@ const retryMs = 500;
 /**
  * A member that has not polled for this long is assumed to have no waiting reads, or to be down.
  */
-const askerSilenceMs = 250;
+const pollerTimeoutMs = 250;
 
 export class AppliedPoll {
   /**
    * False until one of this member's own entries is applied. Before that, it may know only some of
    * the initial members.
    */
-  mayAsk = false;
+  isEnabled = false;
   readonly #parts: AppliedPollDependencies;
   #poll: Poll | undefined;
   /**
    * Lower bound for the index that this member reports. Clients may have observed entries up to it
    * through a removed member, or through this member before it restarted.
    */
-  #unsureIndex = 0;
+  #minReportedIndex = 0;
   /** Index since which the configuration has not changed. */
-  #membersIndex = 0;
+  #configIndex = 0;
   /**
    * The unfinished entry that this member's last poll advertised, or 0. `#pollers` holds the same
    * for the other members.
    */
-  #namedIndex = 0;
-  readonly #askers = new Map<bigint, { readonly index: number; readonly askedMs: number }>();
+  #advertisedIndex = 0;
+  readonly #pollers = new Map<bigint, { readonly index: number; readonly sentMs: number }>();
 
   constructor(parts: AppliedPollDependencies) {
     this.#parts = parts;
-    this.onMembers(parts.applier.index);
+    this.onConfigChange(parts.applier.index);
   }
 
   /**
    * Resets the poll because the configuration may have changed at `index`. A new member was not
    * polled and may be the furthest ahead.
    */
-  onMembers(index: number): void {
+  onConfigChange(index: number): void {
     this.#poll = undefined;
-    this.#askers.clear();
-    this.#membersIndex = index;
-    this.#unsureIndex = this.#parts.raw.lastIndex;
+    this.#pollers.clear();
+    this.#configIndex = index;
+    this.#minReportedIndex = this.#parts.raw.lastIndex;
   }
 
   /**
@@ -115,24 +115,25 @@ export class AppliedPoll {
     const { applier, reads, clock } = this.#parts;
     // Other members may be holding back the advertised entry, so notify them that it is finished
     // here. The empty context matches no poll, so their answers are ignored.
-    if (this.#namedIndex !== 0 && this.#namedIndex !== applier.unfinishedIndex) this.#send(noBytes);
+    if (this.#advertisedIndex !== 0 && this.#advertisedIndex !== applier.unfinishedIndex)
+      this.#send(noBytes);
     const poll = this.#poll;
     if (poll) {
-      const isReached = poll.silent.size === 0 && poll.index <= applier.index;
+      const isReached = poll.unanswered.size === 0 && poll.index <= applier.index;
       const isOver = isReached && reads.releaseUpTo(poll.round);
-      if (!isOver && clock.now() - poll.askedMs < retryMs) return;
+      if (!isOver && clock.now() - poll.sentMs < retryMs) return;
       this.#poll = undefined;
     }
     const round = reads.lastRound;
-    if (round !== undefined && this.mayAsk && !applier.isIdle) this.#ask(round);
+    if (round !== undefined && this.isEnabled && !applier.isIdle) this.#startPoll(round);
   }
 
   /**
    * Returns true if another member has waiting reads and is still working on the entry at `index`.
    */
   isReadBefore(index: number): boolean {
-    const sinceMs = this.#parts.clock.now() - askerSilenceMs;
-    return [...this.#askers.values()].some((one) => one.index === index && one.askedMs > sinceMs);
+    const sinceMs = this.#parts.clock.now() - pollerTimeoutMs;
+    return [...this.#pollers.values()].some((one) => one.index === index && one.sentMs > sinceMs);
   }
 
   /**
@@ -143,40 +144,50 @@ export class AppliedPoll {
     if (type === MessageType.appliedPoll) {
       const { applier, raw, transport, clock } = this.#parts;
       if (this.#others().includes(from))
-        this.#askers.set(from, { index: commit, askedMs: clock.now() });
+        this.#pollers.set(from, { index: commit, sentMs: clock.now() });
       // If this member has not applied the poller's latest configuration change, it may still be
       // replicating with a member that the poller no longer polls. It then reports its whole log.
-      const known = applier.index < index ? raw.lastIndex : this.#knownIndex();
+      const reportedIndex = applier.index < index ? raw.lastIndex : this.#observableIndex();
       transport.send([
-        { ...makeMessage(MessageType.appliedPollResp, from, raw.id), index: known, context },
+        {
+          ...makeMessage(MessageType.appliedPollResp, from, raw.id),
+          index: reportedIndex,
+          context,
+        },
       ]);
       return true;
     }
     if (type !== MessageType.appliedPollResp) return false;
     const poll = this.#poll;
-    if (poll && Buffer.compare(poll.context, context) === 0 && poll.silent.delete(from)) {
+    if (poll && Buffer.compare(poll.context, context) === 0 && poll.unanswered.delete(from)) {
       poll.index = Math.max(poll.index, index);
     }
     return true;
   }
 
-  #ask(round: number): void {
+  #startPoll(round: number): void {
     const { transport, ids, clock } = this.#parts;
     const others = this.#others();
     if (!others.every((id) => transport.answersPolls?.(id))) return;
     const context = ids.nextContext();
-    const silent = new Set(others);
-    this.#poll = { context, askedMs: clock.now(), round, silent, index: this.#knownIndex() };
+    const unanswered = new Set(others);
+    this.#poll = {
+      context,
+      sentMs: clock.now(),
+      round,
+      unanswered,
+      index: this.#observableIndex(),
+    };
     this.#send(context, this.#parts.applier.unfinishedIndex);
   }
 
-  #send(context: Uint8Array, namedIndex = 0): void {
+  #send(context: Uint8Array, advertisedIndex = 0): void {
     const { raw, transport } = this.#parts;
-    this.#namedIndex = namedIndex;
-    const fields = { index: this.#membersIndex, commit: namedIndex, context };
-    const asked = this.#others().filter((id) => transport.answersPolls?.(id));
+    this.#advertisedIndex = advertisedIndex;
+    const fields = { index: this.#configIndex, commit: advertisedIndex, context };
+    const recipients = this.#others().filter((id) => transport.answersPolls?.(id));
     transport.send(
-      asked.map((id) => ({ ...makeMessage(MessageType.appliedPoll, id, raw.id), ...fields })),
+      recipients.map((id) => ({ ...makeMessage(MessageType.appliedPoll, id, raw.id), ...fields })),
     );
   }
 
@@ -187,7 +198,7 @@ export class AppliedPoll {
   }
 
   /** Returns the highest index that this member must assume a client has observed. */
-  #knownIndex(): number {
-    return Math.max(this.#parts.applier.index, this.#unsureIndex);
+  #observableIndex(): number {
+    return Math.max(this.#parts.applier.index, this.#minReportedIndex);
   }
 }

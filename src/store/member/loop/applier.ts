@@ -84,21 +84,21 @@ const minSliceMs = 0.25;
 /**
  * Short entries applied between two clock reads. A put takes little longer than reading the clock.
  */
-const entriesPerLook = 64;
+const entriesPerClockCheck = 64;
 /**
  * An entry that has taken at least this long delays its last step for slower members. The delay is
  * at most twice the time that the entry took, and at most `maxHoldMs`.
  */
-const heldFromMs = 20;
+const minHeldEntryMs = 20;
 const maxHoldMs = 1000;
-const holdLookMs = 1;
-const backlogLookMs = 5;
+const holdPollMs = 1;
+const backlogPollMs = 5;
 
 export class Applier {
   /** Index of the last applied entry. */
   index: number;
   /** False during the replay at startup, when there are no clients to yield to. */
-  takesTurns = false;
+  isTimeSliced = false;
   readonly #pauseMs: number | undefined;
   readonly #parts: ApplierDependencies;
   readonly #batches: Batch[] = [];
@@ -106,7 +106,7 @@ export class Applier {
    * Position of the current entry in the first batch. `#steps` holds its remaining steps while it
    * is paused.
    */
-  #at = 0;
+  #position = 0;
   #steps: Steps<Outcome> | undefined;
   #sliceEndMs = 0;
   /**
@@ -150,7 +150,7 @@ export class Applier {
   #runSlice(ms: number): void {
     const { clock, metrics } = this.#parts;
     const nowMs = clock.now();
-    this.#sliceEndMs = this.takesTurns ? nowMs + ms : Number.POSITIVE_INFINITY;
+    this.#sliceEndMs = this.isTimeSliced ? nowMs + ms : Number.POSITIVE_INFINITY;
     const { entries, onDone } = this.#batches[0] as Batch;
     if (this.#steps) {
       // Start no further entry in this slice, so that a flush gets a chance to run between two long
@@ -165,36 +165,36 @@ export class Applier {
       metrics.applyTimes.end(clock.now());
       this.#parts.onApplied();
     }
-    if (this.#at === entries.length) {
-      this.#at = 0;
+    if (this.#position === entries.length) {
+      this.#position = 0;
       onDone();
       this.#batches.shift();
     }
-    if (!this.isIdle) this.#askForTurn();
+    if (!this.isIdle) this.#scheduleSlice();
     else while (this.#idleWaiters.length > 0) this.#idleWaiters.pop()?.();
   }
 
   #applySome(entries: readonly Entry[]): void {
     const { stateMachine, raw, store, delivery } = this.#parts;
     const { term } = raw;
-    while (this.#at < entries.length) {
-      const entry = entries[this.#at] as Entry;
+    while (this.#position < entries.length) {
+      const entry = entries[this.#position] as Entry;
       assert(entry.index === this.index + 1, "a committed entry arrived out of order");
-      if (this.takesTurns && !delivery.admitsEntry(entry.index, entry.data.length)) return;
+      if (this.isTimeSliced && !delivery.admitsEntry(entry.index, entry.data.length)) return;
       const applying = stateMachine.apply(entry, term);
       if (isUnfinished(applying)) this.#runSteps(applying);
-      else this.#conclude(applying);
+      else this.#finishEntry(applying);
       if (this.#steps) return;
-      const looks = applying !== undefined || this.#at % entriesPerLook === 0;
-      if (looks && (this.#isTimeUp() || store.isBacklogged)) return;
+      const checksLimits = applying !== undefined || this.#position % entriesPerClockCheck === 0;
+      if (checksLimits && (this.#isTimeUp() || store.isBacklogged)) return;
     }
   }
 
   #runSteps(steps: Steps<Outcome>): void {
-    const pausesAlways = this.takesTurns && this.#pauseMs !== undefined;
+    const pausesAlways = this.isTimeSliced && this.#pauseMs !== undefined;
     while (!this.#isHeld()) {
       const step = steps.next();
-      if (step.done) return this.#conclude(step.value);
+      if (step.done) return this.#finishEntry(step.value);
       if (pausesAlways || this.#isTimeUp()) break;
     }
     const txn = this.#parts.store.openTxn;
@@ -214,17 +214,17 @@ export class Applier {
     if (!this.#steps || !store.hasPreparedEvents) return false;
     const nowMs = clock.now();
     const tookMs = nowMs - this.#firstPauseMs;
-    if (tookMs < (this.#pauseMs ?? heldFromMs)) return false;
+    if (tookMs < (this.#pauseMs ?? minHeldEntryMs)) return false;
     this.#holdEndMs ??= nowMs + Math.min(2 * tookMs, maxHoldMs);
     return nowMs < this.#holdEndMs && this.#parts.isReadBefore(this.index + 1);
   }
 
-  #conclude(refusal: Outcome): void {
+  #finishEntry(refusal: Outcome): void {
     const { stateMachine, proposals, metrics } = this.#parts;
     const { idPrefix, idCounter, writer } = stateMachine;
     this.#steps = undefined;
     this.#holdEndMs = undefined;
-    this.#at++;
+    this.#position++;
     this.index++;
     metrics.applyTimes.count(refusal === undefined);
     const proposer = proposals.take(idPrefix, idCounter);
@@ -241,15 +241,15 @@ export class Applier {
    * typical batch must not allocate a promise, and a paused entry must be hidden before any other
    * code runs.
    */
-  #askForTurn(): void {
+  #scheduleSlice(): void {
     const { clock, guard, store } = this.#parts;
     const pausedMs = clock.now();
     const slice = () => {
       const ms = this.#steps ? sliceMsAfter(clock.now() - pausedMs, minSliceMs) : maxSliceMs;
       this.#runSlice(Math.min(maxSliceMs, ms));
     };
-    let pauseMs = this.#pauseMs ?? (this.#isHeld() ? holdLookMs : undefined);
-    if (!this.#steps && store.isBacklogged) pauseMs = backlogLookMs;
+    let pauseMs = this.#pauseMs ?? (this.#isHeld() ? holdPollMs : undefined);
+    if (!this.#steps && store.isBacklogged) pauseMs = backlogPollMs;
     if (pauseMs === undefined) setImmediate(guard, slice);
     else clock.setTimer(pauseMs, () => guard(slice));
   }

@@ -4,24 +4,24 @@
 
 import { failpoints } from "../../../base/failpoint.ts";
 
-export class HeldApply {
+export class ApplyFailpointQueue {
   #last: Promise<void> | undefined;
 
   /**
    * True if new batches must go through this queue, because the failpoint is armed or earlier
    * batches are waiting.
    */
-  get isOn(): boolean {
+  get isActive(): boolean {
     return failpoints.beforeApplyOneEntryNormal !== undefined || this.#last !== undefined;
   }
 
   /** Runs `apply` after all earlier batches, once the failpoint releases it. */
   add(apply: () => void): void {
-    const mine = (this.#last ?? Promise.resolve()).then(async () => {
+    const task = (this.#last ?? Promise.resolve()).then(async () => {
       await failpoints.beforeApplyOneEntryNormal?.reach();
-      if (this.#last === mine) this.#last = undefined;
+      if (this.#last === task) this.#last = undefined;
       apply();
     });
-    this.#last = mine;
+    this.#last = task;
   }
 }

@@ -22,9 +22,9 @@ import type { Entry } from "../../raft/types.ts";
 import type { Log, LogReader } from "./log.ts";
 
 /** A silent follower is given as much time as the transport gives a stalled snapshot transfer. */
-const silenceMs = 30_000;
+const maxSilenceMs = 30_000;
 /** Applies after the transfer, to a follower that answers heartbeats but acknowledges no entries. */
-const stallMs = 120_000;
+const maxStallMs = 120_000;
 /**
  * The backlog may reach `budgetBaseBytes + budgetPerSnapshotByte * snapshot size`. On a link that is faster than the
  * writes, less than one snapshot size is written during the transfer. The rest covers building and installing.
@@ -48,7 +48,7 @@ interface CatchUp {
   /** The follower has every entry up to this index, or will once its snapshot is installed. */
   index: number;
   snapshotBytes: number;
-  heardMs: number;
+  lastActiveMs: number;
   progressMs: number;
   /** The entries most recently read from the WAL. */
   page: readonly Entry[];
@@ -82,7 +82,7 @@ export class CatchUps implements Backlog {
       reader: log.openReader(),
       index,
       snapshotBytes: databaseBytes(),
-      heardMs: clock.now(),
+      lastActiveMs: clock.now(),
       progressMs: clock.now(),
       page: [],
       reading: undefined,
@@ -148,15 +148,15 @@ export class CatchUps implements Backlog {
   #check(catchUp: CatchUp, { id, match, state, recentActive }: ProgressStatus): void {
     const { clock, log } = this.#dependencies;
     const nowMs = clock.now();
-    if (recentActive) catchUp.heardMs = nowMs;
+    if (recentActive) catchUp.lastActiveMs = nowMs;
     // A running transfer counts as progress, because the transport detects stalled transfers
     // itself.
     if (state === "snapshot" || match > catchUp.index) catchUp.progressMs = nowMs;
     catchUp.index = Math.max(catchUp.index, match);
     const backlogBytes = log.bytesAfter(catchUp.index);
-    if (nowMs - catchUp.heardMs >= silenceMs) {
+    if (nowMs - catchUp.lastActiveMs >= maxSilenceMs) {
       this.#abandon(id, catchUp, "the member does not answer; check its process and network");
-    } else if (nowMs - catchUp.progressMs >= stallMs) {
+    } else if (nowMs - catchUp.progressMs >= maxStallMs) {
       this.#abandon(id, catchUp, "the member acknowledges no entries; check its disk");
     } else if (backlogBytes > budgetBaseBytes + budgetPerSnapshotByte * catchUp.snapshotBytes) {
       this.#abandon(id, catchUp, "the member is slower than the writes; check its link and disk");

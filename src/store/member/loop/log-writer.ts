@@ -46,7 +46,7 @@ export class LogWriter {
   #retry: Timer | undefined;
   #lacksSpace = false;
   #failed = false;
-  #holds = 0;
+  #activeFailpoints = 0;
   /**
    * Messages whose snapshot is already installed, so that a retry of their batch does not install
    * it again.
@@ -63,8 +63,8 @@ export class LogWriter {
   }
 
   /** True while a failpoint before or after the save is blocking. */
-  get isHeld(): boolean {
-    return this.#holds > 0;
+  get isAtFailpoint(): boolean {
+    return this.#activeFailpoints > 0;
   }
 
   /**
@@ -72,7 +72,8 @@ export class LogWriter {
    * that failpoint for every Ready.
    */
   reachSave(): void {
-    if (failpoints.raftBeforeSave !== undefined) void this.#hold(failpoints.raftBeforeSave);
+    if (failpoints.raftBeforeSave !== undefined)
+      void this.#waitAtFailpoint(failpoints.raftBeforeSave);
   }
 
   /** True while a write is in flight or waiting to be retried. */
@@ -114,10 +115,10 @@ export class LogWriter {
     this.#retry = undefined;
   }
 
-  async #hold(point: ArmedFailpoint): Promise<void> {
-    this.#holds++;
+  async #waitAtFailpoint(point: ArmedFailpoint): Promise<void> {
+    this.#activeFailpoints++;
     await point.reach();
-    this.#holds--;
+    this.#activeFailpoints--;
   }
 
   #writeNext(): void {
@@ -131,18 +132,20 @@ export class LogWriter {
         (bytes) => this.#onWritten(batch, bytes),
         (error: unknown) => this.#onWriteFailed(batch, error),
       )
-      .catch((error: unknown) => this.#giveUp(error as Error));
+      .catch((error: unknown) => this.#fail(error as Error));
   }
 
   /** Writes one batch and returns the size of its entries in bytes. */
   async #write(batch: readonly Message[]): Promise<number> {
-    if (failpoints.raftBeforeSave !== undefined) await this.#hold(failpoints.raftBeforeSave);
+    if (failpoints.raftBeforeSave !== undefined)
+      await this.#waitAtFailpoint(failpoints.raftBeforeSave);
     const snapshotAt = batch.findLastIndex(hasSnapshot);
     // Without a snapshot, the append starts synchronously. The disk then writes this batch while
     // the loop applies the previous one.
     if (snapshotAt >= 0) await this.#install(batch, snapshotAt);
     const bytes = await this.#append(batch, Math.max(0, snapshotAt));
-    if (failpoints.raftAfterSave !== undefined) await this.#hold(failpoints.raftAfterSave);
+    if (failpoints.raftAfterSave !== undefined)
+      await this.#waitAtFailpoint(failpoints.raftAfterSave);
     return bytes;
   }
 
@@ -176,9 +179,9 @@ export class LogWriter {
     if (entries.length === 0 && hardState === undefined) return 0;
     // Without entries, only a change of term or vote needs a sync. The commit index can be
     // recovered and may be written later.
-    const speaks =
+    const hasNewTermOrVote =
       hardState !== undefined && (hardState.term !== before.term || hardState.vote !== before.vote);
-    await this.#log.append(entries, hardState, speaks || entries.length > 0);
+    await this.#log.append(entries, hardState, hasNewTermOrVote || entries.length > 0);
     if (hardState !== undefined) this.#hardState = hardState;
     return bytes;
   }
@@ -191,7 +194,7 @@ export class LogWriter {
     if (!this.isBusy) this.#writeNext();
   }
 
-  #giveUp(error: Error): void {
+  #fail(error: Error): void {
     this.stop();
     this.#handler.onFailed(error);
   }
@@ -200,7 +203,7 @@ export class LogWriter {
     this.#writing = undefined;
     if (this.#failed) return;
     if (!(error instanceof WalRefusedError)) {
-      this.#giveUp(error as Error);
+      this.#fail(error as Error);
       return;
     }
     this.#queued = [...batch, ...this.#queued];

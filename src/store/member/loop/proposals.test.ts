@@ -7,21 +7,21 @@ import { Proposals, type Proposer } from "./proposals.ts";
 import { RequestIds } from "./request-id.ts";
 
 const limits = { maxRequestBytes: 1000, maxPendingProposals: 10_000, maxPendingBytes: 1000 };
-const somebody = (): Proposer => ({ reply() {}, fail() {} });
+const newProposer = (): Proposer => ({ reply() {}, fail() {} });
 
 function setUp(wallMs = 0) {
   const ids = new RequestIds(7n, wallMs);
   const clock = { nowMs: 0, now: () => clock.nowMs };
   const proposals = new Proposals(limits, { ids, clock, failed: new Counter() });
   const waiting = (maxBytes?: number) =>
-    proposals.firstWaiting(maxBytes).map(({ data }) => new CommandView().read(data).idCounter);
+    proposals.peek(maxBytes).map(({ data }) => new CommandView().read(data).idCounter);
   const add = (proposer?: Proposer) => proposals.addCommand(4, proposer, Buffer.alloc(80), 0, 80);
   return { ids, clock, proposals, add, waiting };
 }
 
 it("drops a leader's internal proposals but keeps those with a proposer", () => {
   const { proposals, add, waiting } = setUp();
-  for (const proposer of [somebody(), undefined, somebody()]) add(proposer);
+  for (const proposer of [newProposer(), undefined, newProposer()]) add(proposer);
   proposals.forgetDuties();
   expect(waiting()).toEqual([1, 3]);
   expect(proposals.pending).toBe(2);
@@ -29,10 +29,10 @@ it("drops a leader's internal proposals but keeps those with a proposer", () => 
 
 it("offers the proposals that fit, at least one, and none that has timed out", () => {
   const { proposals, clock, add, waiting } = setUp();
-  for (; clock.nowMs < 4; clock.nowMs++) add(somebody());
+  for (; clock.nowMs < 4; clock.nowMs++) add(newProposer());
   expect([waiting(1), waiting(200), waiting(1000)]).toEqual([[1], [1, 2], [1, 2, 3, 4]]);
-  proposals.handedOn(1);
-  proposals.endOlderThan(1, () => EtcdErrors.timeout);
+  proposals.dequeue(1);
+  proposals.failOlderThan(1, () => EtcdErrors.timeout);
   expect(waiting()).toEqual([3, 4]);
 });
 
@@ -47,7 +47,7 @@ it("notifies each proposer once for any order of results, even when the ids wrap
       add(proposer);
       const counter: number = waiting()[0] as number;
       model.set(counter, { proposer, startedMs: clock.nowMs++ });
-      proposals.handedOn(1);
+      proposals.dequeue(1);
     };
     const take = (counter: number) => {
       expect(proposals.take(8, counter)).toBeUndefined();
@@ -62,10 +62,10 @@ it("notifies each proposer once for any order of results, even when the ids wrap
       else {
         const limitMs = clock.nowMs - 4 * n;
         const young = [...model].filter(([, { startedMs }]) => startedMs > limitMs);
-        proposals.endOlderThan(limitMs, () => EtcdErrors.timeout);
+        proposals.failOlderThan(limitMs, () => EtcdErrors.timeout);
         expect([...model]).toEqual(young);
       }
-      expect([proposals.pending, proposals.hasRoom]).toEqual([model.size, model.size <= 10]);
+      expect([proposals.pending, proposals.hasCapacity]).toEqual([model.size, model.size <= 10]);
     }
   });
   fc.assert(property, { seed: 7, numRuns: 20 });

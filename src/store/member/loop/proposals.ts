@@ -49,9 +49,9 @@ interface OwnProposal extends Proposal {
   proposer: Proposer | undefined;
 }
 
-const nothing = new Uint8Array();
+const noData = new Uint8Array();
 /** Placeholder for the proposer of a forwarded proposal, which waits on another member. */
-const elsewhere: Proposer = { reply() {}, fail() {} };
+const remoteProposer: Proposer = { reply() {}, fail() {} };
 
 export class Proposals {
   readonly #limits: ProposalLimits;
@@ -59,8 +59,8 @@ export class Proposals {
   readonly #clock: Pick<Clock, "now">;
   readonly #failed: Counter;
   readonly #memory = new SlabAllocator();
-  #waiting: OwnProposal[] = [];
-  #mayHoldDuties = false;
+  #queue: OwnProposal[] = [];
+  #mayHaveLeaderProposals = false;
   /** Bytes of forwarded proposals received since the queue was last empty. */
   #forwardedBytes = 0;
   /**
@@ -82,7 +82,7 @@ export class Proposals {
 
   /** Number of proposals that have not been passed to the Raft core yet. */
   get waiting(): number {
-    return this.#waiting.length;
+    return this.#queue.length;
   }
 
   /** Number of proposers that are still waiting for a result. */
@@ -90,9 +90,9 @@ export class Proposals {
     return this.#pending;
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     const { maxPendingProposals, maxPendingBytes } = this.#limits;
-    const items = Math.max(this.#pending, this.#waiting.length);
+    const items = Math.max(this.#pending, this.#queue.length);
     return items < maxPendingProposals && this.#pendingBytes < maxPendingBytes;
   }
 
@@ -129,13 +129,13 @@ export class Proposals {
    * not find out, and its clients would wait until they time out.
    */
   addForwarded(proposals: readonly Proposal[]): void {
-    if (this.#waiting.length === 0) this.#forwardedBytes = 0;
+    if (this.#queue.length === 0) this.#forwardedBytes = 0;
     const startedMs = this.#clock.now();
     for (const { type, data } of proposals) {
       this.#forwardedBytes += data.length;
-      if (!this.hasRoom || this.#forwardedBytes > this.#limits.maxPendingBytes) return;
+      if (!this.hasCapacity || this.#forwardedBytes > this.#limits.maxPendingBytes) return;
       if (type === EntryType.normal)
-        this.#waiting.push({ type, data, counter: 0, startedMs, proposer: elsewhere });
+        this.#queue.push({ type, data, counter: 0, startedMs, proposer: remoteProposer });
     }
   }
 
@@ -143,19 +143,19 @@ export class Proposals {
    * Returns the oldest queued proposals, up to `maxBytes` but at least one. They stay queued until
    * `dequeue` is called.
    */
-  firstWaiting(maxBytes?: number): readonly Proposal[] {
-    if (maxBytes === undefined) return this.#waiting;
+  peek(maxBytes?: number): readonly Proposal[] {
+    if (maxBytes === undefined) return this.#queue;
     let bytes = 0;
-    const count = this.#waiting.findIndex(({ data }, i) => {
+    const count = this.#queue.findIndex(({ data }, i) => {
       bytes += data.length;
       return i > 0 && bytes > maxBytes;
     });
-    return count < 0 ? this.#waiting : this.#waiting.slice(0, count);
+    return count < 0 ? this.#queue : this.#queue.slice(0, count);
   }
 
   /** Removes the first `count` queued proposals after the Raft core has accepted them. */
-  handedOn(count: number): void {
-    this.#waiting = this.#waiting.slice(count);
+  dequeue(count: number): void {
+    this.#queue = this.#queue.slice(count);
   }
 
   /**
@@ -164,9 +164,9 @@ export class Proposals {
    * have extended those leases.
    */
   forgetDuties(): void {
-    if (!this.#mayHoldDuties) return;
-    this.#mayHoldDuties = false;
-    this.#waiting = this.#waiting.filter(isAwaited);
+    if (!this.#mayHaveLeaderProposals) return;
+    this.#mayHaveLeaderProposals = false;
+    this.#queue = this.#queue.filter(isAwaited);
   }
 
   /**
@@ -178,9 +178,9 @@ export class Proposals {
     const at = this.#awaited[this.#next]?.counter === counter ? this.#next : this.#search(counter);
     const proposal = this.#awaited[at];
     if (proposal?.counter !== counter) return undefined;
-    const proposer = this.#end(proposal);
+    const proposer = this.#finish(proposal);
     this.#next = at + 1;
-    if (this.#awaited.length > 2 * this.#pending + 64) this.#dropEnded();
+    if (this.#awaited.length > 2 * this.#pending + 64) this.#dropFinished();
     return proposer;
   }
 
@@ -196,17 +196,17 @@ export class Proposals {
    * Fails all proposals that started at or before `startedMs`. Those that were still queued will
    * never be applied. The others may still be applied.
    */
-  endOlderThan(startedMs: number, refusalOf: (startedMs: number) => EtcdError): void {
-    this.#waiting = this.#waiting.filter((proposal) => proposal.startedMs > startedMs);
+  failOlderThan(startedMs: number, errorFor: (startedMs: number) => EtcdError): void {
+    this.#queue = this.#queue.filter((proposal) => proposal.startedMs > startedMs);
     // Iterate over a copy, because a failed proposer may propose again from its callback.
     for (const proposal of this.#awaited.filter((each) => each.startedMs <= startedMs)) {
-      const proposer = this.#end(proposal);
+      const proposer = this.#finish(proposal);
       if (proposer === undefined) continue;
       this.#failed.value += 1;
-      const { code, message } = refusalOf(proposal.startedMs);
+      const { code, message } = errorFor(proposal.startedMs);
       proposer.fail(code, message);
     }
-    this.#dropEnded();
+    this.#dropFinished();
   }
 
   #add(
@@ -216,9 +216,9 @@ export class Proposals {
     proposer: Proposer | undefined,
   ): void {
     const proposal = { type, data, counter, startedMs: this.#clock.now(), proposer };
-    this.#waiting.push(proposal);
+    this.#queue.push(proposal);
     if (proposer === undefined) {
-      this.#mayHoldDuties = true;
+      this.#mayHaveLeaderProposals = true;
       return;
     }
     this.#awaited.push(proposal);
@@ -226,17 +226,17 @@ export class Proposals {
     this.#pendingBytes += data.length;
   }
 
-  #end(proposal: OwnProposal): Proposer | undefined {
+  #finish(proposal: OwnProposal): Proposer | undefined {
     const { proposer } = proposal;
     if (proposer === undefined) return undefined;
     this.#pending--;
     this.#pendingBytes -= proposal.data.length;
     proposal.proposer = undefined;
-    proposal.data = nothing;
+    proposal.data = noData;
     return proposer;
   }
 
-  #dropEnded(): void {
+  #dropFinished(): void {
     this.#awaited = this.#awaited.filter(isAwaited);
     this.#next = 0;
   }
@@ -248,8 +248,8 @@ export class Proposals {
     let low = 0;
     for (let high = this.#awaited.length; low < high; ) {
       const middle = (low + high) >>> 1;
-      const { counter: there } = this.#awaited[middle] as OwnProposal;
-      if (countersBetween(first, there) < wanted) low = middle + 1;
+      const { counter: middleCounter } = this.#awaited[middle] as OwnProposal;
+      if (countersBetween(first, middleCounter) < wanted) low = middle + 1;
       else high = middle;
     }
     return low;
@@ -260,7 +260,7 @@ export class Proposals {
  * Adapts the Proposer callbacks to a promise, for calls that are not on the hot path. Resolves to a
  * copy of the reply, or rejects with a StatusError.
  */
-export function outcomeOf(propose: (proposer: Proposer) => void): Promise<Uint8Array> {
+export function awaitProposal(propose: (proposer: Proposer) => void): Promise<Uint8Array> {
   return new Promise((resolve, reject) =>
     propose({
       reply: (source, start, end) => resolve(Buffer.from(source.subarray(start, end))),

@@ -112,7 +112,7 @@ it("a follower delays its acknowledgements while its apply backlog is too large"
     await turns(3);
   }
   expect(acknowledged).toEqual([1, 2]);
-  for (const done of applying) loop.tell(done);
+  for (const done of applying) loop.withCore(done);
   await turns(3);
   expect(acknowledged).toEqual([1, 2, 5]);
 });

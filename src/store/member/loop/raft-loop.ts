@@ -49,7 +49,7 @@ import type { HardState } from "../../raft/types.ts";
 import type { WalRefusedError } from "../../wal/errors.ts";
 import type { AppliedPoll } from "./applied-poll.ts";
 import type { Applier } from "./applier.ts";
-import { HeldApply } from "./apply-failpoint-queue.ts";
+import { ApplyFailpointQueue } from "./apply-failpoint-queue.ts";
 import type { CatchUps } from "./catch-ups.ts";
 import type { Log } from "./log.ts";
 import { LogWriter } from "./log-writer.ts";
@@ -87,7 +87,7 @@ export interface RaftLoopHandler {
 }
 
 /** Limits on the applied entries that stay in memory for lagging followers. */
-export interface KeptLog {
+export interface LogRetention {
   readonly snapshotCatchupEntries: number;
   readonly keptBytes: number;
 }
@@ -104,7 +104,7 @@ export interface RaftLoopDependencies {
   readonly poll: AppliedPoll;
   readonly applier: Pick<Applier, "add" | "index" | "isIdle" | "whenIdle">;
   readonly handler: RaftLoopHandler;
-  readonly kept: KeptLog;
+  readonly retention: LogRetention;
   readonly catchUps: CatchUps;
 }
 
@@ -112,12 +112,12 @@ export interface RaftLoopDependencies {
  * After running for this long, the loop defers the remaining work to the next turn of the event
  * loop.
  */
-const turnMs = 10;
+const maxRunMs = 10;
 /**
  * Longest time that a cluster's leader batches proposals behind one WAL write. Its followers can
  * commit without its disk.
  */
-const gatherMs = 20;
+const maxBatchDelayMs = 20;
 /** A follower with more committed entries than this left to apply delays its acknowledgements. */
 const maxUnappliedEntries = 200_000;
 /** Maximum size of the proposals that are forwarded to the leader in one message. */
@@ -134,7 +134,7 @@ export class RaftLoop {
   readonly #applier: RaftLoopDependencies["applier"];
   readonly #handler: RaftLoopHandler;
   readonly #writer: LogWriter;
-  readonly #kept: KeptLog;
+  readonly #retention: LogRetention;
   readonly #catchUps: CatchUps;
   #outgoing: Message[] = [];
   /**
@@ -144,7 +144,7 @@ export class RaftLoop {
   #delayedAck: Message | undefined;
   #isQueued = false;
   #isStopped = false;
-  readonly #heldApply = new HeldApply();
+  readonly #applyFailpoint = new ApplyFailpointQueue();
   /**
    * True if this member is the only voter and there are no learners, so that no other member sees
    * its log.
@@ -152,8 +152,8 @@ export class RaftLoop {
   isAlone = false;
 
   /** True if this is a single member and no failpoint is blocking its loop. */
-  get isFreeAlone(): boolean {
-    return this.isAlone && !this.#writer.isHeld;
+  get isUnblockedSingleMember(): boolean {
+    return this.isAlone && !this.#writer.isAtFailpoint;
   }
 
   constructor(parts: RaftLoopDependencies) {
@@ -166,9 +166,9 @@ export class RaftLoop {
     this.#poll = parts.poll;
     this.#applier = parts.applier;
     this.#handler = parts.handler;
-    this.#kept = parts.kept;
+    this.#retention = parts.retention;
     this.#catchUps = parts.catchUps;
-    this.#catchUps.onRead = (id) => this.tell((raw) => raw.sendAppends(id));
+    this.#catchUps.onRead = (id) => this.withCore((raw) => raw.sendAppends(id));
     this.#writer = new LogWriter(parts.log, parts.hardState, parts.clock, {
       onWritten: (message) => this.#guard(() => this.#onWritten(message)),
       onBatchWritten: (ms, bytes) => {
@@ -219,7 +219,7 @@ export class RaftLoop {
 
   /** Processes messages from other members. */
   receive(messages: readonly Message[]): void {
-    this.tell((raw) => {
+    this.withCore((raw) => {
       for (const message of messages) {
         if (this.#poll.take(message) || raw.step(message) !== "dropped") continue;
         const isChanging = raw.leadTransferee !== 0n || raw.leader === 0n;
@@ -232,7 +232,7 @@ export class RaftLoop {
    * Runs `action` on the Raft core now, and processes the core's output at the end of this turn of
    * the event loop.
    */
-  tell(action: (raw: RawNode) => void): void {
+  withCore(action: (raw: RawNode) => void): void {
     this.#guard(action);
     this.queueRun();
   }
@@ -253,7 +253,7 @@ export class RaftLoop {
   /** Feeds queued proposals and reads to the Raft core and processes its output. */
   run(): void {
     // As in etcd, a failpoint before or after a WAL write blocks the whole loop.
-    if (this.#isStopped || this.#writer.isHeld) return;
+    if (this.#isStopped || this.#writer.isAtFailpoint) return;
     try {
       const startedMs = this.#clock.now();
       for (;;) {
@@ -266,8 +266,8 @@ export class RaftLoop {
         if (!this.#raw.hasReady()) break;
         this.#handle(this.#raw.ready());
         if (this.#isStopped) return;
-        if (this.#writer.isHeld) break;
-        if (this.#clock.now() - startedMs > turnMs) {
+        if (this.#writer.isAtFailpoint) break;
+        if (this.#clock.now() - startedMs > maxRunMs) {
           this.queueRun();
           break;
         }
@@ -289,28 +289,28 @@ export class RaftLoop {
   }
 
   #offerProposals(nowMs: number): void {
-    const leads = this.#raw.role === "leader";
-    if (!leads) this.#proposals.forgetDuties();
+    const isLeader = this.#raw.role === "leader";
+    if (!isLeader) this.#proposals.forgetDuties();
     while (this.#proposals.waiting > 0 && this.#raw.leader !== 0n) {
-      if (leads && this.#isGathering(nowMs)) return;
-      const batch = this.#proposals.firstWaiting(leads ? undefined : maxForwardedBytes);
+      if (isLeader && this.#isBatching(nowMs)) return;
+      const batch = this.#proposals.peek(isLeader ? undefined : maxForwardedBytes);
       // The core drops proposals during a leadership transfer or when too much is uncommitted. They
       // stay queued for a later run.
       if (this.#raw.propose(batch) === "dropped") return;
-      this.#proposals.handedOn(batch.length);
+      this.#proposals.dequeue(batch.length);
     }
   }
 
-  #isGathering(nowMs: number): boolean {
+  #isBatching(nowMs: number): boolean {
     const sinceMs = this.#writer.busySinceMs;
     if (sinceMs === undefined) return false;
-    return this.isAlone || this.#writer.isFull || nowMs - sinceMs < gatherMs;
+    return this.isAlone || this.#writer.isFull || nowMs - sinceMs < maxBatchDelayMs;
   }
 
   #offerReads(nowMs: number): void {
     if (this.#reads.waiting === 0 || this.#raw.leader === 0n) return;
-    const question = this.#reads.nextQuestion(nowMs);
-    if (question !== undefined) this.#raw.readIndex(question);
+    const context = this.#reads.nextRequest(nowMs);
+    if (context !== undefined) this.#raw.readIndex(context);
   }
 
   #handle(ready: Ready): void {
@@ -321,7 +321,8 @@ export class RaftLoop {
     for (const message of ready.messages) {
       if (message.to === localAppendThread) this.#writer.add(message);
       else if (message.to === localApplyThread) {
-        if (this.#heldApply.isOn) this.#heldApply.add(() => this.tell(() => this.#apply(message)));
+        if (this.#applyFailpoint.isActive)
+          this.#applyFailpoint.add(() => this.withCore(() => this.#apply(message)));
         else this.#apply(message);
       } else if (message.type === MessageType.snap) this.#sendSnapshot(message);
       else this.#outgoing.push(message);
@@ -360,7 +361,7 @@ export class RaftLoop {
       storage.compact(stable);
       return;
     }
-    const { snapshotCatchupEntries, keptBytes } = this.#kept;
+    const { snapshotCatchupEntries, keptBytes } = this.#retention;
     const first = storage.firstIndex();
     const held = stable - first + 1;
     if (storage.entryBytes > keptBytes && held > 1) storage.compact(first + Math.floor(held / 2));
@@ -393,7 +394,7 @@ export class RaftLoop {
   #isApplyBehind(): boolean {
     const unapplied = this.#raw.commit - this.#raw.applied;
     if (unapplied > maxUnappliedEntries) return true;
-    return unapplied > 0 && this.#storage.entryBytes > 2 * this.#kept.keptBytes;
+    return unapplied > 0 && this.#storage.entryBytes > 2 * this.#retention.keptBytes;
   }
 
   #flush(): void {

@@ -26,7 +26,7 @@ interface Waiter {
 interface Round {
   readonly waiters: readonly Waiter[];
   readonly context: Uint8Array;
-  readonly askedMs: number;
+  readonly sentMs: number;
   readonly number: number;
 }
 
@@ -45,8 +45,8 @@ export class ReadRounds {
   readonly #maxWaiters: number;
   readonly #ids: RequestIds;
   readonly #counters: RoundCounters;
-  #gathering: Waiter[] = [];
-  #asked: Round | undefined;
+  #queued: Waiter[] = [];
+  #inFlight: Round | undefined;
   #confirmed: ConfirmedRound[] = [];
   #confirmedWaiters = 0;
   #rounds = 0;
@@ -58,7 +58,7 @@ export class ReadRounds {
   }
 
   get waiting(): number {
-    return this.#gathering.length + (this.#asked?.waiters.length ?? 0) + this.#confirmedWaiters;
+    return this.#queued.length + (this.#inFlight?.waiters.length ?? 0) + this.#confirmedWaiters;
   }
 
   /**
@@ -66,13 +66,13 @@ export class ReadRounds {
    * started.
    */
   get lastRound(): number | undefined {
-    return (this.#asked ?? this.#confirmed.at(-1))?.number;
+    return (this.#inFlight ?? this.#confirmed.at(-1))?.number;
   }
 
   /** Queues a read for the next round. Returns false if too many reads are already waiting. */
   add(reader: Reader, nowMs: number): boolean {
     if (this.waiting >= this.#maxWaiters) return false;
-    this.#gathering.push({ reader, startedMs: nowMs });
+    this.#queued.push({ reader, startedMs: nowMs });
     return true;
   }
 
@@ -80,25 +80,25 @@ export class ReadRounds {
    * Starts or retries a round and returns its ReadIndex context. Returns undefined if no request is
    * due.
    */
-  nextQuestion(nowMs: number): Uint8Array | undefined {
-    const asked = this.#asked;
-    if (asked !== undefined) {
-      if (nowMs - asked.askedMs < retryMs) return undefined;
+  nextRequest(nowMs: number): Uint8Array | undefined {
+    const inFlight = this.#inFlight;
+    if (inFlight !== undefined) {
+      if (nowMs - inFlight.sentMs < retryMs) return undefined;
       this.#counters.repeatedReadRounds.value += 1;
-      return this.#ask(asked.waiters, nowMs);
+      return this.#startRound(inFlight.waiters, nowMs);
     }
-    if (this.#gathering.length === 0) return undefined;
-    const waiters = this.#gathering;
-    this.#gathering = [];
-    return this.#ask(waiters, nowMs);
+    if (this.#queued.length === 0) return undefined;
+    const waiters = this.#queued;
+    this.#queued = [];
+    return this.#startRound(waiters, nowMs);
   }
 
   /** Cancels the round in flight after a leader change. Its reads join the next round. */
   restart(): void {
-    const asked = this.#asked;
-    if (asked === undefined) return;
-    this.#asked = undefined;
-    this.#gathering = [...asked.waiters, ...this.#gathering];
+    const inFlight = this.#inFlight;
+    if (inFlight === undefined) return;
+    this.#inFlight = undefined;
+    this.#queued = [...inFlight.waiters, ...this.#queued];
   }
 
   /**
@@ -106,11 +106,11 @@ export class ReadRounds {
    * applied.
    */
   confirm(context: Uint8Array, index: number): void {
-    const asked = this.#asked;
-    if (asked === undefined || Buffer.compare(asked.context, context) !== 0) return;
-    this.#asked = undefined;
-    this.#confirmed.push({ waiters: asked.waiters, index, number: asked.number });
-    this.#confirmedWaiters += asked.waiters.length;
+    const inFlight = this.#inFlight;
+    if (inFlight === undefined || Buffer.compare(inFlight.context, context) !== 0) return;
+    this.#inFlight = undefined;
+    this.#confirmed.push({ waiters: inFlight.waiters, index, number: inFlight.number });
+    this.#confirmedWaiters += inFlight.waiters.length;
   }
 
   /** Serves every read whose read index has been applied. */
@@ -124,24 +124,24 @@ export class ReadRounds {
    */
   releaseUpTo(round: number): boolean {
     while (this.#confirmed[0] && this.#confirmed[0].number <= round) this.#releaseFirst();
-    return this.#asked === undefined || this.#asked.number > round;
+    return this.#inFlight === undefined || this.#inFlight.number > round;
   }
 
   /** Fails all reads that started at or before `startedMs`. */
-  endOlderThan(startedMs: number, refusalOf: (startedMs: number) => EtcdError): void {
+  failOlderThan(startedMs: number, errorFor: (startedMs: number) => EtcdError): void {
     const before = this.waiting;
     if (before === 0) return;
     const keep = (waiters: readonly Waiter[]): Waiter[] =>
       waiters.filter((waiter) => {
         if (waiter.startedMs > startedMs) return true;
-        const refusal = refusalOf(waiter.startedMs);
+        const refusal = errorFor(waiter.startedMs);
         waiter.reader.fail(refusal.code, refusal.message);
         return false;
       });
-    this.#gathering = keep(this.#gathering);
-    if (this.#asked) {
-      const waiters = keep(this.#asked.waiters);
-      this.#asked = waiters.length > 0 ? { ...this.#asked, waiters } : undefined;
+    this.#queued = keep(this.#queued);
+    if (this.#inFlight) {
+      const waiters = keep(this.#inFlight.waiters);
+      this.#inFlight = waiters.length > 0 ? { ...this.#inFlight, waiters } : undefined;
     }
     this.#confirmed = this.#confirmed.map((round) => ({ ...round, waiters: keep(round.waiters) }));
     this.#confirmedWaiters = this.#confirmed.reduce((sum, round) => sum + round.waiters.length, 0);
@@ -154,10 +154,10 @@ export class ReadRounds {
     for (const { reader } of waiters) reader.onReadable();
   }
 
-  #ask(waiters: readonly Waiter[], nowMs: number): Uint8Array {
+  #startRound(waiters: readonly Waiter[], nowMs: number): Uint8Array {
     this.#counters.readRounds.value += 1;
     const context = this.#ids.nextContext();
-    this.#asked = { waiters, context, askedMs: nowMs, number: ++this.#rounds };
+    this.#inFlight = { waiters, context, sentMs: nowMs, number: ++this.#rounds };
     return context;
   }
 }

@@ -5,7 +5,7 @@ import { AlarmType } from "../apply/alarm-set.ts";
 import type { Alarm, ReplicaStatus } from "../replica-types.ts";
 
 /** Fraction of the quota that must be free. */
-const freePart = 0.1;
+const minFreeFraction = 0.1;
 
 export function shouldDisarm(
   memberId: bigint,
@@ -15,5 +15,5 @@ export function shouldDisarm(
   const isRaised = alarms.some(
     (alarm) => alarm.memberId === memberId && alarm.type === AlarmType.noSpace,
   );
-  return isRaised && dbSizeInUseBytes <= quotaBytes * (1 - freePart);
+  return isRaised && dbSizeInUseBytes <= quotaBytes * (1 - minFreeFraction);
 }

@@ -59,5 +59,5 @@ test("retries a failing disk with backoff until it recovers", async () => {
   expect(commit).toHaveBeenCalledTimes(5);
   commit.mockRestore();
   await clock.pass(2000);
-  expect([pacer.isUnderWay, store.compactedVersions]).toEqual([false, 9]);
+  expect([pacer.isRunning, store.compactedVersions]).toEqual([false, 9]);
 });

@@ -6,7 +6,7 @@ import { Backoff } from "../../../base/async/backoff.ts";
 import { maxDropsPerStep } from "../../mvcc/compaction/removal-batcher.ts";
 import { unlessDamaged } from "../../storage/errors.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "../replica-options.ts";
-import { CompactionNote } from "./compaction-reporter.ts";
+import { CompactionReporter } from "./compaction-reporter.ts";
 
 type PacerOptions = Pick<ReplicaOptions, "compactionSleepMs" | "compactionBatchLimit">;
 type PacerDependencies = Pick<ReplicaDependencies, "store" | "clock" | "logger" | "metrics">;
@@ -14,10 +14,10 @@ type PacerDependencies = Pick<ReplicaDependencies, "store" | "clock" | "logger" 
 const maxSliceMs = 5;
 const maxSliceSteps = 128;
 /** Resolution of timers. A pause of this length does not indicate that the member is busy. */
-const timerMs = 1;
+const timerResolutionMs = 1;
 
 export class CompactionPacer {
-  isUnderWay = false;
+  isRunning = false;
   readonly #parts: PacerDependencies;
   readonly #pauseMs: number;
   readonly #backoff = new Backoff({ initialMs: 100, maxMs: 10_000 });
@@ -34,12 +34,12 @@ export class CompactionPacer {
 
   /** Starts compacting, and continues until the store has nothing left to compact. */
   begin(): void {
-    if (this.isUnderWay) return;
-    this.isUnderWay = true;
+    if (this.isRunning) return;
+    this.isRunning = true;
     this.#backoff.reset();
     const { store, clock, logger, metrics } = this.#parts;
-    const note = new CompactionNote(store, clock, logger, metrics);
-    setImmediate(() => unlessDamaged(() => this.#work(note, 0)));
+    const reporter = new CompactionReporter(store, clock, logger, metrics);
+    setImmediate(() => unlessDamaged(() => this.#work(reporter, 0)));
   }
 
   /** Resolves when the current work finishes. Call it only while `isRunning` is true. */
@@ -51,11 +51,11 @@ export class CompactionPacer {
     this.#isStopped = true;
   }
 
-  #work(note: CompactionNote, restedMs: number): void {
+  #work(reporter: CompactionReporter, pausedMs: number): void {
     const { store, clock, logger } = this.#parts;
     const error = store.takeCompactionFailure();
-    if (this.#isStopped || (error === undefined && !this.#slice(note, restedMs))) {
-      this.isUnderWay = false;
+    if (this.#isStopped || (error === undefined && !this.#slice(reporter, pausedMs))) {
+      this.isRunning = false;
       for (const done of this.#waiters.splice(0)) done();
       return;
     }
@@ -64,7 +64,7 @@ export class CompactionPacer {
         .named("mvcc/compaction")
         .warn("failed to write a compaction; it will be retried", { error });
     const endedMs = clock.now();
-    const again = () => unlessDamaged(() => this.#work(note, clock.now() - endedMs));
+    const again = () => unlessDamaged(() => this.#work(reporter, clock.now() - endedMs));
     clock.setTimer(error ? this.#backoff.nextDelayMs() : this.#pauseMs, again, { unref: true });
   }
 
@@ -73,23 +73,23 @@ export class CompactionPacer {
    * append and one after it. Slices are therefore shorter while writes are arriving, unless
    * compactions are queuing up.
    */
-  #sliceMsAfter(restedMs: number): number {
+  #sliceMsAfter(pausedMs: number): number {
     const { currentRevision, pendingCompactions } = this.#parts.store;
-    const givesWay = currentRevision !== this.#seenRevision && pendingCompactions <= 1;
+    const yieldsToWrites = currentRevision !== this.#seenRevision && pendingCompactions <= 1;
     this.#seenRevision = currentRevision;
-    return Math.min(maxSliceMs, (givesWay ? restedMs - timerMs : restedMs) / 2);
+    return Math.min(maxSliceMs, (yieldsToWrites ? pausedMs - timerResolutionMs : pausedMs) / 2);
   }
 
   /** Runs the steps that are due. Returns false when no work is left. */
-  #slice(note: CompactionNote, restedMs: number): boolean {
+  #slice(reporter: CompactionReporter, pausedMs: number): boolean {
     const { store, clock, metrics } = this.#parts;
     const startedMs = clock.now();
-    const endMs = startedMs + this.#sliceMsAfter(restedMs);
-    let due = Math.min(maxSliceSteps, Math.round(restedMs / this.#pauseMs));
+    const endMs = startedMs + this.#sliceMsAfter(pausedMs);
+    let due = Math.min(maxSliceSteps, Math.round(pausedMs / this.#pauseMs));
     let hasMore: boolean;
     do hasMore = store.compactionStep();
     while (hasMore && --due > 0 && clock.now() < endMs);
-    note.afterStep();
+    reporter.afterStep();
     metrics.compactionPauseMs.observe(clock.now() - startedMs);
     return hasMore;
   }

@@ -6,7 +6,7 @@ import type { Clock } from "../../../io/time/clock.ts";
 import type { Store } from "../../mvcc/store.ts";
 import type { MemberMetrics } from "../member-metrics.ts";
 
-export class CompactionNote {
+export class CompactionReporter {
   readonly #store: Store;
   readonly #clock: Clock;
   readonly #log: Logger;

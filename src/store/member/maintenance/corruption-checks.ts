@@ -61,7 +61,7 @@ export class CorruptionChecks {
     const timeout = formatDuration(requestTimeoutMs);
     log.info("starting initial corruption check", { ...local, timeout });
     const own = await this.#member.hash(0);
-    const facts = {
+    const fields = {
       ...local,
       "local-member-revision": own.revision,
       "local-member-compact-revision": own.compactRevision,
@@ -71,8 +71,8 @@ export class CorruptionChecks {
     for (const { id, urls, answer, error } of await this.#member.peerHashes(own.revision)) {
       const remote = { "remote-peer-id": hex(id), "remote-peer-endpoints": urls };
       if (!answer) {
-        const message = wordsFor(error);
-        if (message !== undefined) log.warn(message, { ...facts, ...remote, error });
+        const message = messageFor(error);
+        if (message !== undefined) log.warn(message, { ...fields, ...remote, error });
         continue;
       }
       if (answer.hash === own.hash) continue;
@@ -80,7 +80,7 @@ export class CorruptionChecks {
       if (isComparable) mismatches++;
       const what = isComparable ? "hash" : "compact revision";
       log.warn(`found different ${what} values from remote peer`, {
-        ...facts,
+        ...fields,
         ...remote,
         "remote-peer-revision": answer.currentRevision,
         "remote-peer-compact-revision": answer.compactRevision,
@@ -141,8 +141,8 @@ export class CorruptionChecks {
     const { revision, compactRevision } = own;
     if (verdict.kind !== "different") {
       const count = { "number-of-peers-checked": verdict.checked };
-      const isWhole = verdict.kind === "same";
-      if (isWhole) {
+      const isComplete = verdict.kind === "same";
+      if (isComplete) {
         log.info("successfully checked hash on whole cluster", {
           ...count,
           revision,
@@ -154,9 +154,9 @@ export class CorruptionChecks {
           "skipped revision in compaction hash check; was not able to check all peers";
         log.warn(message, { ...count, ...total, revision, compactRevision });
       }
-      return isWhole;
+      return isComplete;
     }
-    const facts = {
+    const fields = {
       ...leader,
       "leader-revision": revision,
       "leader-compact-revision": compactRevision,
@@ -165,13 +165,13 @@ export class CorruptionChecks {
     if (!verdict.hasQuorum) {
       log.error(
         "Detected compaction hash mismatch but cannot identify the corrupted members, so intentionally set the memberID as 0",
-        facts,
+        fields,
       );
     }
     for (const id of verdict.corrupt) this.#member.raiseCorrupt(id);
     for (const { hash, members } of verdict.groups) {
       log.error("Detected compaction hash mismatch", {
-        ...facts,
+        ...fields,
         "peer-hash": hash,
         "peer-ids": members.map(hex).join(", "),
         "quorum-exist": verdict.hasQuorum,
@@ -185,7 +185,7 @@ export class CorruptionChecks {
  * Returns the log message for a peer's error, or undefined for errors that need none, such as an
  * unreachable peer.
  */
-function wordsFor(error: unknown): string | undefined {
+function messageFor(error: unknown): string | undefined {
   if (isEtcdError(error, EtcdErrors.futureRevision)) {
     return "cannot fetch hash from slow remote peer";
   }

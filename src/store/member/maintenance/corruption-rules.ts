@@ -149,6 +149,6 @@ export function judgeCompaction(
   const minorities = groups.filter((group) => group.members.length < quorum);
   const hasQuorum = minorities.length < groups.length;
   const corrupt = hasQuorum ? minorities.flatMap((group) => group.members) : [0n];
-  const told = hasQuorum ? minorities : groups;
-  return { verdict: { kind: "different", corrupt, groups: told, hasQuorum }, skipped };
+  const reported = hasQuorum ? minorities : groups;
+  return { verdict: { kind: "different", corrupt, groups: reported, hasQuorum }, skipped };
 }

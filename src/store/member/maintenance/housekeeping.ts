@@ -8,9 +8,9 @@ import type { Store } from "../../mvcc/store.ts";
 import { WalRefusedError } from "../../wal/errors.ts";
 import { AlarmType } from "../apply/alarm-set.ts";
 import type { StateMachine } from "../apply/state-machine.ts";
-import { DiskTroubles } from "../disk-health.ts";
-import { LeaseRush } from "../leases/expiry-burst-detector.ts";
-import { LeaseUpkeep } from "../leases/lease-expirer.ts";
+import { DiskHealth } from "../disk-health.ts";
+import { ExpiryBurstDetector } from "../leases/expiry-burst-detector.ts";
+import { LeaseExpirer } from "../leases/lease-expirer.ts";
 import type { MemberMetrics } from "../member-metrics.ts";
 import { encodeConfState } from "../membership/conf-state.ts";
 import type { ReplicaDependencies, ReplicaOptions } from "../replica-options.ts";
@@ -26,34 +26,34 @@ import { LogRelease } from "./log-release.ts";
 const maxFlushKeys = 4000;
 
 /** The parts of the replica that housekeeping uses. */
-type HousekeptReplica = Pick<Replica, "memberId" | "propose" | "proposeAsync"> & {
+type HousekeepingReplica = Pick<Replica, "memberId" | "propose" | "proposeAsync"> & {
   readonly appliedIndex: number;
 };
 
 export class Housekeeping {
-  readonly disk: DiskTroubles;
-  readonly #replica: HousekeptReplica;
+  readonly disk: DiskHealth;
+  readonly #replica: HousekeepingReplica;
   readonly #options: ReplicaOptions;
   readonly #clock: Clock;
   readonly #logRelease: LogRelease;
   readonly #snapshots: SnapshotExchange;
   readonly #store: Store;
-  readonly #leases: LeaseUpkeep;
-  readonly #rush: LeaseRush;
+  readonly #leases: LeaseExpirer;
+  readonly #expiryBurst: ExpiryBurstDetector;
   readonly #delivery: ReplicaDependencies["delivery"];
   readonly #metrics: MemberMetrics;
   readonly #stateMachine: StateMachine;
   #flushing: Promise<void> | undefined;
   /** True if a flush was postponed because a long command had a transaction open. */
-  #isFlushOwed = false;
+  #isFlushPostponed = false;
   #flushedMs = Number.NEGATIVE_INFINITY;
   #compactRevision: number;
   readonly #compaction: CompactionPacer;
   #noSpaceRaised = false;
   #stopped = false;
 
-  constructor(replica: HousekeptReplica, options: ReplicaOptions, parts: ReplicaDependencies) {
-    this.disk = new DiskTroubles(parts);
+  constructor(replica: HousekeepingReplica, options: ReplicaOptions, parts: ReplicaDependencies) {
+    this.disk = new DiskHealth(parts);
     this.#replica = replica;
     this.#options = options;
     this.#clock = parts.clock;
@@ -61,8 +61,8 @@ export class Housekeeping {
     this.#snapshots = parts.snapshots;
     this.#store = parts.store;
     this.#compactRevision = parts.store.compactRevision;
-    this.#leases = new LeaseUpkeep(replica, parts);
-    this.#rush = new LeaseRush(options, parts);
+    this.#leases = new LeaseExpirer(replica, parts);
+    this.#expiryBurst = new ExpiryBurstDetector(options, parts);
     this.#delivery = parts.delivery;
     this.#metrics = parts.metrics;
     this.#stateMachine = parts.stateMachine;
@@ -77,12 +77,13 @@ export class Housekeeping {
   /** Called after every batch of applied commands. */
   afterApply(): void {
     this.#leases.run();
-    this.#rush.afterApply();
+    this.#expiryBurst.afterApply();
     // After a failed flush only `tick` retries, so that a failing disk is not retried after every
     // batch.
-    const isDue = this.#isMuchToFlush() && !this.disk.hasFlushFailed;
-    const isAwaited = this.#store.isBacklogged && !this.disk.hasFlushFailed;
-    if (this.#isFlushOwed || isAwaited || (isDue && !this.#rush.holdsFlush)) this.#flush();
+    const isDue = this.#isOverFlushThreshold() && !this.disk.hasFlushFailed;
+    const isBlockingApply = this.#store.isBacklogged && !this.disk.hasFlushFailed;
+    if (this.#isFlushPostponed || isBlockingApply || (isDue && !this.#expiryBurst.postponesFlush))
+      this.#flush();
     if (this.#store.compactRevision !== this.#compactRevision) {
       this.#compactRevision = this.#store.compactRevision;
       this.#compaction.begin();
@@ -96,7 +97,7 @@ export class Housekeeping {
   tick(): void {
     const hasWork = this.#store.isDirty || this.#logRelease.isDue(this.#replica.appliedIndex);
     const isDue = (hasWork && this.#isFlushDue()) || this.#isLogLong();
-    if ((isDue && !this.#rush.holdsFlush) || this.disk.hasFlushFailed) this.#flush();
+    if ((isDue && !this.#expiryBurst.postponesFlush) || this.disk.hasFlushFailed) this.#flush();
     this.disk.tick();
     this.#snapshots.removeObsolete();
     this.#leases.run();
@@ -108,12 +109,12 @@ export class Housekeeping {
    * that delay WAL writes.
    */
   #isFlushDue(): boolean {
-    if (this.#isMuchToFlush()) return true;
+    if (this.#isOverFlushThreshold()) return true;
     const sinceMs = this.#clock.now() - this.#flushedMs;
     return sinceMs >= this.#options.flushDelayMs;
   }
 
-  #isMuchToFlush(): boolean {
+  #isOverFlushThreshold(): boolean {
     const { pendingChanges, pendingKeys, memtableBytes: overlayBytes } = this.#store;
     const { flushChanges, flushBytes } = this.#options;
     return (
@@ -163,8 +164,8 @@ export class Housekeeping {
   }
 
   #flush(): void {
-    this.#isFlushOwed = this.#store.openTxn !== undefined;
-    if (this.#flushing || this.#stopped || this.#isFlushOwed) return;
+    this.#isFlushPostponed = this.#store.openTxn !== undefined;
+    if (this.#flushing || this.#stopped || this.#isFlushPostponed) return;
     this.#flushing = this.#flushNow().finally(() => {
       this.#flushing = undefined;
     });
@@ -193,7 +194,7 @@ export class Housekeeping {
 
   /** Resolves when all compactions requested so far have finished and been flushed. */
   async whenCompacted(): Promise<void> {
-    if (this.#compaction.isUnderWay) {
+    if (this.#compaction.isRunning) {
       // A compaction starts only after it has been flushed.
       this.#flush();
       await this.#compaction.whenDone();

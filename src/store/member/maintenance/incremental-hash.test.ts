@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { Store } from "../../mvcc/store.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
-import { hashKvInTurns } from "./incremental-hash.ts";
+import { hashKvIncrementally } from "./incremental-hash.ts";
 
 async function filled(keys: number): Promise<{ store: Store; index: { at: number } }> {
   const store = Store.open({}, { backend: new MemoryBackend() });
@@ -29,7 +29,7 @@ test("writes, flushes and compactions between the steps do not change the hash",
       async (actions, revision) => {
         const { store, index } = await filled(4000);
         const before = store.hashKv(revision);
-        const walking = hashKvInTurns(store, revision);
+        const walking = hashKvIncrementally(store, revision);
         let isCompacted = false;
         for (const action of actions) {
           if (action === "put") put(store, "key-1", "new");
@@ -51,11 +51,14 @@ test("writes, flushes and compactions between the steps do not change the hash",
 
 test("concurrent callers get the same hash, and a signal aborts the wait", async () => {
   const { store } = await filled(5000);
-  const [a, b] = await Promise.all([hashKvInTurns(store, 4500), hashKvInTurns(store, 4500)]);
+  const [a, b] = await Promise.all([
+    hashKvIncrementally(store, 4500),
+    hashKvIncrementally(store, 4500),
+  ]);
   expect(a).toEqual(b);
   expect(a).toEqual(store.hashKv(4500));
   const abort = new AbortController();
-  const given = hashKvInTurns(store, 4501, abort.signal);
+  const given = hashKvIncrementally(store, 4501, abort.signal);
   abort.abort(new Error("gone"));
   await expect(given).rejects.toThrow("gone");
 });
@@ -64,7 +67,7 @@ test("finishes in steps while compactions keep arriving", async () => {
   const { store, index } = await filled(5000);
   const hashes = [];
   let isDone = false;
-  const walking = hashKvInTurns(store, 0).finally(() => {
+  const walking = hashKvIncrementally(store, 0).finally(() => {
     isDone = true;
   });
   for (let revision = 100; !isDone; revision += 10) {

@@ -7,7 +7,7 @@ import type { HashFailure, Store } from "../../mvcc/store.ts";
  * Computes the same hash as `Store.hashKv`. Concurrent writes do not affect the result. Rejects
  * with the signal's reason if it is aborted.
  */
-export async function hashKvInTurns(
+export async function hashKvIncrementally(
   store: Pick<Store, "hashWalk" | "hold">,
   revision: number,
   signal?: AbortSignal,

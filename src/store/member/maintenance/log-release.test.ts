@@ -10,7 +10,7 @@ import { Wal } from "../../wal/wal.ts";
 import { type Log, MemoryLog } from "../loop/log.ts";
 import { MemberMetrics } from "../member-metrics.ts";
 import type { MemberOptions } from "../open-member.ts";
-import { LogTakenOver } from "../snapshot/adopt-etcd-data.ts";
+import { TakeoverLog } from "../snapshot/adopt-etcd-data.ts";
 import { bytes, MemberWorld } from "../testing/member-world.ts";
 import { LogRelease } from "./log-release.ts";
 
@@ -108,6 +108,6 @@ test("a flush during a snapshot installation keeps the segments that the old dat
 
 test("the number of entries in etcd's WAL does not finish a takeover", () => {
   const takeover = { isFinished: false, finish: async () => {}, undo: async () => {} };
-  const { release } = createRelease(new LogTakenOver(new MemoryLog(), takeover), 1_000_000);
+  const { release } = createRelease(new TakeoverLog(new MemoryLog(), takeover), 1_000_000);
   expect(release.isDue(1_000_000)).toBe(false);
 });

@@ -55,7 +55,7 @@ export class LogRelease {
     if (index - this.#snapshotIndex < this.#snapshotCount && !this.#isInNewSegment(index)) return;
     const startedMs = clock.now();
     await log.saveSnapshot(snapshot);
-    metrics.snapshotMarkSeconds.observe((clock.now() - startedMs) / 1000);
+    metrics.snapshotRecordSeconds.observe((clock.now() - startedMs) / 1000);
     this.#snapshotIndex = index;
     await this.#release();
     logger.named("node/housekeeping").info("saved snapshot", { "snapshot-index": index });

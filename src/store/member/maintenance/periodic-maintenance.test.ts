@@ -6,9 +6,9 @@ import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import { AlarmType } from "../apply/alarm-set.ts";
 import { noPeerClient } from "../no-peers.ts";
 import { MemberWorld } from "../testing/member-world.ts";
-import { Upkeep, type UpkeepOptions } from "./periodic-maintenance.ts";
+import { PeriodicMaintenance, type PeriodicMaintenanceOptions } from "./periodic-maintenance.ts";
 
-const disabled: UpkeepOptions = {
+const disabled: PeriodicMaintenanceOptions = {
   autoCompaction: undefined,
   corruptCheckMs: 0,
   compactHashCheckMs: 0,
@@ -17,7 +17,7 @@ const disabled: UpkeepOptions = {
 };
 
 /** Starts maintenance on a member whose proposals time out and whose peers are ahead of it. */
-async function startMaintenance(options: Partial<UpkeepOptions>) {
+async function startMaintenance(options: Partial<PeriodicMaintenanceOptions>) {
   const world = new MemberWorld();
   const replica = await world.open();
   const lines: unknown[] = [];
@@ -33,7 +33,7 @@ async function startMaintenance(options: Partial<UpkeepOptions>) {
   const propose = vi.spyOn(replica, "proposeAsync");
   propose.mockRejectedValue(toStatusError(EtcdErrors.timeout));
   const dependencies = { replica, clock: world.clock, log, peerClient };
-  const maintenance = new Upkeep({ ...disabled, ...options }, dependencies);
+  const maintenance = new PeriodicMaintenance({ ...disabled, ...options }, dependencies);
   maintenance.start();
   onTestFinished(() => {
     maintenance.stop();

@@ -15,9 +15,9 @@ import { AutoCompactor } from "./auto-compactor.ts";
 import { shouldDisarm } from "./auto-disarm.ts";
 import { CorruptionChecks } from "./corruption-checks.ts";
 import type { PeerHash } from "./corruption-rules.ts";
-import { hashKvInTurns } from "./incremental-hash.ts";
+import { hashKvIncrementally } from "./incremental-hash.ts";
 
-export interface UpkeepOptions {
+export interface PeriodicMaintenanceOptions {
   readonly autoCompaction: AutoCompactionSettings | undefined;
   /** Interval of the periodic corruption check, or 0 to disable it. */
   readonly corruptCheckMs: number;
@@ -26,7 +26,7 @@ export interface UpkeepOptions {
   readonly requestTimeoutMs: number;
 }
 
-export interface UpkeepDependencies {
+export interface PeriodicMaintenanceDependencies {
   readonly replica: Replica & { readonly isLeader: boolean };
   readonly clock: Clock;
   readonly log: Logger;
@@ -38,15 +38,15 @@ const disarmCheckMs = 1000;
 const alarmActions = { activate: 1, deactivate: 2 } as const;
 type AlarmAction = (typeof alarmActions)[keyof typeof alarmActions];
 
-export class Upkeep {
-  readonly #options: UpkeepOptions;
-  readonly #parts: UpkeepDependencies;
+export class PeriodicMaintenance {
+  readonly #options: PeriodicMaintenanceOptions;
+  readonly #parts: PeriodicMaintenanceDependencies;
   readonly #checks: CorruptionChecks;
   readonly #compactor: AutoCompactor | undefined;
   readonly #abort = new AbortController();
   readonly #timers = new Map<string, Timer>();
 
-  constructor(options: UpkeepOptions, parts: UpkeepDependencies) {
+  constructor(options: PeriodicMaintenanceOptions, parts: PeriodicMaintenanceDependencies) {
     this.#options = options;
     this.#parts = parts;
     const { replica, clock } = parts;
@@ -136,7 +136,7 @@ export class Upkeep {
 
   async #hash(revision: number) {
     const { store } = this.#parts.replica;
-    const result = await hashKvInTurns(store, revision, this.#abort.signal);
+    const result = await hashKvIncrementally(store, revision, this.#abort.signal);
     if (!("error" in result)) return result;
     throw toStatusError(
       result.error === "compacted" ? EtcdErrors.compacted : EtcdErrors.futureRevision,
@@ -149,11 +149,11 @@ export class Upkeep {
     return Promise.all(
       others
         .filter((member) => member.peerURLs.length > 0)
-        .map(({ ID, peerURLs }) => this.#askHash(ID, peerURLs, revision)),
+        .map(({ ID, peerURLs }) => this.#fetchHash(ID, peerURLs, revision)),
     );
   }
 
-  async #askHash(id: bigint, urls: readonly string[], revision: number): Promise<PeerHash> {
+  async #fetchHash(id: bigint, urls: readonly string[], revision: number): Promise<PeerHash> {
     const { replica, log, peerClient } = this.#parts;
     let error: unknown;
     for (const url of peerClient ? urls : []) {

@@ -5,7 +5,7 @@ import type { Member } from "../../../wire/generated/rpc.ts";
 import type { PeerClient, RemoteCluster, RemoteVersions } from "../../peer/peer-client.ts";
 import { EntryType } from "../../raft/types.ts";
 import { noPeerClient } from "../no-peers.ts";
-import { type BootstrapOptions, beginMember } from "./bootstrap.ts";
+import { type BootstrapOptions, bootstrapMember } from "./bootstrap.ts";
 import { forceNewCluster } from "./force-new-cluster.ts";
 import { sameUrls } from "./same-urls.ts";
 
@@ -20,7 +20,7 @@ function begin(
   client: Partial<PeerClient> = {},
   names: Record<string, string | Promise<string>> = {},
 ) {
-  return beginMember(
+  return bootstrapMember(
     {
       name: "m1",
       peerUrls: ["http://10.0.0.1:2380"],

@@ -52,7 +52,7 @@ export type Discover = (own: NamedMember, id: bigint) => Promise<readonly NamedM
 /**
  * The identity and initial state of a new member. The two ids become the metadata of its empty WAL.
  */
-export interface Beginning {
+export interface BootstrapState {
   readonly memberId: bigint;
   readonly clusterId: bigint;
   /**
@@ -68,8 +68,8 @@ const lowestClusterVersion = "3.0.0";
 /**
  * Timeout for asking the other initial members whether this member has already been bootstrapped.
  */
-const foundingTimeoutMs = 1000;
-const joiningTimeoutMs = 10_000;
+const bootstrapCheckTimeoutMs = 1000;
+const joinTimeoutMs = 10_000;
 
 /** Remedies for the failures below. */
 const hints = {
@@ -90,16 +90,16 @@ const hints = {
  * Founds or joins a cluster. Rejects with a StatusError that has etcd's message if the flags are
  * invalid or conflict with the running cluster.
  */
-export async function beginMember(
+export async function bootstrapMember(
   options: BootstrapOptions,
   dependencies: BootstrapDependencies,
-): Promise<Beginning> {
-  if (options.clusterState === "existing") return join(options, dependencies);
-  return found(options, dependencies);
+): Promise<BootstrapState> {
+  if (options.clusterState === "existing") return joinCluster(options, dependencies);
+  return createCluster(options, dependencies);
 }
 
 /** The options that determine a new cluster's identity. Restoring a backup uses them too. */
-export type FoundingOptions = Pick<
+export type NewClusterOptions = Pick<
   BootstrapOptions,
   "name" | "peerUrls" | "initialCluster" | "clusterToken"
 >;
@@ -108,13 +108,13 @@ export type FoundingOptions = Pick<
  * Computes the initial state of a new cluster from the flags. Rejects with a StatusError if the
  * flags contradict each other.
  */
-export async function foundingMembers(
-  options: FoundingOptions,
+export async function newClusterState(
+  options: NewClusterOptions,
   lookUpHost: BootstrapDependencies["lookUpHost"],
-): Promise<Beginning> {
+): Promise<BootstrapState> {
   const own = ownMember(options);
-  await refuseOtherUrls(options, own, lookUpHost);
-  refuseRepeatedUrls(options.initialCluster);
+  await checkAdvertisedUrls(options, own, lookUpHost);
+  checkDuplicateUrls(options.initialCluster);
   const members = initialMembers(options);
   const local = members.find((member) => member.name === options.name) as Member;
   return {
@@ -128,22 +128,22 @@ export async function foundingMembers(
   };
 }
 
-async function found(
-  given: BootstrapOptions,
+async function createCluster(
+  flags: BootstrapOptions,
   { peerClient, lookUpHost, discover }: BootstrapDependencies,
-): Promise<Beginning> {
-  let options = given;
+): Promise<BootstrapState> {
+  let options = flags;
   if (discover !== undefined) {
-    const own = ownMember(given);
-    const initialCluster = await discover(own, memberIdOf(own.peerUrls, given.clusterToken));
-    options = { ...given, initialCluster };
+    const own = ownMember(flags);
+    const initialCluster = await discover(own, memberIdOf(own.peerUrls, flags.clusterToken));
+    options = { ...flags, initialCluster };
   }
-  const beginning = await foundingMembers(options, lookUpHost);
-  const { memberId, members } = beginning;
+  const bootstrap = await newClusterState(options, lookUpHost);
+  const { memberId, members } = bootstrap;
   const others = urlsOfOthers(members, options.name);
-  const seen = await firstReply(others, (url) => peerClient.members(url, foundingTimeoutMs)).catch(
-    () => undefined,
-  );
+  const seen = await firstReply(others, (url) =>
+    peerClient.members(url, bootstrapCheckTimeoutMs),
+  ).catch(() => undefined);
   const before = seen?.members.find((member) => member.ID === memberId);
   if (before && before.clientURLs.length > 0) {
     throw new BootstrapError(
@@ -151,15 +151,15 @@ async function found(
       hints.alreadyBootstrapped,
     );
   }
-  return beginning;
+  return bootstrap;
 }
 
-async function join(
+async function joinCluster(
   options: BootstrapOptions,
   { peerClient, lookUpHost }: BootstrapDependencies,
-): Promise<Beginning> {
+): Promise<BootstrapState> {
   ownMember(options);
-  refuseRepeatedUrls(options.initialCluster);
+  checkDuplicateUrls(options.initialCluster);
   const named = initialMembers(options);
   const others = urlsOfOthers(named, options.name);
   const existing = await fetchCluster(others, peerClient);
@@ -189,7 +189,7 @@ async function fetchCluster(
   peerClient: PeerClient,
 ): Promise<RemoteCluster> {
   const prefix = "cannot fetch cluster info from peer urls:";
-  const cluster = await firstReply(urls, (url) => peerClient.members(url, joiningTimeoutMs)).catch(
+  const cluster = await firstReply(urls, (url) => peerClient.members(url, joinTimeoutMs)).catch(
     () => {
       throw new BootstrapError(
         `${prefix} could not retrieve cluster information from the given URLs`,
@@ -213,9 +213,9 @@ async function assignIds(
   existing: RemoteCluster,
   lookUpHost: BootstrapDependencies["lookUpHost"],
 ): Promise<Member[]> {
-  const what = `error validating peerURLs ${describe(existing)}:`;
+  const prefix = `error validating peerURLs ${describe(existing)}:`;
   if (named.length !== existing.members.length) {
-    throw new BootstrapError(`${what} member count is unequal`, hints.notAdded);
+    throw new BootstrapError(`${prefix} member count is unequal`, hints.notAdded);
   }
   const assigned: Member[] = [];
   for (const { ID, peerURLs } of existing.members) {
@@ -226,7 +226,7 @@ async function assignIds(
       (await firstMatch(named, (candidate) => sameUrls(peerURLs, candidate.peerURLs, lookUpHost)));
     if (!match) {
       throw new BootstrapError(
-        `${what} PeerURLs: no match found for existing member (${ID.toString(16)}, [${peerURLs.join(" ")}])`,
+        `${prefix} PeerURLs: no match found for existing member (${ID.toString(16)}, [${peerURLs.join(" ")}])`,
         hints.notAdded,
       );
     }
@@ -250,7 +250,7 @@ async function isCompatible(
       firstReply(peerURLs, (url) => peerClient.versions(url, timeoutMs)).catch(() => undefined),
     ),
   );
-  const isDowngrading = await asksForDowngrade(remotes, timeoutMs, peerClient);
+  const isDowngrading = await isDowngradeEnabled(remotes, timeoutMs, peerClient);
   const [major, minor] = version.split(".").map(Number) as [number, number];
   const highest = isDowngrading ? `${major}.${minor + 1}.0` : version;
   const lowest = isDowngrading ? highest : lowestClusterVersion;
@@ -266,7 +266,7 @@ async function isCompatible(
   return agrees;
 }
 
-async function asksForDowngrade(
+async function isDowngradeEnabled(
   remotes: readonly Member[],
   timeoutMs: number,
   peerClient: PeerClient,
@@ -281,7 +281,7 @@ async function asksForDowngrade(
   return false;
 }
 
-function ownMember({ name, initialCluster }: FoundingOptions): NamedMember {
+function ownMember({ name, initialCluster }: NewClusterOptions): NamedMember {
   const own = initialCluster.find((member) => member.name === name);
   if (own) return own;
   throw new BootstrapError(
@@ -294,8 +294,8 @@ function ownMember({ name, initialCluster }: FoundingOptions): NamedMember {
  * Rejects unless the advertised peer URLs equal this member's URLs in --initial-cluster, or resolve
  * to the same addresses.
  */
-async function refuseOtherUrls(
-  { name, peerUrls }: FoundingOptions,
+async function checkAdvertisedUrls(
+  { name, peerUrls }: NewClusterOptions,
   own: NamedMember,
   lookUpHost: BootstrapDependencies["lookUpHost"],
 ): Promise<void> {
@@ -312,14 +312,14 @@ async function refuseOtherUrls(
   }
   const extra = advertised.filter((url) => !own.peerUrls.includes(url));
   // etcd's message repeats the advertised URLs here instead of the value of --initial-cluster.
-  const given = advertised.map((url) => `${name}=${url}`).join(",");
+  const advertisedPairs = advertised.map((url) => `${name}=${url}`).join(",");
   throw new BootstrapError(
-    `--initial-advertise-peer-urls has ${extra.join(",")} but missing from --initial-cluster=${given}`,
+    `--initial-advertise-peer-urls has ${extra.join(",")} but missing from --initial-cluster=${advertisedPairs}`,
     hints.urlMismatch,
   );
 }
 
-function refuseRepeatedUrls(members: readonly NamedMember[]): void {
+function checkDuplicateUrls(members: readonly NamedMember[]): void {
   const urls = members.flatMap((member) => member.peerUrls);
   if (new Set(urls).size === urls.length) return;
   const pairs = members.flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`));
@@ -330,7 +330,7 @@ function refuseRepeatedUrls(members: readonly NamedMember[]): void {
 }
 
 /** Returns the members of --initial-cluster with their ids, sorted by id. */
-function initialMembers({ initialCluster, clusterToken }: FoundingOptions): Member[] {
+function initialMembers({ initialCluster, clusterToken }: NewClusterOptions): Member[] {
   return initialCluster
     .map(({ name, peerUrls }) => ({
       ID: memberIdOf(peerUrls, clusterToken),

@@ -9,7 +9,7 @@ import type { DowngradeInfo, Membership } from "./membership.ts";
 
 /** The initial cluster version if some members cannot be reached. */
 const lowestVersion = "3.0.0";
-const checkMs = 4000;
+const checkIntervalMs = 4000;
 
 /** The response of the /version endpoint. */
 export interface Versions {
@@ -138,7 +138,7 @@ export class VersionMonitor {
 
   #schedule(): void {
     this.#timer = this.#parts.clock.setTimer(
-      checkMs,
+      checkIntervalMs,
       () => {
         if (this.#isStopped) return;
         void this.check();
@@ -151,7 +151,7 @@ export class VersionMonitor {
   async #check(): Promise<void> {
     const { membership } = this.#parts;
     if (this.#isStopped || !this.#parts.isLeader()) return;
-    const servers = await this.#askAll();
+    const servers = await this.#queryVersions();
     if (this.#isStopped || !this.#parts.isLeader()) return;
     const next = nextClusterVersion(membership.clusterVersion, servers, membership.downgrade);
     try {
@@ -168,7 +168,7 @@ export class VersionMonitor {
     }
   }
 
-  #askAll(): Promise<(string | undefined)[]> {
+  #queryVersions(): Promise<(string | undefined)[]> {
     const { membership, memberId, version } = this.#parts;
     return Promise.all(
       membership.list().map(async (member) => {

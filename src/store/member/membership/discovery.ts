@@ -49,7 +49,7 @@ interface Registered {
 
 /** Interval between checks for newly registered members. */
 const pollMs = 500;
-const longestPauseMs = 256_000;
+const maxBackoffMs = 256_000;
 
 /**
  * Registers this member and resolves to all members of the new cluster, including this one. Rejects
@@ -85,12 +85,12 @@ class Lookup {
 
   async join(text: string): Promise<string> {
     const { registry, log, clock, signal } = this.#parts;
-    const size = await this.#persistently("cluster status check", () => this.#size());
-    this.#refuseFull(await this.#found(), size);
-    await this.#persistently("register member itself", () => registry.put(this.#ownKey, text));
+    const size = await this.#withRetries("cluster status check", () => this.#size());
+    this.#checkNotFull(await this.#listRegistered(), size);
+    await this.#withRetries("register member itself", () => registry.put(this.#ownKey, text));
     log.info("register member itself successfully", { memberKey: this.#ownKey, memberInfo: text });
-    let found = await this.#found();
-    this.#refuseFull(found, size);
+    let found = await this.#listRegistered();
+    this.#checkNotFull(found, size);
     if (found.length < size) {
       log.info("waiting for peers from discovery service", {
         clusterSize: size,
@@ -100,7 +100,7 @@ class Lookup {
     while (found.length < size) {
       await delay(clock, pollMs);
       signal?.throwIfAborted();
-      found = await this.#found();
+      found = await this.#listRegistered();
     }
     log.info("found all needed peers from discovery service", {
       clusterSize: size,
@@ -124,9 +124,9 @@ class Lookup {
   }
 
   /** Returns the members that have registered so far, in registration order. */
-  #found(): Promise<Registered[]> {
+  #listRegistered(): Promise<Registered[]> {
     const { registry, log } = this.#parts;
-    return this.#persistently("cluster status check", async () => {
+    return this.#withRetries("cluster status check", async () => {
       const found: Registered[] = [];
       for (const { key, value, createRevision } of await registry.list(`${this.#prefix}/`)) {
         const text = value.trim();
@@ -137,7 +137,7 @@ class Lookup {
     });
   }
 
-  #refuseFull(found: readonly Registered[], size: number): void {
+  #checkNotFull(found: readonly Registered[], size: number): void {
     const at = found.findIndex((member) => member.key === this.#ownKey);
     if (at >= size || (at < 0 && found.length >= size)) {
       throw new DiscoveryError("discovery: cluster is full");
@@ -148,16 +148,16 @@ class Lookup {
    * Retries a request while the registry is unreachable, with exponential backoff that starts at 2
    * s.
    */
-  async #persistently<Result>(what: string, ask: () => Promise<Result>): Promise<Result> {
+  async #withRetries<Result>(step: string, request: () => Promise<Result>): Promise<Result> {
     const { log, clock, signal } = this.#parts;
-    const backoff = new Backoff({ initialMs: 2_000, maxMs: longestPauseMs });
+    const backoff = new Backoff({ initialMs: 2_000, maxMs: maxBackoffMs });
     for (;;) {
       signal?.throwIfAborted();
       try {
-        return await ask();
+        return await request();
       } catch (error) {
         if (error instanceof DiscoveryError) throw error;
-        log.warn("retry connecting to discovery service", { reason: what, error });
+        log.warn("retry connecting to discovery service", { reason: step, error });
       }
       await delay(clock, backoff.nextDelayMs(), signal);
     }

@@ -108,8 +108,8 @@ test("allows up to maxLearners learners", () => {
     const learner = change(addLearnerNode, id, { urls: [`http://m${id}:1`], learner: true });
     expect(membership.applyConfChange(learner).refusal).toBeUndefined();
   }
-  expect(membership.refuseLearners(0)).toBeUndefined();
-  expect(membership.refuseLearners(1)).toEqual(EtcdErrors.tooManyLearners);
+  expect(membership.checkLearnerLimit(0)).toBeUndefined();
+  expect(membership.checkLearnerLimit(1)).toEqual(EtcdErrors.tooManyLearners);
 });
 
 test("round-trips through its stored row, and reads rows in the older format", () => {

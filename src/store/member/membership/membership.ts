@@ -163,7 +163,7 @@ export class Membership {
         if (this.#usesOneOf(context.peerUrls, id)) return EtcdErrors.peerUrlExists;
         const isLearner =
           change.type === ConfChangeType.ConfChangeAddLearnerNode && context.isLearner;
-        return isLearner ? this.refuseLearners(1) : undefined;
+        return isLearner ? this.checkLearnerLimit(1) : undefined;
       }
       case ConfChangeType.ConfChangeRemoveNode:
         if (!member) return EtcdErrors.memberNotFound;
@@ -183,7 +183,7 @@ export class Membership {
   }
 
   /** Returns an error if adding `more` learners would exceed the limit. */
-  refuseLearners(more: number): EtcdError | undefined {
+  checkLearnerLimit(more: number): EtcdError | undefined {
     return this.#learners + more > this.#options.maxLearners
       ? EtcdErrors.tooManyLearners
       : undefined;

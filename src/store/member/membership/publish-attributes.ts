@@ -2,9 +2,9 @@
 // clients once these commands are applied.
 
 import type { LoggedCommand, StateMachine } from "../apply/state-machine.ts";
-import type { KnownLeader } from "../leadership/leader-tracker.ts";
+import type { LeaderTracker } from "../leadership/leader-tracker.ts";
 import type { RaftLoop } from "../loop/raft-loop.ts";
-import { versionOfStorage } from "../member-status.ts";
+import { etcdStorageVersion } from "../member-status.ts";
 import type { MemberAttributes } from "../replica-options.ts";
 import type { Replica } from "../replica-types.ts";
 import type { SnapshotExchange } from "../snapshot/snapshot-exchange.ts";
@@ -13,7 +13,7 @@ export interface PublishDependencies {
   readonly replica: Pick<Replica, "memberId" | "clusterVersion" | "isStopped" | "proposeAsync">;
   readonly stateMachine: StateMachine;
   readonly loop: Pick<RaftLoop, "isAlone">;
-  readonly leadership: Pick<KnownLeader, "changed">;
+  readonly leadership: Pick<LeaderTracker, "changed">;
   readonly snapshots: Pick<SnapshotExchange, "nextInstalled">;
 }
 
@@ -31,7 +31,7 @@ export async function publishAttributes(
   const commands = stateMachine.publishCommands(replica.memberId, attributes);
   // A single member has no peer versions to wait for, so it sets the cluster version itself.
   if (loop.isAlone && replica.clusterVersion === "") {
-    commands.push(stateMachine.versionCommand(versionOfStorage));
+    commands.push(stateMachine.versionCommand(etcdStorageVersion));
   }
   for (const command of commands) {
     while (!(await tryPropose(command, dependencies))) await leadership.changed(retryMs);

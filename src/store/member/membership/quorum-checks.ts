@@ -25,7 +25,7 @@ export interface ClusterView {
  * Returns an error if adding a member could cost the cluster its quorum. The new member counts as
  * not started.
  */
-export function refuseAddition(view: ClusterView, isLearner: boolean): EtcdError | undefined {
+export function checkAddition(view: ClusterView, isLearner: boolean): EtcdError | undefined {
   const { voters } = view;
   if (!isLearner) {
     const started = voters.filter(isStarted).length;
@@ -40,7 +40,7 @@ export function refuseAddition(view: ClusterView, isLearner: boolean): EtcdError
 }
 
 /** Returns an error if too few started and connected voters would remain after the removal. */
-export function refuseRemoval(view: ClusterView, member: Member | undefined, id: bigint) {
+export function checkRemoval(view: ClusterView, member: Member | undefined, id: bigint) {
   if (member?.isLearner) return undefined;
   const { voters, health, self } = view;
   const rest = voters.filter((voter) => voter.ID !== id);
@@ -57,7 +57,7 @@ export function refuseRemoval(view: ClusterView, member: Member | undefined, id:
  * Returns an error if too few voters would be started after a promotion. The learner counts as
  * started.
  */
-export function refusePromotion(voters: readonly Member[]): EtcdError | undefined {
+export function checkPromotion(voters: readonly Member[]): EtcdError | undefined {
   const started = 1 + voters.filter(isStarted).length;
   return started < quorumOf(voters.length + 1) ? EtcdErrors.notEnoughStartedMembers : undefined;
 }
@@ -66,7 +66,7 @@ export function refusePromotion(voters: readonly Member[]): EtcdError | undefine
  * Returns an error if the learner has not caught up enough to be promoted. Only the leader tracks
  * progress, so other members return `notLeader`.
  */
-export function refuseLearner(status: RaftStatus, id: bigint): EtcdError | undefined {
+export function checkLearnerReady(status: RaftStatus, id: bigint): EtcdError | undefined {
   if (status.role !== "leader") return EtcdErrors.notLeader;
   const learner = status.progress.find((one) => one.id === id);
   if (!learner) return EtcdErrors.memberNotFound;

@@ -18,10 +18,10 @@ import type { Membership } from "./membership.ts";
 import type { PeerCalls } from "./peer-calls.ts";
 import {
   type ClusterView,
-  refuseAddition,
-  refuseLearner,
-  refusePromotion,
-  refuseRemoval,
+  checkAddition,
+  checkLearnerReady,
+  checkPromotion,
+  checkRemoval,
 } from "./quorum-checks.ts";
 
 export interface PromoteOptions {
@@ -68,7 +68,7 @@ export interface ReconfigureDependencies {
 }
 
 /** Errors from the leader that end a forwarded promotion. Any other StatusError is retried. */
-const settled = [
+const finalErrors = [
   EtcdErrors.learnerNotReady,
   EtcdErrors.memberNotFound,
   EtcdErrors.memberNotLearner,
@@ -100,7 +100,7 @@ export class Reconfigurer {
     const id = memberIdOf(urls, "", seconds);
     const member = { ID: id, name: "", peerURLs: [...urls], clientURLs: [], isLearner };
     await this.#change(
-      () => (this.#options.strict ? refuseAddition(this.#view(), isLearner) : undefined),
+      () => (this.#options.strict ? checkAddition(this.#view(), isLearner) : undefined),
       {
         type: isLearner ? ConfChangeKind.addLearnerNode : ConfChangeKind.addNode,
         nodeId: id,
@@ -113,7 +113,7 @@ export class Reconfigurer {
   removeMember(id: bigint): Promise<void> {
     const { membership } = this.#parts;
     const refusal = () => {
-      if (this.#options.strict) return refuseRemoval(this.#view(), membership.get(id), id);
+      if (this.#options.strict) return checkRemoval(this.#view(), membership.get(id), id);
       // Even without the strict check, the last voter cannot be removed, because the cluster could
       // never recover.
       const isLast = membership.voters().every((voter) => voter.ID === id);
@@ -145,7 +145,7 @@ export class Reconfigurer {
         try {
           return await this.#parts.promoteAt(urls, id, deadline - clock.now(), token);
         } catch (error) {
-          const isFinal = settled.some((known) => isEtcdError(error, known));
+          const isFinal = finalErrors.some((known) => isEtcdError(error, known));
           if (isFinal || !(error instanceof StatusError)) throw error;
         }
       }
@@ -161,9 +161,9 @@ export class Reconfigurer {
   async promoteHere(id: bigint): Promise<readonly Member[]> {
     const { membership } = this.#parts;
     const refusal = () => {
-      const against = refuseLearner(this.#parts.raftStatus(), id);
+      const against = checkLearnerReady(this.#parts.raftStatus(), id);
       if (against || !this.#options.strict) return against;
-      return refusePromotion(membership.voters());
+      return checkPromotion(membership.voters());
     };
     const context = Buffer.from(promotionJson(id));
     const { metrics } = this.#parts;

@@ -19,7 +19,7 @@ export class RemoteMembers implements PeerCalls {
   }
 
   renewLease(urls: readonly string[], id: bigint, timeoutMs: number): Promise<number> {
-    return settle(firstReply(urls, (url) => this.#client.renewLease(url, id, timeoutMs)));
+    return withStatusErrors(firstReply(urls, (url) => this.#client.renewLease(url, id, timeoutMs)));
   }
 
   async leaseTimes(
@@ -44,7 +44,9 @@ export class RemoteMembers implements PeerCalls {
     timeoutMs: number,
     token: string | undefined,
   ): Promise<readonly Member[]> {
-    return settle(firstReply(urls, (url) => this.#client.promote(url, id, timeoutMs, token)));
+    return withStatusErrors(
+      firstReply(urls, (url) => this.#client.promote(url, id, timeoutMs, token)),
+    );
   }
 
   versions(urls: readonly string[]): Promise<Versions | undefined> {
@@ -54,7 +56,7 @@ export class RemoteMembers implements PeerCalls {
   }
 }
 
-async function settle<Answer>(answer: Promise<Answer>): Promise<Answer> {
+async function withStatusErrors<Answer>(answer: Promise<Answer>): Promise<Answer> {
   try {
     return await answer;
   } catch (error) {

@@ -73,14 +73,14 @@ export async function adoptEtcdData(
   }
   const log = logger?.named("node/snapshot/adopt-etcd-data");
   const own = databasePath(memberFolder);
-  const etcdIndex = await naming(path, indexOfEtcd(disk, path));
+  const etcdIndex = await withPathInErrors(path, indexOfEtcd(disk, path));
   // No import is needed in two cases. An etcd whose first start failed leaves an empty database and
   // no WAL. A killed takeover leaves both databases, and either may have advanced since. Portal's
   // is kept if it is at least as recent, and the WAL supplies the rest.
-  const isMade =
+  const isImported =
     (lastSegment === undefined && etcdIndex === 0) ||
     ((await databases.exists(own)) && (await indexOf(databases, own)) >= etcdIndex);
-  if (!isMade) {
+  if (!isImported) {
     if (lastSegment === undefined) {
       throw new StatusError(
         Status.DATA_LOSS,
@@ -89,7 +89,7 @@ export async function adoptEtcdData(
     }
     log?.info("taking over the data of an etcd", { path });
     await buildNextDatabase(databases, memberFolder, (backend) =>
-      naming(path, buildDatabase({ disk, path, backend, clock })),
+      withPathInErrors(path, buildDatabase({ disk, path, backend, clock })),
     );
     await installNextDatabase(databases, memberFolder);
   }
@@ -97,7 +97,7 @@ export async function adoptEtcdData(
   let isAside = false;
   const putAside = async () => {
     await replaceWithPlaceholder(disk, memberFolder, async () => {
-      await keepAs(disk, path, join(memberFolder, "snap", adoptedName));
+      await linkOrRename(disk, path, join(memberFolder, "snap", adoptedName));
       isAside = true;
     });
     log?.info("took over the data of an etcd", { "put-aside": adoptedName });
@@ -112,7 +112,7 @@ export async function adoptEtcdData(
     },
     undo: async () => {
       await finished?.catch(() => {}); // The caller of `finish` receives this error.
-      if (!isMade && !isAside) await databases.remove(own);
+      if (!isImported && !isAside) await databases.remove(own);
     },
   };
 }
@@ -133,7 +133,7 @@ export async function isUsedByEtcd(
  * Hard-links the file to `keptPath`, so that the placeholder can replace `path` without that path
  * ever being missing. On a file system without hard links, the file is renamed instead.
  */
-async function keepAs(disk: Disk, path: string, keptPath: string): Promise<void> {
+async function linkOrRename(disk: Disk, path: string, keptPath: string): Promise<void> {
   const draft = `${keptPath}.tmp`;
   await disk.remove(draft);
   const isLinked = await tryHardLink(path, draft);
@@ -148,7 +148,7 @@ async function keepAs(disk: Disk, path: string, keptPath: string): Promise<void>
 /**
  * Adds the file's path to a DATA_LOSS error, which otherwise names only the damaged page or row.
  */
-async function naming<T>(path: string, reading: Promise<T>): Promise<T> {
+async function withPathInErrors<T>(path: string, reading: Promise<T>): Promise<T> {
   try {
     return await reading;
   } catch (error) {
@@ -175,7 +175,7 @@ async function indexOfEtcd(disk: Disk, path: string): Promise<number> {
  * Wraps the WAL to finish the takeover before the first snapshot record is written. etcd cannot
  * start from its own database once the WAL has a snapshot record that is ahead of it.
  */
-export class LogTakenOver implements Log {
+export class TakeoverLog implements Log {
   readonly #log: Log;
   readonly #takeover: Takeover;
 

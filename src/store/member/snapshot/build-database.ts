@@ -127,7 +127,7 @@ export async function buildDatabase(parts: BuildDatabaseDependencies): Promise<S
 
 async function readMeta(
   file: BboltFile,
-  { point: promised, edit }: Pick<BuildDatabaseDependencies, "point" | "edit">,
+  { point: expected, edit }: Pick<BuildDatabaseDependencies, "point" | "edit">,
 ): Promise<{ readonly marks: StoreMetadata; readonly point: SnapshotPoint }> {
   const row = (name: string) => file.get(Bucket.meta, Buffer.from(name));
   const number = async (name: string): Promise<number> => {
@@ -144,13 +144,13 @@ async function readMeta(
     term: await number(MetaRow.term),
     confState: parseConfState(confState ? confState.toString() : "{}"),
   };
-  if (promised && own.index > promised.index) {
+  if (expected && own.index > expected.index) {
     throw new StatusError(
       Status.DATA_LOSS,
-      `The snapshot was sent for log index ${promised.index}, but its database file is at index ${own.index}`,
+      `The snapshot was sent for log index ${expected.index}, but its database file is at index ${own.index}`,
     );
   }
-  const point = edit?.point ?? promised ?? own;
+  const point = edit?.point ?? expected ?? own;
   const finishedCompaction = await revision(MetaRow.finishedCompaction);
   const scheduledCompaction = await revision(MetaRow.scheduledCompaction);
   const marks = {

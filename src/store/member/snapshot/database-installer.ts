@@ -54,14 +54,14 @@ export class DatabaseInstaller {
   async prepare(path: string, point: SnapshotPoint): Promise<void> {
     // That build's caller receives its error.
     while (this.#building) await this.#building.catch(() => {});
-    if (!isSame(this.#built, point)) await this.#alone(this.#build(path, point));
+    if (!isSame(this.#built, point)) await this.#runExclusive(this.#build(path, point));
   }
 
   /**
    * Implements `SnapshotFiles.install`. Calls must not overlap, and no entry may be applied once
    * `record` has been called.
    */
-  async install(path: string, point: SnapshotPoint, note: () => Promise<void>): Promise<void> {
+  async install(path: string, point: SnapshotPoint, record: () => Promise<void>): Promise<void> {
     assert(!this.#isInstalling, "two snapshots are being installed at once");
     this.#isInstalling = true;
     try {
@@ -71,8 +71,8 @@ export class DatabaseInstaller {
       const { databases, memberFolder, store, onReplaced } = this.#parts;
       while (this.#building || !isSame(this.#built, point)) await this.prepare(path, point);
       this.#built = undefined;
-      await this.#alone(completeDatabasePart(databases, memberFolder));
-      await note();
+      await this.#runExclusive(completeDatabasePart(databases, memberFolder));
+      await record();
       const next = await openNextDatabase(databases, memberFolder);
       while (store.isFlushing) await store.whenFlushed();
       const old = store.backend;
@@ -124,7 +124,7 @@ export class DatabaseInstaller {
   }
 
   /** Marks `db.part` as busy until `work` settles, so that other builds wait. */
-  #alone(work: Promise<void>): Promise<void> {
+  #runExclusive(work: Promise<void>): Promise<void> {
     const done = work.finally(() => {
       this.#building = undefined;
     });

@@ -11,7 +11,7 @@ const hashBytes = 32;
 const sectorBytes = 512;
 const readBytes = 1024 * 1024;
 /** Magic numbers of common compression formats, in hex. */
-const packers = [
+const compressionFormats = [
   ["1f8b", "gzip"],
   ["28b52ffd", "zstd"],
   ["fd377a585a00", "xz"],
@@ -61,8 +61,9 @@ export async function verifyFileHash(disk: Disk, path: string, isSkipped: boolea
 async function whyNoHash(file: DiskFile, path: string, sizeBytes: number): Promise<string> {
   if (sizeBytes === 0) return `${path} is empty`;
   const head = (await readAt(file, 0, 6)).toString("hex");
-  const packer = packers.find(([magic]) => head.startsWith(magic))?.[1];
-  if (packer !== undefined) return `${path} is compressed with ${packer}; unpack it first`;
+  const compression = compressionFormats.find(([magic]) => head.startsWith(magic))?.[1];
+  if (compression !== undefined)
+    return `${path} is compressed with ${compression}; unpack it first`;
   return sizeBytes % sectorBytes === 0
     ? `pass that flag if ${path} was copied from etcd's data directory; a saved snapshot of this size is truncated`
     : `${path} is truncated, or is not a snapshot`;

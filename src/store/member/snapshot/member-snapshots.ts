@@ -20,7 +20,7 @@ import { DatabaseInstaller } from "./database-installer.ts";
 import { diskWithReserve } from "./disk-reserve.ts";
 import type { SnapshotFiles, SnapshotPoint } from "./snapshot-files.ts";
 import { FileSnapshotReader, type SnapshotFormat, type SnapshotReader } from "./snapshot-reader.ts";
-import { type DatabaseFileFacts, snapshotWriters } from "./write-database-file.ts";
+import { type DatabaseFileInfo, snapshotWriters } from "./write-database-file.ts";
 
 /**
  * Maximum number of concurrent snapshot writes. Each one pins the database's current files on disk.
@@ -77,8 +77,8 @@ export class MemberSnapshots implements SnapshotFiles {
     path: string,
     signal?: AbortSignal,
     format: SnapshotFormat = "etcd",
-  ): Promise<DatabaseFileFacts> {
-    await this.#takeTurn(signal);
+  ): Promise<DatabaseFileInfo> {
+    await this.#acquireWriteSlot(signal);
     try {
       const { store, appliedIndex } = this.#parts;
       while (store.openTxn) await orAborted(store.whenTxnEnded(), this.#closed.signal);
@@ -90,7 +90,7 @@ export class MemberSnapshots implements SnapshotFiles {
     }
   }
 
-  writeArchive(path: string): Promise<DatabaseFileFacts> {
+  writeArchive(path: string): Promise<DatabaseFileInfo> {
     return this.write(path, undefined, "archive");
   }
 
@@ -106,13 +106,13 @@ export class MemberSnapshots implements SnapshotFiles {
     try {
       await disk.makeFolder(tempFolder);
       await disk.remove(path);
-      const facts = await this.write(path, signal, format);
-      const reader = await FileSnapshotReader.open(facts, disk, path);
+      const info = await this.write(path, signal, format);
+      const reader = await FileSnapshotReader.open(info, disk, path);
       const close = async () => {
         this.#readers--;
         await reader.close();
       };
-      const { sizeBytes, revision } = facts;
+      const { sizeBytes, revision } = info;
       return { sizeBytes, revision, read: (buffer, at) => reader.read(buffer, at), close };
     } catch (error) {
       this.#readers--;
@@ -126,14 +126,14 @@ export class MemberSnapshots implements SnapshotFiles {
     signal: AbortSignal | undefined,
     format: SnapshotFormat,
     disk: Disk,
-  ): Promise<DatabaseFileFacts> {
+  ): Promise<DatabaseFileInfo> {
     if (this.#closed.signal.aborted) throw toStatusError(EtcdErrors.stopped);
     const { store, clock, writeSeconds } = this.#parts;
     const startedMs = clock.now();
     const abort = new AbortController();
-    const pass = () => abort.abort(signal?.reason);
-    signal?.addEventListener("abort", pass);
-    if (signal?.aborted) pass();
+    const forwardAbort = () => abort.abort(signal?.reason);
+    signal?.addEventListener("abort", forwardAbort);
+    if (signal?.aborted) forwardAbort();
     const { backend } = store;
     const snapshot = store.snapshot();
     const written = snapshotWriters[format]({ snapshot, disk, path, clock, signal: abort.signal })
@@ -141,11 +141,11 @@ export class MemberSnapshots implements SnapshotFiles {
       .finally(() => snapshot.close());
     this.#writing.set(written, { backend, abort });
     try {
-      const facts = await written;
+      const info = await written;
       writeSeconds?.observe((clock.now() - startedMs) / 1000);
-      return facts;
+      return info;
     } finally {
-      signal?.removeEventListener("abort", pass);
+      signal?.removeEventListener("abort", forwardAbort);
       this.#writing.delete(written);
     }
   }
@@ -157,8 +157,8 @@ export class MemberSnapshots implements SnapshotFiles {
     await this.#installer.prepare(path, point);
   }
 
-  install(path: string, point: SnapshotPoint, note: () => Promise<void>): Promise<void> {
-    return this.#installer.install(path, point, note);
+  install(path: string, point: SnapshotPoint, record: () => Promise<void>): Promise<void> {
+    return this.#installer.install(path, point, record);
   }
 
   defragment(): Promise<void> {
@@ -198,7 +198,7 @@ export class MemberSnapshots implements SnapshotFiles {
     this.#closing.add(closed);
   }
 
-  async #takeTurn(signal: AbortSignal | undefined): Promise<void> {
+  async #acquireWriteSlot(signal: AbortSignal | undefined): Promise<void> {
     if (this.#closed.signal.aborted) throw toStatusError(EtcdErrors.stopped);
     if (this.#writes < maxWrites) {
       this.#writes++;

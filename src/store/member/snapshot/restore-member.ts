@@ -14,7 +14,11 @@ import { EntryType } from "../../raft/types.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";
 import { Wal, type WalEntry } from "../../wal/wal.ts";
 import { lockMemberFolders } from "../member-folders.ts";
-import { type Beginning, type FoundingOptions, foundingMembers } from "../membership/bootstrap.ts";
+import {
+  type BootstrapState,
+  type NewClusterOptions,
+  newClusterState,
+} from "../membership/bootstrap.ts";
 import { confStateOf, encodeConfState } from "../membership/conf-state.ts";
 import { buildDatabase, type DatabaseEdit } from "./build-database.ts";
 import { buildNextDatabase, installNextDatabase } from "./database-swap.ts";
@@ -30,7 +34,7 @@ import { snapshotFormatOf } from "./snapshot-format.ts";
  */
 export type RestoreSource = string | ((scratchFolder: string) => Promise<string>);
 
-export interface RestoreOptions extends FoundingOptions {
+export interface RestoreOptions extends NewClusterOptions {
   /**
    * The directory to create. It must be missing or empty, or contain only a copy of the
    * placeholder.
@@ -74,7 +78,7 @@ export async function restoreMember(
 ): Promise<RestoredMember> {
   const { disk } = dependencies;
   const { dataDir, walDir } = options;
-  const beginning = await foundingMembers(options, dependencies.lookUpHost);
+  const bootstrap = await newClusterState(options, dependencies.lookUpHost);
   const hadPlaceholder = await hasOnlyPlaceholder(disk, dataDir);
   if (hadPlaceholder) {
     // Check the lock, because a running member with a separate --wal-dir looks the same until its
@@ -101,9 +105,9 @@ export async function restoreMember(
     await ensurePlaceholder(disk, memberFolder);
     await disk.makeFolder(scratchFolder);
     const path = typeof source === "string" ? source : await source(scratchFolder);
-    await restoreDatabase(path, options, dependencies, beginning);
+    await restoreDatabase(path, options, dependencies, bootstrap);
     await disk.remove(scratchFolder);
-    await writeLog(disk, walFolder, beginning);
+    await writeLog(disk, walFolder, bootstrap);
     await disk.syncFolder(memberFolder);
     await disk.syncFolder(dataDir);
   } catch (error) {
@@ -112,7 +116,7 @@ export async function restoreMember(
     if (hadPlaceholder) await ensurePlaceholder(disk, memberFolder).catch(() => {});
     throw error;
   }
-  return { memberId: beginning.memberId, clusterId: beginning.clusterId };
+  return { memberId: bootstrap.memberId, clusterId: bootstrap.clusterId };
 }
 
 /**
@@ -133,7 +137,7 @@ async function restoreDatabase(
   path: string,
   { dataDir, bumpRevision }: RestoreOptions,
   { disk, databases, clock }: RestoreDependencies,
-  { founders, members }: Beginning,
+  { founders, members }: BootstrapState,
 ): Promise<void> {
   const memberFolder = join(dataDir, "member");
   const edit: DatabaseEdit = {
@@ -156,7 +160,7 @@ async function restoreDatabase(
 async function writeLog(
   disk: Disk,
   folder: string,
-  { memberId, clusterId, founders, members }: Beginning,
+  { memberId, clusterId, founders, members }: BootstrapState,
 ): Promise<void> {
   const entries: WalEntry[] = founders.map(({ id, context }, i) => ({
     term: firstTerm,

@@ -24,10 +24,10 @@ export function checkStartRevision(revision: number): void {
  * compaction. As in etcdutl, it is 0 for a store that has had neither.
  */
 export function bumpedRevision(lastRevision: number, by: number): number {
-  const room = Math.max(0, maxBumpedRevision - lastRevision);
-  if (by <= room) return lastRevision + by;
+  const maxBump = Math.max(0, maxBumpedRevision - lastRevision);
+  if (by <= maxBump) return lastRevision + by;
   throw new StatusError(
     Status.OUT_OF_RANGE,
-    `--bump-revision ${by} is too large: the revision must stay below 2^52, so this backup can be bumped by at most ${room}`,
+    `--bump-revision ${by} is too large: the revision must stay below 2^52, so this backup can be bumped by at most ${maxBump}`,
   );
 }

@@ -40,7 +40,7 @@ import { toRefusedError, WalFailedError, WalRefusedError } from "../../wal/error
 import type { Log } from "../loop/log.ts";
 import type { MemberMetrics } from "../member-metrics.ts";
 import { encodeConfState } from "../membership/conf-state.ts";
-import type { SnapshotFacts, SnapshotFiles } from "./snapshot-files.ts";
+import type { SnapshotFiles, SnapshotInfo } from "./snapshot-files.ts";
 import type { SnapshotFormat, SnapshotReader } from "./snapshot-reader.ts";
 
 export interface SnapshotExchangeDependencies {
@@ -74,7 +74,7 @@ export interface SnapshotExchangeHost {
  */
 const maxReceived = 8;
 
-interface BuiltFile extends SnapshotFacts {
+interface BuiltFile extends SnapshotInfo {
   readonly path: string;
   /** The followers that the file is being sent to. */
   readonly receivers: Set<bigint>;
@@ -265,10 +265,10 @@ export class SnapshotExchange {
     if (folder === undefined) throw new Error("an in-memory member cannot send snapshots");
     await disk.makeFolder(folder);
     const path = join(folder, `sending-${this.#sequence++}.db.tmp`);
-    const facts = await (asArchive && files.writeArchive
+    const info = await (asArchive && files.writeArchive
       ? files.writeArchive(path)
       : files.write(path));
-    const built: BuiltFile = { ...facts, path, receivers: new Set() };
+    const built: BuiltFile = { ...info, path, receivers: new Set() };
     this.#built.push(built);
     // Defer the cleanup until the senders that waited for this file have registered as its
     // receivers.

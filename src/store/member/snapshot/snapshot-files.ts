@@ -11,7 +11,7 @@ export interface SnapshotPoint {
   readonly confState: ConfState;
 }
 
-export interface SnapshotFacts extends SnapshotPoint {
+export interface SnapshotInfo extends SnapshotPoint {
   readonly sizeBytes: number;
   /**
    * True if the file is an archive of the database's own files. Only a Portal with the same data
@@ -22,12 +22,12 @@ export interface SnapshotFacts extends SnapshotPoint {
 
 export interface SnapshotFiles {
   /** Writes a recent state to a new file in etcd's format while the member keeps serving. */
-  write(path: string): Promise<SnapshotFacts>;
+  write(path: string): Promise<SnapshotInfo>;
   /**
    * Like `write`, but produces an archive if the database supports it. An archive copies whole
    * files instead of converting rows.
    */
-  writeArchive?(path: string): Promise<SnapshotFacts>;
+  writeArchive?(path: string): Promise<SnapshotInfo>;
   /**
    * Builds a durable database from a received file, next to the current one, so that `install` is
    * quick. The member keeps running meanwhile. Rejects with a StatusError if the file is corrupt or
@@ -38,7 +38,7 @@ export interface SnapshotFiles {
    * Builds the database unless `prepare` already has. Then calls `record`, which must write the
    * snapshot record to the WAL, and switches the store to the new database.
    */
-  install(path: string, point: SnapshotPoint, note: () => Promise<void>): Promise<void>;
+  install(path: string, point: SnapshotPoint, record: () => Promise<void>): Promise<void>;
   /** Writes the current state to a temporary file and opens it for reading. */
   open(signal: AbortSignal, format?: SnapshotFormat): Promise<SnapshotReader>;
   /**

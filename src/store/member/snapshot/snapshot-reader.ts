@@ -43,13 +43,13 @@ export class FileSnapshotReader implements SnapshotReader {
   readonly #file: DiskFile;
 
   private constructor(
-    facts: { readonly sizeBytes: number; readonly revision: number },
+    info: { readonly sizeBytes: number; readonly revision: number },
     disk: Disk,
     path: string,
     file: DiskFile,
   ) {
-    this.sizeBytes = facts.sizeBytes;
-    this.revision = facts.revision;
+    this.sizeBytes = info.sizeBytes;
+    this.revision = info.revision;
     this.#disk = disk;
     this.#path = path;
     this.#file = file;
@@ -57,11 +57,11 @@ export class FileSnapshotReader implements SnapshotReader {
 
   /** Opens a complete snapshot file and takes ownership of it. */
   static async open(
-    facts: { readonly sizeBytes: number; readonly revision: number },
+    info: { readonly sizeBytes: number; readonly revision: number },
     disk: Disk,
     path: string,
   ): Promise<FileSnapshotReader> {
-    return new FileSnapshotReader(facts, disk, path, await disk.open(path, "read"));
+    return new FileSnapshotReader(info, disk, path, await disk.open(path, "read"));
   }
 
   read(buffer: Uint8Array, position: number): Promise<number> {

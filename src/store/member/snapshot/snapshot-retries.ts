@@ -6,8 +6,8 @@ import { backoffDelayMs } from "../../../base/async/backoff.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 
 /** The first failures are reported immediately, so that a dropped connection causes no delay. */
-const failuresWithoutPause = 2;
-const pauses = { initialMs: 250, maxMs: 4000 };
+const failuresBeforeBackoff = 2;
+const backoff = { initialMs: 250, maxMs: 4000 };
 
 export class SnapshotRetries {
   readonly #clock: Clock;
@@ -28,11 +28,11 @@ export class SnapshotRetries {
     const failures = this.#failures.get(id) ?? 0;
     if (ok) this.forget(id);
     else this.#failures.set(id, failures + 1);
-    if (ok || failures < failuresWithoutPause) {
+    if (ok || failures < failuresBeforeBackoff) {
       this.#report(id, ok);
       return;
     }
-    const pauseMs = backoffDelayMs(pauses, failures - failuresWithoutPause);
+    const pauseMs = backoffDelayMs(backoff, failures - failuresBeforeBackoff);
     this.#clock.setTimer(pauseMs, () => this.#report(id, false), { unref: true });
   }
 

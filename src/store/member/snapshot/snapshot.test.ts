@@ -297,7 +297,7 @@ test("installs a snapshot into the LSM tree while the old state is being read", 
     const path = await copyThroughFile(leader, folder, `received${round}`);
     // A snapshot of the old state is still being written.
     const writing = snapshots.write(join(folder, `sent${round}`));
-    let noted = false;
+    let isRecorded = false;
     const before = index;
     if (round === 2) {
       // Prepare the snapshot twice, and in between another one that is never installed.
@@ -312,9 +312,9 @@ test("installs a snapshot into the LSM tree while the old state is being read", 
     index = 100 + 30 * round;
     await snapshots.install(path, { index, term: 7, confState }, async () => {
       expect(await readdir(folder)).toContain("db.next");
-      noted = true;
+      isRecorded = true;
     });
-    expect(noted).toBe(true);
+    expect(isRecorded).toBe(true);
     expect(adopted).toHaveLength(round);
     expectEqualStates(store.backend, source);
     await writing;
@@ -373,15 +373,15 @@ test("a crash at any step of an installation leaves the old state or the new one
       store,
       appliedIndex: () => 40,
     });
-    const note = async () => {
+    const record = async () => {
       crash();
       loggedIndex = point.index;
       crash();
     };
     const isPrepared = crashAt % 2 === 1;
     const installed = isPrepared
-      ? snapshots.prepare(path, point).then(() => snapshots.install(path, point, note))
-      : snapshots.install(path, point, note);
+      ? snapshots.prepare(path, point).then(() => snapshots.install(path, point, record))
+      : snapshots.install(path, point, record);
     const isDone = await installed.then(
       () => true,
       () => false,
@@ -394,7 +394,7 @@ test("a crash at any step of an installation leaves the old state or the new one
       databases.onStep = () => {
         if (startStep++ === again) throw new Error("crash");
       };
-      const isMended = await finishInstall(databases, "/m", loggedIndex).then(
+      const isRecovered = await finishInstall(databases, "/m", loggedIndex).then(
         () => true,
         (error: Error) => {
           expect(error.message).toBe("crash");
@@ -402,7 +402,7 @@ test("a crash at any step of an installation leaves the old state or the new one
         },
       );
       databases.crash();
-      if (isMended) break;
+      if (isRecovered) break;
     }
     databases.onStep = () => {};
     expect(databases.names()).toEqual(["/m/db"]);

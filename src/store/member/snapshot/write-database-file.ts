@@ -28,7 +28,7 @@ import {
   encodeRevision,
   MetaRow,
 } from "./schema.ts";
-import type { SnapshotFacts, SnapshotPoint } from "./snapshot-files.ts";
+import type { SnapshotInfo, SnapshotPoint } from "./snapshot-files.ts";
 import type { SnapshotFormat } from "./snapshot-reader.ts";
 
 export interface WriteDatabaseFileDependencies {
@@ -41,16 +41,16 @@ export interface WriteDatabaseFileDependencies {
   readonly signal?: AbortSignal;
 }
 
-export interface DatabaseFileFacts extends SnapshotFacts {
+export interface DatabaseFileInfo extends SnapshotInfo {
   readonly revision: number;
 }
 
 /** Bytes of history that are exported in one step. */
-const pieceBytes = 64 * 1024;
-const pieceRows = 512;
+const stepBytes = 64 * 1024;
+const stepRows = 512;
 
 export const snapshotWriters: Readonly<
-  Record<SnapshotFormat, (parts: WriteDatabaseFileDependencies) => Promise<DatabaseFileFacts>>
+  Record<SnapshotFormat, (parts: WriteDatabaseFileDependencies) => Promise<DatabaseFileInfo>>
 > = { etcd: writeDatabaseFile, archive: writeArchiveFile };
 
 /**
@@ -59,7 +59,7 @@ export const snapshotWriters: Readonly<
  */
 export async function writeDatabaseFile(
   parts: WriteDatabaseFileDependencies,
-): Promise<DatabaseFileFacts> {
+): Promise<DatabaseFileInfo> {
   const { snapshot, disk, path, clock, signal } = parts;
   const writer = await BboltWriter.create({ disk, path });
   try {
@@ -88,7 +88,7 @@ export async function writeDatabaseFile(
  */
 export async function writeArchiveFile(
   parts: WriteDatabaseFileDependencies,
-): Promise<DatabaseFileFacts> {
+): Promise<DatabaseFileInfo> {
   const { snapshot, disk, path, signal } = parts;
   if (snapshot.writeArchive === undefined) return writeDatabaseFile(parts);
   const marks = readMetadata(snapshot);
@@ -138,12 +138,12 @@ async function writeHistory(
 ): Promise<void> {
   const bucket = writer.bucket(Bucket.key);
   const history = new HistoryExport(snapshot);
-  let hasRoom = true;
+  let canWriteMore = true;
   const visit = (key: Buffer, source: Buffer, start: number, end: number) => {
-    hasRoom = bucket.addRange(key, 0, key.length, source, start, end);
+    canWriteMore = bucket.addRange(key, 0, key.length, source, start, end);
   };
-  while (history.next(pieceBytes, visit)) {
-    if (!hasRoom) await writer.drained();
+  while (history.next(stepBytes, visit)) {
+    if (!canWriteMore) await writer.drained();
     await pace.rest();
   }
 }
@@ -163,14 +163,14 @@ async function copyTable(
   while (start) {
     let rows = 0;
     let last: Buffer = start;
-    snapshot.scan(table, { start, limit: pieceRows }, (key, value) => {
+    snapshot.scan(table, { start, limit: stepRows }, (key, value) => {
       rows++;
       last = Buffer.concat([key, Buffer.alloc(1)]);
       const row = table === "lease" ? withoutDeadline(value) : value;
       bucket.addRange(key, 0, key.length, row, 0, row.length);
       return undefined;
     });
-    start = rows < pieceRows ? undefined : last;
+    start = rows < stepRows ? undefined : last;
     await writer.drained();
     await pace.rest();
   }

@@ -71,12 +71,12 @@ export class Outcomes {
   proposer(ticket: number): Proposer {
     return {
       reply: (source, start, end) =>
-        this.#note(ticket, { ok: true, reply: Buffer.from(source.subarray(start, end)) }),
-      fail: (code, message) => this.#note(ticket, { ok: false, code, message }),
+        this.#record(ticket, { ok: true, reply: Buffer.from(source.subarray(start, end)) }),
+      fail: (code, message) => this.#record(ticket, { ok: false, code, message }),
     };
   }
 
-  #note(ticket: number, outcome: Outcome): void {
+  #record(ticket: number, outcome: Outcome): void {
     if (this.byTicket.has(ticket)) throw new Error(`ticket ${ticket} was answered twice`);
     this.byTicket.set(ticket, outcome);
     this.order.push(ticket);
@@ -93,7 +93,7 @@ export class MemberWorld {
   logger: Logger = silentLogger;
   isUnlocked = true;
   #member: OpenedMember | undefined;
-  #life: Life = { isOver: true, stall: () => undefined };
+  #lifetime: ProcessLifetime = { isOver: true, stall: () => undefined };
   #stall: { readonly promise: Promise<void>; readonly resolve: () => void } | undefined;
 
   constructor(seed = 1, options: Partial<MemberOptions> = {}) {
@@ -108,11 +108,11 @@ export class MemberWorld {
 
   async open(): Promise<MemberReplica> {
     this.clock = new ManualClock();
-    this.#life = { isOver: false, stall: () => this.#stall?.promise };
+    this.#lifetime = { isOver: false, stall: () => this.#stall?.promise };
     this.#member = await openMember(this.options, {
       clock: this.clock,
       logger: this.logger,
-      disk: diskOfLife(this.disk, this.#life),
+      disk: diskOfProcess(this.disk, this.#lifetime),
       databases: this.databases,
       lockFolder: async () => {
         this.isUnlocked = false;
@@ -137,7 +137,7 @@ export class MemberWorld {
    */
   async crash(): Promise<void> {
     this.#member = undefined;
-    this.#life.isOver = true;
+    this.#lifetime.isOver = true;
     this.disk.crash();
     await this.databases.crash();
   }
@@ -213,22 +213,22 @@ export class MemberWorld {
 }
 
 /** The lifetime of one simulated process. Once it is over, the process's disk operations fail. */
-interface Life {
+interface ProcessLifetime {
   isOver: boolean;
   /** Returns a promise that writes must wait for, or undefined if the disk is not stalled. */
   stall(): Promise<void> | undefined;
 }
 
-function diskOfLife(disk: Disk, life: Life): Disk {
+function diskOfProcess(disk: Disk, lifetime: ProcessLifetime): Disk {
   const alive = (): Disk => {
-    if (life.isOver) throw systemError("EIO", "the process has crashed");
+    if (lifetime.isOver) throw systemError("EIO", "the process has crashed");
     return disk;
   };
   return {
     open: async (path, mode) => {
       const file = await alive().open(path, mode);
       const write: DiskFile["write"] = async (source, start, end, position) => {
-        await life.stall();
+        await lifetime.stall();
         await file.write(source, start, end, position);
       };
       return {
