@@ -4,7 +4,7 @@ import { patienceMs } from "../../base/testing/patience.ts";
 import { type Message, MessageType } from "../raft/message.ts";
 import { messageSize, writeMessage } from "./message-codec.ts";
 import { aMessage } from "./testing/any-message.ts";
-import { startMember, type TestMember } from "./testing/rig.ts";
+import { startMember, type TestMember } from "./testing/test-member.ts";
 
 const members: TestMember[] = [];
 afterEach(async () => {

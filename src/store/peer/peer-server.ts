@@ -10,7 +10,7 @@ import { formatId, header, incompatibility, parseId, paths } from "./peer-protoc
 import type { PeerTransport } from "./peer-transport.ts";
 import { probeReply } from "./prober.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
-import type { StreamKind } from "./stream-encoder.ts";
+import type { StreamKind } from "./stream/stream-encoder.ts";
 
 const streamPath = /^\/raft\/stream\/(message|msgapp)\/([^/]+)$/;
 

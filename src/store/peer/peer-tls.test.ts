@@ -6,7 +6,7 @@ import { MessageType } from "../raft/message.ts";
 import { PeerListener, type PeerListenTls } from "./index.ts";
 import { aMessage } from "./testing/any-message.ts";
 import { makeCertificate, type Pair } from "./testing/certificates.ts";
-import { isConnected, startMember, type TestMember, until } from "./testing/rig.ts";
+import { isConnected, startMember, type TestMember, until } from "./testing/test-member.ts";
 
 ignoreStalls();
 

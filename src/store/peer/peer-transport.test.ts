@@ -7,7 +7,13 @@ import { delay } from "../../io/time/delay.ts";
 import { type Message, MessageType } from "../raft/message.ts";
 import type { PeerLimits } from "./index.ts";
 import { aMessage, plain } from "./testing/any-message.ts";
-import { isConnected, startMember, startMembers, type TestMember, until } from "./testing/rig.ts";
+import {
+  isConnected,
+  startMember,
+  startMembers,
+  type TestMember,
+  until,
+} from "./testing/test-member.ts";
 
 ignoreStalls();
 

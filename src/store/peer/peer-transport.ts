@@ -19,7 +19,7 @@ import { type PeerCounters, PeerMetrics } from "./peer-metrics.ts";
 import { formatId, type PeerIdentity } from "./peer-protocol.ts";
 import { parsePeerUrl } from "./peer-url.ts";
 import { Remote } from "./remote.ts";
-import type { StreamKind } from "./stream-encoder.ts";
+import type { StreamKind } from "./stream/stream-encoder.ts";
 import type { PeerHealth, SnapshotFile, Transport, TransportHandler } from "./types.ts";
 
 export interface PeerTransportOptions {

@@ -12,9 +12,9 @@ import { archiveHeader, formatId, pollHeader } from "./peer-protocol.ts";
 import { Pipeline } from "./pipeline.ts";
 import { Prober } from "./prober.ts";
 import { SnapshotSender } from "./snapshot-sender.ts";
-import type { StreamKind } from "./stream-encoder.ts";
-import { StreamReader } from "./stream-reader.ts";
-import { StreamWriter } from "./stream-writer.ts";
+import type { StreamKind } from "./stream/stream-encoder.ts";
+import { StreamReader } from "./stream/stream-reader.ts";
+import { StreamWriter } from "./stream/stream-writer.ts";
 import type { PeerHealth, SnapshotFile } from "./types.ts";
 
 const dropLogIntervalMs = 1000;

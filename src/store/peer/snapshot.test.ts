@@ -14,7 +14,7 @@ import { delay } from "../../io/time/delay.ts";
 import { type Message, MessageType } from "../raft/message.ts";
 import { messageSize, writeMessage } from "./message-codec.ts";
 import { aMessage } from "./testing/any-message.ts";
-import { startMember, startMembers, type TestMember, until } from "./testing/rig.ts";
+import { startMember, startMembers, type TestMember, until } from "./testing/test-member.ts";
 
 ignoreStalls();
 

@@ -6,7 +6,6 @@ import { join } from "node:path";
 import { FieldReader } from "../../base/encoding/varint.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Disk, DiskFile } from "../../io/disk/disk.ts";
-import { classifyTail, isZeroFrom } from "./damage.ts";
 import { WalCorruptError } from "./errors.ts";
 import {
   parseSegmentFileName,
@@ -18,6 +17,7 @@ import {
   type WalSnapshot,
 } from "./format.ts";
 import { SegmentReader } from "./segment-reader.ts";
+import { classifyTail, isZeroFrom } from "./torn-write.ts";
 
 /**
  * The position after which to read, because the database holds the entries up to `index`. If `term`

@@ -29,8 +29,8 @@ import {
   type WalStart,
   type WalTail,
 } from "./recover.ts";
-import { SpaceProbe } from "./room-probe.ts";
 import { SegmentFile } from "./segment-file.ts";
+import { SpaceProbe } from "./space-probe.ts";
 import { SpareSegment } from "./spare-segment.ts";
 
 export { WalCorruptError, WalFailedError, WalFullError } from "./errors.ts";

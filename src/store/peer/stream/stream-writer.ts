@@ -4,9 +4,9 @@
 
 import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import type { Message } from "../raft/message.ts";
-import type { PeerLink } from "./peer-link.ts";
-import { formatId } from "./peer-protocol.ts";
+import type { Message } from "../../raft/message.ts";
+import type { PeerLink } from "../peer-link.ts";
+import { formatId } from "../peer-protocol.ts";
 import {
   createStreamEncoder,
   frameBound,

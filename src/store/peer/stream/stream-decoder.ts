@@ -5,11 +5,11 @@
 // above the limit ends the stream. Decoded data is a view of its chunk unless it spans several
 // chunks.
 
-import { readUint32 } from "../../base/bytes.ts";
-import { Status, StatusError } from "../../base/status.ts";
-import { type Message, MessageType } from "../raft/message.ts";
-import type { Entry } from "../raft/types.ts";
-import { MessageReader } from "./message-codec.ts";
+import { readUint32 } from "../../../base/bytes.ts";
+import { Status, StatusError } from "../../../base/status.ts";
+import { type Message, MessageType } from "../../raft/message.ts";
+import type { Entry } from "../../raft/types.ts";
+import { MessageReader } from "../message-codec.ts";
 import { AppFrame, type StreamKind } from "./stream-encoder.ts";
 
 const two32 = 0x1_0000_0000;

@@ -4,11 +4,11 @@
 // redials.
 
 import type { ClientRequest, IncomingMessage } from "node:http";
-import { Backoff } from "../../base/async/backoff.ts";
-import type { Timer } from "../../io/time/clock.ts";
-import type { Message } from "../raft/message.ts";
-import { isRemovalNotice, readReply } from "./http-reply.ts";
-import type { PeerLink } from "./peer-link.ts";
+import { Backoff } from "../../../base/async/backoff.ts";
+import type { Timer } from "../../../io/time/clock.ts";
+import type { Message } from "../../raft/message.ts";
+import { isRemovalNotice, readReply } from "../http-reply.ts";
+import type { PeerLink } from "../peer-link.ts";
 import {
   archiveHeader,
   formatId,
@@ -16,8 +16,8 @@ import {
   identityHeaders,
   paths,
   pollHeader,
-} from "./peer-protocol.ts";
-import type { PeerAddress } from "./peer-url.ts";
+} from "../peer-protocol.ts";
+import type { PeerAddress } from "../peer-url.ts";
 import { StreamDecoder } from "./stream-decoder.ts";
 import type { StreamKind } from "./stream-encoder.ts";
 

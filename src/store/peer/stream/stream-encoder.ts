@@ -12,10 +12,10 @@
 // stateful and belongs to one connection, because the decoder infers omitted fields from earlier
 // frames.
 
-import { writeUint64 } from "../../base/bytes.ts";
-import { type Message, MessageType } from "../raft/message.ts";
-import type { Entry } from "../raft/types.ts";
-import { entryOverheadBytes, messageSize, writeEntry, writeMessage } from "./message-codec.ts";
+import { writeUint64 } from "../../../base/bytes.ts";
+import { type Message, MessageType } from "../../raft/message.ts";
+import type { Entry } from "../../raft/types.ts";
+import { entryOverheadBytes, messageSize, writeEntry, writeMessage } from "../message-codec.ts";
 
 export type StreamKind = "message" | "msgapp";
 

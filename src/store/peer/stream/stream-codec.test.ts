@@ -1,14 +1,14 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { writeUint64 } from "../../base/bytes.ts";
-import { Random } from "../../base/random.ts";
-import { type Message, MessageType } from "../raft/message.ts";
-import type { Entry } from "../raft/types.ts";
-import { entrySize } from "./message-codec.ts";
+import { writeUint64 } from "../../../base/bytes.ts";
+import { Random } from "../../../base/random.ts";
+import { type Message, MessageType } from "../../raft/message.ts";
+import type { Entry } from "../../raft/types.ts";
+import { entrySize } from "../message-codec.ts";
+import { aMessage, anyMessage, plain } from "../testing/any-message.ts";
+import { capturedAppStream, capturedMessageStream } from "../testing/captured-streams.ts";
 import { StreamDecoder } from "./stream-decoder.ts";
 import { createStreamEncoder, frameBound, type StreamKind } from "./stream-encoder.ts";
-import { aMessage, anyMessage, plain } from "./testing/any-message.ts";
-import { capturedAppStream, capturedMessageStream } from "./testing/captured-streams.ts";
 
 const maxMessageBytes = 1 << 20;
 
