@@ -27,7 +27,7 @@ test.each([
 test.each([
   [{ timeout: 1 }, '"timeout" is not an option of a call; did you mean timeoutMs?'],
   [{ deadline: 1 }, "; give timeoutMs"],
-  [{ constructor: 1 }, "; there are timeoutMs, signal, retry"],
+  [{ constructor: 1 }, "; the options are timeoutMs, signal, retry"],
   [runInNewContext("({ other: 1 })"), '"other" is not'],
   [{ timeoutMs: "1000" }, "timeoutMs of a call must be a number of milliseconds, not a string"],
   [{ timeoutMs: Number.NaN }, "not NaN"],

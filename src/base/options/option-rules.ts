@@ -96,7 +96,7 @@ export class OptionRules<Options> implements OptionKind {
     const suggestion = suggestName(name, this.#kinds.keys());
     const advice =
       this.#advice.get(name) ??
-      (suggestion ? `did you mean ${suggestion}?` : `there are ${this.#names()}`);
+      (suggestion ? `did you mean ${suggestion}?` : `the options are ${this.#names()}`);
     return `${JSON.stringify(name)} is not an option of ${this.#owner}; ${advice}`;
   }
 

@@ -12,7 +12,7 @@ export function validateText(what: string, text: unknown, maxCharacters: number)
   const isText = typeof text === "string";
   const length = isText ? text.length : 0;
   if (length >= 1 && length <= maxCharacters && !/\p{Surrogate}/u.test(text as string)) return;
-  const state = isText ? `this one has ${length}` : `this is ${typeName(text)}`;
-  const why = `${what} is Unicode text of 1 to ${maxCharacters} characters, ${state}`;
+  const state = isText ? `but has ${length}` : `but is ${typeName(text)}`;
+  const why = `${what} must be well-formed Unicode text of 1 to ${maxCharacters} characters, ${state}`;
   throw new StatusError(Status.INVALID_ARGUMENT, why, { notExecuted: true });
 }

@@ -37,7 +37,10 @@ export function parseTextFile<T>(bytes: Uint8Array, file: string, parse: (text: 
   const zero = text.indexOf("\0");
   if (zero >= 0) {
     const line = text.slice(0, zero).split("\n").length;
-    throw new EncodingError(file, `line ${line} has zero bytes: it is no text, or partly UTF-16`);
+    throw new EncodingError(
+      file,
+      `line ${line} has zero bytes: the file is binary or partly UTF-16`,
+    );
   }
   if (wide !== undefined || isUtf8(buffer)) return parse(text);
 

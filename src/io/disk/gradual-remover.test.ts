@@ -7,9 +7,9 @@ import { GradualRemover } from "./gradual-remover.ts";
 const bytes = 9 * 1024 * 1024;
 
 test.each([
-  { what: "shrinks once its name is gone for good", left: 1024 * 1024 },
-  { what: "stays whole under another name", isLinked: true, left: bytes },
-  { what: "stays whole when a crash could bring it back", syncFails: true, left: bytes },
+  { what: "is truncated once its removal is durable", left: 1024 * 1024 },
+  { what: "is not truncated if it has another link", isLinked: true, left: bytes },
+  { what: "is not truncated if a crash could bring it back", syncFails: true, left: bytes },
 ])("a large file $what", async ({ isLinked, syncFails, left }) => {
   const folder = await mkdtemp(join(tmpdir(), "removal-"));
   onTestFinished(() => rm(folder, { recursive: true }));

@@ -64,7 +64,8 @@ async function openTunnel(
 function readResponse(connection: Connection): Promise<Duplex> {
   return new Promise((resolve, reject) => {
     let seen = Buffer.alloc(0);
-    const onClose = (error?: Error) => reject(error ?? new Error("it closed without an answer"));
+    const onClose = (error?: Error) =>
+      reject(error ?? new Error("it closed the connection without a response"));
     const onData = (chunk: Buffer): void => {
       seen = Buffer.concat([seen, chunk]);
       const text = seen.toString("latin1", 0, maxResponseBytes);
@@ -72,7 +73,7 @@ function readResponse(connection: Connection): Promise<Duplex> {
       const isIncomplete = "HTTP/".startsWith(text.slice(0, 5)) && text.length < maxResponseBytes;
       if (end === null && isIncomplete) return;
       const status = /^HTTP\/1\.[01] (\d{3}[\x20-\x7e]{0,80})/.exec(text)?.[1];
-      if (end === null || status === undefined) reject(new Error("its answer is not HTTP"));
+      if (end === null || status === undefined) reject(new Error("its response is not HTTP"));
       else if (!status.startsWith("2")) reject(new Error(`it answered ${status}`));
       // The target server may already have sent data, which follows the proxy's response.
       else resolve(connection.handOver(seen.subarray(end.index + end[0].length)));

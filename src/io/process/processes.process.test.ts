@@ -80,7 +80,7 @@ describe("a process", () => {
     writeFileSync(plain, "");
     await expect(spawn([plain])).rejects.toThrow(/not executable/);
     await expect(spawn(["true"], { directory: "/no/such" })).rejects.toThrow(
-      /the directory \/no\/such is not there/,
+      /the directory \/no\/such does not exist/,
     );
     await expect(spawn(["true"], { user: "no-such-user" })).rejects.toThrow(/no user no-such-user/);
     await expect(spawn(["true"], { outputPath: "/no/such/log" })).rejects.toThrow(/ENOENT/);

@@ -113,7 +113,7 @@ class SystemProcesses implements Processes {
     if (startTime === undefined) {
       throw new StatusError(
         Status.RESOURCE_EXHAUSTED,
-        "Cannot start: the process was killed at once",
+        "Cannot start: the process was killed immediately after it was spawned",
       );
     }
     return { ...started, startTime };

@@ -37,7 +37,7 @@ case $(setpriv --help 2>&1) in *--reuid*) command -v setpriv;; esac`;
  */
 export async function findUser(user: string): Promise<RunsAs> {
   if (!/^[A-Za-z0-9_][A-Za-z0-9_.-]*\$?$/.test(user))
-    throw preconditionError(`"${user}" is no user name`);
+    throw preconditionError(`"${user}" is not a valid user name`);
   const { stdout } = await promisify(execFile)("/bin/sh", ["-c", lookupScript, "sh", user]).catch(
     (error) => {
       throw preconditionError(`there is no user ${user}`, error);
@@ -58,7 +58,7 @@ export async function findUser(user: string): Promise<RunsAs> {
     return { ...found, groups: { ids: groups.split(" ").map(Number), setpriv } };
   return {
     ...found,
-    warning: `runs without the other groups of ${user}: install setpriv (util-linux)`,
+    warning: `running without the supplementary groups of ${user}: install setpriv (util-linux)`,
   };
 }
 

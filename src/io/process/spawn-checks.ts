@@ -10,7 +10,7 @@ const defaultPath = "/usr/local/bin:/usr/bin:/bin";
 /** Throws FAILED_PRECONDITION if `path` is not a directory. */
 export function requireDirectory(path: string): void {
   if (!statSync(path, { throwIfNoEntry: false })?.isDirectory()) {
-    throw preconditionError(`the directory ${path} is not there`);
+    throw preconditionError(`the directory ${path} does not exist`);
   }
 }
 

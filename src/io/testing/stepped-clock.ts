@@ -69,7 +69,7 @@ export class SteppedClock implements Clock {
   async until(holds: () => boolean, limitMs = 60_000): Promise<void> {
     const endMs = this.#nowMs + limitMs;
     while (!holds()) {
-      if (this.#nowMs >= endMs) throw new Error(`not within ${limitMs} ms: ${holds}`);
+      if (this.#nowMs >= endMs) throw new Error(`condition not met within ${limitMs} ms: ${holds}`);
       await this.advance(stepMs);
     }
   }

@@ -63,7 +63,7 @@ test.each<[string, (call: Call) => unknown]>([
   ["await it first", () => behind.take(Promise.resolve(1) as never)],
   ["back/take is not valid", () => behind.take("one" as never)],
   ["its value is a number", () => new MemoryStore().write("views", 5 as never)],
-  ["A key is Unicode text", () => new MemoryStore().read(["a"] as never)],
+  ["A key must be well-formed Unicode text", () => new MemoryStore().read(["a"] as never)],
   ["524288 are allowed", () => new MemoryStore().write("a", "x".repeat(600_000))],
   ["The name of a topic", () => new Events({ topics: new MemoryTopics() }).publish("", 1)],
   [
