@@ -183,7 +183,7 @@ export function sharedBytes(
 
 /** Writes one byte per character and returns the offset after the text. */
 export function writeLatin1(target: Buffer, at: number, text: string): number {
-  // For short strings, a loop is faster than the native call.
+  // A loop is faster than the native call for short strings.
   if (text.length > 24) return at + target.latin1Write(text, at, text.length);
   for (let i = 0; i < text.length; i++) target[at++] = text.charCodeAt(i);
   return at;

@@ -53,7 +53,7 @@ export class IntervalSet {
     return ownEnd === afterAllKeys || end <= ownEnd;
   }
 
-  /** How many intervals begin at or before `key`. */
+  /** Returns how many intervals begin at or before `key`. */
   #countUntil(key: string): number {
     let low = 0;
     let high = this.#begins.length;

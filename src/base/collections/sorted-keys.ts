@@ -103,7 +103,7 @@ export class SortedKeys {
     if (pending.length === 0) return;
     this.#pending = [];
     if (pending.length >= maxBlockKeys / 2 && this.#insertRun(pending)) return;
-    // For a large batch, sorting everything again is cheaper than inserting each key.
+    // Sorting everything again is cheaper than inserting a large batch key by key.
     if (pending.length > 64 && pending.length * 4 > this.#size) this.#rebuild(pending);
     else for (const key of pending) this.#insert(key);
   }
