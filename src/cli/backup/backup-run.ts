@@ -3,6 +3,7 @@
 import { basename, join } from "node:path";
 import { StatusError } from "../../base/status.ts";
 import type { Client } from "../../client/client.ts";
+import { isDirectory } from "../../io/disk/directory-access.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { lockDirectory } from "../../io/lock/directory-lock.ts";
 import { systemClock } from "../../io/time/clock.ts";
@@ -15,7 +16,7 @@ import { humanBytes } from "../human-bytes.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { goJson } from "../output/go-json.ts";
 import { ProgressBar } from "../progress-bar.ts";
-import { type Chain, chainsOf, endRevision, isFolder, latestChain, readBackups } from "./chain.ts";
+import { type Chain, chainsOf, endRevision, latestChain, readBackups } from "./chain.ts";
 import { type FullBackup, lastChanges, readFullBackup } from "./full-backup.ts";
 import { BackupError, HistoryGoneError, isIncrement, readIncrement } from "./increment-reader.ts";
 import {
@@ -277,7 +278,7 @@ function oneEndpoint(run: CommandRun): void {
 }
 
 async function isFolderLike(path: string): Promise<boolean> {
-  if (await isFolder(path)) return true;
+  if (await isDirectory(path)) return true;
   if (path.endsWith("/")) return true;
   // A name that is not there yet and has no suffix is a folder to make.
   return !(await systemDisk.exists(path)) && !/\.\w+$/.test(basename(path));

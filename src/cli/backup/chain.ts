@@ -1,8 +1,8 @@
 // Which backups belong together: a full one and the increments that go on from it, each from the one before. An
 // increment names its predecessor by its SHA-256, so that backups of other servers or other times never mix.
 
-import { stat } from "node:fs/promises";
 import { join } from "node:path";
+import { isDirectory } from "../../io/disk/directory-access.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { type FullBackup, readFullBackup } from "./full-backup.ts";
 import {
@@ -59,7 +59,7 @@ export async function readBackups(
 async function filesOf(disk: Disk, paths: readonly string[]): Promise<string[]> {
   const files: string[] = [];
   for (const path of paths) {
-    if (!(await isFolder(path))) {
+    if (!(await isDirectory(path))) {
       files.push(path);
       continue;
     }
@@ -69,14 +69,6 @@ async function filesOf(disk: Disk, paths: readonly string[]): Promise<string[]> 
     files.push(...names.map((name) => join(path, name)));
   }
   return files;
-}
-
-export async function isFolder(path: string): Promise<boolean> {
-  try {
-    return (await stat(path)).isDirectory();
-  } catch {
-    return false;
-  }
 }
 
 /** From each full backup as far as increments lead; where they part, the way that leads further. */

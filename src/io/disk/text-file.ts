@@ -1,6 +1,7 @@
 // Reads and atomically replaces small files. A reader sees either the old or the new contents.
 
 import type { Disk } from "./disk.ts";
+import { readAt, withFile } from "./with-file.ts";
 
 const maxTextBytes = 1024 * 1024;
 
@@ -15,15 +16,10 @@ export async function readTextFile(disk: Disk, path: string): Promise<string | u
 /** Like `readTextFile`, but returns bytes, for files that users may have saved in any encoding. */
 export async function readSmallFile(disk: Disk, path: string): Promise<Buffer | undefined> {
   try {
-    const file = await disk.open(path, "read");
-    try {
+    return await withFile(disk, path, "read", async (file) => {
       const size = await file.size();
-      if (size > maxTextBytes) return undefined;
-      const bytes = Buffer.alloc(size);
-      return bytes.subarray(0, await file.read(bytes, 0));
-    } finally {
-      await file.close();
-    }
+      return size > maxTextBytes ? undefined : readAt(file, 0, size);
+    });
   } catch (error) {
     if (["ENOENT", "ENOTDIR"].includes((error as NodeJS.ErrnoException).code ?? ""))
       return undefined;
@@ -43,13 +39,10 @@ export async function writeTextFile(
 ): Promise<void> {
   const part = `${path}.part`;
   await disk.remove(part);
-  const file = await disk.open(part, "create-exclusive");
-  try {
+  await withFile(disk, part, "create-exclusive", async (file) => {
     const bytes = Buffer.from(text);
     await file.write(bytes, 0, bytes.length, 0);
     if (options.durable) await file.datasync();
-  } finally {
-    await file.close();
-  }
+  });
   await disk.rename(part, path);
 }

@@ -3,6 +3,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
+import { Wakeup } from "../../base/async/wakeup.ts";
 import { typeName } from "../../base/encoding/to-bytes.ts";
 import type { Logger } from "../../base/log/logger.ts";
 import { warningLog } from "../../base/log/text-log.ts";
@@ -42,7 +43,7 @@ export class Config implements AsyncDisposable {
   readonly #schema: StandardSchemaV1 | undefined;
   readonly #log: Logger;
   readonly #stop = new AbortController();
-  readonly #waiting = new Set<() => void>();
+  readonly #changed = new Wakeup();
   /** By path what was last valid there, as it was before the schema. */
   readonly #good = new Map<string, unknown>();
   #layers: ConfigLayer[] = [];
@@ -117,7 +118,7 @@ export class Config implements AsyncDisposable {
     let version = -1;
     while (!signal?.aborted && !this.#stop.signal.aborted) {
       if (version === this.#version) {
-        await this.#change(signal);
+        await this.#changed.waitAtMost(systemClock, undefined, { signal });
         continue;
       }
       version = this.#version;
@@ -131,7 +132,7 @@ export class Config implements AsyncDisposable {
   /** Follows the sources no more; the values stay. */
   async close(): Promise<void> {
     this.#stop.abort();
-    this.#wake();
+    this.#changed.wake();
     await this.#last;
   }
 
@@ -167,7 +168,7 @@ export class Config implements AsyncDisposable {
       try {
         this.#tree = await this.#checked(mergeAll(this.#layers));
         this.#version++;
-        this.#wake();
+        this.#changed.wake();
       } catch (error) {
         this.#log.error("a change is not valid and not taken over", { source: source.name, error });
       }
@@ -198,22 +199,6 @@ export class Config implements AsyncDisposable {
 
   #note(path: string, value: unknown): void {
     if (this.#good.size < maxPaths || this.#good.has(path)) this.#good.set(path, value);
-  }
-
-  #change(signal: AbortSignal | undefined): Promise<void> {
-    return new Promise((resolve) => {
-      const done = () => {
-        signal?.removeEventListener("abort", done);
-        this.#waiting.delete(done);
-        resolve();
-      };
-      this.#waiting.add(done);
-      signal?.addEventListener("abort", done, { once: true });
-    });
-  }
-
-  #wake(): void {
-    for (const done of [...this.#waiting]) done();
   }
 }
 
