@@ -1,7 +1,10 @@
 // The version numbers that Portal reports. They follow etcd's, because clients and other members
 // choose their behaviour by them.
 
-/** The format of the data directories and archives that this program writes. It also opens all earlier formats. */
+/**
+ * The format of the data directories and archives that this program writes. It also opens all
+ * earlier formats.
+ */
 export const dataFormat = 2;
 
 /** The etcd version that the server reports. */

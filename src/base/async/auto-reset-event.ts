@@ -1,5 +1,5 @@
-// An auto-reset event for one waiter. Unlike Wakeup, it remembers signals that are sent while the waiter is busy, and
-// coalesces them into one.
+// An auto-reset event for one waiter. Unlike Wakeup, it remembers signals that are sent while the
+// waiter is busy, and coalesces them into one.
 
 import type { Timers } from "./timers.ts";
 import { Wakeup } from "./wakeup.ts";

@@ -1,4 +1,5 @@
-// Limits how many tasks run at once. Further tasks wait in a bounded queue and start in the order of their arrival.
+// Limits how many tasks run at once. Further tasks wait in a bounded queue and start in the order
+// of their arrival.
 
 import { Status, StatusError } from "../status.ts";
 import { listenForAbort } from "./listen-for-abort.ts";
@@ -15,8 +16,9 @@ export class ConcurrencyLimit {
   }
 
   /**
-   * Settles as `task` does. Rejects with RESOURCE_EXHAUSTED if the queue is full. If `signal` aborts while the task waits, the
-   * task is dropped and the call rejects with the signal's reason. A task that has started keeps its slot until it settles.
+   * Settles as `task` does. Rejects with RESOURCE_EXHAUSTED if the queue is full. If `signal`
+   * aborts while the task waits, the task is dropped and the call rejects with the signal's reason.
+   * A task that has started keeps its slot until it settles.
    */
   async run<Result>(task: () => Promise<Result>, signal?: AbortSignal): Promise<Result> {
     if (this.#running < this.#maxRunning) this.#running++;

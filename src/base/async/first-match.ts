@@ -1,4 +1,5 @@
-// A search whose tests run concurrently, so that a slow test does not delay a match that is already known.
+// A search whose tests run concurrently, so that a slow test does not delay a match that is already
+// known.
 
 /**
  * Resolves to the item whose test is the first to return true, or to undefined if none does. A test

@@ -1,4 +1,5 @@
-// The part of `Clock` (src/io/time/clock.ts) that this folder needs. It is declared here because base cannot import io.
+// The part of `Clock` (src/io/time/clock.ts) that this folder needs. It is declared here because
+// base cannot import io.
 
 export interface Cancellable {
   cancel(): void;

@@ -1,5 +1,6 @@
-// A condition variable: `wake` resumes every caller that is waiting at that moment. A wake-up with no waiter is lost, so
-// callers check their condition in a loop before they wait. Use AutoResetEvent when an early signal must be remembered.
+// A condition variable: `wake` resumes every caller that is waiting at that moment. A wake-up with
+// no waiter is lost, so callers check their condition in a loop before they wait. Use
+// AutoResetEvent when an early signal must be remembered.
 
 import type { Cancellable, Timers } from "./timers.ts";
 
@@ -28,7 +29,10 @@ export class Wakeup {
     return this.#next;
   }
 
-  /** Resolves at the next `wake`, after `timeoutMs` (undefined means no timeout), or when the signal aborts. */
+  /**
+   * Resolves at the next `wake`, after `timeoutMs` (undefined means no timeout), or when the signal
+   * aborts.
+   */
   waitAtMost(
     timers: Timers,
     timeoutMs: number | undefined,

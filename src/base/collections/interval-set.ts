@@ -1,7 +1,10 @@
-// A set of keys, stored as sorted, disjoint half-open intervals. Keys are latin1 strings. Intervals that overlap or touch
-// are merged, so a lookup is one binary search.
+// A set of keys, stored as sorted, disjoint half-open intervals. Keys are latin1 strings. Intervals
+// that overlap or touch are merged, so a lookup is one binary search.
 
-/** The end of an interval that has no upper bound. It sorts after every key, because keys have one character per byte. */
+/**
+ * The end of an interval that has no upper bound. It sorts after every key, because keys have one
+ * character per byte.
+ */
 export const afterAllKeys = "\u0100";
 
 export class IntervalSet {

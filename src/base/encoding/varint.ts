@@ -60,7 +60,10 @@ export function writeVarint(target: Uint8Array, at: number, value: number): numb
   return at;
 }
 
-/** Writes the low 64 bits of `value` (uint64, or int64 as two's complement). Returns the offset after it. */
+/**
+ * Writes the low 64 bits of `value` (uint64, or int64 as two's complement). Returns the offset
+ * after it.
+ */
 export function writeVarintBig(target: Uint8Array, at: number, value: bigint): number {
   const bits = BigInt.asUintN(64, value);
   let low = Number(bits & 0xffff_ffffn);

@@ -1,5 +1,6 @@
-// Limits how many lines one source may log per period, so that events which a client can trigger at will cannot fill the
-// disk. The caller writes the line itself, because some sources use a Logger and others emit process warnings.
+// Limits how many lines one source may log per period, so that events which a client can trigger at
+// will cannot fill the disk. The caller writes the line itself, because some sources use a Logger
+// and others emit process warnings.
 
 export interface RateLimitedLoggerOptions {
   /** Maximum number of lines per period. Default: 1. */
@@ -23,8 +24,9 @@ export class RateLimitedLogger {
   }
 
   /**
-   * Calls `write` unless the period's limit has been reached. `write` receives the number of events that were suppressed
-   * since the last line. `events` is the number of events that this call stands for.
+   * Calls `write` unless the period's limit has been reached. `write` receives the number of events
+   * that were suppressed since the last line. `events` is the number of events that this call
+   * stands for.
    */
   log(write: (suppressed: number) => void, events = 1): void {
     const nowMs = this.#clock.now();

@@ -39,7 +39,10 @@ export function insteadOf(name: string, text = `give ${name}`): Advice {
 export interface LenientPolicy {
   /** Creates the error for invalid options. Default: a StatusError with INVALID_ARGUMENT. */
   readonly createError?: (message: string) => Error;
-  /** If true, an unknown name is an error when it looks like a misspelling of an option that is absent. */
+  /**
+   * If true, an unknown name is an error when it looks like a misspelling of an option that is
+   * absent.
+   */
   readonly rejectsMisspellings?: boolean;
 }
 

@@ -2,7 +2,10 @@
 
 import { link } from "node:fs/promises";
 
-/** Gives a file a second name. Resolves to false if that fails for any reason; the caller needs a fallback. */
+/**
+ * Gives a file a second name. Resolves to false if that fails for any reason; the caller needs a
+ * fallback.
+ */
 export function tryHardLink(path: string, newPath: string): Promise<boolean> {
   return link(path, newPath).then(
     () => true,

@@ -25,7 +25,10 @@ export interface NameServers {
   namesOf(address: string): Promise<readonly string[]>;
 }
 
-/** Some name servers drop AAAA queries. After a name's IPv4 addresses have arrived, the IPv6 ones are given this long. */
+/**
+ * Some name servers drop AAAA queries. After a name's IPv4 addresses have arrived, the IPv6 ones
+ * are given this long.
+ */
 const ipv6GraceMs = 500;
 /**
  * Each attempt uses glibc's timeout, but the next attempt starts concurrently after
@@ -49,7 +52,8 @@ const notFoundCodes: ReadonlySet<string | undefined> = new Set([
 
 /** Each of `servers` is "address" or "address:port". The default is the system's name servers. */
 export function createNameServers(clock: Clock, servers?: readonly string[]): NameServers {
-  // A new resolver reads the current list of servers, and can be cancelled without affecting other look-ups.
+  // A new resolver reads the current list of servers, and can be cancelled without affecting other
+  // look-ups.
   const createResolver = (attempt: number): Resolver => {
     const resolver = new (nodeDns().promises.Resolver)(attemptOptions);
     if (servers) resolver.setServers(servers);
@@ -80,9 +84,10 @@ export function createNameServers(clock: Clock, servers?: readonly string[]): Na
 }
 
 /**
- * Asks the servers in turn, and resolves with the first definite answer. Earlier attempts stay open meanwhile. The retries
- * of c-ares are no substitute: they discard an answer that arrives after the query has been repeated, so a slow server never
- * succeeds, and they take one server's SERVFAIL or REFUSED as final.
+ * Asks the servers in turn, and resolves with the first definite answer. Earlier attempts stay open
+ * meanwhile. The retries of c-ares are no substitute: they discard an answer that arrives after the
+ * query has been repeated, so a slow server never succeeds, and they take one server's SERVFAIL or
+ * REFUSED as final.
  */
 function queryServers(
   createResolver: (attempt: number) => Resolver,

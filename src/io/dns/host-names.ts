@@ -20,7 +20,10 @@ export interface HostNames {
 
 const nameServers = createNameServers(systemClock);
 
-/** Deno has no libuv thread pool to protect, and would ask the user's permission for each file that NameResolver reads. */
+/**
+ * Deno has no libuv thread pool to protect, and would ask the user's permission for each file that
+ * NameResolver reads.
+ */
 export const systemHostNames: HostNames =
   process.versions.deno === undefined
     ? new NameResolver({

@@ -1,21 +1,24 @@
 // Resolves host names so that a name which gets no answer delays neither other names nor file I/O.
 //
-// Node's dns.lookup calls getaddrinfo on libuv's thread pool. libuv runs such calls on at most half of its threads, rounded
-// up (two by default), for the whole process and in the order of their arrival. A call cannot be cancelled, and it holds its
-// thread for 10 s or more if the name server is silent. Two such calls therefore stop all name resolution, and in a pool of
-// one thread a single call stops the disk too. A library cannot choose the size of the pool.
+// Node's dns.lookup calls getaddrinfo on libuv's thread pool. libuv runs such calls on at most half
+// of its threads, rounded up (two by default), for the whole process and in the order of their
+// arrival. A call cannot be cancelled, and it holds its thread for 10 s or more if the name server
+// is silent. Two such calls therefore stop all name resolution, and in a pool of one thread a
+// single call stops the disk too. A library cannot choose the size of the pool.
 //
-// getaddrinfo cannot simply be replaced: it alone knows names from mDNS, LDAP or a VPN, and the preferred order of IPv4 and
-// IPv6. So a look-up has two steps.
+// getaddrinfo cannot simply be replaced: it alone knows names from mDNS, LDAP or a VPN, and the
+// preferred order of IPv4 and IPv6. So a look-up has two steps.
 //
-// 1. The direct step reads the hosts file, or else asks the name servers from the event loop (dns-query.ts). Where the system
-//    has no other source, that is usually the whole look-up.
-// 2. The system step calls getaddrinfo, whose answer takes precedence. The direct step has shown by then whether the name
-//    servers answer for this name, and so whether the call is likely to block. Calls that are likely to block go to a separate
-//    lane (system-lookup.ts), where they cannot delay the others.
+// 1. The direct step reads the hosts file, or else asks the name servers from the event loop
+//    (dns-query.ts). Where the system has no other source, that is usually the whole look-up.
+// 2. The system step calls getaddrinfo, whose answer takes precedence. The direct step has shown by
+//    then whether the name servers answer for this name, and so whether the call is likely to
+//    block. Calls that are likely to block go to a separate lane (system-lookup.ts), where they
+//    cannot delay the others.
 //
-// Invariant: once the direct step has addresses, the caller waits at most `systemGraceMs` more, whatever occupies the pool.
-// This holds only for names that go through this class: never pass a name to Node's `connect`, `listen` or `fetch`.
+// Invariant: once the direct step has addresses, the caller waits at most `systemGraceMs` more,
+// whatever occupies the pool. This holds only for names that go through this class: never pass a
+// name to Node's `connect`, `listen` or `fetch`.
 
 import { isIP } from "node:net";
 import { ConcurrencyLimit } from "../../base/async/concurrency-limit.ts";
@@ -44,12 +47,18 @@ const promptMs = 300;
 const systemGraceMs = 250;
 /** A look-up fails after this time, which is also glibc's default for one name server. */
 const deadlineMs = 10_000;
-/** The forms of an IPv4 address that only inet_aton accepts, such as "0" or "127.1". getaddrinfo converts them without DNS. */
+/**
+ * The forms of an IPv4 address that only inet_aton accepts, such as "0" or "127.1". getaddrinfo
+ * converts them without DNS.
+ */
 const shortAddress = /^(?:\d+|0x[\da-f]+)(?:\.(?:\d+|0x[\da-f]+)){0,3}$/i;
 
 export class NameResolver {
   readonly #dependencies: NameResolverDependencies;
-  /** Callers that ask for the same name at the same time share one look-up. Nothing is cached afterwards. */
+  /**
+   * Callers that ask for the same name at the same time share one look-up. Nothing is cached
+   * afterwards.
+   */
   readonly #forward = new Map<string, Promise<readonly string[]>>();
   readonly #reverse = new Map<string, Promise<readonly string[]>>();
   /** Each running look-up has a UDP socket, or up to four while it gets no answer. */

@@ -1,6 +1,7 @@
-// Reads the machine's resolver files: hosts(5), resolv.conf(5) and nsswitch.conf(5). The files are read again for every
-// look-up, as the C library does, so a change takes effect at once. They are read synchronously because they are small and
-// local, and a look-up must not wait for a thread pool that is busy with a slow disk.
+// Reads the machine's resolver files: hosts(5), resolv.conf(5) and nsswitch.conf(5). The files are
+// read again for every look-up, as the C library does, so a change takes effect at once. They are
+// read synchronously because they are small and local, and a look-up must not wait for a thread
+// pool that is busy with a slow disk.
 
 import { isIP } from "node:net";
 import { nodeFs, nodeOs } from "../node-modules.ts";
@@ -9,7 +10,9 @@ import { nodeFs, nodeOs } from "../node-modules.ts";
 export interface ResolverFiles {
   readonly hosts: string | undefined;
   readonly resolvConf: string | undefined;
-  /** Also undefined on systems other than Linux, whose resolvers have sources that no file lists. */
+  /**
+   * Also undefined on systems other than Linux, whose resolvers have sources that no file lists.
+   */
   readonly nsswitchConf: string | undefined;
 }
 
@@ -42,7 +45,8 @@ export function listedAddresses({ hosts }: ResolverFiles, name: string): string[
   const addresses = hostsEntries(hosts, name)
     .filter(({ names }) => names.some((one) => one.toLowerCase() === wanted))
     .map(({ address }) => address);
-  // The hosts file of Windows does not list this name, and it must not be sent to a name server (RFC 6761).
+  // The hosts file of Windows does not list this name, and it must not be sent to a name server
+  // (RFC 6761).
   if (addresses.length === 0 && wanted === "localhost") return ["127.0.0.1", "::1"];
   return [...new Set(addresses)];
 }
@@ -82,7 +86,10 @@ export function usesOnlyHostsAndDns({ hosts, nsswitchConf }: ResolverFiles): boo
   return hosts !== undefined && wordsOf(sources).join(" ") === "files dns";
 }
 
-/** Parses only the lines that contain `text`: a hosts file that blocks advertisements has a hundred thousand others. */
+/**
+ * Parses only the lines that contain `text`: a hosts file that blocks advertisements has a hundred
+ * thousand others.
+ */
 function hostsEntries(hosts = "", text: string): { address: string; names: string[] }[] {
   const lines = new RegExp(`^.*${text.replace(/[^\w]/g, "\\$&")}.*`, "gim");
   return (hosts.match(lines) ?? [])

@@ -1,9 +1,10 @@
-// Calls the system resolver (getaddrinfo) in two lanes, so that calls which block do not delay those that return at once.
-// name-resolver.ts explains why.
+// Calls the system resolver (getaddrinfo) in two lanes, so that calls which block do not delay
+// those that return at once. name-resolver.ts explains why.
 //
-// The fast lane makes one call at a time on libuv's thread pool. The slow lane runs the program getent where Linux has it,
-// which needs no thread and can be killed. Elsewhere it makes one call at a time on the pool. The two lanes together then fit
-// into the two threads that a default pool gives to name resolution.
+// The fast lane makes one call at a time on libuv's thread pool. The slow lane runs the program
+// getent where Linux has it, which needs no thread and can be killed. Elsewhere it makes one call
+// at a time on the pool. The two lanes together then fit into the two threads that a default pool
+// gives to name resolution.
 
 import { ConcurrencyLimit } from "../../base/async/concurrency-limit.ts";
 import { nodeChildProcess, nodeDns, nodeFs } from "../node-modules.ts";
@@ -105,7 +106,10 @@ export const systemCalls: SystemCalls = {
   },
 };
 
-/** getent exits with 2 both for an unknown name and for a timeout, so every failure counts as temporary. */
+/**
+ * getent exits with 2 both for an unknown name and for a timeout, so every failure counts as
+ * temporary.
+ */
 function askGetent(name: string, signal: AbortSignal): Promise<readonly string[]> {
   return new Promise((resolve, reject) => {
     if (name.startsWith("-")) return resolve([]);

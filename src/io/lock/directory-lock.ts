@@ -22,13 +22,17 @@ export interface DirectoryLock {
   release(): Promise<void>;
 }
 
-/** On Linux this file stays after a release: removing it could remove the file that the next process has just locked. */
+/**
+ * On Linux this file stays after a release: removing it could remove the file that the next process
+ * has just locked.
+ */
 export const lockFileName = "LOCK";
 
 /**
- * Locks an existing directory. Rejects with FAILED_PRECONDITION if it is locked already. `inner` is a directory inside it that
- * users leave alone, if there is one; Linux locks that and writes nothing. Otherwise a file is locked, never `folder` itself,
- * because users start programs with `flock FOLDER COMMAND`.
+ * Locks an existing directory. Rejects with FAILED_PRECONDITION if it is locked already. `inner` is
+ * a directory inside it that users leave alone, if there is one; Linux locks that and writes
+ * nothing. Otherwise a file is locked, never `folder` itself, because users start programs with
+ * `flock FOLDER COMMAND`.
  */
 export async function lockDirectory(folder: string, inner?: string): Promise<DirectoryLock> {
   const file = join(folder, lockFileName);
@@ -64,8 +68,9 @@ async function lockOnLinux(
 }
 
 /**
- * Containers may differ in whether they have the program flock, so each kind of lock also looks for the other. A socket is
- * always found. A flock is found only where /proc/locks lists it, which is outside PID namespaces.
+ * Containers may differ in whether they have the program flock, so each kind of lock also looks for
+ * the other. A socket is always found. A flock is found only where /proc/locks lists it, which is
+ * outside PID namespaces.
  */
 async function lockForContainers(
   folder: string,

@@ -29,7 +29,10 @@ export async function takeFlock(path: string, kind: "folder" | "file"): Promise<
   return { isHeld, release: () => {} };
 }
 
-/** Some file systems grant every lock, and a `flock` that uses fcntl loses its lock when it exits. Both report success. */
+/**
+ * Some file systems grant every lock, and a `flock` that uses fcntl loses its lock when it exits.
+ * Both report success.
+ */
 async function canLockAgain(path: string, kind: "folder" | "file"): Promise<boolean> {
   const descriptor = openToLock(path, kind);
   if (descriptor === undefined) return false;

@@ -1,14 +1,19 @@
-// The directory lock outside Linux. These systems can lock a file in the call that opens it, and Node passes the flag on:
+// The directory lock outside Linux. These systems can lock a file in the call that opens it, and
+// Node passes the flag on:
 //
-// - On macOS and the BSDs, O_EXLOCK takes a lock as flock(2) does. With O_NONBLOCK, a second open fails with EAGAIN.
-// - On Windows, libuv's UV_FS_O_EXLOCK opens the file with a share mode of 0. A second open fails with EBUSY.
+// - On macOS and the BSDs, O_EXLOCK takes a lock as flock(2) does. With O_NONBLOCK, a second open
+//   fails with EAGAIN.
+// - On Windows, libuv's UV_FS_O_EXLOCK opens the file with a share mode of 0. A second open fails
+//   with EBUSY.
 //
-// A system, file system or runtime that does not know the flag may ignore it silently. So a lock counts only after a second
-// open has been refused. If none counts, the lock is a listening socket, which the kernel also frees.
+// A system, file system or runtime that does not know the flag may ignore it silently. So a lock
+// counts only after a second open has been refused. If none counts, the lock is a listening socket,
+// which the kernel also frees.
 //
-// Earlier releases know only a PID file, under the name of the file that is locked here. They write their PID without a
-// newline, and stay out while the PID in the file is alive. So the holder writes its PID too, with a newline. A PID with a
-// newline comes from a process that held a real lock, and means nothing once that lock is free: it may have been reused.
+// Earlier releases know only a PID file, under the name of the file that is locked here. They write
+// their PID without a newline, and stay out while the PID in the file is alive. So the holder
+// writes its PID too, with a newline. A PID with a newline comes from a process that held a real
+// lock, and means nothing once that lock is free: it may have been reused.
 
 import fs from "node:fs";
 import { Status, StatusError } from "../../base/status.ts";
@@ -47,7 +52,10 @@ const lockFlags: Readonly<Record<string, number>> = {
   win32: 0x1000_0000,
 };
 const { O_RDONLY, O_RDWR, O_CREAT } = fs.constants;
-/** Windows also refuses a file for a moment while a virus scanner has it open, or while its removal is pending. */
+/**
+ * Windows also refuses a file for a moment while a virus scanner has it open, or while its removal
+ * is pending.
+ */
 const maxWindowsAttempts = 5;
 const windowsRetryMs = 50;
 
@@ -106,7 +114,8 @@ async function acquire(
     );
     refuseLivePid(folder, file, descriptor, isEnforced);
     writePid(descriptor);
-    // An earlier release that starts at the same moment takes the empty file for stale, and replaces it.
+    // An earlier release that starts at the same moment takes the empty file for stale, and
+    // replaces it.
     isOurs = isWindows || isFileAt(file, descriptor);
     if (!isOurs) return false;
   }
@@ -141,7 +150,8 @@ function openLocked(path: string, access: number, system: OpenLockSystem): Opene
   };
   const first = open();
   if (typeof first !== "number") return first;
-  // The previous holder may have removed the file after this call found it and before it took the lock.
+  // The previous holder may have removed the file after this call found it and before it took the
+  // lock.
   if (system.platform !== "win32" && !isFileAt(path, first)) {
     fs.closeSync(first);
     return "busy";
@@ -207,8 +217,8 @@ function writePid(descriptor: number): void {
 }
 
 /**
- * Only the holder may remove the file, or it could remove the one that the next holder has locked. Windows refuses to remove
- * a locked file, so there the order is reversed and is just as safe.
+ * Only the holder may remove the file, or it could remove the one that the next holder has locked.
+ * Windows refuses to remove a locked file, so there the order is reversed and is just as safe.
  */
 function removeAndClose(file: string, descriptor: number, isWindows: boolean): void {
   if (isWindows) fs.closeSync(descriptor);

@@ -1,9 +1,10 @@
 // Locks made of listening sockets, which the kernel closes however a process ends.
 //
-// A socket in the directory works between containers, because the kernel finds it by its inode. Its file outlives the
-// process, though, so one fixed name would not do: two processes could both replace a dead socket. Instead each contender
-// listens on a socket with a new name, and then tries all the others. One that answers belongs to a holder or a contender,
-// and one that refuses was left by a dead process. Of any two contenders, the one that published its socket later sees the
+// A socket in the directory works between containers, because the kernel finds it by its inode. Its
+// file outlives the process, though, so one fixed name would not do: two processes could both
+// replace a dead socket. Instead each contender listens on a socket with a new name, and then tries
+// all the others. One that answers belongs to a holder or a contender, and one that refuses was
+// left by a dead process. Of any two contenders, the one that published its socket later sees the
 // other's and gives way, so there are never two holders.
 
 import { randomBytes } from "node:crypto";
@@ -20,7 +21,10 @@ export interface HeldLock {
 }
 
 export interface HeldSocket extends HeldLock {
-  /** False if no socket could be created. No holder was found then, but nothing keeps a later one out. */
+  /**
+   * False if no socket could be created. No holder was found then, but nothing keeps a later one
+   * out.
+   */
   readonly isListening: boolean;
 }
 
@@ -34,9 +38,15 @@ const pauseMs = 100;
  */
 const unready = ".new";
 const socketName = /^lock-[0-9a-f]{12}(\.new)?$/;
-/** Any other failure to connect, such as a full backlog or another user's socket, does not prove that the owner is dead. */
+/**
+ * Any other failure to connect, such as a full backlog or another user's socket, does not prove
+ * that the owner is dead.
+ */
 const deadCodes: ReadonlySet<string | undefined> = new Set(["ECONNREFUSED", "ENOENT", "ENOTSOCK"]);
-/** An address (sockaddr_un) holds 103 bytes on macOS and the BSDs, and libuv may cut a longer one without an error. */
+/**
+ * An address (sockaddr_un) holds 103 bytes on macOS and the BSDs, and libuv may cut a longer one
+ * without an error.
+ */
 const maxDirectoryBytes = 103 - "/lock-0123456789ab.new".length;
 
 /** Resolves to undefined if another process of this machine holds the directory. */
@@ -70,8 +80,8 @@ export async function isHeldBySocket(path: string): Promise<boolean> {
 }
 
 /**
- * Listens on `address`. Resolves to undefined if it is in use. This alone is a lock for a name that disappears with its
- * socket: one in Linux's abstract namespace, or a pipe on Windows.
+ * Listens on `address`. Resolves to undefined if it is in use. This alone is a lock for a name that
+ * disappears with its socket: one in Linux's abstract namespace, or a pipe on Windows.
  */
 export function holdSocketName(address: string): Promise<HeldSocket | undefined> {
   return new Promise((resolve, reject) => {
@@ -109,7 +119,10 @@ async function tryToHold(folder: string, short: string): Promise<HeldSocket | un
   }
 }
 
-/** Gives a listening socket the name under which others look for it. Resolves to the error code if that fails. */
+/**
+ * Gives a listening socket the name under which others look for it. Resolves to the error code if
+ * that fails.
+ */
 function publish(folder: string, name: string): Promise<string | undefined> {
   return rename(join(folder, name + unready), join(folder, name)).then(
     () => undefined,
@@ -126,12 +139,16 @@ async function hasOtherHolder(folder: string, short: string, own?: string): Prom
   for (const name of others.filter((other) => !other.endsWith(unready))) {
     if (await acceptsConnections(join(short, name))) return true;
   }
-  // A contender that is about to publish one of these finds it gone, and gives way. One that cannot be removed is harmless.
+  // A contender that is about to publish one of these finds it gone, and gives way. One that cannot
+  // be removed is harmless.
   for (const name of others) await rm(join(folder, name), { force: true }).catch(() => {});
   return false;
 }
 
-/** Calls `use` with a path to `folder` that leaves room for a socket's name, or with undefined if there is none. */
+/**
+ * Calls `use` with a path to `folder` that leaves room for a socket's name, or with undefined if
+ * there is none.
+ */
 async function withShortPath<Result>(
   folder: string,
   use: (short: string | undefined) => Promise<Result>,

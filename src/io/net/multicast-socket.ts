@@ -1,5 +1,5 @@
-// A UDP socket for a multicast group, of which every process needs its own. Workers of node:cluster share a UDP socket
-// by default, and each datagram then reaches only one of them.
+// A UDP socket for a multicast group, of which every process needs its own. Workers of node:cluster
+// share a UDP socket by default, and each datagram then reaches only one of them.
 
 import { createSocket, type Socket } from "node:dgram";
 

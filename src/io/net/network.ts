@@ -78,9 +78,10 @@ export interface NetworkAddress {
 export interface NetworkListenOptions extends NetworkAddress {
   readonly backlog?: number;
   /**
-   * Whether the address belongs to this process alone. Without it, the workers of `node:cluster` that listen on the same
-   * address share one socket and each gets some of the connections. That includes port 0, for which all get the same port.
-   * Set it for every listener whose address identifies one process. Default: true for port 0, otherwise false.
+   * Whether the address belongs to this process alone. Without it, the workers of `node:cluster`
+   * that listen on the same address share one socket and each gets some of the connections. That
+   * includes port 0, for which all get the same port. Set it for every listener whose address
+   * identifies one process. Default: true for port 0, otherwise false.
    */
   readonly exclusive?: boolean | undefined;
   /**

@@ -1,8 +1,12 @@
-// The size of V8's heap, from which a member derives its limits on data that it keeps as JavaScript objects.
+// The size of V8's heap, from which a member derives its limits on data that it keeps as JavaScript
+// objects.
 
 import { getHeapStatistics } from "node:v8";
 
-/** V8's limit includes the young generation, which is three semi-spaces. `bin/portal` sets them to 32 MiB each. */
+/**
+ * V8's limit includes the young generation, which is three semi-spaces. `bin/portal` sets them to
+ * 32 MiB each.
+ */
 const youngBytes = 96 * 1024 * 1024;
 
 /**

@@ -6,8 +6,7 @@
 // enough for the job to keep up.
 //
 // Use this class for any job that can await. The applier, MVCC compaction and watch catch-up run
-// their own slices from callbacks, because each has a different, measured share of the event loop
-// to keep.
+// their own slices from callbacks, and each has its own rule for the length of a slice.
 
 import type { Steps } from "../../base/async/steps.ts";
 import { Status, StatusError } from "../../base/status.ts";
