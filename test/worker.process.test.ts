@@ -94,7 +94,7 @@ test("threads are ready together, fail alone, and end in order", async () => {
   await vi.waitFor(() => expect(log().match(/main of \d true\n/g)).toHaveLength(3), patience);
   expect(log()).toContain("Error: as it was told to");
   expect(log().match(/thread 1 of 3\n/g)).toHaveLength(2);
-  expect(log()).toMatch(/thread 1 ended with exit code 1; starts again in \d+ ms/);
+  expect(log()).toMatch(/thread 1 exited with code 1; restarting in \d+ ms/);
   expect(messages.filter(({ type }) => type === "ready")).toHaveLength(1);
   await vi.waitFor(() => expect(instance.facts.progress).toBeCloseTo(1 / 3), patience);
   expect(instance.facts.restarts).toBe(0);

@@ -89,7 +89,7 @@ test("an agent whose cluster does not answer ends its work in time, and begins a
   expect(performance.now() - stoppedAtMs).toBeLessThan(leaseTtlMs);
   server.signal("SIGCONT");
   await vi.waitFor(async () => expect(await pidOf("demo", "0")).not.toBe(pid), patience);
-  expect(agent.text()).toContain("the cluster does not answer");
+  expect(agent.text()).toContain("the cluster is unreachable");
 });
 
 /** Deaf to anything but a kill, with a child of its own. */

@@ -123,7 +123,7 @@ describe.each(Object.keys(worlds))("scheduler store: %s", (name) => {
 
   it("refuses what is too large for a transaction, and two changes of one key", async () => {
     const many = Array.from({ length: 101 }, (_, i) => ({ put: `${at}${i}`, value: "" }));
-    await expect(store.commit([], many)).rejects.toThrow(/101.*100 are allowed/);
+    await expect(store.commit([], many)).rejects.toThrow(/101.*the limit is 100/);
     const twice = [{ delete: at }, { put: at, value: "" }];
     await expect(store.commit([], twice)).rejects.toBeInstanceOf(PortalError);
     expect((await store.commit([], many.slice(1))).committed).toBe(true);

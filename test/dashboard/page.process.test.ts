@@ -227,7 +227,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await page.getByLabel("Command").fill("node server.js");
     await page.getByRole("button", { name: "Create", exact: true }).click();
     await page.getByRole("heading", { name }).waitFor();
-    await page.getByText("There is no agent to run it").first().waitFor();
+    await page.getByText("No agent is registered").first().waitFor();
     await page.getByRole("button", { name: "One more" }).click();
     await page.getByText("0 of 2 ready").waitFor();
     await page.locator(".toast", { hasText: "from 1 to 2" }).getByText("Undo").click();

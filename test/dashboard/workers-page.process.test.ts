@@ -42,14 +42,14 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
     const reason = page.locator("tbody tr").nth(1);
     await expect
       .poll(() => reason.innerText())
-      .toMatch(/exit code 3.*in [23]\d.min.*<b>last words/s);
+      .toMatch(/exited with code 3.*in [23]\d.min.*<b>last words/s);
     for (const width of [1024, 390]) {
       await page.setViewportSize({ width, height: 800 });
       const hidden = `[...document.querySelectorAll("html, .table-box")].map((box) => box.scrollWidth - box.clientWidth)`;
       await expect.poll(() => page.evaluate(hidden)).toEqual([0, 0]);
     }
     await page.evaluate("{ const { now } = Date; Date.now = () => now() + 3_600_000; }");
-    await expect.poll(() => reason.innerText()).toContain("starts again now");
+    await expect.poll(() => reason.innerText()).toContain("restarting now");
     await page.getByRole("link", { name: "job", exact: true }).click();
     await page.getByRole("cell", { name: "succeeded" }).waitFor();
     await page.context().close();

@@ -57,7 +57,7 @@ test("the processes of a pm2 cluster share a port, come back alone, and end by S
     });
   await expect.poll(async () => pids.add(await ask()).size).toBe(2);
   process.kill(Number([...pids][0]), "SIGKILL");
-  await expect.poll(() => logOf("shop")).toContain("is started again");
+  await expect.poll(() => logOf("shop")).toContain("; restarting");
   await expect.poll(async () => pids.add(await ask()).size).toBe(3);
   expect((await scheduler.running("shop")).instances[0]?.restarts).toBe(0);
   await scheduler.call("POST", "/manage/workers/shop/stop");

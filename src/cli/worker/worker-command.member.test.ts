@@ -27,7 +27,9 @@ test("a worker is created, changed, rolled back and deleted, without a Transfer"
     environment: { FOO: "bar", A: "b=c" },
     directory: process.cwd(),
   });
-  expect((await run("worker create demo -n 4 -- node x.js")).err).toContain("There is a worker");
+  expect((await run("worker create demo -n 4 -- node x.js")).err).toContain(
+    "already exists with a different specification",
+  );
   expect((await run("worker scale demo 5")).out).toBe("demo: scaled to 5\n");
   const yaml = "name: demo\ncount: 5\nrun:\n  command: [node, y.js]\n";
   expect((await run("worker apply -", yaml)).out).toBe("demo: changed\n");
@@ -36,24 +38,24 @@ test("a worker is created, changed, rolled back and deleted, without a Transfer"
   expect((await run("worker history demo")).out).toContain("rolled back to 1");
   const list = await run("worker list");
   expect(list.out).toMatch(/^NAME +STATUS +READY .*\ndemo +degraded +0\/5 .*node x.js --flag\n$/);
-  expect((await run("worker why demo")).out).toContain("There is no agent");
+  expect((await run("worker why demo")).out).toContain("No agent is registered");
   expect((await run("worker delete demo")).exitCode).toBe(0);
   expect((await run("worker show demo")).err).toBe(
-    'Error: There is no worker "demo"\nHint: `portal worker list` shows those there are\n',
+    'Error: There is no worker "demo"\nHint: `portal worker list` shows all workers\n',
   );
 });
 
 test("waiting ends with the reasons", async () => {
   const { exitCode, err } = await run("worker create late --wait --wait-timeout 100ms -- sleep 1");
   expect(exitCode).toBe(1);
-  expect(err).toMatch(/late is not ready after .*\n +There is no agent to run it/);
+  expect(err).toMatch(/late is not ready after .*\n +No agent is registered/);
 });
 
 test("of several workers in a file none is changed when one is wrong", async () => {
   const file = "[{name: one, run: {shell: ls}}, {name: two, run: {}}]";
   const { exitCode, err } = await run("worker apply -", file);
   expect(exitCode).toBe(128);
-  expect(err).toContain("Worker 2 of 2 is not right: run.command: is missing");
+  expect(err).toContain("Worker 2 of 2 is invalid: run.command: is missing");
   expect((await run("worker show one")).exitCode).toBe(1);
 });
 
@@ -94,7 +96,7 @@ test("set changes what is named, and leaves the rest", async () => {
     checks: { ...before.checks, ready: { ...before.checks.ready, probe: { message: "ready" } } },
   });
   expect((await run("worker set edit A=007")).out).toBe("edit: so already\n");
-  expect((await run("worker set edit stop.nothing=1")).err).toContain("no such field");
+  expect((await run("worker set edit stop.nothing=1")).err).toContain("unknown field");
   expect((await run("worker set edit --unset Z")).err).toContain("edit has no Z");
   await Promise.all([run("worker set edit X=1"), run("worker set edit --env-file -", "Y='a b'")]);
   expect((await specOf("edit")).environment).toEqual({ A: "007", X: "1", Y: "a b" });

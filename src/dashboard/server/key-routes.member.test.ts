@@ -157,7 +157,7 @@ test("bad requests are told what is wrong", async () => {
   const foreign = { origin: "http://evil.example" };
   expect(await ask("PUT", "/api/key", { key: "a", expected: 0, text: "" }, foreign)).toMatchObject([
     403,
-    /another site/,
+    /Cross-site requests/,
   ]);
   expect(await ask("GET", "/api/keys", undefined, { host: "evil.example" })).toMatchObject([
     421,

@@ -132,7 +132,7 @@ test("does not rerun a finished job whose order is still in a lagging view", asy
   client.cut();
   await world.clock.until(() => lines.some((line) => line.includes("stopping workers")));
   client.heal();
-  await world.clock.until(() => lines.includes("the cluster answers again"));
+  await world.clock.until(() => lines.includes("the cluster is reachable again"));
   await world.clock.advance(1_000);
   expect(world.processes.started).toBe(1);
 });
@@ -211,7 +211,7 @@ test("stops workers before the lease expires, and restarts them if contact retur
   expect(world.json(keys.agent("one"))).toBeDefined();
   expect(world.processes.living[0]?.worker).toBe("stubborn");
   expect(lines).toContain(
-    "the cluster does not answer: stopping workers before others take them over",
+    "the cluster is unreachable: stopping workers before they are reassigned",
   );
   client.heal();
   await world.clock.until(() => world.processes.living.length === 2);
@@ -424,7 +424,7 @@ test("logs the instances that delay its shutdown", async () => {
   await world.clock.until(() => world.processes.living.length === 1);
   void running.agent.end("stop-workers");
   await world.clock.advance(40_000);
-  expect(running.lines).toContain("1 have not ended yet: demo/0");
+  expect(running.lines).toContain("still waiting for 1 of the instances to stop: demo/0");
 });
 
 test("runs an order from a newer planner, ignoring unknown fields", async () => {
@@ -450,7 +450,7 @@ test("does not treat its orders as deleted when it is cut off before reading the
   client.cut();
   await world.clock.advance(14_500);
   client.heal();
-  await world.clock.until(() => lines.includes("the cluster answers again"));
+  await world.clock.until(() => lines.includes("the cluster is reachable again"));
   await world.clock.advance(1_000);
   expect(world.processes.living).toHaveLength(1);
 });

@@ -214,12 +214,12 @@ export class Agent {
         // A rejection at startup means that the credentials are wrong, so retrying would not help.
         if (error instanceof NameTakenError || (isNew && isRefusal(error))) throw error;
         if (isRefusal(error)) {
-          this.#tellRefusal(error, "it tries again");
+          this.#tellRefusal(error, "retrying");
           if (this.#isLeftAlone) this.#cutOff?.noteLeftAlone(askedAtMs);
         }
         const reason = errorText(error);
         if (reason !== told && !isRefusal(error))
-          this.#log.warn(`cannot register yet, trying again: ${reason}`);
+          this.#log.warn(`cannot register, retrying: ${reason}`);
         told = reason;
         await this.#wakeup.wait(pauses.nextDelayMs());
       }
@@ -295,7 +295,7 @@ export class Agent {
       });
       for (const removed of await folder.tidy()) this.#tails.forget(removed);
     } catch (error) {
-      log.warn("cannot tidy the data folder", { error });
+      log.warn("cannot clean up the data directory", { error });
     }
   }
 
@@ -307,21 +307,18 @@ export class Agent {
       guard,
       isLeftAlone: () => this.#askWhetherLeftAlone(lease, access),
       onCutOff: (killAtMs) => {
-        const why = this.#isRefused
-          ? "the store refuses this agent"
-          : "the cluster does not answer";
-        this.#log.warn(`${why}: stopping workers before others take them over`);
+        const why = this.#isRefused ? "the store rejects this agent" : "the cluster is unreachable";
+        this.#log.warn(`${why}: stopping workers before they are reassigned`);
         this.#assignments.hold(killAtMs, mustEnd);
       },
       onKill: () => this.#assignments.hold(clock.now(), mustEnd),
       onBack: () => {
         if (this.#ending !== undefined) return;
-        this.#log.info("the cluster answers again");
+        this.#log.info("the cluster is reachable again");
         this.#assignments.release();
         goOn();
       },
-      onGuardFailure: (error) =>
-        this.#log.warn("cannot tell the guard the new deadline", { error }),
+      onGuardFailure: (error) => this.#log.warn("cannot update the guard's deadline", { error }),
     });
   }
 
@@ -337,7 +334,7 @@ export class Agent {
       this.#isRefused = true;
       const { isLeftAlone } = access;
       this.#isLeftAlone = isLeftAlone;
-      const [end, runOn] = ["end before others take them over", "run on, and it tries again"];
+      const [end, runOn] = ["stop before they are reassigned", "keep running while it retries"];
       this.#tellRefusal(error, `its workers ${isLeftAlone ? runOn : end}`);
       if (isLeftAlone && !this.#isRefusalSaved) await this.#saveLease(lease, access.user);
       return isLeftAlone;
@@ -348,7 +345,7 @@ export class Agent {
     if (!this.#refusals.isDue(error.message)) return;
     const advice = adviceFor(error, "portal agent");
     this.#log.warn(
-      `the store refuses this agent (${error.message}): ${consequence}. To mend it: ${advice}`,
+      `the store rejects this agent (${error.message}): ${consequence}. To fix this, ${advice}`,
     );
   }
 
@@ -359,7 +356,7 @@ export class Agent {
     try {
       await folder.writeLease({ agent: this.#options.name, id, refusedAs });
     } catch (error) {
-      log.warn("cannot write down how the lease stands", { error });
+      log.warn("cannot save the lease to the data directory", { error });
     }
   }
 
@@ -399,7 +396,7 @@ export class Agent {
       await lease.revoke();
       await folder.writeLease(undefined);
     } catch (error) {
-      log.warn("cannot give the lease up: it ends by itself", { error });
+      log.warn("cannot revoke the lease; it will expire after its TTL", { error });
     }
     await guard.release();
   }
@@ -423,7 +420,9 @@ export class Agent {
    * Kills the workers that depend on the lease, because other agents may now be given their slots.
    */
   async #endLostWork(lease: StoreLease): Promise<void> {
-    this.#log.warn("the lease is lost: what hung on it ends, then this agent registers again");
+    this.#log.warn(
+      "the lease is lost: stopping the workers that depend on it, then registering again",
+    );
     await this.#holdLostWork();
     // If the agent's record was deleted by hand, the lease may still be alive. Stop renewing it.
     lease.release();

@@ -155,7 +155,7 @@ test("shows logs of failed, lost and deleted instances by default, and of scaled
   expect(await read()).toBe("demo/0 | now\ndemo/1 | earlier\n");
   tail("0", "lost", { lines: ["a", "b"] });
   expect(await read({ slot: "0", lines: 1 })).toMatch(
-    /^b\nportal: agent "lost" is not heard of.*\nnow\n$/,
+    /^b\nportal: agent "lost" is unreachable.*\nnow\n$/,
   );
   store.commit([], [{ delete: keys.worker("demo") }, { delete: keys.claim("demo", "0") }]);
   expect(await read({ agent: "one" })).toBe("earlier\n");

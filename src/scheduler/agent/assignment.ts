@@ -194,7 +194,7 @@ export class Assignment {
       try {
         if (await this.#step()) break;
       } catch (error) {
-        this.#say(`Cannot go on yet: ${errorText(error)}`);
+        this.#say(`Retrying after an error: ${errorText(error)}`);
         await this.#wakeup.wait(tryAgainMs);
       }
     }

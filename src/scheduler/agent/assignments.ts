@@ -103,7 +103,9 @@ export class Assignments {
       if (left.length === 0) return;
       if (clock.now() >= tellAtMs) {
         const some = left.slice(0, 5).map(({ id }) => id);
-        this.#log.warn(`${left.length} have not ended yet: ${some.join(", ")}`);
+        this.#log.warn(
+          `still waiting for ${left.length} of the instances to stop: ${some.join(", ")}`,
+        );
         tellAtMs = clock.now() + tellAfterMs;
       }
       await this.#wakeup.wait(1_000);
@@ -123,7 +125,7 @@ export class Assignments {
     // kill its process.
     if (order === undefined || keys.order(agent, order.worker, order.slot) !== entry.key) {
       this.#log.error(
-        `cannot read the order ${entry.key}: is it of a newer version than this agent?`,
+        `cannot read the order ${entry.key}: it is invalid, or a newer version of Portal wrote it`,
       );
       return;
     }

@@ -62,22 +62,24 @@ export async function resolveVariables(
 
 /** Returns why `value` cannot be used in an environment variable, or undefined if it can. */
 export function refuseValue(value: Uint8Array): string | undefined {
-  if (value.length > maxValueBytes) return `has ${value.length} bytes, ${maxValueBytes} fit`;
-  if (value.includes(0))
-    return "has a zero byte, which no variable can hold (was it saved as UTF-16?)";
-  if (!isUtf8(value)) return "is not UTF-8, and would not arrive as it is";
+  if (value.length > maxValueBytes)
+    return `has ${value.length} bytes, but the limit is ${maxValueBytes}`;
+  if (value.includes(0)) return "contains a zero byte (was it saved as UTF-16?)";
+  if (!isUtf8(value)) return "is not UTF-8";
   return undefined;
 }
 
 function toText(variable: string, key: string, value: Uint8Array | undefined): string {
   if (value === undefined) {
-    const hint = `Write it (\`portal put ${key} VALUE\`), and the worker starts`;
-    throw new EnvironmentError(`Waits for the key ${key}, whose value is for ${variable}. ${hint}`);
+    const hint = `Create it with \`portal put ${key} VALUE\`, and the worker will start`;
+    throw new EnvironmentError(
+      `Waiting for the key ${key}, which provides the variable ${variable}. ${hint}`,
+    );
   }
   const refusal = refuseValue(value);
   if (refusal !== undefined) {
     throw new EnvironmentError(
-      `The key ${key} can not be the value of ${variable}: it ${refusal}. Write another value`,
+      `Cannot use the key ${key} for the variable ${variable}: its value ${refusal}. Store a different value`,
     );
   }
   return Buffer.from(value).toString("utf8");

@@ -56,7 +56,7 @@ export async function finishOrder(
       return;
     } catch (error) {
       if (pauses.failures === 0) {
-        dependencies.log.warn(`cannot give ${worker}/${slot} back yet, trying again`, { error });
+        dependencies.log.warn(`cannot release the slot ${worker}/${slot}, retrying`, { error });
       }
       await delay(dependencies.clock, pauses.nextDelayMs());
     }

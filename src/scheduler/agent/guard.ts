@@ -97,7 +97,7 @@ async function readDeadline(dataFolder: string): Promise<Deadline | undefined> {
   const text = await readTextFile(systemDisk, join(dataFolder, DEADLINE_FILE));
   if (text === undefined) return undefined;
   const deadline = parseDeadline(text);
-  if (deadline === undefined) throw new Error("The deadline is being written");
+  if (deadline === undefined) throw new Error("The deadline file is incomplete or invalid");
   return deadline.bootId === (await processes.bootId()) ? deadline : undefined;
 }
 

@@ -105,12 +105,14 @@ export class Leftovers {
       runs.map(async (run) => {
         const tree = treeOf(run, this.#dependencies);
         if ((await tree.find()).length > 0)
-          log.warn(`ending ${nameOf(run)}, which was left running`);
+          log.warn(`killing ${nameOf(run)}, which an earlier agent left running`);
         return tree;
       }),
     );
     if (!(await killAll(trees, clock))) {
-      throw new Error(`These do not die: ${runs.map(nameOf).join(", ")}`);
+      throw new Error(
+        `Cannot kill the processes that an earlier agent left running: ${runs.map(nameOf).join(", ")}`,
+      );
     }
     for (const { controlGroup } of trees) await controlGroup?.remove();
     for (const run of runs) {

@@ -146,7 +146,7 @@ export class LogTails {
       .then(() => this.#write())
       .catch((error) => {
         if (!this.#isFailing)
-          this.#dependencies.log.debug("cannot copy last lines into the store", { error });
+          this.#dependencies.log.debug("cannot copy log tails to the store", { error });
         this.#isFailing = true;
         this.#renewAtMs = 0; // The lease may have expired.
       });

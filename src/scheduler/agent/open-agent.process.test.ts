@@ -134,7 +134,7 @@ test("redacts secrets from probe output and progress messages", async () => {
     return JSON.parse(Buffer.from(entry?.value ?? "{}").toString()).message;
   };
   await vi.waitFor(
-    () => expect(message("checked")).toMatch(/ended with 1: no login with \*\*\*$/),
+    () => expect(message("checked")).toMatch(/exited with 1: no login with \*\*\*$/),
     patience,
   );
   await vi.waitFor(() => expect(message("telling")).toMatch(/^as \*\*\*/), patience);

@@ -43,7 +43,7 @@ async function otherAgent(world: AgentWorld, user: string): Promise<void> {
 const pids = (world: AgentWorld) => world.processes.living.map(({ pid }) => pid);
 const isHeard = (world: AgentWorld) => world.json(keys.agent("one")) !== undefined;
 const ownerOf = (world: AgentWorld) => world.json(keys.claim("demo", "0"))?.agent;
-const refusals = ({ lines }: RunningAgent) => lines.filter((line) => line.includes("refuses"));
+const refusals = ({ lines }: RunningAgent) => lines.filter((line) => line.includes("rejects"));
 
 test("workers keep running and are not reassigned while authentication locks out an anonymous agent", async () => {
   const { world, running, token, pid } = await worldWith();
@@ -121,7 +121,7 @@ test("a rejected agent stops its workers before an agent with another user takes
   expect(isHeard(world)).toBe(true);
   expect(ownerOf(world)).toBe("one");
   await world.clock.until(() => ownerOf(world) === "two");
-  expect(refusals(running)[0]).toContain("end before others take them over");
+  expect(refusals(running)[0]).toContain("stop before they are reassigned");
 });
 
 test("reassigns a dead agent's work with or without authentication", async () => {

@@ -43,7 +43,7 @@ test("rejects a copy of a live agent's directory, but accepts the directory afte
   });
   await world.clock.until(() => failure !== undefined);
   expect(failure).toBeInstanceOf(NameTakenError);
-  expect(String(failure)).toContain("copy of this data folder");
+  expect(String(failure)).toContain("data directory is a copy");
   expect(world.json(keys.claim("demo", "0"))).toBeDefined();
 
   first.kill();

@@ -164,7 +164,7 @@ async function untilFree(name: string, dependencies: RegistrationDependencies): 
   }
   const host = recordOf(agentRecordSchema, first)?.host ?? "an unknown host";
   const who = isOurs ? "this agent" : "another agent";
-  log.warn(`${who} is still registered as ${name}, on ${host}: waiting to see whether it lives`);
+  log.warn(`${who} is still registered as ${name} on ${host}: waiting to see whether it is alive`);
   const giveUpAtMs = clock.now() + silentMs;
   while (!signal.aborted) {
     await delay(clock, lookAgainMs);
@@ -176,7 +176,7 @@ async function untilFree(name: string, dependencies: RegistrationDependencies): 
       await remove();
       return;
     }
-    const copy = isOurs ? ". It has a copy of this data folder: remove the one here" : "";
+    const copy = isOurs ? ". This data directory is a copy of that agent's: remove the copy" : "";
     throw new NameTakenError(takenText(name, entry) + copy);
   }
 }
@@ -195,7 +195,7 @@ function takenText(name: string, entry: Entry | undefined): string {
     ? ` on ${record.host}, since ${new Date(record.startedAt).toISOString()}`
     : "";
   return (
-    `Cannot register as ${name}: another agent of that name runs${where}. ` +
-    "Choose another --name, or stop that one first"
+    `Cannot register as ${name}: another agent with that name is running${where}. ` +
+    "Choose another --name, or stop that agent first"
   );
 }

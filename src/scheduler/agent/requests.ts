@@ -83,12 +83,19 @@ export class Requests<Request extends AgentRequest> {
     this.#readers.set(key, abort);
     try {
       const pieces = isTooMany
-        ? [{ bytes: Buffer.from(`${maxReaders} others read from this agent: try later\n`) }]
+        ? [
+            {
+              bytes: Buffer.from(
+                `This agent is already serving ${maxReaders} readers. Try again later.\n`,
+              ),
+            },
+          ]
         : this.#options.answer(request, abort.signal);
       await write(entry, request, pieces, abort.signal, this.#dependencies);
     } catch (error) {
       // Usually the reader has gone, and its lease has ended.
-      if (!abort.signal.aborted) this.#dependencies.log.debug("cannot answer a reader", { error });
+      if (!abort.signal.aborted)
+        this.#dependencies.log.debug("cannot respond to a request", { error });
     } finally {
       if (this.#readers.get(key) === abort) this.#readers.delete(key);
     }
@@ -116,7 +123,7 @@ async function write(
       [{ key, createRevision }],
       changes,
     );
-    if (!committed) throw new Error("the request is gone");
+    if (!committed) throw new Error("the request was deleted");
     return revision;
   };
   const wakeup = new AutoResetEvent(dependencies.clock, signal);

@@ -75,7 +75,7 @@ export class StateReporter {
         await pause.wait(gatherMs);
       } catch (error) {
         // Log only once, because the failures continue as long as the cluster is unreachable.
-        if (!isFailing) log.warn("cannot tell how workers fare, trying again", { error });
+        if (!isFailing) log.warn("cannot report instance states, retrying", { error });
         isFailing = true;
         for (const assignment of batch) this.#add(assignment);
         await pause.wait(retryMs);

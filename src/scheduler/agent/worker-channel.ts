@@ -63,7 +63,7 @@ export function channelsIn(
   };
   if (Buffer.byteLength(pathOf("")) > maxPathBytes) {
     throw new Error(
-      `Cannot open sockets for workers: ${options.folder} is too long a path. Choose a shorter --data-dir`,
+      `Cannot open sockets for workers: the path ${options.folder} is too long. Choose a shorter --data-dir`,
     );
   }
   return async (channel) => {

@@ -70,10 +70,14 @@ export async function* askAgent<Request extends AgentRequest>(
       timer = wait();
     }
     if (question.signal.aborted) return;
-    const hint = `\`portal agents show ${agent}\` tells whether it is there`;
-    throw new ControlError("unavailable", `Agent "${agent}" does not answer for ${about}`, {
-      hint,
-    });
+    const hint = `check its state with \`portal agents show ${agent}\``;
+    throw new ControlError(
+      "unavailable",
+      `Agent "${agent}" did not respond to the request for ${about}`,
+      {
+        hint,
+      },
+    );
   } finally {
     timer?.cancel();
     stop.abort();

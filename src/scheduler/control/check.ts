@@ -22,7 +22,7 @@ export function check<Schema extends z.ZodType>(
 function wrongInput(error: z.ZodError, what: string): ControlError {
   const fields = error.issues.flatMap((issue) => wrongFields(issue, [])).slice(0, maxFields);
   const sentences = fields.map(({ field, message }) => (field ? `${field}: ${message}` : message));
-  return new ControlError("invalid", `${what} is not right: ${sentences.join("; ")}`, { fields });
+  return new ControlError("invalid", `${what} is invalid: ${sentences.join("; ")}`, { fields });
 }
 
 type Issue = z.core.$ZodIssue;
@@ -42,7 +42,7 @@ function wrongFields(issue: Issue, above: readonly PropertyKey[]): WrongField[] 
   if (issue.code === "unrecognized_keys") {
     return issue.keys.map((key) => ({
       field: nameOf([...path, key]),
-      message: "there is no such field",
+      message: "unknown field",
     }));
   }
   return [{ field: nameOf(path), message: plainMessage(issue) }];
@@ -73,11 +73,12 @@ function plainMessage(issue: Issue): string {
       return `must be ${issue.values.map((value) => JSON.stringify(value)).join(" or ")}`;
     case "too_small":
       if (issue.origin === "string") return "must not be empty";
-      if (issue.origin === "array") return `needs at least ${issue.minimum}`;
+      if (issue.origin === "array")
+        return `must have at least ${issue.minimum} ${issue.minimum === 1 ? "item" : "items"}`;
       return `must be at least ${issue.minimum}`;
     case "too_big":
       if (issue.origin === "string") return `is longer than ${issue.maximum} characters`;
-      if (issue.origin === "array") return `may have at most ${issue.maximum}`;
+      if (issue.origin === "array") return `must have at most ${issue.maximum} items`;
       return `must be at most ${issue.maximum}`;
     case "invalid_key":
       return issue.issues[0]?.message ?? issue.message;
@@ -87,7 +88,7 @@ function plainMessage(issue: Issue): string {
 }
 
 const nouns: Readonly<Record<string, string>> = {
-  string: "a text",
+  string: "a string",
   number: "a number",
   int: "a whole number",
   boolean: "true or false",

@@ -17,7 +17,7 @@ export async function drainAgent(
   const key = keys.drain(name);
   if (reason === undefined) {
     await store.commit([], [{ delete: key }]);
-    const message = `agent ${name} may have work again, by ${by}`;
+    const message = `agent ${name} was returned to service by ${by}`;
     await events.write([{ kind: "drain", agent: name, message }]);
     return;
   }
@@ -27,12 +27,12 @@ export async function drainAgent(
   const isGone = !entries.some((entry) => entry.key === keys.agent(name));
   const record: DrainRecord = { since: now(), by, reason, ...(isGone && { isGone }) };
   await store.commit([], [{ put: key, value: JSON.stringify(record) }]);
-  const message = `agent ${name} is drained${reason ? ` (${reason})` : ""}, by ${by}`;
+  const message = `agent ${name} was drained${reason ? ` (${reason})` : ""} by ${by}`;
   await events.write([{ kind: "drain", agent: name, message }]);
 }
 
 export function noSuchAgent(name: string): ControlError {
   return new ControlError("not-found", `There is no agent "${name}"`, {
-    hint: "`portal agents list` shows those there are",
+    hint: "`portal agents list` shows all agents",
   });
 }

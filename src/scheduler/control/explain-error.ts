@@ -15,7 +15,10 @@ function meaning({ code, reason }: PortalError): [ControlErrorCode, string] {
   switch (reason) {
     case "userEmpty":
     case "invalidAuthToken":
-      return ["unauthenticated", "sign in, or send Authorization: Bearer TOKEN, or Basic"];
+      return [
+        "unauthenticated",
+        "sign in, or send an Authorization header with a Bearer token or Basic credentials",
+      ];
     case "authFailed":
       return ["unauthenticated", "check the name and the password"];
     case "permissionDenied":
@@ -26,17 +29,14 @@ function meaning({ code, reason }: PortalError): [ControlErrorCode, string] {
     case "noSpace":
       return [
         "unavailable",
-        "the store is full: compact and defragment it, raise its quota, or make room on its disk",
+        "the store is full: compact and defragment it, raise its quota, or free up disk space",
       ];
     default:
       break;
   }
   if (code === Status.UNAUTHENTICATED) return ["unauthenticated", "sign in again"];
   if (code === Status.UNAVAILABLE || code === Status.DEADLINE_EXCEEDED) {
-    return [
-      "unavailable",
-      "try again; `portal cluster health` tells what is wrong with the store.",
-    ];
+    return ["unavailable", "try again, or check the store with `portal cluster health`"];
   }
-  return ["internal", "`portal cluster health` tells whether the store is well"];
+  return ["internal", "check the store with `portal cluster health`"];
 }

@@ -105,9 +105,9 @@ export async function findLogs(
   const readable = meant.filter(({ isTailOnly, tail }) => !isTailOnly || tail);
   if (readable.length > 0) return readable;
   if (meant[0]) {
-    const message = `The log is on agent "${meant[0].agent}", which is not heard of`;
+    const message = `The log is on agent "${meant[0].agent}", which is offline`;
     throw new ControlError("unavailable", message, {
-      hint: "`portal agents list` shows those that are there",
+      hint: "`portal agents list` shows which agents are online",
     });
   }
   const what =
@@ -115,7 +115,7 @@ export async function findLogs(
       ? `"${worker}" has no instance`
       : `There is no instance ${instanceId(worker, slot)}`;
   const where = agent === undefined ? "" : ` on agent "${agent}"`;
-  const hint = `\`portal worker show ${worker}\` lists them, and says what they wait for`;
+  const hint = `\`portal worker show ${worker}\` lists its instances and what they are waiting for`;
   throw new ControlError("not-found", `${what}${where}, so there is no log`, { hint });
 }
 

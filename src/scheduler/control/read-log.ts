@@ -74,6 +74,6 @@ function textOfTail(tail: TailRecord, { lines, stderr, search }: LogOptions): Ui
   const kept = (stderr ? tail.errorLines : tail.lines) ?? [];
   const found = new LineFinder(search).take(Buffer.from(kept.map((line) => `${line}\n`).join("")));
   const at = new Date(tail.at).toISOString();
-  const note = `portal: agent "${tail.agent}" is not heard of; this is the end of its log as it was at ${at}\n`;
+  const note = `portal: agent "${tail.agent}" is unreachable; these are the last lines of its log as of ${at}\n`;
   return Buffer.from(found.slice(Math.max(0, found.length - lines)).join("") + note);
 }

@@ -96,7 +96,7 @@ async function ask(
     agent,
     keyOf: keys.usageRequest,
     request,
-    about: "what was used",
+    about: "usage history",
     patienceMs,
     signal,
   };

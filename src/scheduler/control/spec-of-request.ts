@@ -30,18 +30,18 @@ function withThreads(run: WorkerSpec["run"], threadCount: number | undefined): W
   if ("module" in run) return { ...run, threadCount };
   throw wrong(
     "threadCount",
-    "is for workers with run.module; `count` is how many processes there are",
+    "applies only to workers with run.module; use `count` for the number of processes",
   );
 }
 
 function checkSense({ name, kind, run, schedule, dependsOn }: RequestedSpec): void {
   if ("cluster" in run && run.cluster && run.command.length < 2) {
-    throw wrong("run.cluster", "is for a command like [node, server.js]");
+    throw wrong("run.cluster", "requires a command such as [node, server.js]");
   }
-  if (dependsOn.includes(name)) throw wrong("dependsOn", "a worker can not wait for itself");
+  if (dependsOn.includes(name)) throw wrong("dependsOn", "a worker cannot depend on itself");
   if (!schedule) return;
   if (kind === "service") {
-    throw wrong("kind", 'must be "job" for what runs by a schedule: a service never ends');
+    throw wrong("kind", 'must be "job" for a worker with a schedule');
   }
   checkSchedule(schedule);
 }
@@ -57,13 +57,16 @@ function checkSchedule(schedule: NonNullable<WorkerSpec["schedule"]>): void {
   try {
     next = nextRunAt(schedule, Date.now());
   } catch {
-    throw wrong("schedule.timeZone", `"${schedule.timeZone}" is none; one is "Europe/Berlin"`);
+    throw wrong(
+      "schedule.timeZone",
+      `"${schedule.timeZone}" is not a time zone; use a name such as "Europe/Berlin"`,
+    );
   }
-  if (next === undefined) throw wrong("schedule.cron", `"${schedule.cron}" never comes`);
+  if (next === undefined) throw wrong("schedule.cron", `"${schedule.cron}" matches no future time`);
 }
 
 function wrong(field: string, message: string): ControlError {
-  return new ControlError("invalid", `The worker is not right: ${field}: ${message}`, {
+  return new ControlError("invalid", `The worker is invalid: ${field}: ${message}`, {
     fields: [{ field, message }],
   });
 }

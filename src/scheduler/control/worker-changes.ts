@@ -88,7 +88,7 @@ export async function createWorker(
       if (matchesSpec(requested, existing.record.spec)) return { ...existing, isNew: false };
       throw new ControlError(
         "exists",
-        `There is a worker "${name}" already, and it is another one`,
+        `A worker "${name}" already exists with a different specification`,
         {
           hint: `choose another name, change it with \`portal worker set\`, \`portal worker apply\` or PUT /manage/workers/${name}, or delete it first`,
         },
@@ -158,7 +158,7 @@ export function restartWorker(
 ): Promise<Changed> {
   return change(author, name, expectedRevision, ({ stopped }) => {
     if (!stopped) return { again: true, reason: "restarted" };
-    throw new ControlError("conflict", `"${name}" is stopped: there is nothing to restart`, {
+    throw new ControlError("conflict", `Cannot restart "${name}": the worker is stopped`, {
       hint: `\`portal worker start ${name}\` starts it`,
     });
   });
@@ -196,9 +196,11 @@ export async function rollBackWorker(
       const known = revisions.map((revision) => revision.generation).join(", ");
       const message =
         wanted === undefined
-          ? `"${name}" has no earlier generation to go back to`
+          ? `"${name}" has no earlier generation to roll back to`
           : `"${name}" has no generation ${wanted}`;
-      throw new ControlError("not-found", message, { hint: `there are: ${known || "none"}` });
+      throw new ControlError("not-found", message, {
+        hint: `available generations: ${known || "none"}`,
+      });
     }
     const spec = { ...target.spec, count: record.spec.count };
     const sameAs = target.generation;
@@ -236,14 +238,14 @@ export async function findWorker(
   if (!entry) return undefined;
   const record = recordOf(workerRecordSchema, entry);
   if (record) return { record, revision: entry.modRevision };
-  throw new ControlError("internal", `What lies under ${key} is not a worker's record`, {
-    hint: `look at it with \`portal get ${key}\`, and delete it with \`portal del ${key}\``,
+  throw new ControlError("internal", `The value of ${key} is not a valid worker record`, {
+    hint: `inspect it with \`portal get ${key}\`, and delete it with \`portal del ${key}\``,
   });
 }
 
 export function noSuchWorker(name: string): ControlError {
   return new ControlError("not-found", `There is no worker "${name}"`, {
-    hint: "`portal worker list` shows those there are",
+    hint: "`portal worker list` shows all workers",
   });
 }
 
@@ -252,8 +254,10 @@ async function expectWorker(store: Store, name: string, expectedRevision: number
   if (!found) throw noSuchWorker(name);
   if (expectedRevision === undefined || found.revision === expectedRevision) return found;
   const { changedBy } = found.record;
-  const message = `"${name}" was changed by ${changedBy} meanwhile: it is at revision ${found.revision}, not ${expectedRevision}`;
-  throw new ControlError("conflict", message, { hint: "look at it again, then decide" });
+  const message = `"${name}" was changed by ${changedBy} in the meantime: it is at revision ${found.revision}, not ${expectedRevision}`;
+  throw new ControlError("conflict", message, {
+    hint: "review the current worker, then try again",
+  });
 }
 
 async function change(
@@ -393,7 +397,7 @@ function putRevision(record: WorkerRecord, reason: string): Change {
 }
 
 function busy(name: string): ControlError {
-  return new ControlError("conflict", `"${name}" is being changed by many at a time`, {
+  return new ControlError("conflict", `Cannot change "${name}": too many concurrent changes`, {
     hint: "try again",
   });
 }

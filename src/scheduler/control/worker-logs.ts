@@ -55,7 +55,7 @@ export async function* readWorkerLogs(
     if (options.follow && !hasMoved && !log.isTailOnly) current.push(log);
     else yield* open(log, { follow: false });
     if (hasMoved && !log.isTailOnly)
-      yield Buffer.from(`${labelOf(log)}portal: up to here on agent "${log.agent}"\n`);
+      yield Buffer.from(`${labelOf(log)}portal: end of the log on agent "${log.agent}"\n`);
   }
   const missing = logs.length - shown.length;
   if (missing > 0)
@@ -122,7 +122,7 @@ function logsOf(sources: readonly LogSource[], stream: WorkerLogOptions["stream"
   const { worker } = sources[0];
   throw new ControlError(
     "invalid",
-    `"${worker}" has standard output and standard error in one log`,
+    `"${worker}" writes standard output and standard error to the same log`,
     {
       hint: `\`portal worker set ${worker} --stderr-apart\` restarts it with a log for each (logs.stderrApart)`,
     },

@@ -48,7 +48,7 @@ export class EventKeeper {
     if (this.#isClosed) return;
     this.#timer = this.#clock.setTimer(this.#everyMs, () => {
       this.#deleteOldest()
-        .catch((error) => this.#log.warn("cannot delete old events, trying again", { error }))
+        .catch((error) => this.#log.warn("cannot delete old events, retrying", { error }))
         .finally(() => this.#wait());
     });
   }

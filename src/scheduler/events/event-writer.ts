@@ -37,7 +37,7 @@ export class EventWriter {
     const shown: Omit<EventRecord, "at">[] = events.slice(0, maxEvents);
     const more = events.length - shown.length;
     if (more > 0) {
-      const message = `... and ${more} more of the kind at the same time`;
+      const message = `... and ${more} more events at the same time`;
       shown.push({ kind: events.at(-1)?.kind ?? "more", message });
     }
     const at = Math.floor(this.#clock.wallNow());

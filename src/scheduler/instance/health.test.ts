@@ -52,7 +52,7 @@ describe("checks", () => {
     const patient = new Patient({ start: { probe: command }, ready: { probe: tcp } });
     patient.wrong = { command: "not yet", tcp: "refused" };
     await patient.advance(1_000);
-    expect(patient.heard).toEqual(["starts: not yet"]);
+    expect(patient.heard).toEqual(["starting: not yet"]);
     expect(patient.asked.length).toBeGreaterThanOrEqual(3);
     expect(patient.asked.every(([kind]) => kind === "command")).toBe(true);
     patient.wrong = { tcp: "refused" };
@@ -88,13 +88,16 @@ describe("checks", () => {
 
   test("request one restart when liveness fails or startup times out", async () => {
     const dead = new Patient({ live: { probe: command, intervalMs: 1_000, failures: 2 } });
-    dead.wrong = { command: "ended with 1" };
+    dead.wrong = { command: "exited with 1" };
     await dead.advance(5_000);
-    expect(dead.heard).toEqual(["ready", "restart: was not well: ended with 1"]);
+    expect(dead.heard).toEqual(["ready", "restart: failed its liveness check: exited with 1"]);
     const slow = new Patient({ start: { probe: tcp }, startTimeoutMs: 3_000 });
     slow.wrong = { tcp: "refused" };
     await slow.advance(20_000);
-    expect(slow.heard).toEqual(["starts: refused", "restart: had not started after 3 s: refused"]);
+    expect(slow.heard).toEqual([
+      "starting: refused",
+      "restart: did not pass its startup check within 3 s: refused",
+    ]);
   });
 
   test("keep an adopted instance ready", async () => {
@@ -112,7 +115,7 @@ describe("messages", () => {
   test("make the instance ready when it reports readiness", async () => {
     const patient = new Patient({ ready: { probe: { message: "ready" } } });
     await patient.advance(10_000);
-    expect(patient.heard).toEqual(["has not said yet that it is ready"]);
+    expect(patient.heard).toEqual(["has not reported readiness yet"]);
     patient.health.noteReady();
     expect(patient.heard.at(-1)).toBe("ready");
   });

@@ -80,15 +80,17 @@ export class Health {
     const { startTimeoutMs } = this.#checks;
     let last = "";
     this.#setTimer("start", startTimeoutMs, () => {
-      this.#noteUnwell(`had not started after ${describeMs(startTimeoutMs)}${last && `: ${last}`}`);
+      this.#noteUnwell(
+        `did not pass its startup check within ${describeMs(startTimeoutMs)}${last && `: ${last}`}`,
+      );
     });
     if (isMessage(start)) {
-      this.#listener.onReady(false, "has not said yet that it is ready");
+      this.#listener.onReady(false, "has not reported readiness yet");
       return;
     }
     const check = this.#repeat(start, true, (why) => {
       last = why ?? "";
-      if (why !== undefined) return this.#listener.onReady(false, `starts: ${why}`);
+      if (why !== undefined) return this.#listener.onReady(false, `starting: ${why}`);
       check?.stop();
       this.#noteStarted(0);
     });
@@ -108,11 +110,12 @@ export class Health {
           this.#setReady(false, `not ready: ${why}`);
       });
     } else if (this.#hasSaidReady) this.#setReady(true, "");
-    else if (!this.#isReady) this.#listener.onReady(false, "has not said yet that it is ready");
+    else if (!this.#isReady) this.#listener.onReady(false, "has not reported readiness yet");
     if (live === undefined) return;
     if (isMessage(live)) return this.#lookForHeartbeat();
     this.#repeat(live, false, (why, failures) => {
-      if (why !== undefined && failures >= live.failures) this.#noteUnwell(`was not well: ${why}`);
+      if (why !== undefined && failures >= live.failures)
+        this.#noteUnwell(`failed its liveness check: ${why}`);
     });
   }
 

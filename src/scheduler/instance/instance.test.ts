@@ -89,15 +89,15 @@ describe("an instance", () => {
     expect(instance.facts).toMatchObject({
       phase: "backoff",
       exitCode: 3,
-      message: "ended with exit code 3; starts again in 500 ms",
-      backoffCause: "ended with exit code 3",
+      message: "exited with code 3; restarting in 500 ms",
+      backoffCause: "exited with code 3",
     });
     await world.advance(10_000);
     const [first = 0, ...later] = startedAt;
     expect(later.map((at) => Math.round((at - first) / 100) * 100)).toEqual([500, 1_500, 3_000]);
     expect(instance.facts).toMatchObject({ phase: "failed", restarts: 3 });
     expect(outcome()).toMatchObject({ succeeded: false, exitCode: 3 });
-    expect(outcome()?.message).toContain("3 restarts within 10 min are its limit");
+    expect(outcome()?.message).toContain("reached the limit of 3 restarts within 10 min");
   });
 
   test("keeps restarting if its failures are spread beyond the restart window", async () => {
@@ -246,9 +246,7 @@ describe("an instance", () => {
     await instance.sample();
     await world.advance(100);
     expect(instance.facts).toMatchObject({ phase: "backoff", memoryBytes: 0 });
-    expect(instance.facts.message).toContain(
-      "used 200 MiB, more memory than its maximum of 100 MiB",
-    );
+    expect(instance.facts.message).toContain("used 200 MiB, more memory than its limit of 100 MiB");
   });
 });
 
@@ -316,7 +314,7 @@ describe("a restarted agent", () => {
     world.processes.started[0]?.end({ exitCode: 0 });
     await world.advance(600);
     expect(instance.facts.phase).toBe("backoff");
-    expect(instance.facts.message).toContain("ended while no agent watched it");
+    expect(instance.facts.message).toContain("exited with an unknown status");
     await world.advance(2_000);
     expect(world.processes.living).toHaveLength(1);
     await world.during(instance.stop());

@@ -96,7 +96,7 @@ export class ProcessInstance implements Instance {
     this.#graceMs = options.spec.stop.timeoutMs;
     this.#policy = new RestartPolicy(options.spec.restart, dependencies.random);
     this.#logs = new InstanceLogs(options, dependencies, (bytes) => {
-      const message = `the disk is full: ${describeBytes(bytes)} of its log had no room`;
+      const message = `the disk is full: discarded ${describeBytes(bytes)} of log output`;
       if (!host.left.aborted) this.#set({ message, backoffCause: undefined });
     });
     this.ended = new Promise((resolve) => {
@@ -217,7 +217,7 @@ export class ProcessInstance implements Instance {
   }
 
   async #backOff(end: Ending, delayMs: number): Promise<void> {
-    const message = `${end.message}; starts again in ${describeMs(delayMs)}`;
+    const message = `${end.message}; restarting in ${describeMs(delayMs)}`;
     const { clock } = this.#dependencies;
     this.#pause = new AutoResetEvent(clock, this.#host.left);
     const restartAt = Math.round(clock.wallNow() + delayMs);
@@ -373,7 +373,7 @@ export class ProcessInstance implements Instance {
     const { attempts, windowMs } = this.#options.spec.restart;
     const mayRestart = restartPolicy(this.#options.spec) !== "never" && attempts > 0;
     const isTooOften = !end.succeeded && mayRestart && !end.isMachines;
-    const limit = `${attempts} restarts within ${describeMs(windowMs)} are its limit`;
+    const limit = `reached the limit of ${attempts} restarts within ${describeMs(windowMs)}`;
     const outcome: InstanceOutcome = {
       succeeded: end.succeeded,
       exitCode,

@@ -48,12 +48,14 @@ test("an HTTP probe passes for statuses 200 to 399 and closes its connection", a
   const url = `http://127.0.0.1:${webPort}`;
   expect(await runProbe({ http: `${url}/204` }, 10_000)).toBeUndefined();
   expect(await runProbe({ http: `${url}/302` }, 10_000)).toBeUndefined();
-  expect(await runProbe({ http: `${url}/503` }, 10_000)).toBe(`${url}/503 answers 503`);
+  expect(await runProbe({ http: `${url}/503` }, 10_000)).toBe(`${url}/503 returned status 503`);
   expect(await runProbe({ http: `http://127.0.0.1:${silentPort}/` }, 100)).toBe(
-    "no answer within 100 ms",
+    "no response within 100 ms",
   );
   expect(await runProbe({ http: "http://127.0.0.1:1/" }, 10_000)).toContain("ECONNREFUSED");
-  expect(await runProbe({ http: "ftp://127.0.0.1/" }, 10_000)).toContain("neither http nor https");
+  expect(await runProbe({ http: "ftp://127.0.0.1/" }, 10_000)).toContain(
+    "is not an http or https URL",
+  );
   await expect
     .poll(() => new Promise((resolve) => web.getConnections((_error, open) => resolve(open))))
     .toBe(0);
@@ -69,7 +71,7 @@ test("a gRPC probe passes if the server or service is serving", async () => {
   const address = `127.0.0.1:${grpc.port}`;
   expect(await runProbe({ grpc: address, service: "" }, 10_000)).toBeUndefined();
   expect(await runProbe({ grpc: address, service: "shop" }, 10_000)).toBe(
-    `${address} answers NOT_SERVING`,
+    `${address} returned NOT_SERVING`,
   );
   expect(await runProbe({ grpc: address, service: "none" }, 10_000)).toContain("unknown service");
   expect(await runProbe({ grpc: "127.0.0.1:1", service: "" }, 10_000)).toContain("ECONNREFUSED");
@@ -78,7 +80,7 @@ test("a gRPC probe passes if the server or service is serving", async () => {
 test("a command probe runs in the instance's environment and passes on exit code 0", async () => {
   const say = (text: string) => ({ command: ["sh", "-c", text] });
   expect(await runProbe(say('test "$WORD" = well'), 10_000)).toBeUndefined();
-  expect(await runProbe(say("echo no disk >&2; exit 2"), 10_000)).toBe("ended with 2: no disk");
-  expect(await runProbe(say("sleep 60"), 100)).toBe("not done within 100 ms");
+  expect(await runProbe(say("echo no disk >&2; exit 2"), 10_000)).toBe("exited with 2: no disk");
+  expect(await runProbe(say("sleep 60"), 100)).toBe("timed out after 100 ms");
   expect(await runProbe({ command: ["no-such-program"] }, 10_000)).toContain("no program");
 });

@@ -62,7 +62,7 @@ function withinTime(
   return new Promise((resolve, reject) => {
     const abort = new AbortController();
     const timer = clock.setTimer(timeoutMs, () => {
-      resolve(`no answer within ${timeoutMs} ms`);
+      resolve(`no response within ${timeoutMs} ms`);
       abort.abort();
     });
     ask(abort.signal)
@@ -78,8 +78,8 @@ async function askCommand(
   const { exitCode, signal, timedOut, output } = await processes.run(options);
   if (exitCode === 0) return undefined;
   const how = timedOut
-    ? `not done within ${options.timeoutMs} ms`
-    : `ended with ${exitCode ?? signal}`;
+    ? `timed out after ${options.timeoutMs} ms`
+    : `exited with ${exitCode ?? signal}`;
   return output === "" ? how : `${how}: ${output.split("\n", 1)[0]}`;
 }
 
@@ -107,7 +107,7 @@ async function askHttp(
 ): Promise<string | undefined> {
   const url = new URL(text);
   if (url.protocol !== "http:" && url.protocol !== "https:")
-    return `${text} is neither http nor https`;
+    return `${text} is not an http or https URL`;
   const isSecure = url.protocol === "https:";
   const host = hostOf(url.hostname);
   const options: NetworkConnectOptions = {
@@ -128,8 +128,8 @@ async function askHttp(
   ];
   connection.write(Buffer.from(`${head.join("\r\n")}\r\n\r\n`));
   const status = Number(/^HTTP\/1\.[01] (\d{3})\b/.exec(await statusLine)?.[1]);
-  if (Number.isNaN(status)) return `${text} does not answer with HTTP/1.1`;
-  return status >= 200 && status < 400 ? undefined : `${text} answers ${status}`;
+  if (Number.isNaN(status)) return `${text} did not send an HTTP/1.1 response`;
+  return status >= 200 && status < 400 ? undefined : `${text} returned status ${status}`;
 }
 
 function readStatusLine(connection: Connection, signal: AbortSignal): Promise<string> {
@@ -167,7 +167,7 @@ async function askGrpc(
     const { status } = await client.check({ service: probe.service }, { timeoutMs });
     if (status === HealthCheckResponse_ServingStatus.SERVING) return undefined;
     const names = Object.entries(HealthCheckResponse_ServingStatus);
-    return `${probe.grpc} answers ${names.find(([, value]) => value === status)?.[0] ?? status}`;
+    return `${probe.grpc} returned ${names.find(([, value]) => value === status)?.[0] ?? status}`;
   } finally {
     await channel.close();
   }

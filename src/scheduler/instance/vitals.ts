@@ -36,7 +36,7 @@ const periodMinMs = 200;
  */
 const daemonStartMaxMs = 60_000;
 const BACKGROUND =
-  "went into the background: it ended with exit code 0, and what it left running was ended too. " +
+  "went into the background: it exited with code 0, and the processes that it left running were stopped. " +
   "Keep it in the foreground (no `&`, no --daemonize; nginx: -g 'daemon off;')";
 
 export class Vitals {
@@ -99,14 +99,14 @@ export class Vitals {
     const { clock } = this.#dependencies;
     const ranMs = Math.max(clock.now() - this.#beganMs, clock.wallNow() - this.#record.startedAt);
     const fault =
-      this.#whyUnwell || (end.isOutOfMemory && `was killed: it used ${this.#overMemory()}`);
+      this.#whyUnwell || (end.isOutOfMemory && `was killed for using ${this.#overMemory()}`);
     if (fault) return { succeeded: false, ranMs, message: fault };
     const succeeded = end.exitCode === 0;
     if (!succeeded || !end.hasLeftOthers) return { succeeded, ranMs, message: describeEnd(end) };
     const isDaemon = this.#spec.kind === "service" && ranMs < daemonStartMaxMs;
     const message = isDaemon
       ? BACKGROUND
-      : `${describeEnd(end)}; what it left in the background was ended too`;
+      : `${describeEnd(end)}; its remaining background processes were stopped`;
     return { succeeded: !isDaemon, ranMs, message };
   }
 
@@ -131,10 +131,10 @@ export class Vitals {
   #unenforced(): string {
     if (this.#warning !== undefined) return this.#warning;
     if (this.#spec.resources.cpuMax === undefined || this.#record.cgroup !== undefined) return "";
-    return "cpuMax is not enforced: the agent may not make control groups here";
+    return "cpuMax is not enforced: the agent cannot create control groups on this machine";
   }
 
   #overMemory(): string {
-    return `more memory than its maximum of ${describeBytes(this.#spec.resources.memoryBytesMax ?? 0)}`;
+    return `more memory than its limit of ${describeBytes(this.#spec.resources.memoryBytesMax ?? 0)}`;
   }
 }

@@ -26,7 +26,12 @@ export function isName(text: string): boolean {
  * run uses "at-1767225600", with the Unix time at which it was due. Further instances of that run
  * are "at-1767225600-1" and so on.
  */
-export const slotSchema = z.string().regex(/^(?:\d{1,6}|at-\d{1,12}(?:-\d{1,6})?)$/, "not a slot");
+export const slotSchema = z
+  .string()
+  .regex(
+    /^(?:\d{1,6}|at-\d{1,12}(?:-\d{1,6})?)$/,
+    'must be a slot, such as "0" or "at-1767225600"',
+  );
 
 /** Returns an instance's display name, such as "demo/0". */
 export function instanceId(worker: string, slot: string): string {

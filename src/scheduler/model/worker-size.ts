@@ -10,8 +10,9 @@ const maxOrdersBytes = 64 * 1024 * 1024;
  * `bytes` is the size of its record.
  */
 export function describeExcess(bytes: number, count: number): string | undefined {
-  const hint = "keep long texts in files, or in keys that `secrets` or `configuration` name";
-  if (bytes > maxSpecBytes) return `it has ${bytes} bytes, ${maxSpecBytes} are allowed: ${hint}`;
+  const hint = "keep large values in files, or in keys that `secrets` or `configuration` refer to";
+  if (bytes > maxSpecBytes)
+    return `it has ${bytes} bytes, but the limit is ${maxSpecBytes}; ${hint}`;
   if (bytes * count <= maxOrdersBytes) return undefined;
-  return `${count} instances with ${bytes} bytes each are more than the ${maxOrdersBytes} that are allowed: ${hint}`;
+  return `${count} instances of ${bytes} bytes each exceed the limit of ${maxOrdersBytes} bytes; ${hint}`;
 }

@@ -13,7 +13,7 @@ import { nameSchema } from "./names.ts";
 function scalar(maxLength: number) {
   const text = z.string().max(maxLength);
   const exact = z.number().refine((value) => Math.abs(value) <= Number.MAX_SAFE_INTEGER, {
-    error: "has more digits than a number keeps: put it in quotes",
+    error: "is too large to be exact as a number: put it in quotes",
   });
   return z.union([text, exact, z.boolean()]).transform(String).pipe(text);
 }
@@ -23,7 +23,7 @@ const milliseconds = z.number().int().min(0).max(86_400_000);
 const labels = z.record(z.string().min(1).max(63), scalar(255));
 const variable = z
   .string()
-  .regex(/^[A-Za-z_][A-Za-z0-9_]*$/, "not the name of an environment variable");
+  .regex(/^[A-Za-z_][A-Za-z0-9_]*$/, "is not a valid environment variable name");
 const keyText = z.string().min(1).max(1024);
 
 /**

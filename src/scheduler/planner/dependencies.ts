@@ -31,7 +31,7 @@ const maxDependencies = 1_000;
 /** Whether the plan must not start or replace instances of the worker. If so, adds the reason to the plan. */
 export function waitsForDependency(planning: Planning, worker: WorkerPicture): boolean {
   const unmet = blockingDependency(planning.picture, worker);
-  if (unmet) planning.say(worker.name, `Waits: ${unmet.text}.`);
+  if (unmet) planning.say(worker.name, `Waiting: ${unmet.text}.`);
   return unmet !== undefined;
 }
 
@@ -58,7 +58,7 @@ export function blockingDependency(
     if (!unmet) continue;
     const isWaiting = dependency !== undefined && needsDependencies(dependency);
     const cycle = isDirect && isWaiting ? cycleThrough(picture, worker.name, name) : undefined;
-    if (cycle) return failed(`${cycle.join(" needs ")}: in a circle none can begin`);
+    if (cycle) return failed(`${cycle.join(" needs ")}, which is a dependency cycle`);
     const text = `it depends${isDirect ? "" : `, through ${dependent},`} on ${name}, ${unmet.text}`;
     if (unmet.hasFailed) return failed(text);
     first ??= pending(text);
@@ -87,7 +87,9 @@ export function awaitedService(
     // The services of a cycle have no order in which they could return.
     if (ready >= spec.count || cycleThrough(picture, worker.name, name)) continue;
     const isStopped = dependency.record?.value.stopped;
-    const state = isStopped ? "which is stopped" : `of which ${ready} of ${spec.count} are ready`;
+    const state = isStopped
+      ? "which is stopped"
+      : `which has ${ready} of ${spec.count} instances ready`;
     return pending(`it depends on ${name}, ${state}`);
   }
   return undefined;
@@ -192,7 +194,9 @@ function unmetByService(worker: WorkerPicture, record: WorkerRecord): UnmetDepen
   if (hasFailedExit || state === "failed") return failed("which has failed");
   if (isUpdating) return pending("which is being updated");
   const isNew = generation === 1 && ready === 0;
-  return pending(isNew ? "which is not ready yet" : `of which ${ready} of ${spec.count} are ready`);
+  return pending(
+    isNew ? "which is not ready yet" : `which has ${ready} of ${spec.count} instances ready`,
+  );
 }
 
 function unmetByJob(worker: WorkerPicture, record: WorkerRecord): UnmetDependency | undefined {

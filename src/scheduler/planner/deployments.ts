@@ -53,7 +53,8 @@ export function reviewDeployment(planning: Planning, staff: Staff): void {
   const isSettled = running === fresh.length && stale.length + staff.underWay === 0;
   const isComplete = healthy > 0 && isSettled && !failedExit;
   if (isComplete) {
-    const message = staff.unplaced > 0 ? `${staff.unplaced} more have no place` : "";
+    const message =
+      staff.unplaced > 0 ? `${staff.unplaced} of its instances could not be placed` : "";
     const isTakenBack = deployment.takesBack !== undefined;
     return write(planning, staff, {
       ...deployment,
@@ -148,8 +149,8 @@ function late(planning: Planning, staff: Staff, healthy: number): string | undef
   const unready = staff.fresh.find((placed) => !isReady(placed));
   const [reason] = planning.reasons.get(staff.worker.name) ?? [];
   const why = unready ? describe(unready) : (reason ?? "");
-  const counts = `${healthy} of ${wantedCount(staff)} are well`;
-  return `nothing has moved on for ${Math.round(deadlineMs / 1000)} s, ${counts}${why && `; ${why}`}`;
+  const counts = `${healthy} of ${wantedCount(staff)} instances are healthy`;
+  return `no progress for ${Math.round(deadlineMs / 1000)} s, ${counts}${why && `; ${why}`}`;
 }
 
 function fail(planning: Planning, staff: Staff, problem: string): void {
@@ -164,7 +165,7 @@ function fail(planning: Planning, staff: Staff, problem: string): void {
   const revision = planning.picture.revision(worker.name, good);
   if (revision === "unknown") return; // It has been requested, and another plan follows.
   if (revision === undefined) {
-    const message = `${problem}; generation ${good}, which was well, is not kept any more`;
+    const message = `${problem}; cannot roll back, because generation ${good} is no longer stored`;
     return write(planning, staff, { ...deployment, state: "failed", message });
   }
   rollBack(planning, staff, revision, {
@@ -221,7 +222,7 @@ function rollBack(planning: Planning, staff: Staff, good: RevisionRecord, why: O
     event: {
       kind: "roll-back",
       worker: name,
-      message: `${name} goes back to what generation ${good.generation} ran: ${why.message}`,
+      message: `${name} is rolling back to generation ${good.generation}: ${why.message}`,
     },
   });
 }

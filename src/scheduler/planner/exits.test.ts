@@ -24,7 +24,7 @@ function open(spec: TestSpec, fate: Fate = "ready") {
 }
 
 const starts = (world: PlanWorld) =>
-  world.events.filter((event) => /gets a place|changes to generation/.test(event)).length;
+  world.events.filter((event) => /is placed on|is updating to generation/.test(event)).length;
 
 const endings = [
   ["never", "failed", "failed"],

@@ -19,10 +19,13 @@ export function reviewJob(planning: Planning, staff: Staff): Vacancy[] {
   forgetResults(planning, staff, (result) => done.get(result.slot) === result);
   for (const placed of [...staff.fresh, ...staff.stale]) {
     if (slotNumber(placed) >= wanted) {
-      planning.stop(placed, record.stopped ? "the worker is stopped" : "fewer are wanted");
+      planning.stop(
+        placed,
+        record.stopped ? "the worker is stopped" : "the worker was scaled down",
+      );
     } else if (!isWaiting && !isCurrent(record, placed.order?.value.generation)) {
       if (replace(planning, staff, placed)) continue;
-      planning.stop(placed, `generation ${record.generation} takes its place`);
+      planning.stop(placed, `generation ${record.generation} replaces it`);
     }
   }
   const vacancies: Vacancy[] = [];

@@ -135,7 +135,7 @@ export class Machines {
 
   /** Explains why no machine can take the request. */
   obstacle(wish: Wish): string {
-    if (this.#machines.size === 0) return "there is no agent";
+    if (this.#machines.size === 0) return "no agent is registered";
     const counts = { drained: 0, labels: 0, company: 0, room: 0 };
     for (const machine of this.#machines.values()) {
       if (machine.isDrained || machine.agent.name === wish.except) counts.drained++;
@@ -146,13 +146,12 @@ export class Machines {
     const labels = Object.entries(wish.labels).map(([name, value]) => `${name}=${value}`);
     const parts = [
       part(counts.labels, ["is", "are"], `not labelled ${labels.join(", ")}`),
-      part(counts.company, ["has", "have"], "workers that it is to be apart from"),
-      part(counts.room, ["has", "have"], `no room for ${describeNeed(wish)}`),
+      part(counts.company, ["has", "have"], "a conflict with placement.apartFrom"),
+      part(counts.room, ["lacks", "lack"], `free capacity for ${describeNeed(wish)}`),
       part(counts.drained, ["is", "are"], "drained"),
     ].filter((text) => text !== "");
-    if (this.#machines.size === 1)
-      return `no agent takes it: the only one ${parts.join().replace(/^1 /, "")}`;
-    return `no agent takes it: of ${this.#machines.size}, ${parts.join(", ")}`;
+    if (this.#machines.size === 1) return `the only agent ${parts.join().replace(/^1 /, "")}`;
+    return `0 of ${this.#machines.size} agents are eligible: ${parts.join(", ")}`;
   }
 
   #best(wish: Wish, filter: (machine: Machine) => boolean): Machine | undefined {

@@ -39,9 +39,9 @@ test("places by labels, capacity and anti-affinity, and explains failures", () =
   world.settle();
   expect(world.placed).toEqual(["alone/0@b:1", "alone/1@a:1", "fast/0@a:1", "shy/0@b:1"]);
   expect(world.explain("alone")).toContain(
-    "alone/2 waits: no agent takes it: of 2, 2 have workers that",
+    "alone/2 cannot be placed: 0 of 2 agents are eligible: 2 have a conflict with",
   );
-  expect(world.explain("big")).toContain("2 have no room for 5 cores");
+  expect(world.explain("big")).toContain("2 lack free capacity for 5 cores");
   expect(world.explain("odd")).toContain("2 are not labelled gpu=yes");
   expect(world.explain("fast")).toBe("");
 });
@@ -79,7 +79,7 @@ test("releases a lost agent's slots only while its key is missing", () => {
   world.loseAgent("a");
   world.settle();
   expect(world.placed).toEqual(["demo/0@b:1", "demo/1@b:1"]);
-  expect(world.events.join()).toMatch(/demo\/. is lost with agent a, and gets a new place/);
+  expect(world.events.join()).toMatch(/demo\/. was lost with agent a and will be rescheduled/);
 });
 
 test("preempts as few instances as necessary, lowest priority first", () => {
@@ -92,7 +92,9 @@ test("preempts as few instances as necessary, lowest priority first", () => {
   expect(world.placed).toHaveLength(4);
   world.worker({ name: "high", priority: 10, resources: { cpu: 2 } });
   expect(world.step()).toBe(true);
-  expect(world.explain("high")).toMatch(/Waits for room on agent ., where others end/);
+  expect(world.explain("high")).toMatch(
+    /Waiting for capacity on agent ., where other instances are stopping/,
+  );
   expect(world.step()).toBe(false); // No further instance is preempted during the wait.
   world.settle();
   expect(world.placed.map((text) => text.split("/")[0])).toEqual([
@@ -101,7 +103,7 @@ test("preempts as few instances as necessary, lowest priority first", () => {
     "middle",
     "middle",
   ]);
-  expect(world.explain("low")).toContain("no room for 2 cores");
+  expect(world.explain("low")).toContain("free capacity for 2 cores");
 });
 
 test("moves services off a drained agent once there is capacity elsewhere", () => {
@@ -114,7 +116,9 @@ test("moves services off a drained agent once there is capacity elsewhere", () =
   world.put(keys.drain("a"), drain);
   world.settle();
   expect(world.placed).toEqual(["demo/0@a:1", "demo/1@a:1", "job/0@a:1"]);
-  expect(world.explain("demo")).toContain("can not leave its agent, which is drained: no agent");
+  expect(world.explain("demo")).toContain(
+    "cannot leave its drained agent: the only agent is drained",
+  );
   world.agent("b", { cpus: 2 });
   world.settle();
   world.pass(5_000);
@@ -167,7 +171,7 @@ test("start-first without spare capacity suggests stop-first, which then succeed
   };
   change("start-first");
   change("start-first");
-  expect(world.explain("demo")).toMatch(/the only one has workers.*stop-first can reuse/s);
+  expect(world.explain("demo")).toMatch(/the only agent has a conflict.*stop-first can reuse/s);
   change("stop-first");
   expect(world.placed).toEqual(["demo/0@a:3"]);
 });
@@ -206,7 +210,7 @@ test("an unplaceable generation stops no instances and is rolled back at its dea
   world.worker({ name: "demo", count: 2, resources: { cpu: 64 } });
   world.settle();
   expect(world.placed).toEqual(["demo/0@a:1", "demo/1@a:1"]);
-  expect(world.explain("demo")).toContain("can not be replaced: no agent takes it");
+  expect(world.explain("demo")).toContain("cannot be replaced: the only agent lacks free capacity");
   world.pass(300_000);
   world.settle();
   expect(world.record("demo")).toMatchObject({ generation: 3, sameAs: 1 });
@@ -224,7 +228,9 @@ test("reschedules a failed instance on another agent with exponential backoff", 
   for (const seconds of [10, 20, 40]) {
     world.settle();
     expect(world.placed).toEqual([]);
-    expect(world.explain("demo")).toContain(`demo/0 waits up to ${seconds} s: it failed on agent`);
+    expect(world.explain("demo")).toContain(
+      `demo/0 is rescheduled within ${seconds} s: it failed on agent`,
+    );
     world.pass(seconds * 1_000 - 1);
     expect(world.step()).toBe(false);
     world.pass(1);
@@ -247,7 +253,7 @@ test("starts a worker once its dependencies are ready or done, and never in a cy
   world.settle();
   expect(world.placed).toEqual(["db/0@a:1"]);
   expect(world.explain("web")).toContain("it depends on db, which is not ready yet");
-  expect(world.explain("x")).toContain("x needs y needs x: in a circle none can begin");
+  expect(world.explain("x")).toContain("x needs y needs x, which is a dependency cycle");
   expect(world.explain("z")).toContain("nobody, which does not exist");
   world.fates.set("db", "ready");
   world.settle();
@@ -280,7 +286,7 @@ test("ignores a worker whose record cannot be parsed", () => {
   world.settle();
   world.put(keys.worker("demo"), { ...world.record("demo"), spec: { future: true } });
   expect(world.step()).toBe(false);
-  expect(world.explain("demo")).toContain("of a newer version");
+  expect(world.explain("demo")).toContain("from a newer version");
 });
 
 test("unrelated keys and oversized workers do not affect other workers", () => {

@@ -48,8 +48,8 @@ export function plan(picture: Picture, now: Now): Plan {
     const record = worker.record?.value;
     if (worker.isUnreadable) {
       const what =
-        "Its specification is too large, another worker's, or of a newer version than the one that plans";
-      planning.say(worker.name, `${what}: nothing about it is changed.`);
+        "The planner ignores this worker, because its specification is too large, names another worker, or is from a newer version of Portal";
+      planning.say(worker.name, `${what}.`);
     } else if (record === undefined) {
       clearLeftovers(planning, worker, living);
     } else {
@@ -109,7 +109,7 @@ function instanceProblems(worker: WorkerPicture): string[] {
     if (isReady(placed) || exited.has(placed.slot)) continue;
     const { order, state, slot } = placed;
     if (order?.value.stop) {
-      lines.push(`${instanceId(worker.name, slot)} is ending on agent ${order.agent}.`);
+      lines.push(`${instanceId(worker.name, slot)} is stopping on agent ${order.agent}.`);
     } else if (state || order) {
       lines.push(`${describe(placed)}.`);
     }

@@ -52,14 +52,14 @@ test("the leader commits a large plan and writes events, and another takes over 
       .read([prefixes.events])
       .entries.map(({ value }) => Buffer.from(value).toString())
       .join();
-  await vi.waitFor(() => expect(told()).toContain("and 20 more of the kind"), patience);
+  await vi.waitFor(() => expect(told()).toContain("and 20 more events"), patience);
   const leading = duties.findIndex((duty) => duty.isLeading);
   clients[leading]?.cut();
   worker(store, "later");
   await vi.waitFor(() => expect(orders()).toBe(121), patience);
   await vi.waitFor(() => expect(duties[leading]?.isLeading).toBe(false), patience);
   clients[leading]?.heal();
-  await vi.waitFor(() => expect(told()).toContain("later/0 gets a place on agent one"), patience);
+  await vi.waitFor(() => expect(told()).toContain("later/0 is placed on agent one"), patience);
   await Promise.all(duties.map((duty) => duty.stop()));
   expect(store.read(["scheduler/planner/"]).entries).toEqual([]);
 });

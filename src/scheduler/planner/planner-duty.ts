@@ -100,18 +100,18 @@ export class PlannerDuty {
 
   #tellFailure(error: unknown): void {
     if (!isRefusal(error)) {
-      this.#log.warn("cannot take part in planning, trying again", { error });
+      this.#log.warn("cannot campaign for the planner role, retrying", { error });
       return;
     }
     if (!this.#refusals.isDue(error.message)) return;
     const advice = adviceFor(error, "portal agent` or `portal transfer");
     this.#log.warn(
-      `the store refuses this process (${error.message}): it does not plan, and tries again. To mend it: ${advice}`,
+      `the store rejects this process (${error.message}): it cannot plan, and keeps retrying. To fix this, ${advice}`,
     );
   }
 
   async #lead(mandate: Mandate): Promise<void> {
-    this.#log.info("this process plans from now on");
+    this.#log.info("this process is now the planner");
     const { lost } = mandate;
     const ring = () => this.#ring();
     lost.addEventListener("abort", ring, { once: true });
@@ -135,7 +135,7 @@ export class PlannerDuty {
       this.#isLeading = false;
       events.close();
       lost.removeEventListener("abort", ring);
-      this.#log.info("this process does not plan any more");
+      this.#log.info("this process is no longer the planner");
       await Promise.all([view.close(), this.#resign(mandate)]);
     }
   }
@@ -166,12 +166,12 @@ export class PlannerDuty {
         if (!(await this.#carryOut(next, reign, events))) return;
       } catch (error) {
         if (isOver()) return;
-        this.#log.warn("cannot carry out the plan, planning anew", { error });
+        this.#log.warn("cannot commit the plan, planning again", { error });
         await this.#rest(again.initialMs);
       }
       blindSinceMs = view.failure === undefined ? undefined : (blindSinceMs ?? startedMs);
       if (blindSinceMs !== undefined && startedMs - blindSinceMs > blindMaxMs) {
-        this.#log.warn("cannot follow the store: somebody else is to plan");
+        this.#log.warn("cannot watch the store, resigning as the planner");
         return;
       }
       await this.#untilWorthIt(next.lookAgainMs, tookMs);
@@ -236,7 +236,10 @@ export class PlannerDuty {
     try {
       await mandate.resign();
     } catch (error) {
-      this.#log.warn("cannot step down: the next one follows when the lease ends", { error });
+      this.#log.warn(
+        "cannot resign as the planner; another process takes over when the lease expires",
+        { error },
+      );
     }
   }
 

@@ -111,7 +111,7 @@ export class Planning {
     tenant.isEnding = true;
     this.machineOf(placed)?.noteEnding(tenant);
     const { entry, agent } = order;
-    const message = `${instanceId(worker, slot)} on agent ${agent} ends: ${why}`;
+    const message = `${instanceId(worker, slot)} is stopping on agent ${agent}: ${why}`;
     this.act({
       conditions: [{ key: entry.key, modRevision: entry.modRevision }],
       changes: [

@@ -52,9 +52,9 @@ test("two concurrent planners start only one run", () => {
 });
 
 test.each([
-  ["skip", [600], "is left out: the one before is still going"],
+  ["skip", [600], "is skipped: the previous run is still active"],
   ["allow", [600, 1200], ""],
-  ["replace", [1200], "takes the place of the one before"],
+  ["replace", [1200], "replaces the previous run"],
 ] as const)("applies the overlap policy %s", (overlap, expected, event) => {
   const made = world({ overlap });
   made.fates.set("tick", "starting");
@@ -71,7 +71,7 @@ test("makes up the latest missed run, unless it is too late", () => {
   expect(runs(made)).toEqual([1800]);
   pass(made, 22);
   expect(runs(made)).toEqual([1800]);
-  expect(made.events.join()).toContain("T12:50:00.000Z was missed, and is too late");
+  expect(made.events.join()).toContain("T12:50:00.000Z was missed, and it is too late");
   pass(made, 4);
   expect(runs(made)).toEqual([1800, 3600]);
 });
@@ -112,6 +112,6 @@ test("recovers from a clock far in the future, and repeats no run when the clock
 });
 
 test("explains an invalid schedule", () => {
-  expect(world({ cron: "61 * * * *" }).explain("tick")).toContain('"61 * * * *" makes no sense');
-  expect(world({ timeZone: "Mars/Base" }).explain("tick")).toContain("makes no sense");
+  expect(world({ cron: "61 * * * *" }).explain("tick")).toContain('"61 * * * *" is invalid');
+  expect(world({ timeZone: "Mars/Base" }).explain("tick")).toContain("is invalid");
 });

@@ -37,7 +37,7 @@ export function reviewSchedule(planning: Planning, staff: Staff, schedule: Sched
   forgetResults(planning, staff, isOfRun);
   for (const placed of [...staff.fresh, ...staff.stale]) {
     if (record.stopped) planning.stop(placed, "the worker is stopped");
-    else if (!isOfRun(placed)) planning.stop(placed, "a later run takes its place");
+    else if (!isOfRun(placed)) planning.stop(placed, "a later run replaces it");
   }
   if (record.stopped) {
     // Delete the record, so that runs that are due while the worker is stopped are not made up
@@ -73,7 +73,7 @@ function decide(planning: Planning, staff: Staff, schedule: Schedule): void {
   const { decidedUntil } = kept.value;
   const times = timesOf(schedule, decidedUntil);
   if (typeof times === "string") {
-    planning.say(worker.name, `The schedule "${schedule.cron}" makes no sense: ${times}.`);
+    planning.say(worker.name, `The schedule "${schedule.cron}" is invalid: ${times}.`);
     return;
   }
   const runs = kept.value.runs.filter((run) => !isOver(staff, run));
@@ -102,19 +102,19 @@ function begin(now: {
   readonly schedule: Schedule;
 }): { readonly next: readonly number[]; readonly message: string | undefined } {
   const { due, runs, nowSeconds, schedule } = now;
-  const name = `The run of ${new Date(due * 1000).toISOString()}`;
+  const name = `The run due at ${new Date(due * 1000).toISOString()}`;
   if ((nowSeconds - due) * 1000 > schedule.makeUpMs) {
-    return { next: runs, message: `${name} was missed, and is too late to be made up for` };
+    return { next: runs, message: `${name} was missed, and it is too late to start it` };
   }
   if (runs.length === 0) return { next: [due], message: undefined };
   switch (schedule.overlap) {
     case "skip":
-      return { next: runs, message: `${name} is left out: the one before is still going` };
+      return { next: runs, message: `${name} is skipped: the previous run is still active` };
     case "replace":
-      return { next: [due], message: `${name} takes the place of the one before` };
+      return { next: [due], message: `${name} replaces the previous run` };
     case "allow":
       if (runs.length < maxRuns) return { next: [...runs, due], message: undefined };
-      return { next: runs, message: `${name} is left out: ${runs.length} are still going` };
+      return { next: runs, message: `${name} is skipped: ${runs.length} runs are still active` };
   }
 }
 

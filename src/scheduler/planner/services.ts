@@ -87,7 +87,7 @@ function freeSlots(planning: Planning, staff: Staff, missing: number): Vacancy[]
       const seconds = Math.ceil((readyAtMs - planning.now.ms) / 1000);
       const { agent, message } = setback.value;
       const why = `it failed on agent ${agent}${message && ` (${message})`}`;
-      planning.addSlotReason(worker.name, slot, `waits up to ${seconds} s: ${why}`);
+      planning.addSlotReason(worker.name, slot, `is rescheduled within ${seconds} s: ${why}`);
     } else {
       vacancies.push({ staff, slot, avoid: setback?.value.agent });
     }
@@ -98,14 +98,14 @@ function freeSlots(planning: Planning, staff: Staff, missing: number): Vacancy[]
 function endSurplus(planning: Planning, staff: Staff): void {
   const { fresh, exits, spec, worker } = staff;
   const wanted = wantedCount(staff);
-  const why = staff.record.stopped ? "the worker is stopped" : "fewer are wanted";
+  const why = staff.record.stopped ? "the worker is stopped" : "the worker was scaled down";
   const isOneMore = spec.update.order === "start-first";
   // With `start-first`, an old instance stays until its replacement is healthy.
   const replaced = fresh.length + exits.length - (isOneMore ? countUnproved(planning, staff) : 0);
   const staying = Math.max(0, wanted - replaced);
   if (staff.stale.length > staying) {
     const sorted = staff.stale.sort((a, b) => rank(a) - rank(b));
-    const reason = wanted > 0 && isOneMore ? "its successor is well" : why;
+    const reason = wanted > 0 && isOneMore ? "its replacement is healthy" : why;
     for (const placed of sorted.slice(staying)) planning.stop(placed, reason);
     staff.stale = sorted.slice(0, staying);
   }
@@ -158,7 +158,11 @@ function endFailed(planning: Planning, staff: Staff): void {
       const put = { put: keys.setback(worker.name, slot), value: JSON.stringify(next) };
       // The failure of an older generation must not delay the start of the current one.
       const changes = isCurrent(record, state.generation) ? [put] : [];
-      planning.stop(placed, `it has failed there${state.message && `: ${state.message}`}`, changes);
+      planning.stop(
+        placed,
+        `it has failed on that agent${state.message && `: ${state.message}`}`,
+        changes,
+      );
       group.splice(group.indexOf(placed), 1);
     }
   }
@@ -183,7 +187,7 @@ export function replaceStale(planning: Planning, staff: Staff): void {
   if (stale.length === 0 || staff.isWaiting) return;
   if (spec.update.order === "start-first") {
     const why =
-      "With update.order start-first, an instance is replaced only when there is a place for one more; stop-first can reuse its place.";
+      "With update.order start-first, an update needs capacity for one extra instance; stop-first can reuse the old instance's capacity.";
     if (staff.unplaced > 0) planning.say(worker.name, why);
     return;
   }
@@ -195,7 +199,7 @@ export function replaceStale(planning: Planning, staff: Staff): void {
     if (changing >= maxParallel || (isReady(placed) && down >= maxParallel)) {
       planning.say(
         worker.name,
-        `${stale.length} of ${wantedCount(staff)} are still to be replaced, ${maxParallel} at a time.`,
+        `${stale.length} of ${wantedCount(staff)} instances remain to be replaced, ${maxParallel} at a time.`,
       );
       return;
     }
@@ -232,7 +236,7 @@ export function replace(planning: Planning, staff: Staff, placed: Placed): boole
         worker: worker.name,
         agent: order.agent,
         slot,
-        message: `${id} on agent ${order.agent} changes to generation ${record.generation}`,
+        message: `${id} on agent ${order.agent} is updating to generation ${record.generation}`,
       },
     });
     return true;
@@ -241,11 +245,14 @@ export function replace(planning: Planning, staff: Staff, placed: Placed): boole
   const elsewhere = planning.machines.find(wishOf(staff, undefined, machine.agent.name));
   if (elsewhere) {
     elsewhere.reserve(wish);
-    planning.stop(placed, machine.isDrained ? "its agent is drained" : "there is room elsewhere");
+    planning.stop(
+      placed,
+      machine.isDrained ? "its agent is drained" : "its replacement fits only on another agent",
+    );
     return true;
   }
   const why = planning.machines.obstacle(wish);
-  const what = machine.isDrained ? "leave its agent, which is drained" : "be replaced";
-  planning.addSlotReason(worker.name, slot, `can not ${what}: ${why}`);
+  const what = machine.isDrained ? "leave its drained agent" : "be replaced";
+  planning.addSlotReason(worker.name, slot, `cannot ${what}: ${why}`);
   return false;
 }

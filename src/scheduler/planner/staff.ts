@@ -47,7 +47,7 @@ export function takeStock(planning: Planning, worker: WorkerPicture): Placed[] {
     else if (!placed.order) endUnordered(planning, worker, placed);
     else {
       planning.house(machine, placed);
-      if (!placed.claim) planning.stop(placed, "its claim is gone");
+      if (!placed.claim) planning.stop(placed, "its claim was deleted");
       if (!planning.isEnding(placed)) living.push(placed);
     }
   }
@@ -100,7 +100,7 @@ export function isReady({ state, order }: Placed): boolean {
 /** Describes an instance's state, for example "demo/0 on agent a: exited with code 1". */
 export function describe({ worker, slot, state }: Placed): string {
   const where = state ? ` on agent ${state.agent}` : "";
-  const what = state?.message || state?.phase || "nothing is reported of it yet";
+  const what = state?.message || state?.phase || "no state has been reported yet";
   return `${instanceId(worker, slot)}${where}: ${what}`;
 }
 
@@ -159,7 +159,7 @@ function releaseLost(planning: Planning, of: WorkerPicture, placed: Placed): voi
       worker,
       agent,
       slot,
-      message: `${instanceId(worker, slot)} is lost with agent ${agent}, and gets a new place`,
+      message: `${instanceId(worker, slot)} was lost with agent ${agent} and will be rescheduled`,
     },
   });
   planning.addSlotReason(worker, slot, `was on agent ${agent}, which is lost`);
@@ -170,12 +170,12 @@ const lookForLostMs = 2_000;
 /** Returns why a lost agent keeps its claims, or undefined if they can be released. */
 function whyKept(planning: Planning, { record }: WorkerPicture, agent: string) {
   if (mayBeRefused(planning, agent)) {
-    return `which the store seems to refuse, so that it may still run there: start that agent as a user, or \`portal agents drain ${agent}\` moves its work`;
+    return `which the store appears to reject, so the instance may still be running: restart that agent with --user, or move its work with \`portal agents drain ${agent}\``;
   }
   const { agents, accesses } = planning.picture;
   const isWanted = record !== undefined && !record.value.stopped;
   if (agents.size > 0 || !accesses.has(agent) || !isWanted) return undefined;
-  return "which is not heard any more; it goes on there, or where another agent comes";
+  return "which is offline; the instance resumes when that agent returns or another one joins";
 }
 
 /**

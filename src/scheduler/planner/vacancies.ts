@@ -60,7 +60,7 @@ export function fillVacancies(planning: Planning, vacancies: Vacancy[]): void {
     } else {
       staff.unplaced++;
       const why = planning.machines.obstacle(wish);
-      planning.addSlotReason(staff.worker.name, vacancy.slot, `waits: ${why}`, why);
+      planning.addSlotReason(staff.worker.name, vacancy.slot, `cannot be placed: ${why}`, why);
     }
   }
 }
@@ -99,7 +99,7 @@ function place(planning: Planning, vacancy: Vacancy, machine: Machine, spec: str
       worker: worker.name,
       agent,
       slot,
-      message: `${instanceId(worker.name, slot)} gets a place on agent ${agent}`,
+      message: `${instanceId(worker.name, slot)} is placed on agent ${agent}`,
     },
   });
 }
@@ -120,10 +120,13 @@ function makeRoom(planning: Planning, wish: Wish): boolean {
   if (!best) return false;
   const { machine, victims } = best;
   for (const { placed } of victims) {
-    planning.stop(placed, `${wish.worker} has a higher priority and needs the room`);
+    planning.stop(placed, `preempted by ${wish.worker}, which has a higher priority`);
   }
   machine.reserve(wish);
-  planning.say(wish.worker, `Waits for room on agent ${machine.agent.name}, where others end.`);
+  planning.say(
+    wish.worker,
+    `Waiting for capacity on agent ${machine.agent.name}, where other instances are stopping.`,
+  );
   return true;
 }
 

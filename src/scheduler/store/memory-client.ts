@@ -223,7 +223,7 @@ export class MemoryClient implements Store {
   #call<Reply>(carryOut: () => Reply, isForAll = false): Promise<Reply> {
     return new Promise((resolve, reject) => {
       const timer = this.clock.setTimer(this.#options.timeoutMs ?? 5_000, () => {
-        reject(new PortalError(Status.DEADLINE_EXCEEDED, "The store did not answer in time"));
+        reject(new PortalError(Status.DEADLINE_EXCEEDED, "The store did not respond in time"));
       });
       if (this.#isCut) return;
       this.#store.clock.setTimer(this.#delayMs(), () => {
@@ -358,5 +358,7 @@ function settled<Value>(run: () => Value): Settled<Value> {
 }
 
 function cancelled(signal: AbortSignal): PortalError {
-  return new PortalError(Status.CANCELLED, "Stopped by its signal", { cause: signal.reason });
+  return new PortalError(Status.CANCELLED, "Cancelled by the abort signal", {
+    cause: signal.reason,
+  });
 }

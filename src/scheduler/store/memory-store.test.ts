@@ -27,7 +27,7 @@ test("a partitioned client cannot write, and its lease expires", async () => {
 test("a request whose response is lost times out but takes effect", async () => {
   const store = new MemoryStore(systemClock);
   const client = store.client({ timeoutMs: 20, losesReply: () => true });
-  await expect(client.commit([], [{ put: "x", value: "" }])).rejects.toThrow("did not answer");
+  await expect(client.commit([], [{ put: "x", value: "" }])).rejects.toThrow("did not respond");
   expect(store.read(["x"]).entries).toHaveLength(1);
 });
 

@@ -23,9 +23,9 @@ export function isRefusal(error: unknown): error is PortalError {
 export function adviceFor({ reason }: PortalError, process: string): string {
   const role = "a role that may read and write the prefix `scheduler`";
   if (reason === "userEmpty") {
-    return `the store has users now: start \`${process}\` again with --user NAME, or \`npm start\` with PORTAL_USER=NAME:PASSWORD; the user needs ${role}`;
+    return `restart \`${process}\` with --user NAME, or \`npm start\` with PORTAL_USER=NAME:PASSWORD, because the store now requires authentication; the user needs ${role}`;
   }
-  if (reason === "permissionDenied") return `its user needs ${role}`;
+  if (reason === "permissionDenied") return `grant its user ${role}`;
   return `check --user and the password that \`${process}\` was started with; its user needs ${role}`;
 }
 

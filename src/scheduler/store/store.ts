@@ -90,14 +90,14 @@ export const maxCommitSteps = 100;
 export function checkCommit(conditions: readonly Condition[], changes: readonly Change[]): void {
   const steps = conditions.length + changes.length;
   if (steps > maxCommitSteps) {
-    const text = `A transaction has ${steps} conditions and changes, ${maxCommitSteps} are allowed: divide it`;
+    const text = `A transaction has ${steps} conditions and changes, but the limit is ${maxCommitSteps}. Split it`;
     throw new PortalError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
   }
   const seen = new Set<string>();
   for (const change of changes) {
     const key = "put" in change ? change.put : change.delete;
     if (seen.has(key)) {
-      const text = `A transaction changes ${key} twice: once is enough`;
+      const text = `A transaction changes ${key} twice, but each key may be changed only once`;
       throw new PortalError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
     }
     seen.add(key);

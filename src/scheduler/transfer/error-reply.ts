@@ -40,7 +40,7 @@ export function errorReply(failure: unknown): FailedReply {
   if (statusCode >= 400 && statusCode < 500) {
     return { status: statusCode, body: requestTrouble(code ?? "", message ?? ""), isBug: false };
   }
-  const body = { code: "internal", message: "This Transfer has made a mistake; its log says more" };
+  const body = { code: "internal", message: "Internal error in Transfer; see its log for details" };
   return { status: 500, body, isBug: true };
 }
 
@@ -48,7 +48,7 @@ export function errorReply(failure: unknown): FailedReply {
 function requestTrouble(code: string, message: string): ErrorReply {
   switch (code) {
     case "FST_ERR_CTP_BODY_TOO_LARGE":
-      return { code: "invalid", message: "The body is longer than 4 MiB" };
+      return { code: "invalid", message: "The body is larger than 4 MiB" };
     case "FST_ERR_CTP_INVALID_MEDIA_TYPE":
       return {
         code: "invalid",

@@ -41,7 +41,7 @@ export class HostGuard {
     return {
       status: 421,
       code: "unknown-host",
-      message: `This server does not know itself as "${host.slice(0, 255)}".`,
+      message: `This server does not accept the host name "${host.slice(0, 255)}".`,
       hint: "Open it by its IP address or host name, start it with --host-name, or sign in first.",
     };
   }

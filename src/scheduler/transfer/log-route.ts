@@ -19,12 +19,12 @@ export function logRoute(server: TransferServer, { callers }: RouteContext): voi
       schema: {
         tags: ["workers"],
         operationId: "readLogs",
-        summary: "What the instances print, as text",
+        summary: "Read the output of a worker's instances as text",
         description:
-          "With `slot` one instance's, else all, each line with its instance in front. `follow` goes on until the reader leaves.",
+          "Returns the log of the instance in `slot`, or of all instances with each line prefixed by its instance. With `follow`, streams new lines until the client disconnects.",
         params: namedParams,
         querystring: logsQuerySchema,
-        response: textReply("text/plain", "Lines as they were printed."),
+        response: textReply("text/plain", "The log lines."),
       },
     },
     async (request, reply) => {
@@ -56,7 +56,7 @@ export function logRoute(server: TransferServer, { callers }: RouteContext): voi
       schema: {
         tags: ["workers"],
         operationId: "listLogSources",
-        summary: "Which logs there are, also of instances that are gone",
+        summary: "List a worker's logs, including those of past instances",
         params: namedParams,
         response: replies(logSourceListSchema),
       },

@@ -20,9 +20,9 @@ export const documentOptions: FastifyDynamicSwaggerOptions = {
         "Keeps processes running on many machines. Errors are JSON with `code`, `message` and `hint`. Times are milliseconds since 1970.",
     },
     tags: [
-      { name: "workers", description: "What is to run" },
-      { name: "agents", description: "The machines" },
-      { name: "events", description: "What happened, and what changes" },
+      { name: "workers", description: "The programs to run" },
+      { name: "agents", description: "The machines that run workers" },
+      { name: "events", description: "Past events and live changes" },
     ],
     components: {
       securitySchemes: {
@@ -39,7 +39,7 @@ export const documentOptions: FastifyDynamicSwaggerOptions = {
       if (part !== "response") return [part, documented(value, "input")];
       const byStatus = Object.entries(value as Json);
       const replies = byStatus.map(([status, one]) => {
-        const description = meanings[status] ?? "All is well.";
+        const description = meanings[status] ?? "The request succeeded.";
         return [status, { description, ...(documented(one, "output") as Json) }];
       });
       return [part, Object.fromEntries(replies)];
@@ -55,9 +55,9 @@ export const documentOptions: FastifyDynamicSwaggerOptions = {
 };
 
 const meanings: Readonly<Record<string, string>> = {
-  "201": "It is new.",
-  "4xx": "The request can not be done: `code`, `message` and `hint` say why.",
-  "5xx": "The store does not answer, or Transfer has failed.",
+  "201": "The resource was created.",
+  "4xx": "The request was rejected. `code`, `message` and `hint` explain why.",
+  "5xx": "The store is unavailable, or Transfer had an internal error.",
 };
 
 function documented(value: unknown, io: "input" | "output"): unknown {

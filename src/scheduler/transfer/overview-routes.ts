@@ -28,7 +28,7 @@ export function overviewRoutes(server: TransferServer, { callers, now }: RouteCo
       schema: {
         tags: ["workers"],
         operationId: "listJobs",
-        summary: "Workers that end, or run by a schedule, with their runs",
+        summary: "List jobs and scheduled workers with their runs",
         response: replies(jobListSchema),
       },
     },
@@ -44,7 +44,7 @@ export function overviewRoutes(server: TransferServer, { callers, now }: RouteCo
       schema: {
         tags: ["agents"],
         operationId: "listAgents",
-        summary: "All machines, with what they run",
+        summary: "List agents with their instances",
         response: replies(agentListSchema),
       },
     },
@@ -60,7 +60,7 @@ export function overviewRoutes(server: TransferServer, { callers, now }: RouteCo
       schema: {
         tags: ["agents"],
         operationId: "getAgent",
-        summary: "One machine",
+        summary: "Get an agent",
         params: namedParams,
         response: replies(agentViewSchema),
       },
@@ -74,8 +74,7 @@ export function overviewRoutes(server: TransferServer, { callers, now }: RouteCo
       schema: {
         tags: ["agents"],
         operationId: "drainAgent",
-        summary:
-          "Move a machine's work elsewhere and give it none, or with `off` let it have work again",
+        summary: "Drain an agent, or end the drain with `off`",
         params: namedParams,
         body: drainRequestSchema,
         response: replies(agentViewSchema),
@@ -97,9 +96,9 @@ export function overviewRoutes(server: TransferServer, { callers, now }: RouteCo
       schema: {
         tags: ["events"],
         operationId: "listEvents",
-        summary: "What happened during the last day, in the order of time",
+        summary: "List the events of the last day, oldest first",
         description:
-          "Without `after` the newest; with the `id` of an event those that followed it.",
+          "Returns the newest events, or those that follow the event whose `id` is given as `after`.",
         querystring: eventsQuerySchema,
         response: replies(eventListSchema),
       },
@@ -127,6 +126,6 @@ async function showAgent(store: Store, name: string): Promise<AgentView> {
   const view = agentView(await readPicture(store), name);
   if (view) return view;
   throw new ControlError("not-found", `There is no agent "${name}"`, {
-    hint: "GET /manage/agents shows those there are.",
+    hint: "GET /manage/agents lists all agents.",
   });
 }

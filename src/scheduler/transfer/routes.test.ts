@@ -53,7 +53,7 @@ test("two Transfers serve the same workers, and one continues after the other cl
     wanted: 3,
     ready: 0,
     status: "degraded",
-    problems: ["There is no agent to run it: start one with `portal agent`"],
+    problems: ["No agent is registered: start one with `portal agent`"],
   });
   expect((await call(second, "POST", "/manage/create", demo)).status).toBe(200);
 
@@ -154,7 +154,7 @@ test("lists changes in the history and rolls back to an earlier generation", asy
   ]);
   expect(body.generations[1].changes).toEqual(['run.command: ["node","a.js"] -> ["node","b.js"]']);
   const none = await call(first, "POST", "/manage/workers/demo/roll-back", { generation: 9 });
-  expect(none).toMatchObject({ status: 404, body: { hint: "there are: 1, 2, 3" } });
+  expect(none).toMatchObject({ status: 404, body: { hint: "available generations: 1, 2, 3" } });
 });
 
 test("events record each change and its author", async () => {

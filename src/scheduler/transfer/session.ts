@@ -134,7 +134,7 @@ export function refuseForeignChange(request: RequestHead): Refusal | undefined {
     return {
       status: 403,
       code: "foreign-origin",
-      message: "This change was asked for by a page of another site.",
+      message: "Cross-site requests may not make changes.",
       hint: "Use the dashboard of this server, or a program that sends no Origin header.",
     };
   }
@@ -143,7 +143,7 @@ export function refuseForeignChange(request: RequestHead): Refusal | undefined {
   return {
     status: 415,
     code: "not-json",
-    message: `The body's type is ${type.slice(0, 100)}; only JSON is taken.`,
+    message: `The body's type is ${type.slice(0, 100)}, but only JSON is accepted.`,
     hint: "Send the header Content-Type: application/json.",
   };
 }

@@ -17,7 +17,7 @@ export class SignIns {
   async run(sender: string, signIn: () => Promise<string>): Promise<string> {
     const line = this.#lines.get(sender) ?? { waiting: 0, last: Promise.resolve() };
     if (line.waiting >= maxWaiting) {
-      const message = `${line.waiting} sign-ins from your address are under way: try again later.`;
+      const message = `${line.waiting} sign-ins from your address are already in progress. Try again later.`;
       throw Object.assign(new Error(message), { statusCode: 429 });
     }
     line.waiting++;

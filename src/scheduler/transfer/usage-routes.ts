@@ -20,7 +20,7 @@ export function usageRoutes(server: TransferServer, { callers, now }: RouteConte
     const schema = {
       tags: [tag],
       operationId,
-      summary: `Processor and memory of ${whose}, during the last hour or day`,
+      summary: `Get the CPU and memory usage of ${whose} for the last hour or day`,
       params: namedParams,
       querystring: usageQuerySchema,
       response: replies(usageViewSchema),

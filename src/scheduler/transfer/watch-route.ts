@@ -20,10 +20,13 @@ export function watchRoute(server: TransferServer, { callers, feeds }: RouteCont
       schema: {
         tags: ["events"],
         operationId: "watch",
-        summary: "All changes as they happen, as server-sent events",
+        summary: "Stream all changes as server-sent events",
         description:
-          "Begins with `snapshot`; then come `worker`, `worker-gone`, `agent`, `agent-gone`, `event` and `store`, each with JSON as its data.",
-        response: textReply("text/event-stream", "Events until the reader leaves."),
+          "Starts with a `snapshot` event, followed by `worker`, `worker-gone`, `agent`, `agent-gone`, `event` and `store` events. The data of each is JSON.",
+        response: textReply(
+          "text/event-stream",
+          "A stream of events, until the client disconnects.",
+        ),
       },
     },
     async (request, reply) => {
@@ -31,7 +34,10 @@ export function watchRoute(server: TransferServer, { callers, feeds }: RouteCont
       // Check permissions first, while an error can still be sent as an HTTP status.
       await store.read([prefixes.drains]);
       if (feeds.readers >= maxReaders) {
-        throw new ControlError("too-many", `${maxReaders} readers watch this Transfer already`);
+        throw new ControlError(
+          "too-many",
+          `This Transfer has reached its limit of ${maxReaders} watchers`,
+        );
       }
       reply.hijack();
       const { raw } = reply;

@@ -58,7 +58,7 @@ export function workerRoutes(server: TransferServer, context: RouteContext): voi
         operationId: "createWorker",
         summary: "Create a worker",
         description:
-          "201 when it is new, 200 when it was there just so. `taskName` is another word for `name`; `threadCount` is that of `run.module`.",
+          "Returns 201 if the worker was created, and 200 if an identical one exists. `taskName` is an alias for `name`, and `threadCount` for `run.threadCount`.",
         body: createRequestSchema,
         response: { ...replies(workerReplySchema, 201), 200: workerReplySchema },
       },
@@ -78,7 +78,7 @@ export function workerRoutes(server: TransferServer, context: RouteContext): voi
       schema: {
         tags,
         operationId: "listWorkers",
-        summary: "All workers, with their instances",
+        summary: "List workers with their instances",
         response: replies(workerListSchema),
       },
     },
@@ -94,7 +94,7 @@ export function workerRoutes(server: TransferServer, context: RouteContext): voi
       schema: {
         tags,
         operationId: "getWorker",
-        summary: "One worker, with its instances and what is wrong with them",
+        summary: "Get a worker with its instances and problems",
         params: namedParams,
         response: replies(workerReplySchema),
       },
@@ -108,9 +108,9 @@ export function workerRoutes(server: TransferServer, context: RouteContext): voi
       schema: {
         tags,
         operationId: "replaceWorker",
-        summary: "Give a worker a new specification",
+        summary: "Replace a worker's specification",
         description:
-          "The whole of it: what is left out gets its default, except that an omitted `count` keeps the current one. Instances are replaced as `update` says; a change of `count` alone replaces none.",
+          "Omitted fields get their defaults, except that an omitted `count` keeps the current one. Instances are replaced according to `update`. Changing only `count` replaces none.",
         params: namedParams,
         body: replaceRequestSchema,
         response: replies(workerReplySchema),
@@ -131,10 +131,13 @@ export function workerRoutes(server: TransferServer, context: RouteContext): voi
       schema: {
         tags,
         operationId: "deleteWorker",
-        summary: "Stop a worker's instances and forget it",
-        description: "Answers at once; the instances are listed until they have ended.",
+        summary: "Delete a worker and stop its instances",
+        description: "Returns immediately. The instances remain listed until they have stopped.",
         params: namedParams,
-        response: { ...errorReplies, 204: { type: "null", description: "It is forgotten." } },
+        response: {
+          ...errorReplies,
+          204: { type: "null", description: "The worker was deleted." },
+        },
       },
     },
     async (request, reply) => {
@@ -175,21 +178,21 @@ export function workerRoutes(server: TransferServer, context: RouteContext): voi
   change<{ count: number }>(
     "scale",
     "scaleWorker",
-    "Change how many instances there are",
+    "Change the number of instances",
     scaleRequestSchema,
     (caller, name, { count }, revision) => scaleWorker(caller, name, count, revision),
   );
   change(
     "restart",
     "restartWorker",
-    "Start all instances anew, as `update` says",
+    "Restart all instances according to `update`",
     changeRequestSchema,
     (caller, name, _, revision) => restartWorker(caller, name, revision),
   );
   change(
     "stop",
     "stopWorker",
-    "Stop all instances; the worker stays",
+    "Stop all instances but keep the worker",
     changeRequestSchema,
     (caller, name, _, revision) => stopWorker(caller, name, true, revision),
   );
@@ -203,7 +206,7 @@ export function workerRoutes(server: TransferServer, context: RouteContext): voi
   change<{ generation?: number }>(
     "roll-back",
     "rollBackWorker",
-    "Run again what an earlier generation ran",
+    "Roll back to an earlier generation",
     rollBackRequestSchema,
     (caller, name, { generation }, revision) => rollBackWorker(caller, name, generation, revision),
   );
@@ -214,7 +217,7 @@ export function workerRoutes(server: TransferServer, context: RouteContext): voi
       schema: {
         tags,
         operationId: "getHistory",
-        summary: "What a worker ran before, newest first",
+        summary: "List a worker's generations, newest first",
         params: namedParams,
         response: replies(historyViewSchema),
       },
@@ -233,7 +236,7 @@ export function workerRoutes(server: TransferServer, context: RouteContext): voi
       schema: {
         tags,
         operationId: "explainWorker",
-        summary: "Why a worker is not as it should be",
+        summary: "Explain why a worker is not in its desired state",
         params: namedParams,
         response: replies(whyViewSchema),
       },
@@ -256,7 +259,7 @@ function expected(request: FastifyRequest, inBody?: number): number | undefined 
   if (inBody !== undefined || tag === undefined || tag === "*") return inBody;
   const revision = /^"(\d{1,15})"$/.exec(tag)?.[1];
   if (revision !== undefined) return Number(revision);
-  throw new ControlError("invalid", "If-Match is not an ETag that a worker had", {
-    hint: 'It is the worker\'s revision in quotes, as in If-Match: "42".',
+  throw new ControlError("invalid", "The If-Match header is not a valid worker ETag", {
+    hint: 'Send the worker\'s revision in quotes, as in If-Match: "42".',
   });
 }

@@ -23,7 +23,7 @@ export function instanceView(picture: Picture, placed: Placed): InstanceView {
     cpuUsed: 0,
     memoryBytes: 0,
     message: isLost
-      ? `nothing is heard of agent "${agent}"; it moves when that one must have stopped it${advice ? `. ${advice}` : ""}`
+      ? `agent "${agent}" is offline; the instance is rescheduled once it is certain to have stopped${advice ? `. ${advice}` : ""}`
       : `agent "${agent}" has not reported it yet`,
   };
 }
@@ -35,7 +35,7 @@ export function instanceView(picture: Picture, placed: Placed): InstanceView {
 export function adviceForLost({ accesses, agents }: Picture, agent: string): string | undefined {
   const user = accesses.get(agent)?.value.user;
   if (user === "") {
-    return "If the store has users by now it refuses that agent, and its workers run on: start the agent again with --user";
+    return "If authentication was enabled, the store rejects that agent and its workers keep running: restart the agent with --user";
   }
   // If another agent with the same user is registered, the store is not rejecting that user.
   if (
@@ -44,7 +44,7 @@ export function adviceForLost({ accesses, agents }: Picture, agent: string): str
   ) {
     return undefined;
   }
-  return `If that agent lives, the store may refuse it (${user}): see what it says`;
+  return `If that agent is running, the store may be rejecting it (${user}): check its log`;
 }
 
 /** Returns the view of an instance that has not been placed yet. */

@@ -52,7 +52,8 @@ function reasonsOf(view: WorkerView): string[] {
   if (reasons.length > 0) return reasons;
   const last = view.runs?.find(({ endedAt }) => endedAt !== undefined);
   if (status === "scheduled" && last?.state === "failed")
-    return [`Its last run has failed: ${last.message}.`];
-  if (status === "running") return [`All is well: ${ready} of ${wanted} instances are ready.`];
-  return [`It is ${status}, and nothing is wrong.`];
+    return [`The last run failed: ${last.message}.`];
+  if (status === "running")
+    return [`The worker is healthy: ${ready} of ${wanted} instances are ready.`];
+  return [`The worker is ${status}, and has no problems.`];
 }

@@ -51,20 +51,20 @@ test("is updating while an older generation runs, unless a rollback restored tha
 });
 
 test("combines instances with the same problem into one entry", () => {
-  const failing = { phase: "backoff", ready: false, message: "ended with exit code 3" };
+  const failing = { phase: "backoff", ready: false, message: "exited with code 3" };
   const all = [agent("a1"), ...instance("0", failing), ...instance("1", failing)];
   expect(view(worker(), ...all)).toMatchObject({
     status: "degraded",
-    problems: ["demo/0, demo/1: ended with exit code 3"],
+    problems: ["demo/0, demo/1: exited with code 3"],
   });
   const picky = worker({ placement: { labels: { zone: "x" } } });
   const waiting = view(picky, agent("a1"));
   expect(waiting).toMatchObject({ status: "degraded", ready: 0, wanted: 2 });
   expect(waiting?.problems).toEqual([
-    expect.stringMatching(/^demo\/0, demo\/1: no agent .*zone=x/),
+    expect.stringMatching(/^demo\/0, demo\/1: the only agent .*zone=x/),
   ]);
   expect(view(worker())?.problems).toEqual([
-    "There is no agent to run it: start one with `portal agent`",
+    "No agent is registered: start one with `portal agent`",
   ]);
 });
 
@@ -85,10 +85,10 @@ test("suggests that the store may be rejecting a lost agent", () => {
   const message = (...others: Entry[]) =>
     view(worker({ count: 1 }), claim, order, ...others)?.instances[0]?.message;
   const access = (name: string, user: string) => entry(keys.access(name), { user });
-  expect(message(access("a1", ""))).toContain("start the agent again with --user");
-  expect(message(access("a1", "user ops"))).toContain("the store may refuse it (user ops)");
+  expect(message(access("a1", ""))).toContain("restart the agent with --user");
+  expect(message(access("a1", "user ops"))).toContain("the store may be rejecting it (user ops)");
   const others = [agent("a2"), access("a2", "user ops")];
-  expect(message(access("a1", "user ops"), ...others)).toMatch(/must have stopped it$/);
+  expect(message(access("a1", "user ops"), ...others)).toMatch(/certain to have stopped$/);
 });
 
 test("distinguishes a lost agent from one that has not reported yet", () => {

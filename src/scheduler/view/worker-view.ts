@@ -205,12 +205,12 @@ function whyWaiting(
   slot: string,
   getPlan: () => Plan,
 ): { readonly message: string; readonly isStuck: boolean } {
-  if (picture.agents.size === 0) return { message: "there is no agent", isStuck: false };
+  if (picture.agents.size === 0) return { message: "no agent is registered", isStuck: false };
   const { reasons, slotReasons } = getPlan();
   const ofSlots = slotReasons.get(name) ?? [];
   // If several slots wait for the same reason, the planner names only one of them.
   const own = ofSlots.find((reason) => reason.slot === slot) ?? ofSlots[0];
-  const text = own?.detail ?? reasons.get(name)?.[0] ?? "gets a place in a moment";
+  const text = own?.detail ?? reasons.get(name)?.[0] ?? "waiting for placement";
   return { message: text.replace(/\.$/, ""), isStuck: own !== undefined };
 }
 
@@ -247,9 +247,11 @@ function problemsOf(
   }
   const isWaiting = instances.some(({ phase }) => phase === "waiting");
   if (isWaiting && picture.agents.size === 0) {
-    problems.push("There is no agent to run it: start one with `portal agent`");
+    problems.push("No agent is registered: start one with `portal agent`");
   } else if (isWaiting && [...picture.agents.keys()].every((name) => picture.drains.has(name))) {
-    problems.push("All agents are drained: `portal agents drain <name> --off` lets one have work");
+    problems.push(
+      "All agents are drained: return one to service with `portal agents drain <name> --off`",
+    );
   }
   return { problems, ...(backoffs.length > 0 && { backoffs }) };
 }

@@ -71,7 +71,7 @@ export class ProcessSet {
     child.on("error", (error) => {
       // Only spawn errors matter. Other errors come from sending to a process that has just exited.
       if (child.process.pid !== undefined) return;
-      report(`process ${index} can not be started: ${error.message}`);
+      report(`cannot start process ${index}: ${error.message}`);
       onEnd(127);
     });
   }
@@ -86,8 +86,8 @@ export class ProcessSet {
       return;
     }
     const delayMs = restarts.next(clock.now(), clock.now() - startedMs);
-    const next = delayMs === undefined ? "too often" : "and is started again";
-    report(`process ${index} has ended with exit code ${code}, ${next}`);
+    const next = delayMs === undefined ? "restart limit reached" : "restarting";
+    report(`process ${index} exited with code ${code}; ${next}`);
     if (delayMs === undefined) return exit(code || 1);
     this.#waiting++;
     clock.setTimer(delayMs, () => {

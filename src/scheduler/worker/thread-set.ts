@@ -134,21 +134,21 @@ export class ThreadSet {
       place.outcome = succeeded ? "succeeded" : "failed";
       return this.#exitWhenDone();
     }
-    const how = `thread ${place.index} ended with exit code ${code}`;
+    const how = `thread ${place.index} exited with code ${code}`;
     // Exit, because the agent would consider a process without threads healthy. If a thread has
     // already finished its part of a job, stay alive so that the part is not repeated.
     if (!succeeded && this.#places.every(({ thread, outcome }) => !thread && !outcome)) {
-      report(`${how}, and no other runs: the process ends`);
+      report(`${how}; exiting, because no other thread is running`);
       return this.#dependencies.exit(1);
     }
     const delayMs = place.policy.next(clock.now(), clock.now() - place.startedMs);
     if (delayMs === undefined) {
-      report(`${how}, too often: the process ends`);
+      report(`${how}; exiting, because the restart limit is reached`);
       return this.#dependencies.exit(1);
     }
     this.#restarts++;
-    const times = `restart ${this.#restarts} of a thread`;
-    report(`${how}; starts again in ${describeMs(delayMs)} (${times})`);
+    const times = `thread restart ${this.#restarts}`;
+    report(`${how}; restarting in ${describeMs(delayMs)} (${times})`);
     this.#dependencies.link?.send({ type: "progress", text: `${how} (${times})` });
     clock.setTimer(delayMs, () => this.#start(place));
   }
@@ -197,7 +197,7 @@ export class ThreadSet {
       if (wasPaused) place.heartbeatMs = nowMs;
       else if (nowMs - place.heartbeatMs > hungMs) {
         place.heartbeatMs = undefined;
-        report(`thread ${place.index} hangs: no heartbeat for ${describeMs(hungMs)}`);
+        report(`thread ${place.index} is hung: no heartbeat for ${describeMs(hungMs)}`);
         void place.thread?.terminate();
       }
     }

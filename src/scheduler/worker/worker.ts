@@ -88,7 +88,8 @@ export class Worker {
    * safe to call this often. Throws a RangeError for any other value.
    */
   progress(value: number, text?: string): void {
-    if (!(value >= 0 && value <= 1)) throw new RangeError(`progress is from 0 to 1, not ${value}`);
+    if (!(value >= 0 && value <= 1))
+      throw new RangeError(`progress must be between 0 and 1, but is ${value}`);
     const more = text === undefined ? {} : { text: text.slice(0, 1_000) };
     this.#dependencies.link?.send({ type: "progress", value, ...more });
   }
@@ -147,7 +148,7 @@ export class Worker {
     const onWaiting = (error: unknown): void => {
       const why = errorText(error);
       const where = client.endpoints.join(", ");
-      reportError(`portal-kv/worker: waits for ${where} to lead "${name}": ${why}`);
+      reportError(`portal-kv/worker: waiting for ${where} to campaign for "${name}": ${why}`);
     };
     const place = { ...lease, name, candidate, signal, onWaiting };
     const leading = leadUntilDone(place, work, { client, clock });

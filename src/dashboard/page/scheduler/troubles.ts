@@ -46,7 +46,7 @@ export function messageOf({ message, backoffCause, restartAt }: InstanceView, no
 
 function withCountdown(cause: string, restartAt: number, now: number): string {
   const leftMs = restartAt - now;
-  return `${cause}; starts again ${leftMs < 500 ? "now" : `in ${formatDuration(leftMs)}`}`;
+  return `${cause}; restarting ${leftMs < 500 ? "now" : `in ${formatDuration(leftMs)}`}`;
 }
 
 /** The newest that has ended. */

@@ -129,7 +129,7 @@ export class AgentWorld {
         { put: keys.order(agent, spec.name, slot), value: JSON.stringify(order) },
       ],
     );
-    if (!committed) throw new Error(`${claim} is there`);
+    if (!committed) throw new Error(`${claim} already exists`);
     return revision;
   }
 

@@ -221,7 +221,7 @@ class FakeInstance implements Instance {
   noteExit(exitCode: number): void {
     if (this.#isLeft) return;
     const succeeded = exitCode === 0;
-    const message = `ended with ${exitCode}`;
+    const message = `exited with code ${exitCode}`;
     this.#set({ phase: "failed", ready: false, exitCode, message });
     this.#settleEnded({ succeeded, exitCode, message, endedAt: this.#world.clock.wallNow() });
   }

@@ -22,7 +22,7 @@ const stepMs = 10;
 const noControlGroups: ControlGroups = {
   create: async () => undefined,
   open: () => {
-    throw new Error("there are none");
+    throw new Error("control groups are not available");
   },
 };
 
@@ -46,7 +46,7 @@ export class InstanceWorld {
   readonly warnings: string[] = [];
   /** The network that probes use. By default it refuses all connections. */
   network: Network = {
-    listen: () => Promise.reject(new Error("not here")),
+    listen: () => Promise.reject(new Error("listening is not supported in this test")),
     connect: () => Promise.reject(new Error("connection refused")),
   };
 
@@ -114,7 +114,7 @@ export class InstanceWorld {
     };
     work.then(over, over);
     for (let ms = 0; !isOver; ms += stepMs) {
-      if (ms > limitMs) throw new Error(`not done within ${limitMs} ms`);
+      if (ms > limitMs) throw new Error(`timed out after ${limitMs} ms`);
       await this.advance(stepMs);
     }
     return work;

@@ -167,7 +167,9 @@ export class PlanWorld {
       const hasObeyed = this.obey();
       if (!hasPlanned && !hasObeyed) return;
     }
-    throw new Error(`There is no end to it. Last: ${this.events.slice(-5).join("; ")}`);
+    throw new Error(
+      `The cluster does not converge. Last events: ${this.events.slice(-5).join("; ")}`,
+    );
   }
 
   /** Settles repeatedly while time passes, so that delays and `update.healthyMs` take effect. */
