@@ -61,7 +61,7 @@ export function discover(client: KeyspaceClient, given: DiscoverOptions): PeerDi
   const options = withoutNullish(rules.read(given));
   const { service } = options;
   if (typeof service !== "string" || !/^(?!\/).*[^/]$/s.test(service)) {
-    const text = `Cannot discover peers of ${JSON.stringify(service)}: name a service, without "/" at its ends`;
+    const text = `Cannot discover peers of ${JSON.stringify(service)}: the service must be a name that does not start or end with "/"`;
     throw new StatusError(Status.INVALID_ARGUMENT, text);
   }
   return {

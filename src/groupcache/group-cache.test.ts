@@ -272,9 +272,9 @@ describe("GroupCache", () => {
     expect(make("b", 10)).toThrow(withCode(Status.INVALID_ARGUMENT));
     const eviction = "fifo" as Eviction;
     const makeOdd = () => cache.group("b", { eviction, bytesMax: 400_000, load: () => undefined });
-    expect(makeOdd).toThrow('its eviction is "fifo"; give lru or s3-fifo');
+    expect(makeOdd).toThrow('its eviction is "fifo"; use lru or s3-fifo');
     expect(() => cache.group("b", { bytesMax: 400_000 } as never)).toThrow(
-      "its load is undefined; give a function",
+      "its load is undefined; pass a function",
     );
     make("b", 400_000)();
     await expect(start({ listen: "0.0.0.0:0" })).rejects.toThrow("set the option advertise");

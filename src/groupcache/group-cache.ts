@@ -91,7 +91,7 @@ const cacheRules = new LenientRules<GroupCacheOptions>(
     registry: Kind.object,
     log: Kind.object,
   },
-  { ttlMs: hint("give it to each group") },
+  { ttlMs: hint("set it on each group") },
 );
 
 const groupRules = new LenientRules<GroupOptions>(
@@ -233,7 +233,7 @@ export class GroupCache implements AsyncDisposable {
   group(name: string, given: GroupOptions): Group {
     checkName(name);
     const options = withoutNullish(groupRules.read(given));
-    const cannot = `Cannot make the group ${JSON.stringify(name)}`;
+    const cannot = `Cannot create the group ${JSON.stringify(name)}`;
     const { bytesMax = defaultMaxGroupBytes, eviction = "lru" } = options;
     if (this.#closing !== undefined) {
       throw new StatusError(Status.CANCELLED, `${cannot}: the cache is closed`);
@@ -241,20 +241,20 @@ export class GroupCache implements AsyncDisposable {
     if (this.#groups.has(name)) {
       throw new StatusError(
         Status.ALREADY_EXISTS,
-        `${cannot}: there is one; keep what group() gave`,
+        `${cannot}: it already exists; reuse the object that group() returned`,
       );
     }
     if (!(bytesMax >= minGroupBytes)) {
-      const text = `${cannot}: its bytesMax is ${bytesMax}, and the least is ${minGroupBytes}`;
+      const text = `${cannot}: its bytesMax is ${bytesMax}, and the minimum is ${minGroupBytes}`;
       throw new StatusError(Status.INVALID_ARGUMENT, text);
     }
     if (!evictions.includes(eviction)) {
-      const text = `${cannot}: its eviction is ${JSON.stringify(eviction)}; give ${evictions.join(" or ")}`;
+      const text = `${cannot}: its eviction is ${JSON.stringify(eviction)}; use ${evictions.join(" or ")}`;
       throw new StatusError(Status.INVALID_ARGUMENT, text);
     }
     if (bytesMax > this.#freeBytes) {
-      const state = `it may take ${bytesMax} bytes, and ${this.#freeBytes} are left for groups`;
-      const text = `${cannot}: ${state}; give it a smaller bytesMax, or the cache a larger one`;
+      const state = `it needs ${bytesMax} bytes, but only ${this.#freeBytes} are left for groups`;
+      const text = `${cannot}: ${state}; lower the group's bytesMax or raise the cache's`;
       throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
     }
     const group = new LocalGroup(name, options, {
@@ -312,7 +312,7 @@ export class GroupCache implements AsyncDisposable {
   }
 
   #forgetAll(): void {
-    this.#log.warn("changes by other peers were missed: everything is loaded anew");
+    this.#log.warn("missed changes from other peers; clearing the cache");
     for (const group of this.#groups.values()) group.forgetAll();
   }
 
@@ -335,7 +335,7 @@ function checkName(name: unknown): void {
   if (typeof name === "string") return;
   throw new StatusError(
     Status.INVALID_ARGUMENT,
-    `Cannot name a group by ${typeName(name)}: give text`,
+    `Cannot use ${typeName(name)} as the name of a group: pass a string`,
   );
 }
 
@@ -368,7 +368,7 @@ function parseListen({ listen = "127.0.0.1:0", advertise }: GroupCacheOptions): 
   const { host = "", port = 0 } = endpoint ?? {};
   if (advertise !== undefined) parseTargets(advertise);
   else if (isWildcardHost(host)) {
-    const text = `Cannot listen on ${listen}: the other peers need an address of this machine; set the option advertise`;
+    const text = `Cannot listen on ${listen}: other peers cannot connect to a wildcard address; set the option advertise`;
     throw new StatusError(Status.INVALID_ARGUMENT, text);
   }
   return { host, port };

@@ -42,7 +42,7 @@ export interface LoadedValue {
  * Checks for extra properties. A database row with a column named "value" looks like a wrapped
  * result, and its other columns would be dropped silently.
  */
-const loadedRules = new LenientRules("what load gives (write objects with toJson)", {
+const loadedRules = new LenientRules("the result of load (serialize objects with toJson)", {
   value: Kind.any,
   ttlMs: Kind.any,
 });
@@ -66,7 +66,7 @@ export class Loader {
     const abort = new AbortController();
     this.#running.add(abort);
     const timer = this.#clock.setTimer(timeoutMs, () => {
-      const state = `there is no answer after ${timeoutMs} ms`;
+      const state = `load did not finish within ${timeoutMs} ms`;
       abort.abort(
         this.#error(Status.DEADLINE_EXCEEDED, key, `${state}; see the option loadTimeoutMs`),
       );
@@ -90,7 +90,7 @@ export class Loader {
   #check(key: string, loaded: Loaded): LoadedValue {
     if (loaded === undefined || loaded === null) return { value: undefined, ttlMs: undefined };
     const { groupName } = this.#options;
-    const cannot = `Cannot cache ${nameOf(groupName, key)} as load gave it`;
+    const cannot = `Cannot cache the result of load for ${nameOf(groupName, key)}`;
     const isWrapped =
       typeof loaded === "object" && "value" in loaded && viewAsBytes(loaded) === undefined;
     const { value, ttlMs } = isWrapped
@@ -110,7 +110,7 @@ export class Loader {
  */
 export function ownValue(value: unknown, cannot: string): Uint8Array {
   if (typeof value === "string" && /\p{Surrogate}/u.test(value)) {
-    const text = `${cannot}: half a character is in its value; use toWellFormed()`;
+    const text = `${cannot}: its value contains an unpaired surrogate; use toWellFormed()`;
     throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
   }
   return new Uint8Array(toBytes(value, cannot));
@@ -121,7 +121,7 @@ export function checkTtl(ttlMs: number | undefined, cannot: string): number | un
   if (ttlMs === undefined || ttlMs === null) return undefined;
   if (typeof ttlMs === "number" && !Number.isNaN(ttlMs)) return ttlMs;
   const what = typeof ttlMs === "number" ? "NaN" : typeName(ttlMs);
-  const text = `${cannot}: its time to live is ${what}; give a number of milliseconds`;
+  const text = `${cannot}: its time to live is ${what}; pass a number of milliseconds`;
   throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
 }
 

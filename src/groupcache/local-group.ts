@@ -91,9 +91,9 @@ export class LocalGroup implements Group {
     const { load, loadTimeoutMs: timeoutMs = 30_000 } = options;
     const { bytesMax = defaultMaxGroupBytes, eviction = "lru" } = options;
     const { clock, peers, copiesSettleMs } = dependencies;
-    const cannot = `Cannot make the group ${JSON.stringify(name)}`;
+    const cannot = `Cannot create the group ${JSON.stringify(name)}`;
     if (typeof load !== "function") {
-      const text = `${cannot}: its load is ${typeName(load)}; give a function`;
+      const text = `${cannot}: its load is ${typeName(load)}; pass a function`;
       throw new StatusError(Status.INVALID_ARGUMENT, text);
     }
     checkTtl(options.ttlMs, cannot);
@@ -169,7 +169,7 @@ export class LocalGroup implements Group {
     // The new value is too large to cache, but the source has changed, so the old value must still
     // be removed.
     await this.#change({ key });
-    const state = `its value has ${bytes.length} bytes, and ${this.#dependencies.valueBytesMax} are allowed`;
+    const state = `its value has ${bytes.length} bytes, and the limit is ${this.#dependencies.valueBytesMax}`;
     throw new StatusError(
       Status.RESOURCE_EXHAUSTED,
       `${cannot}: ${state}; see the option valueBytesMax`,
@@ -295,7 +295,7 @@ export class LocalGroup implements Group {
   #noteOversized(value: Uint8Array | undefined): void {
     if (this.#counters.oversized++ > 0) return;
     const limit = this.#fits(value) ? "the group's bytesMax" : "valueBytesMax";
-    this.#dependencies.log?.error(`a value is too large to be kept; see ${limit}`, {
+    this.#dependencies.log?.error(`a value is too large to be cached; see ${limit}`, {
       group: this.name,
       bytes: value?.length,
     });
@@ -354,7 +354,7 @@ export class LocalGroup implements Group {
   /** Throws a `StatusError` if the key is invalid or the group is closed. */
   #check(key: string): void {
     if (typeof key !== "string") {
-      const text = `Cannot use ${typeName(key)} as a key of ${this.name}: give text`;
+      const text = `Cannot use ${typeName(key)} as a key of ${this.name}: pass a string`;
       throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
     }
     const cannot = `Cannot use ${nameOf(this.name, key)}`;
@@ -364,11 +364,11 @@ export class LocalGroup implements Group {
       });
     }
     if (key.length > maxKeyLength) {
-      const text = `${cannot}: the key has ${key.length} characters, and ${maxKeyLength} are allowed`;
+      const text = `${cannot}: the key has ${key.length} characters, and the limit is ${maxKeyLength}`;
       throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
     }
     if (/\p{Surrogate}/u.test(key)) {
-      const text = `${cannot}: half a character is in the key; use toWellFormed()`;
+      const text = `${cannot}: the key contains an unpaired surrogate; use toWellFormed()`;
       throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
     }
   }
@@ -376,7 +376,7 @@ export class LocalGroup implements Group {
   #checkRoom(key: string): void {
     const { loadsMax = 10_000 } = this.#options;
     if (this.#loads.running + this.#fetches.running < loadsMax) return;
-    const state = `${loadsMax} values of the group are on their way already`;
+    const state = `the group already has ${loadsMax} loads in flight`;
     const text = `Cannot load ${nameOf(this.name, key)}: ${state}; try again later`;
     throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
   }

@@ -7,20 +7,20 @@ import type { GroupStats } from "./group-stats.ts";
 type Row = readonly [name: string, help: string, read: (stats: GroupStats) => number];
 
 const counters: readonly Row[] = [
-  ["gets_total", "Gets, those of peers too", (stats) => stats.gets],
+  ["gets_total", "Gets, including those from peers", (stats) => stats.gets],
   ["peer_gets_total", "Gets that came from peers", (stats) => stats.peerGets],
   ["hits_total", "Gets answered from this process's caches", (stats) => stats.hits],
-  ["loads_total", "Gets that no cache of this process answered", (stats) => stats.loads],
-  ["loads_deduped_total", "Loads once equal ones were joined", (stats) => stats.loadsDeduped],
-  ["peer_loads_total", "Values that another peer gave", (stats) => stats.peerLoads],
+  ["loads_total", "Gets that missed this process's caches", (stats) => stats.loads],
   [
-    "peer_errors_total",
-    "Other peers that could not be asked, or failed",
-    (stats) => stats.peerErrors,
+    "loads_deduped_total",
+    "Loads after concurrent loads of the same key were merged",
+    (stats) => stats.loadsDeduped,
   ],
+  ["peer_loads_total", "Values fetched from other peers", (stats) => stats.peerLoads],
+  ["peer_errors_total", "Fetches from other peers that failed", (stats) => stats.peerErrors],
   ["local_loads_total", "Values loaded by this process", (stats) => stats.localLoads],
   ["local_load_errs_total", "Loads by this process that failed", (stats) => stats.localLoadErrs],
-  ["oversized_total", "Values that were too large to be kept", (stats) => stats.oversized],
+  ["oversized_total", "Values that were too large to be cached", (stats) => stats.oversized],
 ];
 
 const cacheRows = [
@@ -60,7 +60,7 @@ export function addMetrics(registry: Registry, groups: () => Iterable<Counted>):
     names.push(`groupcache_cache_${name}`);
     new Metric({
       name: `groupcache_cache_${name}`,
-      help: `${field} of a cache: "main", or "copies" of what other peers own`,
+      help: `Cache ${field}. The cache label is "main" for owned values and "copies" for values that other peers own`,
       labelNames: ["group", "cache"],
       registers,
       collect() {

@@ -72,7 +72,7 @@ export class PeerService {
     try {
       return await group.serve(key, epoch);
     } catch (error) {
-      if (group.isClosed) throw new StatusError(Status.UNAVAILABLE, "The peer is ending");
+      if (group.isClosed) throw new StatusError(Status.UNAVAILABLE, "The peer is shutting down");
       // An invalid result from `load` is a bug on this side. Report it as UNKNOWN, so that it does
       // not look like an invalid argument from the requester.
       const isAnswer =
@@ -128,7 +128,7 @@ export class PeerService {
   ): LocalGroup {
     const group = this.#dependencies.groups.get(name);
     if (group !== undefined) return group;
-    throw new StatusError(code, `There is no group ${JSON.stringify(name.slice(0, 100))} here`);
+    throw new StatusError(code, `This peer has no group ${JSON.stringify(name.slice(0, 100))}`);
   }
 }
 

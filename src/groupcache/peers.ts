@@ -148,7 +148,7 @@ export class Peers implements GroupPeers {
         const peer = this.#peers.get(address) ?? this.#add(address);
         peer.isListed = true;
       } catch (error) {
-        this.#log.warn("cannot use a peer of the list", { peer: address, error });
+        this.#log.warn("cannot add a listed peer", { peer: address, error });
       }
     }
     this.#makeRing();
@@ -191,7 +191,7 @@ export class Peers implements GroupPeers {
   #add(address: string): Peer {
     const { address: ownAddress, timeoutMs, channel, onGap, onPeer } = this.#options;
     if (this.#peers.size >= maxPeers) {
-      const text = `Cannot take ${address} as a peer: there are ${maxPeers} already`;
+      const text = `Cannot add ${address} as a peer: the limit of ${maxPeers} peers is reached`;
       throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
     }
     const link = new PeerLink(
@@ -227,8 +227,12 @@ export class Peers implements GroupPeers {
     const isCutOff = this.trustedFromMs(nowMs) !== Number.NEGATIVE_INFINITY;
     if (isCutOff === this.#isCutOff) return;
     this.#isCutOff = isCutOff;
-    if (!isCutOff) this.#log.info("all peers can be reached again");
-    else this.#log.warn("cannot reach all peers: values live shortly until then", this.#failures());
+    if (!isCutOff) this.#log.info("all peers are reachable again");
+    else
+      this.#log.warn(
+        "cannot reach all peers; cached values expire early until they are reachable",
+        this.#failures(),
+      );
   }
 
   #failures(): Record<string, unknown> {

@@ -64,7 +64,7 @@ export class WarmUp {
       group.learnEpoch(first.value.epoch);
       await group.store.takeOver({ [Symbol.asyncIterator]: () => batches });
     } catch (error) {
-      this.#log.debug("took over less than there was", { peer: link.address, error });
+      this.#log.debug("could not take over all entries from a peer", { peer: link.address, error });
     }
   }
 }
