@@ -97,7 +97,7 @@ export class Portal implements AsyncDisposable {
     const [
       { buildServerConfig },
       { startServer },
-      { checkFlagValue: checked, unknownFlag },
+      { checkFlagValue, unknownFlag },
       { flags, isFlagName },
     ] = await Promise.all([
       import("./store/config/server-config.ts"),
@@ -109,7 +109,7 @@ export class Portal implements AsyncDisposable {
       if (!isFlagName(flag)) process.emitWarning(unknownFlag(flag).message);
       else if (text !== undefined && text !== null) texts.set(flag, String(text));
     }
-    for (const [flag, text] of texts) checked(flags[flag], text, `--${flag}`, 2);
+    for (const [flag, text] of texts) checkFlagValue(flags[flag], text, `--${flag}`, 2);
     const { config } = buildServerConfig("portal", texts);
     const server = await startServer(config, options.log ?? silentLogger, {
       memory: options.memory === true,

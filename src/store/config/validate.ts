@@ -6,7 +6,7 @@ import { ConfigError } from "./config-error.ts";
 import type { FlagSettings } from "./flags/flag-table.ts";
 import { maxElectionTimeoutMs, minHeartbeatsPerElection } from "./flags/member-flags.ts";
 import { isIpAddress, type ListenUrl } from "./listen-url.ts";
-import type { ServerConfig } from "./server-config.ts";
+import type { ServerConfig } from "./resolve-settings.ts";
 import type { FlagTexts } from "./sources/arguments.ts";
 import {
   cipherSuiteNames,

@@ -56,21 +56,21 @@ export class ClientListeners {
    */
   async open(): Promise<readonly string[]> {
     const { listenClientUrls, listenClientHttpUrls, listenMetricsUrls } = this.#config;
-    const { grpc, http: pages } = this.#services;
+    const { grpc, http } = this.#services;
     const servesHttp = listenClientHttpUrls.length === 0;
     const ports = new Map<ListenUrl, number>();
     for (const group of groupByAddress(listenClientUrls)) {
       const { port } = await this.#listen(group, {
         onGrpcStream: grpc.onStream,
-        httpHandler: servesHttp ? pages.client : undefined,
+        httpHandler: servesHttp ? http.client : undefined,
       });
       for (const url of group.urls) ports.set(url, port);
     }
     for (const group of groupByAddress(listenClientHttpUrls)) {
-      await this.#listen(group, { httpHandler: pages.client });
+      await this.#listen(group, { httpHandler: http.client });
     }
     for (const group of groupByAddress(listenMetricsUrls)) {
-      await this.#listen(group, { httpHandler: pages.metrics });
+      await this.#listen(group, { httpHandler: http.metrics });
     }
     this.#watchCertificates();
     return listenClientUrls.map((url) => realUrl(url, ports.get(url) ?? 0));

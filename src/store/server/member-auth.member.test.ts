@@ -72,7 +72,7 @@ test("an anonymous caller may only log in and query the auth status", async () =
   ];
   const nothing = rpc.TxnRequest.fromPartial({});
   for (const [name, call] of calls) {
-    // As in etcd, an empty transaction touches no keys, so it is allowed.
+    // An empty transaction touches no keys, so both etcd and Portal allow it.
     const expected = name === "Txn" ? "ok" : empty;
     expect(await anonymous.outcome(() => call()), name).toBe(expected);
   }

@@ -44,7 +44,7 @@ import { NativeKv } from "./native/native-kv.ts";
 import { MemberSession } from "./native/native-session.ts";
 
 /**
- * As in etcd, a gRPC message may exceed --max-request-bytes by this much. The request's own size is
+ * etcd lets a gRPC message exceed --max-request-bytes by this much. The request's own size is
  * checked later.
  */
 const messageOverheadBytes = 512 * 1024;
