@@ -7,7 +7,7 @@ const { AuthInfo } = await load("store/auth/auth-info");
 const { AuthStore } = await load("store/auth/auth-store");
 const changes = await load("store/auth/auth-changes");
 const { AuthGate } = await load("store/member/apply/auth-gate");
-const { Askers } = await load("store/member/apply/principal-cache");
+const { PrincipalCache } = await load("store/member/apply/principal-cache");
 const { encodeCommand, CommandView } = await load("store/member/apply/command");
 const { Lessor } = await load("store/lease/lessor");
 const { MemoryBackend } = await load("store/storage/memory-backend");
@@ -66,7 +66,7 @@ function expectOk(refusal) {
 }
 
 function measure(title, users, enabled = true) {
-  const askers = new Askers();
+  const principals = new PrincipalCache();
   const view = new CommandView();
   auth.setEnabled(enabled);
   const entries = users.map((user) => {
@@ -87,7 +87,8 @@ function measure(title, users, enabled = true) {
     for (let i = 0; i < count; i++) {
       const entry = entries[i % entries.length];
       view.read(entry);
-      if (auth.enabled) gate.asker = askers.read(entry, view.askerStart, view.askerEnd);
+      if (auth.enabled)
+        gate.principal = principals.read(entry, view.principalStart, view.principalEnd);
       if (gate.put(keys[i % keys.length], 0n, false)) throw new Error("refused");
     }
     return (process.cpuUsage(started).user * 1000) / count;

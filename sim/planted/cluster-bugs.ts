@@ -139,7 +139,7 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
     plant: () =>
       replaceMethod(
         AppliedPoll,
-        "take",
+        "handleMessage",
         (original) =>
           function (this: AppliedPoll, message) {
             return original.call(this, { ...message, index: 0 });
@@ -179,7 +179,7 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
     seedsMax: 1000,
     likelySeed: 37,
     options: { faults: ["pause"] },
-    plant: () => replaceMethod(Proposals, "forgetDuties", () => () => {}),
+    plant: () => replaceMethod(Proposals, "dropLeaderProposals", () => () => {}),
   },
   {
     name: "leases that ended are not revoked",

@@ -92,7 +92,7 @@ export class PeerNetwork {
       downgradeEnabled: (url, timeoutMs) =>
         call(url, timeoutMs, (replica) => replica.downgrade.enabled),
       promote: (url, id, timeoutMs) =>
-        call(url, timeoutMs, (replica) => replica.reconfigurer.promoteHere(id)),
+        call(url, timeoutMs, (replica) => replica.reconfigurer.promoteLocally(id)),
       renewLease: (url, id, timeoutMs) =>
         call(url, timeoutMs, (replica) => replica.leaseCalls.renew(id)),
       leaseTimeToLive: async (url, id, withKeys, timeoutMs) => {

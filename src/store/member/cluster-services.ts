@@ -44,15 +44,15 @@ export interface ClusterServicesHost {
 
 export function createClusterServices(
   options: ReplicaOptions,
-  parts: ReplicaDependencies,
+  dependencies: ReplicaDependencies,
   { replica, leadership, proposeConfChange, transferTo }: ClusterServicesHost,
 ): ClusterServices {
-  const { calls, stateMachine } = parts;
+  const { calls, stateMachine } = dependencies;
   const propose = ([field, message]: LoggedCommand) => replica.proposeAsync(field, message);
   const reconfigurer = new Reconfigurer(
     { ...options, strict: options.strictReconfigCheck },
     {
-      ...parts,
+      ...dependencies,
       health: () => replica.peers(),
       raftStatus: () => replica.raftStatus(),
       propose: proposeConfChange,
@@ -62,9 +62,15 @@ export function createClusterServices(
   );
   const { requestTimeoutMs, electionTimeoutMs } = options;
   const confirmMs = Math.min(requestTimeoutMs, electionTimeoutsToConfirm * electionTimeoutMs);
-  const leases = new LeaseCalls({ ...parts, leadership, replica, requestTimeoutMs, confirmMs });
+  const leases = new LeaseCalls({
+    ...dependencies,
+    leadership,
+    replica,
+    requestTimeoutMs,
+    confirmMs,
+  });
   const versions = new VersionMonitor({
-    ...parts,
+    ...dependencies,
     memberId: options.memberId,
     version: etcdServerVersion,
     isLeader: () => replica.isLeader,

@@ -51,7 +51,7 @@ export interface MemberOptions
 }
 
 /** The ids that a transport needs to identify its member to peers. */
-export interface TransportFacts {
+export interface TransportIdentity {
   readonly memberId: bigint;
   readonly clusterId: bigint;
 }
@@ -75,7 +75,7 @@ export interface MemberDependencies {
    */
   readonly beforeOpening?: () => Promise<void>;
   /** Creates the transport to the other members. Omit it for a member without peers. */
-  readonly createTransport?: (facts: TransportFacts) => Transport;
+  readonly createTransport?: (identity: TransportIdentity) => Transport;
   readonly peerClient?: PeerClient;
   /** Resolves a host name to one address. Rejects if the name cannot be resolved. */
   readonly lookUpHost?: (name: string) => Promise<string>;

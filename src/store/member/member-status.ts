@@ -21,18 +21,18 @@ export interface MemberStatusDependencies {
   readonly clusterVersion: string;
 }
 
-export function memberStatus(parts: MemberStatusDependencies): ReplicaStatus {
-  const { store, raw, quotaBytes, appliedIndex, isLearner, alarms } = parts;
+export function memberStatus(dependencies: MemberStatusDependencies): ReplicaStatus {
+  const { store, raw, quotaBytes, appliedIndex, isLearner, alarms } = dependencies;
   const size = store.size();
   const errors = alarms.map(({ memberId, type }) => {
     const name = type === AlarmType.noSpace ? "NOSPACE" : "CORRUPT";
     return `memberID:${memberId} alarm:${name} `;
   });
-  if (parts.fullDisk !== undefined) errors.push(parts.fullDisk);
+  if (dependencies.fullDisk !== undefined) errors.push(dependencies.fullDisk);
   if (raw.leader === 0n) errors.push("etcdserver: no leader");
   return {
     version: etcdServerVersion,
-    storageVersion: storageVersionIn(parts.clusterVersion),
+    storageVersion: storageVersionIn(dependencies.clusterVersion),
     dbSizeBytes: size.totalBytes,
     dbSizeInUseBytes: size.inUseBytes,
     quotaBytes,

@@ -30,7 +30,7 @@ import { MemberSnapshots } from "./snapshot/member-snapshots.ts";
 import { SnapshotExchange } from "./snapshot/snapshot-exchange.ts";
 import type { SnapshotFiles } from "./snapshot/snapshot-files.ts";
 
-export type { MemberDependencies, MemberOptions, TransportFacts } from "./member-options.ts";
+export type { MemberDependencies, MemberOptions, TransportIdentity } from "./member-options.ts";
 
 /** A running member, together with the store and the lock that `close` releases. */
 export interface OpenedMember {

@@ -75,7 +75,7 @@ export interface Alarm {
 /** The Reconfigurer methods that the API uses. They all reject with a StatusError. */
 export type MembershipChanges = Pick<
   Reconfigurer,
-  "addMember" | "removeMember" | "updateMember" | "promoteMember" | "promoteHere" | "moveLeader"
+  "addMember" | "removeMember" | "updateMember" | "promoteMember" | "promoteLocally" | "moveLeader"
 >;
 
 export interface Replica {
@@ -98,7 +98,7 @@ export interface Replica {
     message: Uint8Array,
     start: number,
     end: number,
-    asker?: AuthInfo,
+    principal?: AuthInfo,
   ): void;
 
   /**
@@ -111,7 +111,7 @@ export interface Replica {
    * Promise form of `propose`, for calls that are not on the hot path. Resolves to the encoded
    * response, or rejects with a StatusError.
    */
-  proposeAsync(field: CommandField, message: Uint8Array, asker?: AuthInfo): Promise<Uint8Array>;
+  proposeAsync(field: CommandField, message: Uint8Array, principal?: AuthInfo): Promise<Uint8Array>;
   readIndexAsync(): Promise<void>;
 
   /** Returns true if a linearizable read can be served immediately, without a ReadIndex round. */

@@ -87,35 +87,39 @@ export class MemberReplica implements Replica {
   /** Called, possibly more than once, when the cluster has removed this member. */
   onRemoved: (() => void) | undefined;
 
-  constructor(options: ReplicaOptions, parts: ReplicaDependencies) {
+  constructor(options: ReplicaOptions, dependencies: ReplicaDependencies) {
     this.clusterId = options.clusterId;
     this.memberId = options.memberId;
-    this.store = parts.store;
-    this.lessor = parts.lessor;
-    this.watchHub = parts.watchHub;
-    this.auth = parts.auth;
-    this.metrics = parts.metrics;
+    this.store = dependencies.store;
+    this.lessor = dependencies.lessor;
+    this.watchHub = dependencies.watchHub;
+    this.auth = dependencies.auth;
+    this.metrics = dependencies.metrics;
     this.#options = options;
-    this.#clock = parts.clock;
-    this.#raw = parts.raw;
-    this.#log = parts.log;
-    this.#transport = parts.transport;
-    this.#membership = parts.membership;
-    this.#stateMachine = parts.stateMachine;
-    this.#snapshots = parts.snapshots;
-    const { clock, metrics } = parts;
+    this.#clock = dependencies.clock;
+    this.#raw = dependencies.raw;
+    this.#log = dependencies.log;
+    this.#transport = dependencies.transport;
+    this.#membership = dependencies.membership;
+    this.#stateMachine = dependencies.stateMachine;
+    this.#snapshots = dependencies.snapshots;
+    const { clock, metrics } = dependencies;
     const ids = new RequestIds(options.memberId, clock.wallNow());
     this.#proposals = new Proposals(options, { ids, clock, failed: metrics.proposalsFailed });
     this.#reads = new ReadRounds(options.maxPendingProposals, ids, metrics);
-    this.#leadership = new LeaderTracker({ ...parts, ...options, peers: () => this.peers() });
+    this.#leadership = new LeaderTracker({
+      ...dependencies,
+      ...options,
+      peers: () => this.peers(),
+    });
     this.#applier = new Applier(options, {
-      ...parts,
+      ...dependencies,
       proposals: this.#proposals,
       onApplied: () => this.#onApplied(),
-      isReadBefore: (index) => this.#poll.isReadBefore(index),
+      hasReadersBefore: (index) => this.#poll.hasReadersBefore(index),
       guard: (slice) => this.#loop.withCore(slice),
     });
-    const loopDependencies = { ...parts, ids, applier: this.#applier, reads: this.#reads };
+    const loopDependencies = { ...dependencies, ids, applier: this.#applier, reads: this.#reads };
     this.#poll = new AppliedPoll(loopDependencies);
     this.#loop = new RaftLoop({
       ...loopDependencies,
@@ -136,22 +140,22 @@ export class MemberReplica implements Replica {
           if (bytes > 0) this.store.backend.noteLatency?.(ms);
         },
         onLogRefused: (error) => this.#onLogRefused(error),
-        onTurnDone: () => this.#drain.check(),
+        onRunDone: () => this.#drain.check(),
         onFailed: (error) => this.fail(error),
       },
     });
     this.#drain = new ProposalDrain({ clock, loop: this.#loop, proposals: this.#proposals });
-    this.#housekeeping = new Housekeeping(this, options, parts);
+    this.#housekeeping = new Housekeeping(this, options, dependencies);
     this.#bridge = new TransportBridge({
-      ...parts,
+      ...dependencies,
       diskHealth: this.#housekeeping.disk,
       memberId: options.memberId,
       loop: this.#loop,
       onRemoved: () => this.onRemoved?.(),
     });
-    parts.store.onDamage = (error) => this.fail(error);
-    this.#admission = new WriteAdmission(options, parts, this.#housekeeping);
-    this.#services = createClusterServices(options, parts, {
+    dependencies.store.onDamage = (error) => this.fail(error);
+    this.#admission = new WriteAdmission(options, dependencies, this.#housekeeping);
+    this.#services = createClusterServices(options, dependencies, {
       replica: this,
       leadership: this.#leadership,
       proposeConfChange: (change) => this.#proposeConfChange(change),
@@ -201,7 +205,7 @@ export class MemberReplica implements Replica {
       advanceFirstElection(this.#options, this.#clock, this.#leadership, this.#loop),
     ];
     this.#loop.run();
-    if (this.#loop.isAlone) await this.#leadership.whenLeading();
+    if (this.#loop.isSingleMember) await this.#leadership.whenLeading();
     this.#isStarted = true;
     this.#applier.isTimeSliced = true;
     this.#serving = true;
@@ -231,20 +235,24 @@ export class MemberReplica implements Replica {
     message: Uint8Array,
     start: number,
     end: number,
-    asker?: AuthInfo,
+    principal?: AuthInfo,
   ): void {
     const refusal = this.#refusal() ?? this.#admission.refusal(field, message, start, end);
     if (refusal) {
       proposer?.fail(refusal.code, refusal.message);
       return;
     }
-    this.#proposals.addCommand(field, proposer, message, start, end, asker);
+    this.#proposals.addCommand(field, proposer, message, start, end, principal);
     this.#loop.queueRun();
   }
 
-  proposeAsync(field: CommandField, message: Uint8Array, asker?: AuthInfo): Promise<Uint8Array> {
+  proposeAsync(
+    field: CommandField,
+    message: Uint8Array,
+    principal?: AuthInfo,
+  ): Promise<Uint8Array> {
     return awaitProposal((proposer) =>
-      this.propose(field, proposer, message, 0, message.length, asker),
+      this.propose(field, proposer, message, 0, message.length, principal),
     );
   }
 
@@ -380,7 +388,7 @@ export class MemberReplica implements Replica {
   }
 
   async #transferLeadership(): Promise<void> {
-    if (this.#failure || !this.isLeader || this.#loop.isAlone) return;
+    if (this.#failure || !this.isLeader || this.#loop.isSingleMember) return;
     await transferLeadership({
       clock: this.#clock,
       electionTimeoutMs: this.#options.electionTimeoutMs,
@@ -443,7 +451,7 @@ export class MemberReplica implements Replica {
       return false;
     }
     this.#housekeeping.disk.onLogRefused(error);
-    if (!this.#loop.isAlone || !isFull) {
+    if (!this.#loop.isSingleMember || !isFull) {
       void this.#transferLeadership();
       return false;
     }
@@ -469,7 +477,7 @@ export class MemberReplica implements Replica {
     const leads = this.isLeader && this.#stateMachine.appliedTerm === term;
     if (leads && this.#leadership.establishedTerm !== term) {
       this.#leadership.onTermEstablished(term);
-      if (!this.#loop.isAlone) void this.#services.versions.check();
+      if (!this.#loop.isSingleMember) void this.#services.versions.check();
     }
     this.#housekeeping.afterApply();
   }

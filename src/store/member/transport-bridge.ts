@@ -38,15 +38,18 @@ export interface KnownPeer {
 const removalDelayMs = 1000;
 
 export class TransportBridge {
-  readonly #parts: TransportBridgeDependencies;
+  readonly #dependencies: TransportBridgeDependencies;
   readonly #failover: FastFailover;
   readonly #retries: SnapshotRetries;
 
-  constructor(parts: TransportBridgeDependencies) {
-    this.#parts = parts;
-    this.#failover = new FastFailover({ ...parts, onWork: () => parts.loop.queueRun() });
-    this.#retries = new SnapshotRetries(parts.clock, (id, ok) =>
-      parts.loop.withCore((raw) => raw.reportSnapshot(id, ok)),
+  constructor(dependencies: TransportBridgeDependencies) {
+    this.#dependencies = dependencies;
+    this.#failover = new FastFailover({
+      ...dependencies,
+      onWork: () => dependencies.loop.queueRun(),
+    });
+    this.#retries = new SnapshotRetries(dependencies.clock, (id, ok) =>
+      dependencies.loop.withCore((raw) => raw.reportSnapshot(id, ok)),
     );
   }
 
@@ -55,7 +58,7 @@ export class TransportBridge {
    * known from bootstrap but not yet from the log.
    */
   start(peers: readonly KnownPeer[]): void {
-    const { transport, snapshots, raw, loop, catchUps } = this.#parts;
+    const { transport, snapshots, raw, loop, catchUps } = this.#dependencies;
     transport.start(this.#handler());
     for (const { id, urls } of peers) transport.addPeer(id, urls);
     for (const { ID, peerURLs } of this.#others()) transport.addPeer(ID, peerURLs);
@@ -64,12 +67,12 @@ export class TransportBridge {
       onBuilt: (id, sizeBytes) => catchUps.onSnapshotBuilt(id, sizeBytes),
       onFailed: (id) => this.#onSnapshotEnded(id, false),
     });
-    loop.isAlone = this.isAlone();
+    loop.isSingleMember = this.isSingleMember();
   }
 
   /** Returns true if this member is the only voter and there are no learners. */
-  isAlone(): boolean {
-    const { raw, memberId } = this.#parts;
+  isSingleMember(): boolean {
+    const { raw, memberId } = this.#dependencies;
     const { voters, learners, votersOutgoing, learnersNext } = raw.confState;
     const others = learners.length + votersOutgoing.length + learnersNext.length;
     return voters.length === 1 && voters[0] === memberId && others === 0;
@@ -77,11 +80,11 @@ export class TransportBridge {
 
   /** Updates the transport after a membership change is applied. */
   onMembership(effect: MembershipEffect): void {
-    const { transport, loop, clock, memberId } = this.#parts;
-    loop.isAlone = this.isAlone();
+    const { transport, loop, clock, memberId } = this.#dependencies;
+    loop.isSingleMember = this.isSingleMember();
     if (effect.id === memberId) {
       if (effect.kind === "removed") {
-        clock.setTimer(removalDelayMs, () => this.#parts.onRemoved(), { unref: true });
+        clock.setTimer(removalDelayMs, () => this.#dependencies.onRemoved(), { unref: true });
       }
       return;
     }
@@ -98,8 +101,8 @@ export class TransportBridge {
    * installed.
    */
   syncPeers(): void {
-    const { transport, loop } = this.#parts;
-    loop.isAlone = this.isAlone();
+    const { transport, loop } = this.#dependencies;
+    loop.isSingleMember = this.isSingleMember();
     const others = this.#others();
     const ids = new Set(others.map((member) => member.ID));
     for (const { id } of transport.health()) if (!ids.has(id)) transport.removePeer(id);
@@ -110,17 +113,17 @@ export class TransportBridge {
   }
 
   #onSnapshotEnded(id: bigint, ok: boolean): void {
-    if (!ok) this.#parts.catchUps.end(id);
+    if (!ok) this.#dependencies.catchUps.end(id);
     this.#retries.onEnded(id, ok);
   }
 
   #others() {
-    const { membership, memberId } = this.#parts;
+    const { membership, memberId } = this.#dependencies;
     return membership.list().filter((member) => member.ID !== memberId);
   }
 
   #handler(): TransportHandler {
-    const { loop, snapshots, membership, diskHealth, catchUps } = this.#parts;
+    const { loop, snapshots, membership, diskHealth, catchUps } = this.#dependencies;
     return {
       onMessages: (messages) => loop.receive(messages),
       onUnreachable: (id) => loop.withCore((raw) => raw.reportUnreachable(id)),
@@ -133,7 +136,7 @@ export class TransportBridge {
         this.#onSnapshotEnded(id, ok);
       },
       isRemoved: (id) => membership.isRemoved(id),
-      onRemovedFromCluster: () => this.#parts.onRemoved(),
+      onRemovedFromCluster: () => this.#dependencies.onRemoved(),
       snapshotPath: (index) => snapshots.pathFor(index),
       onSnapshot: async (message, path) => {
         await snapshots.received(message, path);

@@ -40,13 +40,20 @@ export class WriteAdmission {
   readonly #alarms: AlarmSet;
   readonly #housekeeping: Housekeeping;
 
-  constructor(options: ReplicaOptions, parts: ReplicaDependencies, housekeeping: Housekeeping) {
-    this.#quota = new Quota(options.quotaBytes, parts.store);
+  constructor(
+    options: ReplicaOptions,
+    dependencies: ReplicaDependencies,
+    housekeeping: Housekeeping,
+  ) {
+    this.#quota = new Quota(options.quotaBytes, dependencies.store);
     this.#maxOverlayBytes = options.flushBytes * maxWaitingFlushes;
-    this.#store = parts.store;
-    this.#lessor = parts.lessor;
-    this.#maxLeases = Math.min(maxLeases, Math.floor(parts.store.heapBytes / heapBytesPerLease));
-    this.#alarms = parts.stateMachine.alarms;
+    this.#store = dependencies.store;
+    this.#lessor = dependencies.lessor;
+    this.#maxLeases = Math.min(
+      maxLeases,
+      Math.floor(dependencies.store.heapBytes / heapBytesPerLease),
+    );
+    this.#alarms = dependencies.stateMachine.alarms;
     this.#housekeeping = housekeeping;
   }
 

@@ -14,7 +14,7 @@ import type { ListenUrl } from "../config/listen-url.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import { PeerTls } from "../config/tls/peer-tls.ts";
 import { validityWarning } from "../config/tls/pem-files.ts";
-import type { MemberDependencies, TransportFacts } from "../member/open-member.ts";
+import type { MemberDependencies, TransportIdentity } from "../member/open-member.ts";
 import {
   PeerDialer,
   PeerListener,
@@ -157,7 +157,7 @@ export class PeerNetwork {
     };
   }
 
-  #createTransport({ memberId, clusterId }: TransportFacts): PeerTransport {
+  #createTransport({ memberId, clusterId }: TransportIdentity): PeerTransport {
     const { peerUrls } = this.#config.member;
     const localAddress = this.#config.peerLocalAddress;
     const identity = { memberId, clusterId, peerUrls, serverVersion };

@@ -93,14 +93,14 @@ function as(user: string): AuthInfo {
   return new AuthInfo(user, world.replica.auth.revision);
 }
 
-function run(command: Command, asker?: AuthInfo): Promise<Uint8Array> {
-  return world.replica.proposeAsync(...command, asker);
+function run(command: Command, principal?: AuthInfo): Promise<Uint8Array> {
+  return world.replica.proposeAsync(...command, principal);
 }
 
 /** Runs a command and returns "ok" or the name of its error. */
-async function outcome(command: Command, asker?: AuthInfo): Promise<string> {
+async function outcome(command: Command, principal?: AuthInfo): Promise<string> {
   try {
-    await run(command, asker);
+    await run(command, principal);
     return "ok";
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
@@ -358,8 +358,8 @@ describe("users and roles", () => {
 
 describe("authenticate", () => {
   test("assigns a simple token that ends with the previous entry's index", async () => {
-    const told: string[] = [];
-    world.replica.auth.onTokenAssigned = (user, token) => told.push(`${user} ${token}`);
+    const reported: string[] = [];
+    world.replica.auth.onTokenAssigned = (user, token) => reported.push(`${user} ${token}`);
     expect(await outcome(commands.authenticate("root", "abc"))).toBe("authNotEnabled");
     await enable();
     await run(commands.userAdd("certified", { options: { noPassword: true } }), as("root"));
@@ -371,7 +371,7 @@ describe("authenticate", () => {
     // Other token types, such as JWT, are not created through the log.
     const other = rpc.AuthenticateResponse.decode(await run(commands.authenticate("ada", "")));
     expect(other.token).toBe("");
-    expect(told).toEqual([`ada ${token}`]);
+    expect(reported).toEqual([`ada ${token}`]);
   });
 });
 
@@ -405,8 +405,8 @@ test("reads the principal from a header with any field order or length", async (
   const { headerBytes } = as("ada");
   // Swap the two header fields, an order that etcd never writes.
   const swapped = Buffer.concat([headerBytes.subarray(5), headerBytes.subarray(0, 5)]);
-  const asker = { ...as("ada"), headerBytes: swapped } as AuthInfo;
-  expect(await outcome(putCommand("w", "1"), asker)).toBe("ok");
-  expect(await outcome(putCommand("a", "1"), asker)).toBe(denied);
+  const principal = { ...as("ada"), headerBytes: swapped } as AuthInfo;
+  expect(await outcome(putCommand("w", "1"), principal)).toBe("ok");
+  expect(await outcome(putCommand("a", "1"), principal)).toBe(denied);
   expect(await outcome(putCommand("w", "1"), new AuthInfo("x".repeat(300), 100))).toBe(denied);
 });

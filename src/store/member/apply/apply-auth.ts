@@ -80,16 +80,16 @@ export class AuthApplier {
     this.#writer = writer;
   }
 
-  apply(request: LoggedRequest, asker: AuthInfo, term: number): ApplyResult {
+  apply(request: LoggedRequest, principal: AuthInfo, term: number): ApplyResult {
     if (adminOnlyCommands.has(request.field)) {
-      const refusal = this.#auth.checkAdmin(asker);
+      const refusal = this.#auth.checkAdmin(principal);
       if (refusal) return refusal;
     }
     if (request.field === CommandField.authRoleDelete) {
       const { source, start, end } = request;
       return this.#deleteRole(decodeRequest(rpc.AuthRoleDeleteRequest, source, start, end), term);
     }
-    return this.#reply(this.#applyMutation(request) ?? this.#applyQuery(request, asker), term);
+    return this.#reply(this.#applyMutation(request) ?? this.#applyQuery(request, principal), term);
   }
 
   *#deleteRole(request: rpc.AuthRoleDeleteRequest, term: number): Steps<EtcdError | undefined> {
@@ -145,7 +145,7 @@ export class AuthApplier {
   }
 
   /** Applies a command whose reply carries data. */
-  #applyQuery(request: LoggedRequest, asker: AuthInfo): Outcome {
+  #applyQuery(request: LoggedRequest, principal: AuthInfo): Outcome {
     const auth = this.#auth;
     switch (request.field) {
       case CommandField.authenticate:
@@ -156,9 +156,9 @@ export class AuthApplier {
         return { body: rpc.AuthStatusResponse.encode(reply).finish() };
       }
       case CommandField.authUserGet:
-        return this.#getUser(request, asker);
+        return this.#getUser(request, principal);
       case CommandField.authRoleGet:
-        return this.#getRole(request, asker);
+        return this.#getRole(request, principal);
       case CommandField.authUserList: {
         const users = auth.users().map(({ name }) => name);
         const reply = rpc.AuthUserListResponse.fromPartial({ users });
@@ -193,10 +193,10 @@ export class AuthApplier {
   }
 
   /** Returns a user's roles. Users without the root role may only query themselves. */
-  #getUser({ source, start, end }: LoggedRequest, asker: AuthInfo): Outcome {
+  #getUser({ source, start, end }: LoggedRequest, principal: AuthInfo): Outcome {
     const { name } = decodeRequest(rpc.AuthUserGetRequest, source, start, end);
-    const refusal = this.#auth.checkAdmin(asker);
-    if (refusal && name !== asker.user) return { refusal };
+    const refusal = this.#auth.checkAdmin(principal);
+    if (refusal && name !== principal.user) return { refusal };
     const user = this.#auth.user(name);
     if (!user) return { refusal: EtcdErrors.userNotFound };
     const reply = rpc.AuthUserGetResponse.fromPartial({ roles: [...user.roles] });
@@ -207,10 +207,10 @@ export class AuthApplier {
    * Returns a role's permissions. Users without the root role may only query the roles that they
    * have.
    */
-  #getRole({ source, start, end }: LoggedRequest, asker: AuthInfo): Outcome {
+  #getRole({ source, start, end }: LoggedRequest, principal: AuthInfo): Outcome {
     const { role: name } = decodeRequest(rpc.AuthRoleGetRequest, source, start, end);
-    const refusal = this.#auth.checkAdmin(asker);
-    if (refusal && !this.#auth.hasRole(asker.user, name)) return { refusal };
+    const refusal = this.#auth.checkAdmin(principal);
+    if (refusal && !this.#auth.hasRole(principal.user, name)) return { refusal };
     const role = this.#auth.role(name);
     if (!role) return { refusal: EtcdErrors.roleNotFound };
     const perm = name === rootRole ? [rootPermission] : [...role.permissions];

@@ -21,7 +21,7 @@ const checksPerStep = 1024;
 
 export class AuthGate {
   /** The principal of the command that is being applied. */
-  asker: AuthInfo = anonymous;
+  principal: AuthInfo = anonymous;
   readonly #auth: AuthStore;
   readonly #lessor: Lessor;
 
@@ -38,7 +38,7 @@ export class AuthGate {
   /** Checks a put. `key` is a latin1 string, as produced by `latin1Key`. */
   put(key: string, lease: bigint, prevKv: boolean): ApplyResult {
     if (!this.#auth.enabled) return undefined;
-    return checkPut(this.#auth, this.#lessor, this.asker, key, lease, prevKv);
+    return checkPut(this.#auth, this.#lessor, this.principal, key, lease, prevKv);
   }
 
   /**
@@ -47,25 +47,25 @@ export class AuthGate {
    */
   afterPut(lease: bigint): void {
     if (!this.#auth.enabled) return;
-    this.#lessor.markAuthorized(lease, this.#auth.permissionsOf(this.asker));
+    this.#lessor.markAuthorized(lease, this.#auth.permissionsOf(this.principal));
   }
 
   deleteRange(request: DeleteRangeRequest): EtcdError | undefined {
     if (!this.#auth.enabled) return undefined;
     const { key, rangeEnd, prevKv } = request;
-    const refusal = this.#auth.checkDeleteRange(this.asker, key, rangeEnd);
+    const refusal = this.#auth.checkDeleteRange(this.principal, key, rangeEnd);
     if (refusal || !prevKv) return refusal;
-    return this.#auth.checkRange(this.asker, key, rangeEnd);
+    return this.#auth.checkRange(this.principal, key, rangeEnd);
   }
 
   txn(request: TxnRequest): Steps<Outcome> | undefined {
     if (!this.#auth.enabled) return undefined;
-    return checkTxn(this.#auth, this.#lessor, this.asker, request);
+    return checkTxn(this.#auth, this.#lessor, this.principal, request);
   }
 
   leaseRevoke(id: bigint): ApplyResult {
     if (!this.#auth.enabled) return undefined;
-    return checkLease(this.#auth, this.#lessor, this.asker, id);
+    return checkLease(this.#auth, this.#lessor, this.principal, id);
   }
 }
 
@@ -75,17 +75,17 @@ export class AuthGate {
 export function* checkTxn(
   auth: AuthStore,
   lessor: Lessor,
-  asker: AuthInfo | undefined,
+  principal: AuthInfo | undefined,
   request: TxnRequest,
   work = new StepCounter(checksPerStep),
 ): Steps<Outcome> {
   for (const { key, rangeEnd } of request.compare) {
-    const refusal = auth.checkRange(asker, key, rangeEnd);
+    const refusal = auth.checkRange(principal, key, rangeEnd);
     if (refusal) return refusal;
     if (work.endsStep()) yield;
   }
   for (const operation of request.success.concat(request.failure)) {
-    const check = checkOperation(auth, lessor, asker, operation.request, work);
+    const check = checkOperation(auth, lessor, principal, operation.request, work);
     const refusal = isUnfinished(check) ? yield* check : check;
     if (refusal) return refusal;
     if (work.endsStep()) yield;
@@ -96,25 +96,25 @@ export function* checkTxn(
 function checkOperation(
   auth: AuthStore,
   lessor: Lessor,
-  asker: AuthInfo | undefined,
+  principal: AuthInfo | undefined,
   request: RequestOp["request"],
   work: StepCounter,
 ): ApplyResult {
   switch (request?.$case) {
     case "requestRange":
-      return auth.checkRange(asker, request.value.key, request.value.rangeEnd);
+      return auth.checkRange(principal, request.value.key, request.value.rangeEnd);
     case "requestPut": {
       const { key, lease, prevKv }: PutRequest = request.value;
       const text = asBuffer(key).latin1Slice(0, key.length);
-      return checkPut(auth, lessor, asker, text, lease, prevKv);
+      return checkPut(auth, lessor, principal, text, lease, prevKv);
     }
     case "requestDeleteRange": {
       const { key, rangeEnd, prevKv } = request.value;
-      const refusal = prevKv ? auth.checkRange(asker, key, rangeEnd) : undefined;
-      return refusal ?? auth.checkDeleteRange(asker, key, rangeEnd);
+      const refusal = prevKv ? auth.checkRange(principal, key, rangeEnd) : undefined;
+      return refusal ?? auth.checkDeleteRange(principal, key, rangeEnd);
     }
     case "requestTxn":
-      return checkTxn(auth, lessor, asker, request.value, work);
+      return checkTxn(auth, lessor, principal, request.value, work);
     default:
       return undefined;
   }
@@ -123,16 +123,16 @@ function checkOperation(
 function checkPut(
   auth: AuthStore,
   lessor: Lessor,
-  asker: AuthInfo | undefined,
+  principal: AuthInfo | undefined,
   key: string,
   lease: bigint,
   prevKv: boolean,
 ): ApplyResult {
-  let refusal = auth.checkPutText(asker, key);
-  if (!refusal && prevKv) refusal = auth.checkRangeText(asker, key);
+  let refusal = auth.checkPutText(principal, key);
+  if (!refusal && prevKv) refusal = auth.checkRangeText(principal, key);
   // As in etcd, attaching a key to a lease requires write permission on all keys that are already
   // attached.
-  return refusal || lease === 0n ? refusal : checkLease(auth, lessor, asker, lease);
+  return refusal || lease === 0n ? refusal : checkLease(auth, lessor, principal, lease);
 }
 
 /**
@@ -142,34 +142,34 @@ function checkPut(
 export function checkLease(
   auth: AuthStore,
   lessor: Lessor,
-  asker: AuthInfo | undefined,
+  principal: AuthInfo | undefined,
   id: bigint,
 ): ApplyResult {
   const keyCount = lessor.keyCount(id);
   if (keyCount === 0) return undefined;
-  if (auth.checkAdmin(asker) === undefined) return undefined;
-  const permissions = auth.permissionsOf(asker ?? anonymous);
-  if (lessor.isAuthorized(id, permissions)) return auth.checkRevision(asker);
+  if (auth.checkAdmin(principal) === undefined) return undefined;
+  const permissions = auth.permissionsOf(principal ?? anonymous);
+  if (lessor.isAuthorized(id, permissions)) return auth.checkRevision(principal);
   // One permission range usually covers all the keys, which avoids checking them one by one.
   const [lowestKey, highestKey] = lessor.boundsOf(id);
   if (permissions.writes.hasRange(lowestKey, keyAfter(highestKey)))
-    return auth.checkRevision(asker);
-  const steps = checkEachKey(auth, lessor, asker, id);
+    return auth.checkRevision(principal);
+  const steps = checkEachKey(auth, lessor, principal, id);
   return keyCount < checksPerStep ? runSteps(steps) : steps;
 }
 
 function* checkEachKey(
   auth: AuthStore,
   lessor: Lessor,
-  asker: AuthInfo | undefined,
+  principal: AuthInfo | undefined,
   id: bigint,
 ): Steps<Outcome> {
   let checked = 0;
   for (const key of lessor.keysOf(id)) {
-    const refusal = auth.checkPutText(asker, key);
+    const refusal = auth.checkPutText(principal, key);
     if (refusal) return refusal;
     if (++checked % checksPerStep === 0) yield;
   }
-  lessor.markAuthorized(id, auth.permissionsOf(asker ?? anonymous));
+  lessor.markAuthorized(id, auth.permissionsOf(principal ?? anonymous));
   return undefined;
 }

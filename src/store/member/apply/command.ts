@@ -33,11 +33,11 @@ export function encodeCommand(
   start: number,
   end: number,
   memory: SlabAllocator,
-  asker: Uint8Array = anonymousHeader,
+  principal: Uint8Array = anonymousHeader,
 ): Buffer {
   const length = end - start;
   const tag = field * 8 + WireType.bytes;
-  const header = headerSize + asker.length;
+  const header = headerSize + principal.length;
   // The header is a two-byte tag, a length, the ID (field 1) and the principal.
   const size = 2 + varintSize(header) + header + varintSize(tag) + varintSize(length) + length;
   const data = memory.allocate(size);
@@ -45,7 +45,7 @@ export function encodeCommand(
   at = writeVarint(data, at, header);
   data[at++] = headerIdTag;
   at = writeRequestId(data, at, idPrefix, idCounter);
-  for (let i = 0; i < asker.length; i++) data[at++] = asker[i] as number;
+  for (let i = 0; i < principal.length; i++) data[at++] = principal[i] as number;
   at = writeVarint(data, at, tag);
   at = writeVarint(data, at, length);
   copyRange(message, start, end, data, at);

@@ -24,9 +24,9 @@ export class PrincipalCache {
     const slot = (hash ^ (hash >>> 16)) & (slotCount - 1);
     const cached = this.#slots[slot];
     if (cached !== undefined && isSame(cached.headerBytes, source, start, end)) return cached;
-    const asker = parse(source, start, end);
-    this.#slots[slot] = asker;
-    return asker;
+    const principal = parse(source, start, end);
+    this.#slots[slot] = principal;
+    return principal;
   }
 }
 

@@ -122,11 +122,11 @@ export class StateMachine {
   /** Term of the last applied entry. It is persisted together with that entry's changes. */
   #appliedTerm: number;
 
-  constructor(options: StateMachineOptions, parts: StateMachineDependencies) {
-    const { store, lessor, auth, membership, metrics, now } = parts;
+  constructor(options: StateMachineOptions, dependencies: StateMachineDependencies) {
+    const { store, lessor, auth, membership, metrics, now } = dependencies;
     this.#now = now;
-    this.#changeVoters = parts.changeVoters;
-    this.#onMembership = parts.onMembership;
+    this.#changeVoters = dependencies.changeVoters;
+    this.#onMembership = dependencies.onMembership;
     this.#confState = confStateOfStore(store, membership);
     this.#metrics = metrics;
     const header = new HeaderEncoder(options.clusterId, options.memberId);
@@ -184,7 +184,7 @@ export class StateMachine {
     const data = asBuffer(entry.data);
     this.#metrics.applyTimes.next(command.field, this.#now);
     try {
-      this.#gate.asker = this.#auth.enabled
+      this.#gate.principal = this.#auth.enabled
         ? this.#principals.read(data, command.principalStart, command.principalEnd)
         : anonymous;
       return this.#dispatch(command, data, entry.index, term);
@@ -227,8 +227,8 @@ export class StateMachine {
     yield* this.#lease.beginTerm();
     this.#appliedTerm = entry.term;
     this.#store.setMeta(MetaKey.term, Buffer.from(String(entry.term)));
-    const applying = this.apply(entry, term);
-    return isUnfinished(applying) ? yield* applying : applying;
+    const result = this.apply(entry, term);
+    return isUnfinished(result) ? yield* result : result;
   }
 
   #dispatch(
@@ -286,7 +286,7 @@ export class StateMachine {
           return undefined;
         }
         const request = { field, source: data, start, end, index };
-        return this.#authCommands.apply(request, this.#gate.asker, term);
+        return this.#authCommands.apply(request, this.#gate.principal, term);
       }
     }
   }

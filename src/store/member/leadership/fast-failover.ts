@@ -50,10 +50,10 @@ const firstCampaignDelayMs = 30;
 const campaignIntervalMs = 60;
 
 export class FastFailover {
-  readonly #parts: FastFailoverDependencies;
+  readonly #dependencies: FastFailoverDependencies;
 
-  constructor(parts: FastFailoverDependencies) {
-    this.#parts = parts;
+  constructor(dependencies: FastFailoverDependencies) {
+    this.#dependencies = dependencies;
   }
 
   /**
@@ -61,7 +61,7 @@ export class FastFailover {
    * unless that member is the leader.
    */
   onGone(id: bigint): void {
-    const { raw, clock, memberId, onWork } = this.#parts;
+    const { raw, clock, memberId, onWork } = this.#dependencies;
     if (id !== raw.leader || raw.role !== "follower") return;
     const { term } = raw;
     const others = raw.confState.voters.filter((voter) => voter !== id);

@@ -29,7 +29,7 @@ const startGrace = 3;
 export class LeaderTracker {
   /** The term in which this member leads and has applied an entry of that term, or 0. */
   establishedTerm = 0;
-  readonly #parts: LeaderTrackerDependencies;
+  readonly #dependencies: LeaderTrackerDependencies;
   #leader = 0n;
   #role: Role = "follower";
   #electedMs = Number.NEGATIVE_INFINITY;
@@ -40,9 +40,9 @@ export class LeaderTracker {
   readonly #listeners = new Set<() => void>();
   readonly #firstLeadership = deferred();
 
-  constructor(parts: LeaderTrackerDependencies) {
-    this.#parts = parts;
-    this.#graceEndMs = parts.clock.now() + startGrace * parts.electionTimeoutMs;
+  constructor(dependencies: LeaderTrackerDependencies) {
+    this.#dependencies = dependencies;
+    this.#graceEndMs = dependencies.clock.now() + startGrace * dependencies.electionTimeoutMs;
   }
 
   /** The leader's id, or 0n while no leader is known. */
@@ -70,17 +70,17 @@ export class LeaderTracker {
    * depend on it.
    */
   get leaderlessSinceMs(): number | undefined {
-    const isLeaderless = this.#leader === 0n && this.#parts.clock.now() >= this.#graceEndMs;
+    const isLeaderless = this.#leader === 0n && this.#dependencies.clock.now() >= this.#graceEndMs;
     return isLeaderless ? this.#graceEndMs : undefined;
   }
 
   peers(): readonly PeerHealth[] {
-    return this.#parts.peers();
+    return this.#dependencies.peers();
   }
 
   /** Records the Raft core's new soft state. Returns true if the leader changed. */
   onSoftState(state: SoftState): boolean {
-    const { clock, metrics, lessor, electionTimeoutMs } = this.#parts;
+    const { clock, metrics, lessor, electionTimeoutMs } = this.#dependencies;
     const isChange = state.leader !== this.#leader;
     const nowMs = clock.now();
     if (isChange) {
@@ -106,10 +106,10 @@ export class LeaderTracker {
    */
   onTick(hasTimedOut: boolean): void {
     this.#hasTimedOut ||= hasTimedOut;
-    const { clock, heartbeatMs, metrics } = this.#parts;
+    const { clock, heartbeatMs, metrics } = this.#dependencies;
     const nowMs = clock.now();
     if (this.#role === "leader" && nowMs - this.#tickedMs > 2 * heartbeatMs) {
-      metrics.lateHeartbeats.value += this.#parts.peers().length;
+      metrics.lateHeartbeats.value += this.#dependencies.peers().length;
     }
     this.#tickedMs = nowMs;
   }
@@ -121,7 +121,7 @@ export class LeaderTracker {
    */
   onTermEstablished(term: number): void {
     this.establishedTerm = term;
-    this.#parts.lessor.promote(this.#parts.clock.now());
+    this.#dependencies.lessor.promote(this.#dependencies.clock.now());
     this.#firstLeadership.resolve();
   }
 
@@ -146,7 +146,7 @@ export class LeaderTracker {
         stop();
         resolve();
       };
-      const timer = this.#parts.clock.setTimer(timeoutMs, wake, { unref: true });
+      const timer = this.#dependencies.clock.setTimer(timeoutMs, wake, { unref: true });
       const stop = this.onChange(wake);
     });
   }
@@ -162,7 +162,7 @@ export class LeaderTracker {
    * distinguishes a leader failure and a lost connection from a plain timeout.
    */
   timeoutError(startedMs: number): EtcdError {
-    const { electionTimeoutMs, memberId } = this.#parts;
+    const { electionTimeoutMs, memberId } = this.#dependencies;
     if (startedMs > this.#electedMs - 2 * electionTimeoutMs && startedMs < this.#electedMs) {
       return EtcdErrors.timeoutDueToLeaderFail;
     }
@@ -175,14 +175,14 @@ export class LeaderTracker {
   }
 
   #isConnectedSince(id: bigint, sinceMs: number): boolean {
-    return this.#parts.peers().some((peer) => peer.id === id && isActive(peer, sinceMs));
+    return this.#dependencies.peers().some((peer) => peer.id === id && isActive(peer, sinceMs));
   }
 
   #hasQuorumSince(sinceMs: number): boolean {
-    const { membership, memberId } = this.#parts;
+    const { membership, memberId } = this.#dependencies;
     const voters = membership.voters().map((member) => member.ID);
     const active = new Set(
-      this.#parts
+      this.#dependencies
         .peers()
         .filter((peer) => isActive(peer, sinceMs))
         .map((peer) => peer.id),

@@ -25,8 +25,10 @@ const lingerMs = 50;
  * Transfers leadership to the connected voter with the longest log. Resolves when another member
  * leads or after one election timeout. Resolves immediately if no other voter is connected.
  */
-export async function transferLeadership(parts: TransferLeadershipDependencies): Promise<void> {
-  const { clock, electionTimeoutMs, raw, peers } = parts;
+export async function transferLeadership(
+  dependencies: TransferLeadershipDependencies,
+): Promise<void> {
+  const { clock, electionTimeoutMs, raw, peers } = dependencies;
   const status = raw.status();
   const active = new Set<bigint>();
   for (const peer of peers) if (peer.activeSinceMs !== undefined) active.add(peer.id);
@@ -34,7 +36,7 @@ export async function transferLeadership(parts: TransferLeadershipDependencies):
     .filter((one) => one.id !== status.id && !one.isLearner && active.has(one.id))
     .sort((a, b) => b.match - a.match);
   if (best === undefined) return;
-  parts.transferTo(best.id);
+  dependencies.transferTo(best.id);
   const deadlineMs = clock.now() + electionTimeoutMs;
   // Until the new leader is known, other members may still forward proposals here.
   const isSuccessorKnown = () => raw.role !== "leader" && raw.leader !== 0n;

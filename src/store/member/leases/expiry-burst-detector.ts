@@ -20,7 +20,7 @@ const maxWaitingFlushes = 8;
 type ExpiryBurstDependencies = Pick<ReplicaDependencies, "clock" | "store" | "metrics">;
 
 export class ExpiryBurstDetector {
-  readonly #parts: ExpiryBurstDependencies;
+  readonly #dependencies: ExpiryBurstDependencies;
   readonly #maxOverlayBytes: number;
   readonly #quotaBytes: number;
   /** The revoke count at the start of the current window. */
@@ -30,15 +30,15 @@ export class ExpiryBurstDetector {
 
   constructor(
     options: Pick<ReplicaOptions, "flushBytes" | "quotaBytes">,
-    parts: ExpiryBurstDependencies,
+    dependencies: ExpiryBurstDependencies,
   ) {
-    this.#parts = parts;
+    this.#dependencies = dependencies;
     this.#maxOverlayBytes = options.flushBytes * maxWaitingFlushes;
-    this.#quotaBytes = new Quota(options.quotaBytes, parts.store).maxBytes;
+    this.#quotaBytes = new Quota(options.quotaBytes, dependencies.store).maxBytes;
   }
 
   get postponesFlush(): boolean {
-    const { clock, store } = this.#parts;
+    const { clock, store } = this.#dependencies;
     if (clock.now() >= this.#untilMs) return false;
     // Unflushed changes count against the quota, so use at most half of what is left of it.
     const availableBytes = (this.#quotaBytes - store.size().inUseBytes) / 2;
@@ -46,7 +46,7 @@ export class ExpiryBurstDetector {
   }
 
   afterApply(): void {
-    const { clock, metrics, store } = this.#parts;
+    const { clock, metrics, store } = this.#dependencies;
     const revoked = metrics.leasesRevoked.value;
     if (revoked === this.#windowStartCount) return;
     const nowMs = clock.now();

@@ -8,7 +8,7 @@ import { Membership } from "../membership/membership.ts";
 import { noPeerCalls } from "../no-peers.ts";
 import { LeaseCalls, type LeaseCallsDependencies } from "./lease-calls.ts";
 
-function open(clock: ManualClock, parts: Partial<LeaseCallsDependencies> = {}): LeaseCalls {
+function open(clock: ManualClock, dependencies: Partial<LeaseCallsDependencies> = {}): LeaseCalls {
   return new LeaseCalls({
     clock,
     lessor: { renew: () => 10 } as unknown as Lessor,
@@ -26,7 +26,7 @@ function open(clock: ManualClock, parts: Partial<LeaseCallsDependencies> = {}): 
     },
     requestTimeoutMs: 7000,
     confirmMs: 2000,
-    ...parts,
+    ...dependencies,
   });
 }
 

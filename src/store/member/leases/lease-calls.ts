@@ -39,31 +39,31 @@ const retryMs = 50;
 const renewalsPerEntry = 256;
 
 export class LeaseCalls {
-  readonly #parts: LeaseCallsDependencies;
+  readonly #dependencies: LeaseCallsDependencies;
   /** The renewals collected in this turn of the event loop, which are logged as one entry. */
   #batch: { readonly ids: Set<bigint>; readonly logged: Promise<void> } | undefined;
 
-  constructor(parts: LeaseCallsDependencies) {
-    this.#parts = parts;
+  constructor(dependencies: LeaseCallsDependencies) {
+    this.#dependencies = dependencies;
   }
 
   /** Renews a lease and resolves to its TTL in seconds. Rejects if the lease does not exist. */
   renew(id: bigint): Promise<number> {
     return this.#callLeader(
       () => this.#renewLocally(id),
-      (urls, timeoutMs) => this.#parts.calls.renewLease(urls, id, timeoutMs),
+      (urls, timeoutMs) => this.#dependencies.calls.renewLease(urls, id, timeoutMs),
     );
   }
 
   times(id: bigint, withKeys: boolean): Promise<LeaseTimes | undefined> {
     return this.#callLeader(
       () => this.#timesLocally(id, withKeys),
-      (urls, timeoutMs) => this.#parts.calls.leaseTimes(urls, id, withKeys, timeoutMs),
+      (urls, timeoutMs) => this.#dependencies.calls.leaseTimes(urls, id, withKeys, timeoutMs),
     );
   }
 
   async #timesLocally(id: bigint, withKeys: boolean): Promise<LeaseTimes | undefined> {
-    const { lessor, store, clock, replica } = this.#parts;
+    const { lessor, store, clock, replica } = this.#dependencies;
     await this.#withQuorumTimeout(replica.readIndexAsync());
     // A paused transaction may have attached or detached only some of the lease's keys.
     while (withKeys && store.openTxn) await store.whenTxnEnded();
@@ -74,7 +74,7 @@ export class LeaseCalls {
   }
 
   async #renewLocally(id: bigint): Promise<number> {
-    const { lessor, clock, metrics, replica } = this.#parts;
+    const { lessor, clock, metrics, replica } = this.#dependencies;
     let result = lessor.renew(id, clock.now());
     if (result !== RenewResult.needsCheckpoint) {
       await this.#withQuorumTimeout(replica.readIndexAsync());
@@ -101,7 +101,7 @@ export class LeaseCalls {
    * without noticing must not promise time that the new leader will not honor.
    */
   #withQuorumTimeout(round: Promise<unknown>): Promise<unknown> {
-    const { clock, replica, confirmMs } = this.#parts;
+    const { clock, replica, confirmMs } = this.#dependencies;
     if (replica.canReadNow()) return round;
     return new Promise((resolve, reject) => {
       const timer = clock.setTimer(confirmMs, () => reject(toStatusError(EtcdErrors.timeout)));
@@ -123,7 +123,7 @@ export class LeaseCalls {
    * full TTL remains".
    */
   async #logBatch(ids: ReadonlySet<bigint>): Promise<void> {
-    const { lessor, clock, replica } = this.#parts;
+    const { lessor, clock, replica } = this.#dependencies;
     await new Promise((resolve) => setImmediate(resolve));
     if (this.#batch?.ids === ids) this.#batch = undefined;
     const checkpoints = Array.from(ids, (ID) => ({ ID, remainingTTL: 0 }));
@@ -146,7 +146,7 @@ export class LeaseCalls {
    */
   #untilLeaderChanges<T>(answer: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
-      const stop = this.#parts.leadership.onChange(() =>
+      const stop = this.#dependencies.leadership.onChange(() =>
         reject(toStatusError(EtcdErrors.leaderChanged)),
       );
       answer.then(resolve, reject).finally(stop);
@@ -157,7 +157,7 @@ export class LeaseCalls {
     local: () => Promise<T>,
     remote: (urls: readonly string[], timeoutMs: number) => Promise<T>,
   ): Promise<T> {
-    const { clock, leadership, membership, requestTimeoutMs } = this.#parts;
+    const { clock, leadership, membership, requestTimeoutMs } = this.#dependencies;
     const deadlineMs = clock.now() + requestTimeoutMs;
     for (;;) {
       const leftMs = deadlineMs - clock.now();

@@ -42,21 +42,21 @@ type LeaseExpirerDependencies = Pick<ReplicaDependencies, "clock" | "lessor" | "
 
 export class LeaseExpirer {
   readonly #replica: Pick<Replica, "propose">;
-  readonly #parts: LeaseExpirerDependencies;
+  readonly #dependencies: LeaseExpirerDependencies;
   /**
    * Reusable buffer for a LeaseRevokeRequest: the tag of the id field, followed by space for the
    * varint.
    */
   readonly #revoke = Buffer.alloc(11, 0x08);
 
-  constructor(replica: Pick<Replica, "propose">, parts: LeaseExpirerDependencies) {
+  constructor(replica: Pick<Replica, "propose">, dependencies: LeaseExpirerDependencies) {
     this.#replica = replica;
-    this.#parts = parts;
+    this.#dependencies = dependencies;
   }
 
   /** Proposes the lease commands that are due. It is cheap when none is. */
   run(): void {
-    const { clock, lessor, metrics } = this.#parts;
+    const { clock, lessor, metrics } = this.#dependencies;
     if (!lessor.isPrimary || lessor.size === 0) return;
     const nowMs = clock.now();
     if (lessor.isPledgeDue(nowMs)) this.#propose(CommandField.txn, emptyBytes);
@@ -78,6 +78,6 @@ export class LeaseExpirer {
    * permissions.
    */
   #propose(field: CommandField, message: Uint8Array, end = message.length): void {
-    this.#replica.propose(field, undefined, message, 0, end, this.#parts.auth.rootInfo);
+    this.#replica.propose(field, undefined, message, 0, end, this.#dependencies.auth.rootInfo);
   }
 }

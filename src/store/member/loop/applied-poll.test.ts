@@ -35,23 +35,23 @@ function openCluster({ learnersLogAtStart = 5, etcd = 0n } = {}) {
     return { raw, applier, reads, poll };
   };
   const members = [open(1n, 5), open(2n, 5), open(3n, learnersLogAtStart)] as const;
-  const [asker, , learner] = members;
+  const [poller, , learner] = members;
   const served: string[] = [];
   const read = (name = "read") => {
-    asker.reads.add({ onReadable: () => served.push(name), fail() {} }, 0);
-    asker.reads.confirm(asker.reads.nextRequest(0) as Uint8Array, 11);
-    asker.poll.run();
+    poller.reads.add({ onReadable: () => served.push(name), fail() {} }, 0);
+    poller.reads.confirm(poller.reads.nextRequest(0) as Uint8Array, 11);
+    poller.poll.run();
   };
   const deliver = (messages = sent.splice(0)) => {
-    for (const message of messages) members[Number(message.to) - 1]?.poll.take(message);
-    asker.poll.run();
+    for (const message of messages) members[Number(message.to) - 1]?.poll.handleMessage(message);
+    poller.poll.run();
   };
   const roundTrip = () => {
     deliver();
     deliver();
     return served;
   };
-  return { clock, sent, asker, learner, served, read, deliver, roundTrip };
+  return { clock, sent, poller, learner, served, read, deliver, roundTrip };
 }
 
 test("serves a read ahead of an unapplied entry, using only a poll sent after the read began", () => {
@@ -63,22 +63,22 @@ test("serves a read ahead of an unapplied entry, using only a poll sent after th
 });
 
 test("polls in parallel with ReadIndex, but still waits for the leader's confirmation", () => {
-  const { asker, served, roundTrip } = openCluster();
-  asker.reads.add({ onReadable: () => served.push("read"), fail() {} }, 0);
-  const question = asker.reads.nextRequest(0) as Uint8Array;
-  asker.poll.run();
+  const { poller, served, roundTrip } = openCluster();
+  poller.reads.add({ onReadable: () => served.push("read"), fail() {} }, 0);
+  const context = poller.reads.nextRequest(0) as Uint8Array;
+  poller.poll.run();
   expect(roundTrip()).toEqual([]);
-  asker.reads.confirm(question, 11);
-  asker.poll.run();
+  poller.reads.confirm(context, 11);
+  poller.poll.run();
   expect(served).toEqual(["read"]);
 });
 
 test("waits for the highest applied index, even if a learner reported it", () => {
-  const { asker, read, roundTrip, learner } = openCluster();
+  const { poller, read, roundTrip, learner } = openCluster();
   learner.applier.index = 11;
   read();
   expect(roundTrip()).toEqual([]);
-  asker.applier.index = 11;
+  poller.applier.index = 11;
   expect(roundTrip()).toEqual(["read"]);
 });
 
@@ -105,17 +105,17 @@ test("requires an answer from every member and ignores late answers to an earlie
 });
 
 test("after a configuration change, discards the answers and waits for the whole log", () => {
-  const { asker, read, roundTrip } = openCluster();
+  const { poller, read, roundTrip } = openCluster();
   read();
-  asker.poll.onConfigChange(10);
+  poller.poll.onConfigChange(10);
   roundTrip();
   expect(roundTrip()).toEqual([]);
 });
 
 test("waits for the whole log of a member that has not applied the configuration change", () => {
-  const { asker, learner, read, roundTrip } = openCluster();
-  asker.raw.lastIndex = 10;
-  asker.poll.onConfigChange(10);
+  const { poller, learner, read, roundTrip } = openCluster();
+  poller.raw.lastIndex = 10;
+  poller.poll.onConfigChange(10);
   learner.applier.index = 9;
   read();
   expect(roundTrip()).toEqual([]);
@@ -123,7 +123,7 @@ test("waits for the whole log of a member that has not applied the configuration
 
 test("sends no poll if a peer is etcd or the applier is idle", () => {
   const [mixed, idle] = [openCluster({ etcd: 2n }), openCluster()];
-  idle.asker.applier.isIdle = true;
+  idle.poller.applier.isIdle = true;
   for (const { read, sent, served } of [mixed, idle]) {
     read();
     expect([sent, served]).toEqual([[], []]);
@@ -133,13 +133,16 @@ test("sends no poll if a peer is etcd or the applier is idle", () => {
 test.each(["is ready", "falls silent"])(
   "other members hold back an entry until the poller %s",
   (how) => {
-    const { clock, asker, learner, read, roundTrip } = openCluster();
+    const { clock, poller, learner, read, roundTrip } = openCluster();
     read();
     roundTrip();
-    expect([learner.poll.isReadBefore(11), learner.poll.isReadBefore(12)]).toEqual([true, false]);
-    if (how === "is ready") asker.applier.unfinishedIndex = 0;
+    expect([learner.poll.hasReadersBefore(11), learner.poll.hasReadersBefore(12)]).toEqual([
+      true,
+      false,
+    ]);
+    if (how === "is ready") poller.applier.unfinishedIndex = 0;
     else clock.advance(250);
     roundTrip();
-    expect(learner.poll.isReadBefore(11)).toBe(false);
+    expect(learner.poll.hasReadersBefore(11)).toBe(false);
   },
 );

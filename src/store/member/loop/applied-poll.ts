@@ -75,7 +75,7 @@ export class AppliedPoll {
    * the initial members.
    */
   isEnabled = false;
-  readonly #parts: AppliedPollDependencies;
+  readonly #dependencies: AppliedPollDependencies;
   #poll: Poll | undefined;
   /**
    * Lower bound for the index that this member reports. Clients may have observed entries up to it
@@ -91,9 +91,9 @@ export class AppliedPoll {
   #advertisedIndex = 0;
   readonly #pollers = new Map<bigint, { readonly index: number; readonly sentMs: number }>();
 
-  constructor(parts: AppliedPollDependencies) {
-    this.#parts = parts;
-    this.onConfigChange(parts.applier.index);
+  constructor(dependencies: AppliedPollDependencies) {
+    this.#dependencies = dependencies;
+    this.onConfigChange(dependencies.applier.index);
   }
 
   /**
@@ -104,7 +104,7 @@ export class AppliedPoll {
     this.#poll = undefined;
     this.#pollers.clear();
     this.#configIndex = index;
-    this.#minReportedIndex = this.#parts.raw.lastIndex;
+    this.#minReportedIndex = this.#dependencies.raw.lastIndex;
   }
 
   /**
@@ -112,7 +112,7 @@ export class AppliedPoll {
    * still waiting.
    */
   run(): void {
-    const { applier, reads, clock } = this.#parts;
+    const { applier, reads, clock } = this.#dependencies;
     // Other members may be holding back the advertised entry, so notify them that it is finished
     // here. The empty context matches no poll, so their answers are ignored.
     if (this.#advertisedIndex !== 0 && this.#advertisedIndex !== applier.unfinishedIndex)
@@ -131,8 +131,8 @@ export class AppliedPoll {
   /**
    * Returns true if another member has waiting reads and is still working on the entry at `index`.
    */
-  isReadBefore(index: number): boolean {
-    const sinceMs = this.#parts.clock.now() - pollerTimeoutMs;
+  hasReadersBefore(index: number): boolean {
+    const sinceMs = this.#dependencies.clock.now() - pollerTimeoutMs;
     return [...this.#pollers.values()].some((one) => one.index === index && one.sentMs > sinceMs);
   }
 
@@ -140,9 +140,9 @@ export class AppliedPoll {
    * Handles a poll or an answer to one. Returns false for any other message, which belongs to the
    * Raft core.
    */
-  take({ type, from, index, commit, context }: Message): boolean {
+  handleMessage({ type, from, index, commit, context }: Message): boolean {
     if (type === MessageType.appliedPoll) {
-      const { applier, raw, transport, clock } = this.#parts;
+      const { applier, raw, transport, clock } = this.#dependencies;
       if (this.#others().includes(from))
         this.#pollers.set(from, { index: commit, sentMs: clock.now() });
       // If this member has not applied the poller's latest configuration change, it may still be
@@ -166,7 +166,7 @@ export class AppliedPoll {
   }
 
   #startPoll(round: number): void {
-    const { transport, ids, clock } = this.#parts;
+    const { transport, ids, clock } = this.#dependencies;
     const others = this.#others();
     if (!others.every((id) => transport.answersPolls?.(id))) return;
     const context = ids.nextContext();
@@ -178,11 +178,11 @@ export class AppliedPoll {
       unanswered,
       index: this.#observableIndex(),
     };
-    this.#send(context, this.#parts.applier.unfinishedIndex);
+    this.#send(context, this.#dependencies.applier.unfinishedIndex);
   }
 
   #send(context: Uint8Array, advertisedIndex = 0): void {
-    const { raw, transport } = this.#parts;
+    const { raw, transport } = this.#dependencies;
     this.#advertisedIndex = advertisedIndex;
     const fields = { index: this.#configIndex, commit: advertisedIndex, context };
     const recipients = this.#others().filter((id) => transport.answersPolls?.(id));
@@ -192,13 +192,13 @@ export class AppliedPoll {
   }
 
   #others(): bigint[] {
-    const { id, confState } = this.#parts.raw;
+    const { id, confState } = this.#dependencies.raw;
     const { voters, learners, votersOutgoing } = confState;
     return [...voters, ...learners, ...votersOutgoing].filter((other) => other !== id);
   }
 
   /** Returns the highest index that this member must assume a client has observed. */
   #observableIndex(): number {
-    return Math.max(this.#parts.applier.index, this.#minReportedIndex);
+    return Math.max(this.#dependencies.applier.index, this.#minReportedIndex);
   }
 }

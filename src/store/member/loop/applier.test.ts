@@ -62,7 +62,7 @@ describe.each(commands)("%s of many keys", (_, command) => {
   });
 
   test("holds back its last step for a limited time while a slower member has readers", async () => {
-    const slower = vi.spyOn(AppliedPoll.prototype, "isReadBefore").mockReturnValue(true);
+    const slower = vi.spyOn(AppliedPoll.prototype, "hasReadersBefore").mockReturnValue(true);
     onTestFinished(() => slower.mockRestore());
     const { done } = await begin();
     while (!world.replica.store.hasPreparedEvents) await world.pass(50);

@@ -65,7 +65,7 @@ export interface ApplierDependencies {
   /**
    * Returns true if another member has waiting reads and is still working on the entry at `index`.
    */
-  isReadBefore(index: number): boolean;
+  hasReadersBefore(index: number): boolean;
   /**
    * Runs a deferred slice unless the member has stopped. An exception from the slice is fatal to
    * the member.
@@ -100,7 +100,7 @@ export class Applier {
   /** False during the replay at startup, when there are no clients to yield to. */
   isTimeSliced = false;
   readonly #pauseMs: number | undefined;
-  readonly #parts: ApplierDependencies;
+  readonly #dependencies: ApplierDependencies;
   readonly #batches: Batch[] = [];
   /**
    * Position of the current entry in the first batch. `#steps` holds its remaining steps while it
@@ -117,12 +117,12 @@ export class Applier {
   #holdEndMs: number | undefined;
   readonly #idleWaiters: (() => void)[] = [];
 
-  constructor(options: ApplierOptions, parts: ApplierDependencies) {
+  constructor(options: ApplierOptions, dependencies: ApplierDependencies) {
     this.#pauseMs = options.applyPauseMs;
-    this.#parts = parts;
-    this.index = parts.store.consistentIndex;
-    parts.stateMachine.isAwaited = (idPrefix, idCounter) =>
-      parts.proposals.has(idPrefix, idCounter);
+    this.#dependencies = dependencies;
+    this.index = dependencies.store.consistentIndex;
+    dependencies.stateMachine.isAwaited = (idPrefix, idCounter) =>
+      dependencies.proposals.has(idPrefix, idCounter);
   }
 
   get isIdle(): boolean {
@@ -131,7 +131,7 @@ export class Applier {
 
   /** Index of the paused entry if it has more than its last step left, and otherwise 0. */
   get unfinishedIndex(): number {
-    return this.#steps && !this.#parts.store.hasPreparedEvents ? this.index + 1 : 0;
+    return this.#steps && !this.#dependencies.store.hasPreparedEvents ? this.index + 1 : 0;
   }
 
   /**
@@ -148,22 +148,22 @@ export class Applier {
   }
 
   #runSlice(ms: number): void {
-    const { clock, metrics } = this.#parts;
+    const { clock, metrics } = this.#dependencies;
     const nowMs = clock.now();
     this.#sliceEndMs = this.isTimeSliced ? nowMs + ms : Number.POSITIVE_INFINITY;
     const { entries, onDone } = this.#batches[0] as Batch;
     if (this.#steps) {
       // Start no further entry in this slice, so that a flush gets a chance to run between two long
       // entries.
-      this.#parts.store.openTxn?.resume();
+      this.#dependencies.store.openTxn?.resume();
       this.#runSteps(this.#steps);
     } else {
       metrics.applyTimes.begin(nowMs);
-      if (!this.#parts.store.isBacklogged) this.#applySome(entries);
+      if (!this.#dependencies.store.isBacklogged) this.#applySome(entries);
     }
     if (!this.#steps) {
       metrics.applyTimes.end(clock.now());
-      this.#parts.onApplied();
+      this.#dependencies.onApplied();
     }
     if (this.#position === entries.length) {
       this.#position = 0;
@@ -175,17 +175,17 @@ export class Applier {
   }
 
   #applySome(entries: readonly Entry[]): void {
-    const { stateMachine, raw, store, delivery } = this.#parts;
+    const { stateMachine, raw, store, delivery } = this.#dependencies;
     const { term } = raw;
     while (this.#position < entries.length) {
       const entry = entries[this.#position] as Entry;
       assert(entry.index === this.index + 1, "a committed entry arrived out of order");
       if (this.isTimeSliced && !delivery.admitsEntry(entry.index, entry.data.length)) return;
-      const applying = stateMachine.apply(entry, term);
-      if (isUnfinished(applying)) this.#runSteps(applying);
-      else this.#finishEntry(applying);
+      const result = stateMachine.apply(entry, term);
+      if (isUnfinished(result)) this.#runSteps(result);
+      else this.#finishEntry(result);
       if (this.#steps) return;
-      const checksLimits = applying !== undefined || this.#position % entriesPerClockCheck === 0;
+      const checksLimits = result !== undefined || this.#position % entriesPerClockCheck === 0;
       if (checksLimits && (this.#isTimeUp() || store.isBacklogged)) return;
     }
   }
@@ -197,10 +197,10 @@ export class Applier {
       if (step.done) return this.#finishEntry(step.value);
       if (pausesAlways || this.#isTimeUp()) break;
     }
-    const txn = this.#parts.store.openTxn;
+    const txn = this.#dependencies.store.openTxn;
     assert(txn !== undefined, "an entry paused outside a transaction");
     txn.pause();
-    if (!this.#steps) this.#firstPauseMs = this.#parts.clock.now();
+    if (!this.#steps) this.#firstPauseMs = this.#dependencies.clock.now();
     this.#steps = steps;
   }
 
@@ -210,17 +210,17 @@ export class Applier {
    * tend to be the slowest.
    */
   #isHeld(): boolean {
-    const { store, clock } = this.#parts;
+    const { store, clock } = this.#dependencies;
     if (!this.#steps || !store.hasPreparedEvents) return false;
     const nowMs = clock.now();
     const tookMs = nowMs - this.#firstPauseMs;
     if (tookMs < (this.#pauseMs ?? minHeldEntryMs)) return false;
     this.#holdEndMs ??= nowMs + Math.min(2 * tookMs, maxHoldMs);
-    return nowMs < this.#holdEndMs && this.#parts.isReadBefore(this.index + 1);
+    return nowMs < this.#holdEndMs && this.#dependencies.hasReadersBefore(this.index + 1);
   }
 
   #finishEntry(refusal: Outcome): void {
-    const { stateMachine, proposals, metrics } = this.#parts;
+    const { stateMachine, proposals, metrics } = this.#dependencies;
     const { idPrefix, idCounter, writer } = stateMachine;
     this.#steps = undefined;
     this.#holdEndMs = undefined;
@@ -233,7 +233,7 @@ export class Applier {
   }
 
   #isTimeUp(): boolean {
-    return this.#parts.clock.now() >= this.#sliceEndMs;
+    return this.#dependencies.clock.now() >= this.#sliceEndMs;
   }
 
   /**
@@ -242,7 +242,7 @@ export class Applier {
    * code runs.
    */
   #scheduleSlice(): void {
-    const { clock, guard, store } = this.#parts;
+    const { clock, guard, store } = this.#dependencies;
     const pausedMs = clock.now();
     const slice = () => {
       const ms = this.#steps ? sliceMsAfter(clock.now() - pausedMs, minSliceMs) : maxSliceMs;

@@ -6,7 +6,7 @@ import type { RaftLoop } from "./raft-loop.ts";
 
 export interface ProposalDrainDependencies {
   readonly clock: Clock;
-  readonly loop: Pick<RaftLoop, "isAlone" | "isIdle">;
+  readonly loop: Pick<RaftLoop, "isSingleMember" | "isIdle">;
   readonly proposals: Pick<Proposals, "waiting" | "pending">;
 }
 
@@ -28,7 +28,7 @@ export class ProposalDrain {
   async wait(): Promise<void> {
     if (this.#isDrained()) return;
     const { clock, loop } = this.#dependencies;
-    const timer = loop.isAlone ? undefined : clock.setTimer(maxDrainMs, () => this.cancel());
+    const timer = loop.isSingleMember ? undefined : clock.setTimer(maxDrainMs, () => this.cancel());
     await new Promise<void>((resolve) => {
       this.#resolve = resolve;
     });

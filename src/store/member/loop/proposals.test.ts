@@ -22,7 +22,7 @@ function setUp(wallMs = 0) {
 it("drops a leader's internal proposals but keeps those with a proposer", () => {
   const { proposals, add, waiting } = setUp();
   for (const proposer of [newProposer(), undefined, newProposer()]) add(proposer);
-  proposals.forgetDuties();
+  proposals.dropLeaderProposals();
   expect(waiting()).toEqual([1, 3]);
   expect(proposals.pending).toBe(2);
 });

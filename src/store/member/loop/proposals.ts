@@ -106,11 +106,11 @@ export class Proposals {
     message: Uint8Array,
     start: number,
     end: number,
-    asker?: AuthInfo,
+    principal?: AuthInfo,
   ): void {
     const counter = this.#ids.next();
     const { prefix } = this.#ids;
-    const header = asker?.headerBytes;
+    const header = principal?.headerBytes;
     const data = encodeCommand(field, prefix, counter, message, start, end, this.#memory, header);
     if (data.length > this.#limits.maxRequestBytes) {
       proposer?.fail(EtcdErrors.requestTooLarge.code, EtcdErrors.requestTooLarge.message);
@@ -163,7 +163,7 @@ export class Proposals {
    * as revokes of expired leases. A former leader must not forward them, because the new leader may
    * have extended those leases.
    */
-  forgetDuties(): void {
+  dropLeaderProposals(): void {
     if (!this.#mayHaveLeaderProposals) return;
     this.#mayHaveLeaderProposals = false;
     this.#queue = this.#queue.filter(isAwaited);

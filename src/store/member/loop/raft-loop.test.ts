@@ -94,14 +94,14 @@ it("a follower delays its acknowledgements while its apply backlog is too large"
     hardState,
     log: new MemoryLog(),
     clock: new ManualClock(),
-    kept: { snapshotCatchupEntries: 100, keptBytes: 1000 },
+    retention: { snapshotCatchupEntries: 100, keptBytes: 1000 },
     catchUps: {},
     transport: { send: (sent: Message[]) => acknowledged.push(...sent.map(({ index }) => index)) },
     applier: { isIdle: true, add: (_: unknown, done: () => void) => applying.push(done) },
-    proposals: { waiting: 0, forgetDuties: ignore },
+    proposals: { waiting: 0, dropLeaderProposals: ignore },
     reads: { waiting: 0, release: ignore },
-    poll: { take: () => false, run: ignore },
-    handler: { onSoftState: ignore, onLogWritten: ignore, onTurnDone: ignore },
+    poll: { handleMessage: () => false, run: ignore },
+    handler: { onSoftState: ignore, onLogWritten: ignore, onRunDone: ignore },
   } as never);
   for (let index = 1; index <= 5; index++) {
     const entries = [{ term: 1, index, type: 0, data: Buffer.alloc(900) }];

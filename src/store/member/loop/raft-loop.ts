@@ -81,7 +81,7 @@ export interface RaftLoopHandler {
    */
   onLogRefused(error: WalRefusedError): boolean;
   /** Called at the end of each run of the loop. */
-  onTurnDone(): void;
+  onRunDone(): void;
   /** Called after a fatal error has stopped the loop. */
   onFailed(error: Error): void;
 }
@@ -149,27 +149,27 @@ export class RaftLoop {
    * True if this member is the only voter and there are no learners, so that no other member sees
    * its log.
    */
-  isAlone = false;
+  isSingleMember = false;
 
   /** True if this is a single member and no failpoint is blocking its loop. */
   get isUnblockedSingleMember(): boolean {
-    return this.isAlone && !this.#writer.isAtFailpoint;
+    return this.isSingleMember && !this.#writer.isAtFailpoint;
   }
 
-  constructor(parts: RaftLoopDependencies) {
-    this.#raw = parts.raw;
-    this.#storage = parts.storage;
-    this.#transport = parts.transport;
-    this.#clock = parts.clock;
-    this.#proposals = parts.proposals;
-    this.#reads = parts.reads;
-    this.#poll = parts.poll;
-    this.#applier = parts.applier;
-    this.#handler = parts.handler;
-    this.#retention = parts.retention;
-    this.#catchUps = parts.catchUps;
+  constructor(dependencies: RaftLoopDependencies) {
+    this.#raw = dependencies.raw;
+    this.#storage = dependencies.storage;
+    this.#transport = dependencies.transport;
+    this.#clock = dependencies.clock;
+    this.#proposals = dependencies.proposals;
+    this.#reads = dependencies.reads;
+    this.#poll = dependencies.poll;
+    this.#applier = dependencies.applier;
+    this.#handler = dependencies.handler;
+    this.#retention = dependencies.retention;
+    this.#catchUps = dependencies.catchUps;
     this.#catchUps.onRead = (id) => this.withCore((raw) => raw.sendAppends(id));
-    this.#writer = new LogWriter(parts.log, parts.hardState, parts.clock, {
+    this.#writer = new LogWriter(dependencies.log, dependencies.hardState, dependencies.clock, {
       onWritten: (message) => this.#guard(() => this.#onWritten(message)),
       onBatchWritten: (ms, bytes) => {
         this.#handler.onLogWritten(ms, bytes);
@@ -221,7 +221,7 @@ export class RaftLoop {
   receive(messages: readonly Message[]): void {
     this.withCore((raw) => {
       for (const message of messages) {
-        if (this.#poll.take(message) || raw.step(message) !== "dropped") continue;
+        if (this.#poll.handleMessage(message) || raw.step(message) !== "dropped") continue;
         const isChanging = raw.leadTransferee !== 0n || raw.leader === 0n;
         if (isChanging) this.#proposals.addForwarded(message.entries);
       }
@@ -260,7 +260,7 @@ export class RaftLoop {
         this.#offerProposals(startedMs);
         this.#offerReads(startedMs);
         // A single member has no competitor, so it need not wait for the election timeout.
-        if (this.isAlone && this.#raw.role === "follower" && !this.#raw.hasReady()) {
+        if (this.isSingleMember && this.#raw.role === "follower" && !this.#raw.hasReady()) {
           this.#raw.campaign();
         }
         if (!this.#raw.hasReady()) break;
@@ -275,7 +275,7 @@ export class RaftLoop {
       this.#flush();
       if (!this.#applier.isIdle) this.#reads.release(this.#applier.index);
       this.#poll.run();
-      this.#handler.onTurnDone();
+      this.#handler.onRunDone();
     } catch (error) {
       this.#fail(error as Error);
     }
@@ -290,7 +290,7 @@ export class RaftLoop {
 
   #offerProposals(nowMs: number): void {
     const isLeader = this.#raw.role === "leader";
-    if (!isLeader) this.#proposals.forgetDuties();
+    if (!isLeader) this.#proposals.dropLeaderProposals();
     while (this.#proposals.waiting > 0 && this.#raw.leader !== 0n) {
       if (isLeader && this.#isBatching(nowMs)) return;
       const batch = this.#proposals.peek(isLeader ? undefined : maxForwardedBytes);
@@ -304,7 +304,7 @@ export class RaftLoop {
   #isBatching(nowMs: number): boolean {
     const sinceMs = this.#writer.busySinceMs;
     if (sinceMs === undefined) return false;
-    return this.isAlone || this.#writer.isFull || nowMs - sinceMs < maxBatchDelayMs;
+    return this.isSingleMember || this.#writer.isFull || nowMs - sinceMs < maxBatchDelayMs;
   }
 
   #offerReads(nowMs: number): void {
@@ -357,7 +357,7 @@ export class RaftLoop {
     const { applied } = this.#raw;
     const storage = this.#storage;
     const stable = Math.min(applied, storage.lastIndex());
-    if (this.isAlone) {
+    if (this.isSingleMember) {
       storage.compact(stable);
       return;
     }
@@ -412,12 +412,12 @@ export class RaftLoop {
   #onLogRefused(error: WalRefusedError): boolean {
     // Committed entries must not be failed together with the unwritten ones. Retry the write after
     // they are applied.
-    if (this.isAlone && this.#raw.applied < this.#raw.commit) return false;
+    if (this.isSingleMember && this.#raw.applied < this.#raw.commit) return false;
     if (!this.#handler.onLogRefused(error)) return false;
     this.#raw.abandonUnstable();
     // Report the end of the run without running again, since another run would only hit the full
     // disk.
-    setImmediate(() => this.#handler.onTurnDone());
+    setImmediate(() => this.#handler.onRunDone());
     return true;
   }
 

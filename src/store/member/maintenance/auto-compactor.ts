@@ -22,22 +22,22 @@ export interface AutoCompactorDependencies {
 }
 
 export class AutoCompactor {
-  readonly #parts: AutoCompactorDependencies;
+  readonly #dependencies: AutoCompactorDependencies;
   readonly #settings: AutoCompactionSettings;
   readonly #rule: AutoCompaction;
   #timer: Timer | undefined;
   #isStopped = false;
 
-  constructor(settings: AutoCompactionSettings, parts: AutoCompactorDependencies) {
+  constructor(settings: AutoCompactionSettings, dependencies: AutoCompactorDependencies) {
     this.#settings = settings;
-    this.#parts = parts;
-    this.#rule = autoCompaction(settings, parts.clock.now());
+    this.#dependencies = dependencies;
+    this.#rule = autoCompaction(settings, dependencies.clock.now());
   }
 
   start(): void {
     // Periodic mode needs this first sample, because its first compaction is to the revision at
     // startup.
-    this.#rule.observe(this.#parts.currentRevision());
+    this.#rule.observe(this.#dependencies.currentRevision());
     this.#schedule();
   }
 
@@ -47,12 +47,12 @@ export class AutoCompactor {
   }
 
   #schedule(): void {
-    const { clock } = this.#parts;
+    const { clock } = this.#dependencies;
     this.#timer = clock.setTimer(this.#rule.intervalMs, () => void this.#round(), { unref: true });
   }
 
   async #round(): Promise<void> {
-    const { clock, currentRevision, isLeader } = this.#parts;
+    const { clock, currentRevision, isLeader } = this.#dependencies;
     if (this.#settings.mode === "revision") this.#rule.observe(currentRevision());
     const revision = isLeader() ? this.#rule.due(clock.now()) : undefined;
     if (revision !== undefined) await this.#compact(revision);
@@ -63,7 +63,7 @@ export class AutoCompactor {
 
   async #compact(revision: number): Promise<void> {
     const { mode, retention } = this.#settings;
-    const { clock, log } = this.#parts;
+    const { clock, log } = this.#dependencies;
     const fields = {
       revision,
       ...(mode === "periodic"
@@ -73,7 +73,7 @@ export class AutoCompactor {
     log.info(`starting auto ${mode} compaction`, fields);
     const startedMs = clock.now();
     try {
-      await this.#parts.compact(revision);
+      await this.#dependencies.compact(revision);
     } catch (error) {
       // A revision that is already compacted counts as success.
       if (!isEtcdError(error, EtcdErrors.compacted)) {

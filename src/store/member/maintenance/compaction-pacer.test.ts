@@ -18,8 +18,8 @@ async function compacting(versions: number, compactionSleepMs = 1) {
   store.compact(store.currentRevision);
   await store.flush(1);
   const clock = new ManualClock();
-  const parts = { store, clock, logger: silentLogger, metrics: new MemberMetrics() };
-  const pacer = new CompactionPacer({ compactionSleepMs }, parts);
+  const dependencies = { store, clock, logger: silentLogger, metrics: new MemberMetrics() };
+  const pacer = new CompactionPacer({ compactionSleepMs }, dependencies);
   pacer.begin();
   await settle();
   return { store, clock, pacer };

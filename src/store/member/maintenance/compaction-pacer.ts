@@ -18,18 +18,18 @@ const timerResolutionMs = 1;
 
 export class CompactionPacer {
   isRunning = false;
-  readonly #parts: PacerDependencies;
+  readonly #dependencies: PacerDependencies;
   readonly #pauseMs: number;
   readonly #backoff = new Backoff({ initialMs: 100, maxMs: 10_000 });
   readonly #waiters: (() => void)[] = [];
   #isStopped = false;
   #seenRevision = 0;
 
-  constructor(options: PacerOptions, parts: PacerDependencies) {
+  constructor(options: PacerOptions, dependencies: PacerDependencies) {
     const { compactionSleepMs, compactionBatchLimit = maxDropsPerStep } = options;
     // The configured pause applies to a whole batch, so divide it among the batch's steps.
     this.#pauseMs = compactionSleepMs * Math.min(1, maxDropsPerStep / compactionBatchLimit);
-    this.#parts = parts;
+    this.#dependencies = dependencies;
   }
 
   /** Starts compacting, and continues until the store has nothing left to compact. */
@@ -37,7 +37,7 @@ export class CompactionPacer {
     if (this.isRunning) return;
     this.isRunning = true;
     this.#backoff.reset();
-    const { store, clock, logger, metrics } = this.#parts;
+    const { store, clock, logger, metrics } = this.#dependencies;
     const reporter = new CompactionReporter(store, clock, logger, metrics);
     setImmediate(() => unlessDamaged(() => this.#work(reporter, 0)));
   }
@@ -52,7 +52,7 @@ export class CompactionPacer {
   }
 
   #work(reporter: CompactionReporter, pausedMs: number): void {
-    const { store, clock, logger } = this.#parts;
+    const { store, clock, logger } = this.#dependencies;
     const error = store.takeCompactionFailure();
     if (this.#isStopped || (error === undefined && !this.#slice(reporter, pausedMs))) {
       this.isRunning = false;
@@ -74,7 +74,7 @@ export class CompactionPacer {
    * compactions are queuing up.
    */
   #sliceMsAfter(pausedMs: number): number {
-    const { currentRevision, pendingCompactions } = this.#parts.store;
+    const { currentRevision, pendingCompactions } = this.#dependencies.store;
     const yieldsToWrites = currentRevision !== this.#seenRevision && pendingCompactions <= 1;
     this.#seenRevision = currentRevision;
     return Math.min(maxSliceMs, (yieldsToWrites ? pausedMs - timerResolutionMs : pausedMs) / 2);
@@ -82,7 +82,7 @@ export class CompactionPacer {
 
   /** Runs the steps that are due. Returns false when no work is left. */
   #slice(reporter: CompactionReporter, pausedMs: number): boolean {
-    const { store, clock, metrics } = this.#parts;
+    const { store, clock, metrics } = this.#dependencies;
     const startedMs = clock.now();
     const endMs = startedMs + this.#sliceMsAfter(pausedMs);
     let due = Math.min(maxSliceSteps, Math.round(pausedMs / this.#pauseMs));

@@ -52,22 +52,26 @@ export class Housekeeping {
   #noSpaceRaised = false;
   #stopped = false;
 
-  constructor(replica: HousekeepingReplica, options: ReplicaOptions, parts: ReplicaDependencies) {
-    this.disk = new DiskHealth(parts);
+  constructor(
+    replica: HousekeepingReplica,
+    options: ReplicaOptions,
+    dependencies: ReplicaDependencies,
+  ) {
+    this.disk = new DiskHealth(dependencies);
     this.#replica = replica;
     this.#options = options;
-    this.#clock = parts.clock;
-    this.#logRelease = new LogRelease(options, parts);
-    this.#snapshots = parts.snapshots;
-    this.#store = parts.store;
-    this.#compactRevision = parts.store.compactRevision;
-    this.#leases = new LeaseExpirer(replica, parts);
-    this.#expiryBurst = new ExpiryBurstDetector(options, parts);
-    this.#delivery = parts.delivery;
-    this.#metrics = parts.metrics;
-    this.#stateMachine = parts.stateMachine;
-    this.#compaction = new CompactionPacer(options, parts);
-    this.#store.runSteps = (steps) => new TimeSlicer(parts.clock).run(steps);
+    this.#clock = dependencies.clock;
+    this.#logRelease = new LogRelease(options, dependencies);
+    this.#snapshots = dependencies.snapshots;
+    this.#store = dependencies.store;
+    this.#compactRevision = dependencies.store.compactRevision;
+    this.#leases = new LeaseExpirer(replica, dependencies);
+    this.#expiryBurst = new ExpiryBurstDetector(options, dependencies);
+    this.#delivery = dependencies.delivery;
+    this.#metrics = dependencies.metrics;
+    this.#stateMachine = dependencies.stateMachine;
+    this.#compaction = new CompactionPacer(options, dependencies);
+    this.#store.runSteps = (steps) => new TimeSlicer(dependencies.clock).run(steps);
   }
 
   start(): void {

@@ -40,21 +40,21 @@ type AlarmAction = (typeof alarmActions)[keyof typeof alarmActions];
 
 export class PeriodicMaintenance {
   readonly #options: PeriodicMaintenanceOptions;
-  readonly #parts: PeriodicMaintenanceDependencies;
+  readonly #dependencies: PeriodicMaintenanceDependencies;
   readonly #checks: CorruptionChecks;
   readonly #compactor: AutoCompactor | undefined;
   readonly #abort = new AbortController();
   readonly #timers = new Map<string, Timer>();
 
-  constructor(options: PeriodicMaintenanceOptions, parts: PeriodicMaintenanceDependencies) {
+  constructor(options: PeriodicMaintenanceOptions, dependencies: PeriodicMaintenanceDependencies) {
     this.#options = options;
-    this.#parts = parts;
-    const { replica, clock } = parts;
+    this.#dependencies = dependencies;
+    const { replica, clock } = dependencies;
     const { autoCompaction, requestTimeoutMs } = options;
     this.#checks = new CorruptionChecks({
       memberId: replica.memberId,
       requestTimeoutMs,
-      log: parts.log.named("etcdserver/corrupt"),
+      log: dependencies.log.named("etcdserver/corrupt"),
       currentRevision: () => replica.store.currentRevision,
       hash: (revision) => this.#hash(revision),
       compactionHashes: () => replica.store.compactionHashes,
@@ -65,7 +65,7 @@ export class PeriodicMaintenance {
     if (autoCompaction === undefined) return;
     this.#compactor = new AutoCompactor(autoCompaction, {
       clock,
-      log: parts.log.named(`v3compactor/${autoCompaction.mode}`),
+      log: dependencies.log.named(`v3compactor/${autoCompaction.mode}`),
       isLeader: () => replica.isLeader,
       currentRevision: () => replica.store.currentRevision,
       compact: (revision) =>
@@ -86,7 +86,7 @@ export class PeriodicMaintenance {
 
   start(): void {
     const { corruptCheckMs, compactHashCheckMs, autoDisarm } = this.#options;
-    const { log, replica } = this.#parts;
+    const { log, replica } = this.#dependencies;
     this.#compactor?.start();
     if (corruptCheckMs > 0) {
       log.named("etcdserver/server").info("enabled corruption checking", {
@@ -119,23 +119,23 @@ export class PeriodicMaintenance {
     const schedule = () => {
       if (this.#abort.signal.aborted) return;
       const begin = () => void round().finally(schedule);
-      this.#timers.set(name, this.#parts.clock.setTimer(ms, begin, { unref: true }));
+      this.#timers.set(name, this.#dependencies.clock.setTimer(ms, begin, { unref: true }));
     };
     schedule();
   }
 
   async #checkAsLeader(check: () => Promise<void>): Promise<void> {
-    if (!this.#parts.replica.isLeader) return;
+    if (!this.#dependencies.replica.isLeader) return;
     try {
       await check();
     } catch (error) {
       if (this.#abort.signal.aborted) return;
-      this.#parts.log.named("etcdserver/server").warn("failed to check hash KV", { error });
+      this.#dependencies.log.named("etcdserver/server").warn("failed to check hash KV", { error });
     }
   }
 
   async #hash(revision: number) {
-    const { store } = this.#parts.replica;
+    const { store } = this.#dependencies.replica;
     const result = await hashKvIncrementally(store, revision, this.#abort.signal);
     if (!("error" in result)) return result;
     throw toStatusError(
@@ -144,7 +144,7 @@ export class PeriodicMaintenance {
   }
 
   #peerHashes(revision: number): Promise<PeerHash[]> {
-    const { replica } = this.#parts;
+    const { replica } = this.#dependencies;
     const others = replica.members().filter((member) => member.ID !== replica.memberId);
     return Promise.all(
       others
@@ -154,7 +154,7 @@ export class PeriodicMaintenance {
   }
 
   async #fetchHash(id: bigint, urls: readonly string[], revision: number): Promise<PeerHash> {
-    const { replica, log, peerClient } = this.#parts;
+    const { replica, log, peerClient } = this.#dependencies;
     let error: unknown;
     for (const url of peerClient ? urls : []) {
       try {
@@ -175,7 +175,7 @@ export class PeriodicMaintenance {
   }
 
   async #disarm(): Promise<void> {
-    const { replica, log } = this.#parts;
+    const { replica, log } = this.#dependencies;
     const status = replica.status();
     if (!shouldDisarm(replica.memberId, replica.alarms(), status)) return;
     log.named("node/upkeep").info("space is available again; disarming the NOSPACE alarm", {
@@ -188,7 +188,7 @@ export class PeriodicMaintenance {
 
   /** Proposes an alarm change and logs a failure. A later round that finds the same state retries. */
   async #alarm(action: AlarmAction, memberID: bigint, alarm: number): Promise<void> {
-    const { replica, log } = this.#parts;
+    const { replica, log } = this.#dependencies;
     const request = AlarmRequest.fromPartial({ action, memberID, alarm: alarm as never });
     try {
       await replica.proposeAsync(CommandField.alarm, AlarmRequest.encode(request).finish());

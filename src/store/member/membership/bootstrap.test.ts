@@ -58,10 +58,10 @@ function remote(members: readonly Member[], versions: RemoteVersions): Partial<P
 
 test("a single member gets the same ids as in etcd", async () => {
   const lone = { name: "default", peerUrls: ["http://localhost:2380"] };
-  const beginning = await begin({ ...lone, initialCluster: [lone] });
-  expect(beginning.memberId).toBe(10276657743932975437n);
-  expect(beginning.clusterId).toBe(14841639068965178418n);
-  expect(String(beginning.founders[0]?.context)).toBe(
+  const bootstrap = await begin({ ...lone, initialCluster: [lone] });
+  expect(bootstrap.memberId).toBe(10276657743932975437n);
+  expect(bootstrap.clusterId).toBe(14841639068965178418n);
+  expect(String(bootstrap.founders[0]?.context)).toBe(
     '{"id":10276657743932975437,"peerURLs":["http://localhost:2380"],"name":"default"}',
   );
 });
@@ -137,9 +137,9 @@ const names = { "ten-three": "10.0.0.3" };
 
 test("a joining member gets its id and the cluster id from the running members", async () => {
   const client = remote(running, { server: "3.7.3", cluster: "3.7.0" });
-  const beginning = await begin(joining, client, names);
-  expect(beginning).toMatchObject({ memberId: 33n, clusterId: 0xabcn, founders: [] });
-  expect(beginning.members).toEqual(running);
+  const bootstrap = await begin(joining, client, names);
+  expect(bootstrap).toMatchObject({ memberId: 33n, clusterId: 0xabcn, founders: [] });
+  expect(bootstrap.members).toEqual(running);
 });
 
 test("a member joins even if the DNS lookup for a dead member hangs", async () => {

@@ -107,13 +107,13 @@ function partsOf(version: string): readonly [number, number] | undefined {
  * Checks the members' versions when this member becomes the leader, and every 4 s while it leads.
  */
 export class VersionMonitor {
-  readonly #parts: VersionMonitorDependencies;
+  readonly #dependencies: VersionMonitorDependencies;
   #timer: Timer | undefined;
   #isStopped = false;
   #checking: Promise<void> | undefined;
 
-  constructor(parts: VersionMonitorDependencies) {
-    this.#parts = parts;
+  constructor(dependencies: VersionMonitorDependencies) {
+    this.#dependencies = dependencies;
   }
 
   start(): void {
@@ -137,7 +137,7 @@ export class VersionMonitor {
   }
 
   #schedule(): void {
-    this.#timer = this.#parts.clock.setTimer(
+    this.#timer = this.#dependencies.clock.setTimer(
       checkIntervalMs,
       () => {
         if (this.#isStopped) return;
@@ -149,19 +149,19 @@ export class VersionMonitor {
   }
 
   async #check(): Promise<void> {
-    const { membership } = this.#parts;
-    if (this.#isStopped || !this.#parts.isLeader()) return;
+    const { membership } = this.#dependencies;
+    if (this.#isStopped || !this.#dependencies.isLeader()) return;
     const servers = await this.#queryVersions();
-    if (this.#isStopped || !this.#parts.isLeader()) return;
+    if (this.#isStopped || !this.#dependencies.isLeader()) return;
     const next = nextClusterVersion(membership.clusterVersion, servers, membership.downgrade);
     try {
-      if (next !== undefined) await this.#parts.setClusterVersion(next);
+      if (next !== undefined) await this.#dependencies.setClusterVersion(next);
       else if (this.#isDowngraded(servers)) {
         const version = { "cluster-version": membership.clusterVersion };
-        this.#parts.logger
+        this.#dependencies.logger
           ?.named("version/monitor")
           .info("the cluster has been downgraded", version);
-        await this.#parts.endDowngrade();
+        await this.#dependencies.endDowngrade();
       }
     } catch {
       // This member lost its leadership or its quorum. The current leader repeats the check.
@@ -169,17 +169,17 @@ export class VersionMonitor {
   }
 
   #queryVersions(): Promise<(string | undefined)[]> {
-    const { membership, memberId, version } = this.#parts;
+    const { membership, memberId, version } = this.#dependencies;
     return Promise.all(
       membership.list().map(async (member) => {
         if (member.ID === memberId) return version;
-        return (await this.#parts.versionsOf(member))?.server;
+        return (await this.#dependencies.versionsOf(member))?.server;
       }),
     );
   }
 
   #isDowngraded(servers: readonly (string | undefined)[]): boolean {
-    const { enabled, targetVersion } = this.#parts.membership.downgrade;
+    const { enabled, targetVersion } = this.#dependencies.membership.downgrade;
     if (!enabled) return false;
     return servers.every(
       (server) => server !== undefined && compareVersions(server, targetVersion) === 0,

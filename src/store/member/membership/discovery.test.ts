@@ -37,10 +37,10 @@ function world(size: string | undefined) {
   const registry = new FakeRegistry();
   if (size !== undefined) void registry.put(sizeKey, size);
   const clock = new ManualClock();
-  const parts = { registry, token: "t", clock, log: silentLogger };
+  const dependencies = { registry, token: "t", clock, log: silentLogger };
   const join = (name: string, id: bigint) => {
     const own = { name, peerUrls: [`http://${name}:1`, `http://${name}:2`] };
-    return discoverMembers(own, id, parts);
+    return discoverMembers(own, id, dependencies);
   };
   /** Advances the clock and lets pending promises settle. */
   const settle = async (ms = 0) => {

@@ -58,33 +58,33 @@ const maxBackoffMs = 256_000;
 export async function discoverMembers(
   own: NamedMember,
   ownId: bigint,
-  parts: DiscoveryDependencies,
+  dependencies: DiscoveryDependencies,
 ): Promise<readonly NamedMember[]> {
-  const lookup = new Lookup(ownId, parts);
+  const lookup = new Lookup(ownId, dependencies);
   try {
     const text = own.peerUrls.map((url) => `${own.name}=${url}`).join(",");
     const members = await lookup.join(text);
-    parts.log.info("discovery joined cluster successfully", { cluster: members });
+    dependencies.log.info("discovery joined cluster successfully", { cluster: members });
     return parseMembers(members);
   } catch (error) {
-    parts.log.error("discovery failed to join cluster", { error });
+    dependencies.log.error("discovery failed to join cluster", { error });
     throw error;
   }
 }
 
 class Lookup {
-  readonly #parts: DiscoveryDependencies;
+  readonly #dependencies: DiscoveryDependencies;
   readonly #prefix: string;
   readonly #ownKey: string;
 
-  constructor(ownId: bigint, parts: DiscoveryDependencies) {
-    this.#parts = parts;
-    this.#prefix = `/_etcd/registry/${parts.token}/members`;
+  constructor(ownId: bigint, dependencies: DiscoveryDependencies) {
+    this.#dependencies = dependencies;
+    this.#prefix = `/_etcd/registry/${dependencies.token}/members`;
     this.#ownKey = `${this.#prefix}/${ownId.toString(16)}`;
   }
 
   async join(text: string): Promise<string> {
-    const { registry, log, clock, signal } = this.#parts;
+    const { registry, log, clock, signal } = this.#dependencies;
     const size = await this.#withRetries("cluster status check", () => this.#size());
     this.#checkNotFull(await this.#listRegistered(), size);
     await this.#withRetries("register member itself", () => registry.put(this.#ownKey, text));
@@ -113,7 +113,7 @@ class Lookup {
   }
 
   async #size(): Promise<number> {
-    const { registry, token } = this.#parts;
+    const { registry, token } = this.#dependencies;
     const text = await registry.get(`/_etcd/registry/${token}/_config/size`);
     if (text === undefined) throw new DiscoveryError("discovery: size key not found");
     const size = /^\+?\d+$/.test(text) ? Number(text) : 0;
@@ -125,7 +125,7 @@ class Lookup {
 
   /** Returns the members that have registered so far, in registration order. */
   #listRegistered(): Promise<Registered[]> {
-    const { registry, log } = this.#parts;
+    const { registry, log } = this.#dependencies;
     return this.#withRetries("cluster status check", async () => {
       const found: Registered[] = [];
       for (const { key, value, createRevision } of await registry.list(`${this.#prefix}/`)) {
@@ -149,7 +149,7 @@ class Lookup {
    * s.
    */
   async #withRetries<Result>(step: string, request: () => Promise<Result>): Promise<Result> {
-    const { log, clock, signal } = this.#parts;
+    const { log, clock, signal } = this.#dependencies;
     const backoff = new Backoff({ initialMs: 2_000, maxMs: maxBackoffMs });
     for (;;) {
       signal?.throwIfAborted();

@@ -12,7 +12,7 @@ import type { SnapshotExchange } from "../snapshot/snapshot-exchange.ts";
 export interface PublishDependencies {
   readonly replica: Pick<Replica, "memberId" | "clusterVersion" | "isStopped" | "proposeAsync">;
   readonly stateMachine: StateMachine;
-  readonly loop: Pick<RaftLoop, "isAlone">;
+  readonly loop: Pick<RaftLoop, "isSingleMember">;
   readonly leadership: Pick<LeaderTracker, "changed">;
   readonly snapshots: Pick<SnapshotExchange, "nextInstalled">;
 }
@@ -30,7 +30,7 @@ export async function publishAttributes(
   const { replica, stateMachine, loop, leadership } = dependencies;
   const commands = stateMachine.publishCommands(replica.memberId, attributes);
   // A single member has no peer versions to wait for, so it sets the cluster version itself.
-  if (loop.isAlone && replica.clusterVersion === "") {
+  if (loop.isSingleMember && replica.clusterVersion === "") {
     commands.push(stateMachine.versionCommand(etcdStorageVersion));
   }
   for (const command of commands) {
@@ -44,7 +44,7 @@ function tryPropose(
   { replica, loop, snapshots }: PublishDependencies,
 ): Promise<boolean> {
   const onFailed = (error: unknown) => {
-    if (replica.isStopped || loop.isAlone) throw error;
+    if (replica.isStopped || loop.isSingleMember) throw error;
     return false;
   };
   const outcome = replica.proposeAsync(field, message).then(() => true, onFailed);

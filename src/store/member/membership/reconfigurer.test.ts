@@ -227,7 +227,7 @@ test("a follower forwards a promotion to the leader and retries while there is n
   world.clock.advance(50);
   expect(await answer).toEqual(EtcdErrors.learnerNotReady);
   expect(world.promotedAt).toEqual(["http://m2:1", "http://m2:1"]);
-  expect(await refusal(world.reconfigurer.promoteHere(3n))).toEqual(EtcdErrors.notLeader);
+  expect(await refusal(world.reconfigurer.promoteLocally(3n))).toEqual(EtcdErrors.notLeader);
   world.leader = 0n;
   const late = refusal(world.reconfigurer.promoteMember(3n));
   await turns();

@@ -79,16 +79,16 @@ const maxWaiting = 64;
 
 export class Reconfigurer {
   readonly #options: ReconfigureOptions;
-  readonly #parts: ReconfigureDependencies;
+  readonly #dependencies: ReconfigureDependencies;
   /**
    * Serializes this member's changes, because Raft allows only one configuration change at a time.
    */
   readonly #changes = new SerialQueue();
   #waiting = 0;
 
-  constructor(options: ReconfigureOptions, parts: ReconfigureDependencies) {
+  constructor(options: ReconfigureOptions, dependencies: ReconfigureDependencies) {
     this.#options = options;
-    this.#parts = parts;
+    this.#dependencies = dependencies;
   }
 
   /**
@@ -96,7 +96,7 @@ export class Reconfigurer {
    * the new member.
    */
   async addMember(urls: readonly string[], isLearner: boolean): Promise<Member> {
-    const seconds = Math.floor(this.#parts.clock.wallNow() / 1000);
+    const seconds = Math.floor(this.#dependencies.clock.wallNow() / 1000);
     const id = memberIdOf(urls, "", seconds);
     const member = { ID: id, name: "", peerURLs: [...urls], clientURLs: [], isLearner };
     await this.#change(
@@ -111,7 +111,7 @@ export class Reconfigurer {
   }
 
   removeMember(id: bigint): Promise<void> {
-    const { membership } = this.#parts;
+    const { membership } = this.#dependencies;
     const refusal = () => {
       if (this.#options.strict) return checkRemoval(this.#view(), membership.get(id), id);
       // Even without the strict check, the last voter cannot be removed, because the cluster could
@@ -133,17 +133,17 @@ export class Reconfigurer {
    * request to the leader.
    */
   async promoteMember(id: bigint, options: PromoteOptions = {}): Promise<readonly Member[]> {
-    if (this.#parts.raftStatus().role === "leader") return this.promoteHere(id);
-    const { clock, membership } = this.#parts;
+    if (this.#dependencies.raftStatus().role === "leader") return this.promoteLocally(id);
+    const { clock, membership } = this.#dependencies;
     const { token, timeoutMs = this.#options.requestTimeoutMs } = options;
     const deadline = clock.now() + timeoutMs;
     while (clock.now() < deadline) {
-      const { leader, role } = this.#parts.raftStatus();
-      if (role === "leader") return this.promoteHere(id);
+      const { leader, role } = this.#dependencies.raftStatus();
+      if (role === "leader") return this.promoteLocally(id);
       const urls = membership.get(leader)?.peerURLs ?? [];
       if (urls.length > 0) {
         try {
-          return await this.#parts.promoteAt(urls, id, deadline - clock.now(), token);
+          return await this.#dependencies.promoteAt(urls, id, deadline - clock.now(), token);
         } catch (error) {
           const isFinal = finalErrors.some((known) => isEtcdError(error, known));
           if (isFinal || !(error instanceof StatusError)) throw error;
@@ -158,15 +158,15 @@ export class Reconfigurer {
    * Promotes a learner without forwarding. Rejects with "not leader" if this member is not the
    * leader.
    */
-  async promoteHere(id: bigint): Promise<readonly Member[]> {
-    const { membership } = this.#parts;
+  async promoteLocally(id: bigint): Promise<readonly Member[]> {
+    const { membership } = this.#dependencies;
     const refusal = () => {
-      const against = checkLearnerReady(this.#parts.raftStatus(), id);
+      const against = checkLearnerReady(this.#dependencies.raftStatus(), id);
       if (against || !this.#options.strict) return against;
       return checkPromotion(membership.voters());
     };
     const context = Buffer.from(promotionJson(id));
-    const { metrics } = this.#parts;
+    const { metrics } = this.#dependencies;
     try {
       await this.#change(refusal, { type: ConfChangeKind.addNode, nodeId: id, context });
     } catch (error) {
@@ -183,15 +183,15 @@ export class Reconfigurer {
    * member is not the leader.
    */
   async moveLeader(to: bigint, timeoutMs = this.#options.requestTimeoutMs): Promise<void> {
-    const { clock, membership } = this.#parts;
-    if (this.#parts.raftStatus().leader !== this.#options.memberId) {
+    const { clock, membership } = this.#dependencies;
+    if (this.#dependencies.raftStatus().leader !== this.#options.memberId) {
       throw toStatusError(EtcdErrors.notLeader);
     }
     const target = membership.get(to);
     if (!target || target.isLearner) throw toStatusError(EtcdErrors.badLeaderTransferee);
     const deadline = clock.now() + timeoutMs;
-    this.#parts.transferLeader(to);
-    while (this.#parts.raftStatus().leader !== to) {
+    this.#dependencies.transferLeader(to);
+    while (this.#dependencies.raftStatus().leader !== to) {
       if (clock.now() >= deadline) {
         throw new StatusError(
           Status.UNKNOWN,
@@ -210,16 +210,16 @@ export class Reconfigurer {
       this.#waiting -= 1;
       const against = refusal();
       if (against) throw toStatusError(against);
-      return this.#parts.propose(change);
+      return this.#dependencies.propose(change);
     });
   }
 
   #view(): ClusterView {
-    const { clock, membership } = this.#parts;
+    const { clock, membership } = this.#dependencies;
     return {
       self: this.#options.memberId,
       voters: membership.voters(),
-      health: this.#parts.health(),
+      health: this.#dependencies.health(),
       nowMs: clock.now(),
     };
   }

@@ -70,8 +70,10 @@ export interface DatabaseEdit {
 const maxSmallBucketRows = 100_000;
 
 /** Imports the whole file and resolves to the log position of the new database. */
-export async function buildDatabase(parts: BuildDatabaseDependencies): Promise<SnapshotPoint> {
-  const { disk, path, backend, clock, edit, signal } = parts;
+export async function buildDatabase(
+  dependencies: BuildDatabaseDependencies,
+): Promise<SnapshotPoint> {
+  const { disk, path, backend, clock, edit, signal } = dependencies;
   const file = await BboltFile.open({ disk, path });
   try {
     const pace = new TimeSlicer(clock, signal);
@@ -88,8 +90,8 @@ export async function buildDatabase(parts: BuildDatabaseDependencies): Promise<S
     const lastChange = revisionOfKey(await file.lastKey(Bucket.key));
     // A follower accepts its leader's state at any revision. Rejecting it would only cost the
     // cluster a member.
-    if (!parts.point) checkStartRevision(lastChange);
-    const { marks, point } = await readMeta(file, parts);
+    if (!dependencies.point) checkStartRevision(lastChange);
+    const { marks, point } = await readMeta(file, dependencies);
     const lastRevision = Math.max(lastChange, marks.scheduledCompaction);
     const bumped = edit?.bumpRevision ? bumpedRevision(lastRevision, edit.bumpRevision) : undefined;
     await importLeases(file, importer, leases, pace);
@@ -116,7 +118,7 @@ export async function buildDatabase(parts: BuildDatabaseDependencies): Promise<S
     // A database restored by etcdutl lists the old cluster's voters until the next membership
     // change. Like etcd, derive the configuration from the members instead.
     const confState =
-      edit || parts.point ? point.confState : confStateOf(new Membership(members).list());
+      edit || dependencies.point ? point.confState : confStateOf(new Membership(members).list());
     await put(MetaKey.confState, encodeConfState(confState));
     await importer.finish({ ...marks, scheduledCompaction: bumped ?? marks.scheduledCompaction });
     return { ...point, confState };

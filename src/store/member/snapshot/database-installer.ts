@@ -34,7 +34,7 @@ export interface DatabaseInstallerDependencies {
 }
 
 export class DatabaseInstaller {
-  readonly #parts: DatabaseInstallerDependencies;
+  readonly #dependencies: DatabaseInstallerDependencies;
   readonly #abort = new AbortController();
   #building: Promise<void> | undefined;
   /** The log position of the database in `db.part`, once its build is complete. */
@@ -43,8 +43,8 @@ export class DatabaseInstaller {
   /** The running defragmentation of the current database, if any. */
   #defragmentation: { readonly abort: AbortController; readonly done: Promise<void> } | undefined;
 
-  constructor(parts: DatabaseInstallerDependencies) {
-    this.#parts = parts;
+  constructor(dependencies: DatabaseInstallerDependencies) {
+    this.#dependencies = dependencies;
   }
 
   /**
@@ -68,7 +68,7 @@ export class DatabaseInstaller {
       // Stop any defragmentation, because its files are about to be replaced.
       this.#defragmentation?.abort.abort(beingReplaced());
       await this.#defragmentation?.done;
-      const { databases, memberFolder, store, onReplaced } = this.#parts;
+      const { databases, memberFolder, store, onReplaced } = this.#dependencies;
       while (this.#building || !isSame(this.#built, point)) await this.prepare(path, point);
       this.#built = undefined;
       await this.#runExclusive(completeDatabasePart(databases, memberFolder));
@@ -90,7 +90,7 @@ export class DatabaseInstaller {
   async defragment(): Promise<void> {
     if (this.#isInstalling) throw beingReplaced();
     const abort = this.#defragmentation?.abort ?? new AbortController();
-    const work = this.#parts.store.backend.defragment(abort.signal);
+    const work = this.#dependencies.store.backend.defragment(abort.signal);
     const done = work
       .catch(() => {}) // The error is rethrown by `await work` below.
       .finally(() => {
@@ -109,7 +109,7 @@ export class DatabaseInstaller {
   }
 
   async #build(path: string, point: SnapshotPoint): Promise<void> {
-    const { clock, disk, databases, memberFolder } = this.#parts;
+    const { clock, disk, databases, memberFolder } = this.#dependencies;
     const { signal } = this.#abort;
     this.#built = undefined;
     await buildDatabasePart(databases, memberFolder, async (backend) => {

@@ -80,7 +80,7 @@ test("the placeholder has an index but no freelist, and cannot be imported", asy
   const confState = confStateOf([]);
   const edit = { point: { index: 1, term: 1, confState }, members: [], bumpRevision: 0 };
   for (const purpose of [{}, { edit }]) {
-    const parts = { disk, path, backend: new MemoryBackend(), clock, ...purpose };
-    await expect(buildDatabase(parts)).rejects.toThrow("its row lease");
+    const dependencies = { disk, path, backend: new MemoryBackend(), clock, ...purpose };
+    await expect(buildDatabase(dependencies)).rejects.toThrow("its row lease");
   }
 });

@@ -21,9 +21,9 @@ async function openMember() {
   txn.put(Buffer.from("key"), Buffer.from("value"), 0n, false);
   txn.end();
   const folders = { memberFolder: "/m", tempFolder: "/m/snap" };
-  const parts = { clock, disk, databases, store, appliedIndex: () => 1, ...folders };
+  const dependencies = { clock, disk, databases, store, appliedIndex: () => 1, ...folders };
   const freeBytes = vi.spyOn(databases, "freeBytes");
-  return { disk, store, freeBytes, snapshots: new MemberSnapshots(parts) };
+  return { disk, store, freeBytes, snapshots: new MemberSnapshots(dependencies) };
 }
 
 test("the estimate for an archive includes the garbage that it copies", async () => {

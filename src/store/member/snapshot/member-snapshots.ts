@@ -49,7 +49,7 @@ export interface MemberSnapshotsDependencies {
 }
 
 export class MemberSnapshots implements SnapshotFiles {
-  readonly #parts: MemberSnapshotsDependencies;
+  readonly #dependencies: MemberSnapshotsDependencies;
   readonly #installer: DatabaseInstaller;
   #writes = 0;
   readonly #waiting: { start(): void; fail(error: StatusError): void }[] = [];
@@ -60,10 +60,10 @@ export class MemberSnapshots implements SnapshotFiles {
   #sequence = 0;
   readonly #closed = new AbortController();
 
-  constructor(parts: MemberSnapshotsDependencies) {
-    this.#parts = parts;
+  constructor(dependencies: MemberSnapshotsDependencies) {
+    this.#dependencies = dependencies;
     this.#installer = new DatabaseInstaller({
-      ...parts,
+      ...dependencies,
       onReplaced: (old) => this.#closeUnused(old),
     });
   }
@@ -80,7 +80,7 @@ export class MemberSnapshots implements SnapshotFiles {
   ): Promise<DatabaseFileInfo> {
     await this.#acquireWriteSlot(signal);
     try {
-      const { store, appliedIndex } = this.#parts;
+      const { store, appliedIndex } = this.#dependencies;
       while (store.openTxn) await orAborted(store.whenTxnEnded(), this.#closed.signal);
       await store.flush(appliedIndex());
       return await this.#write(path, signal, format, await this.#diskFor(format));
@@ -101,7 +101,7 @@ export class MemberSnapshots implements SnapshotFiles {
   async open(signal: AbortSignal, format: SnapshotFormat = "etcd"): Promise<SnapshotReader> {
     if (this.#readers >= maxReaders) throw toStatusError(EtcdErrors.tooManyRequests);
     this.#readers++;
-    const { disk, tempFolder } = this.#parts;
+    const { disk, tempFolder } = this.#dependencies;
     const path = join(tempFolder, `client-${this.#sequence++}.db.tmp`);
     try {
       await disk.makeFolder(tempFolder);
@@ -128,7 +128,7 @@ export class MemberSnapshots implements SnapshotFiles {
     disk: Disk,
   ): Promise<DatabaseFileInfo> {
     if (this.#closed.signal.aborted) throw toStatusError(EtcdErrors.stopped);
-    const { store, clock, writeSeconds } = this.#parts;
+    const { store, clock, writeSeconds } = this.#dependencies;
     const startedMs = clock.now();
     const abort = new AbortController();
     const forwardAbort = () => abort.abort(signal?.reason);
@@ -153,7 +153,7 @@ export class MemberSnapshots implements SnapshotFiles {
   async prepare(path: string, point: SnapshotPoint): Promise<void> {
     // The Raft core ignores a snapshot at or below the applied index, so there is no need to build
     // it.
-    if (point.index <= this.#parts.appliedIndex()) return;
+    if (point.index <= this.#dependencies.appliedIndex()) return;
     await this.#installer.prepare(path, point);
   }
 
@@ -180,7 +180,7 @@ export class MemberSnapshots implements SnapshotFiles {
 
   /** Returns a disk for writing a snapshot that leaves enough free space for the WAL. */
   #diskFor(format: SnapshotFormat): Promise<Disk> {
-    const { store, disk, databases, memberFolder: folder } = this.#parts;
+    const { store, disk, databases, memberFolder: folder } = this.#dependencies;
     // An archive copies whole files, including the rows that a merge has yet to drop.
     const estimatedBytes = store.size()[format === "archive" ? "totalBytes" : "inUseBytes"];
     const freeBytes = () => databases.freeBytes(folder);

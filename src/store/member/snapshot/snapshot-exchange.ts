@@ -81,7 +81,7 @@ interface BuiltFile extends SnapshotInfo {
 }
 
 export class SnapshotExchange {
-  readonly #parts: SnapshotExchangeDependencies;
+  readonly #dependencies: SnapshotExchangeDependencies;
   #host: SnapshotExchangeHost | undefined;
   #building: Promise<BuiltFile> | undefined;
   #built: BuiltFile[] = [];
@@ -91,8 +91,8 @@ export class SnapshotExchange {
   readonly #installWaiters: (() => void)[] = [];
   #isClosed = false;
 
-  constructor(parts: SnapshotExchangeDependencies) {
-    this.#parts = parts;
+  constructor(dependencies: SnapshotExchangeDependencies) {
+    this.#dependencies = dependencies;
   }
 
   start(host: SnapshotExchangeHost): void {
@@ -103,7 +103,7 @@ export class SnapshotExchange {
   send(message: Message): void {
     this.#send(message).catch((error: unknown) => {
       if (this.#isClosed) return;
-      this.#parts.trace?.(
+      this.#dependencies.trace?.(
         `failed to create a snapshot for ${message.to.toString(16)}: ${String(error)}`,
       );
       this.#host?.onFailed(message.to);
@@ -124,7 +124,7 @@ export class SnapshotExchange {
    * one.
    */
   pathFor(index: number): string | undefined {
-    const { folder } = this.#parts;
+    const { folder } = this.#dependencies;
     return folder && !this.#isClosed
       ? join(folder, `${index.toString(16).padStart(16, "0")}.snap.db`)
       : undefined;
@@ -146,7 +146,7 @@ export class SnapshotExchange {
     }
     this.#received.set(index, path);
     try {
-      await this.#parts.files.prepare(path, metadata);
+      await this.#dependencies.files.prepare(path, metadata);
     } catch (error) {
       this.#removeReceived(index);
       throw error;
@@ -161,7 +161,7 @@ export class SnapshotExchange {
     const { index, term, confState } = snapshot.metadata;
     const path = this.#received.get(index);
     if (path === undefined) throw new Error(`there is no file for the snapshot of entry ${index}`);
-    const { files, log, disk, metrics } = this.#parts;
+    const { files, log, disk, metrics } = this.#dependencies;
     metrics.snapshotsBeingInstalled += 1;
     try {
       await files.install(path, { index, term, confState }, async () => {
@@ -210,23 +210,23 @@ export class SnapshotExchange {
   #removeReceived(index: number): void {
     const path = this.#received.get(index);
     this.#received.delete(index);
-    if (path !== undefined) void this.#parts.disk.remove(path).catch(() => {});
+    if (path !== undefined) void this.#dependencies.disk.remove(path).catch(() => {});
   }
 
   /**
    * Writes a snapshot of the current state and opens it for reading. Rejects with a StatusError.
    */
   open(signal: AbortSignal, format?: SnapshotFormat): Promise<SnapshotReader> {
-    return this.#parts.files.open(signal, format);
+    return this.#dependencies.files.open(signal, format);
   }
 
   defragment(): Promise<void> {
-    return this.#parts.files.defragment();
+    return this.#dependencies.files.defragment();
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    await this.#parts.files.close();
+    await this.#dependencies.files.close();
     await this.#building?.catch(() => {});
     for (const file of this.#built) file.receivers.clear();
     await this.#removeUnused();
@@ -238,13 +238,16 @@ export class SnapshotExchange {
     const { index, term, confState, sizeBytes, path, isArchive } = file;
     const snapshot = { metadata: { index, term, confState }, data: new Uint8Array(0) };
     this.#host?.onBuilt(message.to, sizeBytes);
-    this.#parts.metrics.snapshotsSent.value += 1;
-    this.#parts.transport.sendSnapshot({ ...message, snapshot }, { path, sizeBytes, isArchive });
+    this.#dependencies.metrics.snapshotsSent.value += 1;
+    this.#dependencies.transport.sendSnapshot(
+      { ...message, snapshot },
+      { path, sizeBytes, isArchive },
+    );
   }
 
   async #fileFor(message: Message): Promise<BuiltFile> {
     const index = message.snapshot?.metadata.index ?? 0;
-    const takesArchives = this.#parts.transport.takesArchives?.(message.to) ?? false;
+    const takesArchives = this.#dependencies.transport.takesArchives?.(message.to) ?? false;
     const fits = (file: BuiltFile) => file.index >= index && (takesArchives || !file.isArchive);
     for (;;) {
       const fitting = this.#built.find(fits);
@@ -261,7 +264,7 @@ export class SnapshotExchange {
   }
 
   async #build(asArchive: boolean): Promise<BuiltFile> {
-    const { folder, files, disk } = this.#parts;
+    const { folder, files, disk } = this.#dependencies;
     if (folder === undefined) throw new Error("an in-memory member cannot send snapshots");
     await disk.makeFolder(folder);
     const path = join(folder, `sending-${this.#sequence++}.db.tmp`);
@@ -280,6 +283,6 @@ export class SnapshotExchange {
     const unused = this.#built.filter((file) => file.receivers.size === 0);
     if (unused.length === 0) return;
     this.#built = this.#built.filter((file) => file.receivers.size > 0);
-    for (const { path } of unused) await this.#parts.disk.remove(path).catch(() => {});
+    for (const { path } of unused) await this.#dependencies.disk.remove(path).catch(() => {});
   }
 }

@@ -4,13 +4,13 @@ import { SnapshotRetries } from "./snapshot-retries.ts";
 
 test("backs off on consecutive failures per follower, and resets after a success", () => {
   const clock = new ManualClock();
-  const told: boolean[] = [];
-  const retries = new SnapshotRetries(clock, (_, ok) => told.push(ok));
+  const reported: boolean[] = [];
+  const retries = new SnapshotRetries(clock, (_, ok) => reported.push(ok));
   const pauseMsOf = (id: bigint, ok: boolean) => {
     const startMs = clock.now();
     retries.onEnded(id, ok);
-    while (told.length === 0 && clock.timers > 0) clock.advance(50);
-    expect(told.splice(0)).toEqual([ok]);
+    while (reported.length === 0 && clock.timers > 0) clock.advance(50);
+    expect(reported.splice(0)).toEqual([ok]);
     return clock.now() - startMs;
   };
   const pausesMs = Array.from({ length: 8 }, () => pauseMsOf(1n, false));

@@ -50,7 +50,7 @@ const stepBytes = 64 * 1024;
 const stepRows = 512;
 
 export const snapshotWriters: Readonly<
-  Record<SnapshotFormat, (parts: WriteDatabaseFileDependencies) => Promise<DatabaseFileInfo>>
+  Record<SnapshotFormat, (dependencies: WriteDatabaseFileDependencies) => Promise<DatabaseFileInfo>>
 > = { etcd: writeDatabaseFile, archive: writeArchiveFile };
 
 /**
@@ -58,9 +58,9 @@ export const snapshotWriters: Readonly<
  * `disk`.
  */
 export async function writeDatabaseFile(
-  parts: WriteDatabaseFileDependencies,
+  dependencies: WriteDatabaseFileDependencies,
 ): Promise<DatabaseFileInfo> {
-  const { snapshot, disk, path, clock, signal } = parts;
+  const { snapshot, disk, path, clock, signal } = dependencies;
   const writer = await BboltWriter.create({ disk, path });
   try {
     const pace = new TimeSlicer(clock, signal);
@@ -87,10 +87,10 @@ export async function writeDatabaseFile(
  * database.
  */
 export async function writeArchiveFile(
-  parts: WriteDatabaseFileDependencies,
+  dependencies: WriteDatabaseFileDependencies,
 ): Promise<DatabaseFileInfo> {
-  const { snapshot, disk, path, signal } = parts;
-  if (snapshot.writeArchive === undefined) return writeDatabaseFile(parts);
+  const { snapshot, disk, path, signal } = dependencies;
+  if (snapshot.writeArchive === undefined) return writeDatabaseFile(dependencies);
   const marks = readMetadata(snapshot);
   const meta = (key: string) => snapshot.get("meta", latin1Bytes(key));
   const point = pointOf(marks, meta, new Membership(meta(MetaKey.members)));
