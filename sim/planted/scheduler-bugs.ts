@@ -1,10 +1,10 @@
 // Bugs planted in the scheduler: in what the planner decides, what the store and the agent promise each other, and what
 // they do with late news. Each must be found within a stated number of seeds.
 
-import { Planning } from "../../src/scheduler/planner/planning.ts";
-import { MemoryClient } from "../../src/scheduler/store/memory-client.ts";
-import { MemoryStore } from "../../src/scheduler/store/memory-store.ts";
+import { Planning } from "../../src/scheduler/planner/plan-builder.ts";
 import type { Condition } from "../../src/scheduler/store/store.ts";
+import { MemoryClient } from "../../src/scheduler/store/testing/memory-client.ts";
+import { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
 import type { Hiding } from "./find-seed.ts";
 import { replaceMethod } from "./patch.ts";
 

@@ -6,7 +6,7 @@ import type {
   OrderRecord,
   WorkerRecord,
 } from "../../src/scheduler/model/records.ts";
-import type { MemoryStore } from "../../src/scheduler/store/memory-store.ts";
+import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
 import type { SimMachine } from "./sim-machine.ts";
 
 /** The first thing that is not as it should be; undefined when all is. */

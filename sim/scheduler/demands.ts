@@ -4,7 +4,7 @@ import type { Random } from "../../src/base/random.ts";
 import { keys } from "../../src/scheduler/model/keys.ts";
 import type { WorkerRecord } from "../../src/scheduler/model/records.ts";
 import { type WorkerSpecInput, workerSpecSchema } from "../../src/scheduler/model/worker-spec.ts";
-import type { MemoryStore } from "../../src/scheduler/store/memory-store.ts";
+import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
 
 const run = { command: ["run"] };
 const update = { healthyMs: 1_000, maxParallel: 2 };

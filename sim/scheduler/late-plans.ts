@@ -2,8 +2,8 @@
 // placement once in some hundred seeds.
 
 import { plannerElection, prefixes } from "../../src/scheduler/model/keys.ts";
-import type { MemoryStore } from "../../src/scheduler/store/memory-store.ts";
 import type { Change, Condition } from "../../src/scheduler/store/store.ts";
+import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
 
 export class LatePlans {
   /** With the key of the mandate that they rest on. */

@@ -5,7 +5,7 @@
 import { Random } from "../../src/base/random.ts";
 import type { InstanceOptions } from "../../src/scheduler/instance/types.ts";
 import { keys, prefixes } from "../../src/scheduler/model/keys.ts";
-import { MemoryStore } from "../../src/scheduler/store/memory-store.ts";
+import { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
 import type { Violation } from "../checkers/history.ts";
 import { Story } from "../story.ts";
 import { EventQueue } from "../world/event-queue.ts";

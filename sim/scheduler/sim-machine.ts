@@ -7,17 +7,17 @@ import type { Random } from "../../src/base/random.ts";
 import { MemoryDisk } from "../../src/io/testing/memory-disk.ts";
 import type { Timer } from "../../src/io/time/clock.ts";
 import { Agent } from "../../src/scheduler/agent/agent.ts";
-import { AgentFolder } from "../../src/scheduler/agent/agent-folder.ts";
-import type { Guard } from "../../src/scheduler/agent/cut-off.ts";
+import { AgentFolder } from "../../src/scheduler/agent/agent-directory.ts";
+import type { Guard } from "../../src/scheduler/agent/lease-watchdog.ts";
 import {
   type FakeProcess,
   FakeProcesses,
 } from "../../src/scheduler/agent/testing/fake-processes.ts";
 import type { CreateInstance, InstanceOptions } from "../../src/scheduler/instance/types.ts";
-import { PlannerDuty } from "../../src/scheduler/planner/planner-duty.ts";
-import type { MemoryClient } from "../../src/scheduler/store/memory-client.ts";
-import type { MemoryStore } from "../../src/scheduler/store/memory-store.ts";
+import { PlannerDuty } from "../../src/scheduler/planner/planner-loop.ts";
 import type { Change, Condition } from "../../src/scheduler/store/store.ts";
+import type { MemoryClient } from "../../src/scheduler/store/testing/memory-client.ts";
+import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
 import type { EventQueue } from "../world/event-queue.ts";
 import { type MachineTime, MemberClock } from "../world/member-clock.ts";
 import { ProcessLife } from "../world/process-life.ts";

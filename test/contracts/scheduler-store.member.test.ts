@@ -8,8 +8,8 @@ import { LiveView } from "../../src/client/watch/live-view.ts";
 import { systemClock } from "../../src/io/time/clock.ts";
 import { Portal } from "../../src/portal.ts";
 import { ClientStore } from "../../src/scheduler/store/client-store.ts";
-import { MemoryStore } from "../../src/scheduler/store/memory-store.ts";
 import type { Entry, KeyChange, Store } from "../../src/scheduler/store/store.ts";
+import { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
 import { ignoreStalls } from "../support/ignore-stalls.ts";
 
 ignoreStalls();

@@ -41,7 +41,7 @@ class Graph {
   /** What no text shows. */
   #implied(path) {
     if (path === program) return this.#below("src/launch");
-    if (path === "src/scheduler/agent/guard-keeper.ts")
+    if (path === "src/scheduler/agent/guard-supervisor.ts")
       return ["src/scheduler/agent/guard-process.ts"];
     if (path === "src/scheduler/instance/create-instances.ts")
       return this.#below("src/scheduler/worker");

@@ -95,7 +95,7 @@ async function readCallers(client: Client): Promise<Caller[]> {
   return [...agents, ...transfers];
 }
 
-/** By the rules in scheduler/agent/cut-off.ts. An agent that does not say as whom it comes does not know them. */
+/** By the rules in scheduler/agent/lease-watchdog.ts. An agent that does not say as whom it comes does not know them. */
 function fateOfWorkers(access: string | undefined, areAllAlike: boolean): string {
   if (access === undefined)
     return "its workers end within seconds, since it is older than this command";

@@ -10,7 +10,7 @@ import { SystemdNotifier } from "../../io/runtime/systemd-notifier.ts";
 import { type Clock, preciseWallClock } from "../../io/time/clock.ts";
 import { suspendAwareClock } from "../../io/time/suspend-aware-clock.ts";
 import { openAgent } from "../../scheduler/agent/open-agent.ts";
-import { PlannerDuty } from "../../scheduler/planner/planner-duty.ts";
+import { PlannerDuty } from "../../scheduler/planner/planner-loop.ts";
 import { ClientStore } from "../../scheduler/store/client-store.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";

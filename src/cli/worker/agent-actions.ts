@@ -2,7 +2,7 @@
 
 import { drainAgent, noSuchAgent } from "../../scheduler/control/drain-agent.ts";
 import { agentView, agentViews } from "../../scheduler/view/agent-view.ts";
-import { readPicture } from "../../scheduler/view/read-picture.ts";
+import { readPicture } from "../../scheduler/view/read-cluster-state.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { agentTable, instanceTable } from "./describe.ts";
 import { onlyName, withAuthor } from "./scheduler-run.ts";

@@ -20,7 +20,7 @@ import {
 import { readWorkerLogs } from "../../scheduler/control/worker-logs.ts";
 import { inherit } from "../../scheduler/instance/create-instances.ts";
 import { type WorkerSpec, workerSpecSchema } from "../../scheduler/model/worker-spec.ts";
-import { readPicture } from "../../scheduler/view/read-picture.ts";
+import { readPicture } from "../../scheduler/view/read-cluster-state.ts";
 import { workerView } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";

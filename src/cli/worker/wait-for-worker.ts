@@ -4,8 +4,8 @@ import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { isCurrent, type WorkerRecord } from "../../scheduler/model/records.ts";
+import { Picture, picturePrefixes } from "../../scheduler/planner/cluster-state.ts";
 import { dependenciesOf } from "../../scheduler/planner/dependencies.ts";
-import { Picture, picturePrefixes } from "../../scheduler/planner/picture.ts";
 import type { KeyChange, Store } from "../../scheduler/store/store.ts";
 import type { InstanceView, WorkerView } from "../../scheduler/transfer/api.ts";
 import {

@@ -18,7 +18,7 @@ import { jsonSchemaOf, recordSchemas } from "../../scheduler/model/schemas.ts";
 import { createRequestSchema } from "../../scheduler/transfer/api.ts";
 import { readHistory } from "../../scheduler/view/history-view.ts";
 import { jobViews } from "../../scheduler/view/job-view.ts";
-import { readPicture } from "../../scheduler/view/read-picture.ts";
+import { readPicture } from "../../scheduler/view/read-cluster-state.ts";
 import { readWhy } from "../../scheduler/view/why-view.ts";
 import { workerView, workerViews } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";

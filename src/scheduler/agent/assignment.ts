@@ -18,7 +18,7 @@ import { type OrderRecord, type StateRecord, setbackRecordSchema } from "../mode
 import { restartPolicy } from "../model/worker-spec.ts";
 import { recordOf } from "../store/record.ts";
 import type { Store } from "../store/store.ts";
-import type { AgentFolder } from "./agent-folder.ts";
+import type { AgentFolder } from "./agent-directory.ts";
 import { EnvironmentError, resolveEnvironment } from "./environment.ts";
 import { finishOrder } from "./finish-order.ts";
 import type { KeyWatches } from "./key-watches.ts";

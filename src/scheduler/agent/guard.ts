@@ -13,7 +13,7 @@ import { uptimeMs } from "../../io/time/suspend-aware-clock.ts";
 import type { ProcessTree } from "../instance/process-tree.ts";
 import { DEADLINE_FILE, type Deadline, parseDeadline } from "./deadline.ts";
 import { GUARD_FILE, parseGuard } from "./guard-file.ts";
-import { killAll, readRuns, treeOf } from "./leftovers.ts";
+import { killAll, readRuns, treeOf } from "./orphan-reaper.ts";
 
 /** Poll interval while no deadline is due. It bounds how long an unneeded guard lingers. */
 const lookMs = 2_000;

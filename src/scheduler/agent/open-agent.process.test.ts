@@ -11,7 +11,7 @@ import { readProcessStats } from "../../io/runtime/process-stats.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { type WorkerSpecInput, workerSpecSchema } from "../model/worker-spec.ts";
-import { MemoryStore } from "../store/memory-store.ts";
+import { MemoryStore } from "../store/testing/memory-store.ts";
 import type { Agent } from "./agent.ts";
 import { openAgent } from "./open-agent.ts";
 

@@ -12,12 +12,12 @@ import { systemProcesses } from "../../io/process/processes.ts";
 import { systemMachine } from "../../io/runtime/machine-stats.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { createInstances } from "../instance/create-instances.ts";
-import { PlannerDuty } from "../planner/planner-duty.ts";
+import { PlannerDuty } from "../planner/planner-loop.ts";
 import type { Store } from "../store/store.ts";
 import { Agent, type AgentOptions } from "./agent.ts";
-import { AgentFolder } from "./agent-folder.ts";
-import { GuardKeeper } from "./guard-keeper.ts";
-import { Leftovers } from "./leftovers.ts";
+import { AgentFolder } from "./agent-directory.ts";
+import { GuardKeeper } from "./guard-supervisor.ts";
+import { Leftovers } from "./orphan-reaper.ts";
 import { channelsIn } from "./worker-channel.ts";
 
 export interface OpenAgentOptions extends AgentOptions {

@@ -9,8 +9,8 @@ import { keys } from "../model/keys.ts";
 import { type AgentRecord, agentRecordSchema } from "../model/records.ts";
 import { recordOf } from "../store/record.ts";
 import type { Entry, Store, StoreLease } from "../store/store.ts";
-import { accessChange } from "./access.ts";
-import type { AgentFolder } from "./agent-folder.ts";
+import { accessChange } from "./access-view.ts";
+import type { AgentFolder } from "./agent-directory.ts";
 
 export interface RegistrationOptions {
   readonly name: string;

@@ -4,7 +4,7 @@
 import { prefixes } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import { type TailRecord, tailRecordSchema } from "../model/records.ts";
-import { agentOf, pictureOf, picturePrefixes } from "../planner/picture.ts";
+import { agentOf, pictureOf, picturePrefixes } from "../planner/cluster-state.ts";
 import { recordOf } from "../store/record.ts";
 import type { Store } from "../store/store.ts";
 import type { LogSourceList } from "../transfer/api.ts";

@@ -2,7 +2,7 @@ import { expect, test, vi } from "vitest";
 import { patience } from "../../base/testing/patience.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { keys, prefixes } from "../model/keys.ts";
-import { MemoryStore } from "../store/memory-store.ts";
+import { MemoryStore } from "../store/testing/memory-store.ts";
 import { readLog } from "./read-log.ts";
 
 test("aborting deletes the request even if the reader does not ask for another chunk", async () => {

@@ -5,9 +5,9 @@ import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import type { LogRequest, TailRecord } from "../model/records.ts";
 import type { Store } from "../store/store.ts";
-import { askAgent } from "./ask-agent.ts";
 import { ControlError } from "./control-error.ts";
 import type { LogSource } from "./log-sources.ts";
+import { askAgent } from "./query-agent.ts";
 
 type LogPlace = Pick<LogSource, "agent" | "worker" | "slot"> & Partial<LogSource>;
 

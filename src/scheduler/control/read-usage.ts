@@ -13,11 +13,11 @@ import {
 import type { Store } from "../store/store.ts";
 import type { UsageView } from "../transfer/api.ts";
 import { agentView } from "../view/agent-view.ts";
-import { readPicture } from "../view/read-picture.ts";
-import { askAgent } from "./ask-agent.ts";
+import { readPicture } from "../view/read-cluster-state.ts";
 import { ControlError } from "./control-error.ts";
 import { noSuchAgent } from "./drain-agent.ts";
 import { readLogSources } from "./log-sources.ts";
+import { askAgent } from "./query-agent.ts";
 
 /** Timeout for an agent's response. Agents of earlier releases never respond. */
 const patienceMs = 5_000;

@@ -6,7 +6,7 @@ import type { Network } from "../../io/net/network.ts";
 import { type ControlGroups, systemControlGroups } from "../../io/process/control-groups.ts";
 import type { Processes } from "../../io/process/processes.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import { systemCutFront } from "./cut-front.ts";
+import { systemCutFront } from "./collapse-range.ts";
 import { ProcessInstance } from "./instance.ts";
 import { createProbes } from "./probes.ts";
 import { RunFiles } from "./run-files.ts";

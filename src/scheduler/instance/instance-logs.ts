@@ -3,10 +3,10 @@
 // run are known, and only after redaction.
 
 import { stripVTControlCharacters } from "node:util";
-import { hideSecrets } from "./hide-secrets.ts";
 import { errorFolderOf, logFileName } from "./log-files.ts";
-import { LogKeeper, type LogKeeperDependencies } from "./log-keeper.ts";
 import { LogReader } from "./log-reader.ts";
+import { LogKeeper, type LogKeeperDependencies } from "./log-size-monitor.ts";
+import { hideSecrets } from "./redact-secrets.ts";
 import type { RunRecord } from "./run-record.ts";
 import type { InstanceOptions, LogTail } from "./types.ts";
 

@@ -8,14 +8,15 @@ import { directoryVariable } from "../../io/process/marks.ts";
 import { type CommandOptions, type HeldProcess, toStartError } from "../../io/process/processes.ts";
 import { restartPolicy } from "../model/worker-spec.ts";
 import { describeBytes, describeMs } from "./describe.ts";
-import type { HealthListener } from "./health.ts";
-import { hideSecrets } from "./hide-secrets.ts";
+import type { HealthListener } from "./health-monitor.ts";
 import { InstanceLogs } from "./instance-logs.ts";
 import { type LaunchDependencies, type Launched, launch, mayEnd } from "./launch.ts";
-import type { LogKeeperDependencies } from "./log-keeper.ts";
+import type { LogKeeperDependencies } from "./log-size-monitor.ts";
 import type { RunProbe } from "./probes.ts";
+import { hideSecrets } from "./redact-secrets.ts";
 import { RestartPolicy } from "./restart-policy.ts";
 import { Run } from "./run.ts";
+import { type Verdict, Vitals } from "./run-monitor.ts";
 import type { RunRecord } from "./run-record.ts";
 import type {
   Instance,
@@ -26,7 +27,6 @@ import type {
   LogTail,
   WorkerMessage,
 } from "./types.ts";
-import { type Verdict, Vitals } from "./vitals.ts";
 
 export interface InstanceDependencies extends LaunchDependencies, LogKeeperDependencies {
   /** Creates the probe runner. Command probes use the given environment, directory and user. */

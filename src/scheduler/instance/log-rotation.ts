@@ -15,7 +15,7 @@ import { join } from "node:path";
 import type { Disk, DiskFile } from "../../io/disk/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
-import { blockBytes, type CutFront, canCutFront } from "./cut-front.ts";
+import { blockBytes, type CutFront, canCutFront } from "./collapse-range.ts";
 import {
   cutFileName,
   isSkipName,

@@ -18,7 +18,7 @@ import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import { systemProcesses } from "../../io/process/processes.ts";
 import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import { systemClock } from "../../io/time/clock.ts";
-import { canCutFront, systemCutFront } from "./cut-front.ts";
+import { canCutFront, systemCutFront } from "./collapse-range.ts";
 import { listLogs } from "./log-files.ts";
 import { LogReader, type LogReaderOptions } from "./log-reader.ts";
 import { LogRotation } from "./log-rotation.ts";

@@ -10,10 +10,10 @@
 
 import { isCurrent, type WorkerRecord } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
+import type { Picture, Result, WorkerPicture } from "./cluster-state.ts";
 import { exitsOf } from "./exits.ts";
-import type { Picture, Result, WorkerPicture } from "./picture.ts";
-import type { Planning } from "./planning.ts";
-import { currentResults, isReady, runOf } from "./staff.ts";
+import type { Planning } from "./plan-builder.ts";
+import { currentResults, isReady, runOf } from "./replica-set.ts";
 
 export interface UnmetDependency {
   /** For example: "it depends on release, which has failed". */

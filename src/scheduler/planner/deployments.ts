@@ -16,10 +16,10 @@ import {
 import type { Condition } from "../store/store.ts";
 import { dependencyGenerations } from "./dependencies.ts";
 import { describeExit } from "./exits.ts";
-import type { Planning } from "./planning.ts";
+import type { Planning } from "./plan-builder.ts";
+import { describe, isHealthy, isReady, lastWordsIn, type Staff } from "./replica-set.ts";
 import { failedExits, wantedCount } from "./services.ts";
 import { servingGeneration } from "./serving.ts";
-import { describe, isHealthy, isReady, lastWordsIn, type Staff } from "./staff.ts";
 
 /**
  * If a rollback is possible, a generation fails when an unready instance has restarted this many

@@ -17,8 +17,8 @@ import {
   type WorkerRecord,
 } from "../model/records.ts";
 import { restartPolicy } from "../model/worker-spec.ts";
-import type { Placed, WorkerPicture } from "./picture.ts";
-import type { Planning } from "./planning.ts";
+import type { Placed, WorkerPicture } from "./cluster-state.ts";
+import type { Planning } from "./plan-builder.ts";
 
 export interface Exit
   extends Pick<SetbackRecord, "generation" | "agent" | "message" | "lastLines">,

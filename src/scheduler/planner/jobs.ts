@@ -3,11 +3,11 @@
 
 import { keys } from "../model/keys.ts";
 import { isCurrent } from "../model/records.ts";
-import type { Result } from "./picture.ts";
-import type { Planning } from "./planning.ts";
+import type { Result } from "./cluster-state.ts";
+import type { Vacancy } from "./pending-placements.ts";
+import type { Planning } from "./plan-builder.ts";
+import { currentResults, type Staff } from "./replica-set.ts";
 import { replace, slotNumber, wantedCount } from "./services.ts";
-import { currentResults, type Staff } from "./staff.ts";
-import type { Vacancy } from "./vacancies.ts";
 
 /** Number of old results to keep, in addition to those that prevent a slot from running again. */
 export const resultsKept = 10;

@@ -5,8 +5,8 @@
 // agent/lease-watchdog.ts). Reassigning its slots would run instances twice.
 
 import { keys } from "../model/keys.ts";
-import { jsonOf } from "./picture.ts";
-import type { Planning } from "./planning.ts";
+import { jsonOf } from "./cluster-state.ts";
+import type { Planning } from "./plan-builder.ts";
 
 /** Added to the agent's TTL to allow for network delay. */
 const marginMs = 1_000;

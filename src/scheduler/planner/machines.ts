@@ -2,8 +2,8 @@
 // Reservations last for one plan. The next plan rebuilds them from the committed orders.
 
 import type { WorkerSpec } from "../model/worker-spec.ts";
+import type { AgentPicture, Placed } from "./cluster-state.ts";
 import type { Need } from "./order-facts.ts";
-import type { AgentPicture, Placed } from "./picture.ts";
 
 /** The resources that an instance needs, and the constraints on where it may run. */
 export interface Wish extends Need {

@@ -3,21 +3,21 @@
 // again.
 
 import { instanceId } from "../model/names.ts";
+import type { Picture, WorkerPicture } from "./cluster-state.ts";
+import { clearLeftovers } from "./deleted-workers.ts";
 import { waitsForDependency } from "./dependencies.ts";
 import { reviewDeployment } from "./deployments.ts";
 import { exitsOf } from "./exits.ts";
 import { reviewJob } from "./jobs.ts";
-import { clearLeftovers } from "./leftovers.ts";
 import { reviewAccesses } from "./lost-agents.ts";
-import type { Picture, WorkerPicture } from "./picture.ts";
-import { type Action, type Now, Planning, type SlotReason } from "./planning.ts";
+import { fillVacancies, type Vacancy } from "./pending-placements.ts";
+import { type Action, type Now, Planning, type SlotReason } from "./plan-builder.ts";
+import { describe, isReady, type Staff, staffOf, takeStock } from "./replica-set.ts";
 import { reviewSchedule } from "./schedules.ts";
 import { replaceStale, reviewService } from "./services.ts";
 import { staffToPlan } from "./serving.ts";
-import { describe, isReady, type Staff, staffOf, takeStock } from "./staff.ts";
-import { fillVacancies, type Vacancy } from "./vacancies.ts";
 
-export type { Action, Now } from "./planning.ts";
+export type { Action, Now } from "./plan-builder.ts";
 
 export interface Plan {
   readonly actions: readonly Action[];

@@ -7,9 +7,9 @@ import { keys } from "../model/keys.ts";
 import type { ScheduleRecord } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import { forgetResults } from "./jobs.ts";
-import type { Planning } from "./planning.ts";
-import { runOf, type Staff } from "./staff.ts";
-import type { Vacancy } from "./vacancies.ts";
+import type { Vacancy } from "./pending-placements.ts";
+import type { Planning } from "./plan-builder.ts";
+import { runOf, type Staff } from "./replica-set.ts";
 
 type Schedule = NonNullable<WorkerSpec["schedule"]>;
 

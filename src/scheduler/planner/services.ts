@@ -7,12 +7,12 @@ import { backoffDelayMs } from "../../base/async/backoff.ts";
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import { isCurrent, type SetbackRecord } from "../model/records.ts";
+import { jsonOf, type Placed } from "./cluster-state.ts";
 import { type Exit, recordExits } from "./exits.ts";
 import { needOf } from "./order-facts.ts";
-import { jsonOf, type Placed } from "./picture.ts";
-import type { Planning } from "./planning.ts";
-import { describe, isHealthy, isReady, type Staff } from "./staff.ts";
-import { type Vacancy, wishOf } from "./vacancies.ts";
+import { type Vacancy, wishOf } from "./pending-placements.ts";
+import type { Planning } from "./plan-builder.ts";
+import { describe, isHealthy, isReady, type Staff } from "./replica-set.ts";
 
 /**
  * Delay before an instance that its agent has given up is rescheduled. It doubles with each

@@ -12,9 +12,9 @@
 import { keys } from "../model/keys.ts";
 import { type DeploymentRecord, isCurrent, type WorkerRecord } from "../model/records.ts";
 import { awaitedService } from "./dependencies.ts";
-import type { Planning } from "./planning.ts";
+import type { Planning } from "./plan-builder.ts";
+import { type Staff, staffOf } from "./replica-set.ts";
 import { wantedCount } from "./services.ts";
-import { type Staff, staffOf } from "./staff.ts";
 
 /**
  * Returns the instances to plan: `staff` itself, or the same instances under the serving generation if the update has

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { Client } from "../../client/client.ts";
 import { Portal } from "../../portal.ts";
+import { isRefusal } from "./auth-errors.ts";
 import { ClientStore } from "./client-store.ts";
-import { isRefusal } from "./refusal.ts";
 
 test("detects that authentication is enabled, and recognizes the resulting errors", async () => {
   const portal = await Portal.start({ memory: true });

@@ -12,7 +12,7 @@ import {
 } from "../../client/index.ts";
 import { ClientKeySource, toEntry } from "../../client/watch/key-source.ts";
 import { prefixes } from "../model/keys.ts";
-import { isRefusal } from "./refusal.ts";
+import { isRefusal } from "./auth-errors.ts";
 import type {
   Change,
   Commit,

@@ -7,7 +7,7 @@ import type { Store } from "../store/store.ts";
 import { agentView, agentViews } from "../view/agent-view.ts";
 import { eventView } from "../view/history-view.ts";
 import { jobViews } from "../view/job-view.ts";
-import { readPicture } from "../view/read-picture.ts";
+import { readPicture } from "../view/read-cluster-state.ts";
 import {
   type AgentView,
   agentListSchema,

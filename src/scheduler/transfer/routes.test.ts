@@ -3,8 +3,8 @@ import fastify, { type FastifyInstance } from "fastify";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { systemClock } from "../../io/time/clock.ts";
 import { keys } from "../model/keys.ts";
-import { MemoryStore } from "../store/memory-store.ts";
 import type { Store } from "../store/store.ts";
+import { MemoryStore } from "../store/testing/memory-store.ts";
 import { historyViewSchema, workerViewSchema } from "./api.ts";
 import { transferRoutes } from "./routes.ts";
 

@@ -5,7 +5,7 @@
 import { createHash } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import type { Client } from "../../client/client.ts";
-import { SignIns } from "./sign-ins.ts";
+import { SignIns } from "./sign-in-queue.ts";
 
 const COOKIE = "portal-session";
 const TOKEN = /^[\x21\x23-\x2b\x2d-\x3a\x3c-\x5b\x5d-\x7e]{1,4096}$/;

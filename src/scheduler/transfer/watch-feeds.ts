@@ -5,8 +5,8 @@
 import { LiveView } from "../../client/watch/live-view.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import { prefixes } from "../model/keys.ts";
-import { Picture, picturePrefixes } from "../planner/picture.ts";
-import { isRefusal } from "../store/refusal.ts";
+import { Picture, picturePrefixes } from "../planner/cluster-state.ts";
+import { isRefusal } from "../store/auth-errors.ts";
 import type { KeyChange, Store } from "../store/store.ts";
 import { agentViews } from "../view/agent-view.ts";
 import { eventView } from "../view/history-view.ts";

@@ -15,7 +15,7 @@ import {
   stopWorker,
 } from "../control/worker-changes.ts";
 import { readHistory } from "../view/history-view.ts";
-import { readPicture } from "../view/read-picture.ts";
+import { readPicture } from "../view/read-cluster-state.ts";
 import { readWhy } from "../view/why-view.ts";
 import { workerView, workerViews } from "../view/worker-view.ts";
 import {

@@ -1,6 +1,6 @@
 // Builds the API view of an agent: its capacity, usage, instances and drain state.
 
-import { agentOf, type Picture } from "../planner/picture.ts";
+import { agentOf, type Picture } from "../planner/cluster-state.ts";
 import type { AgentView } from "../transfer/api.ts";
 import { adviceForLost, bySlot, instanceView } from "./instance-view.ts";
 

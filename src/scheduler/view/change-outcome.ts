@@ -5,10 +5,10 @@
 
 import type { Changed } from "../control/worker-changes.ts";
 import { isCurrent, type WorkerRecord } from "../model/records.ts";
+import type { Picture, Placed, WorkerPicture } from "../planner/cluster-state.ts";
 import { blockingDependency } from "../planner/dependencies.ts";
 import { exitsOf } from "../planner/exits.ts";
-import type { Picture, Placed, WorkerPicture } from "../planner/picture.ts";
-import { currentResults, isReady } from "../planner/staff.ts";
+import { currentResults, isReady } from "../planner/replica-set.ts";
 
 /** A change, or the deletion of the worker whose last record was `deleted`. */
 export type AwaitedChange = Changed | { readonly deleted: WorkerRecord };

@@ -1,8 +1,8 @@
 // Builds the API view of an instance from its agent's report, or explains why there is no report.
 
 import { instanceId } from "../model/names.ts";
+import { agentOf, type Picture, type Placed } from "../planner/cluster-state.ts";
 import type { Exit } from "../planner/exits.ts";
-import { agentOf, type Picture, type Placed } from "../planner/picture.ts";
 import type { InstanceView } from "../transfer/api.ts";
 
 export function instanceView(picture: Picture, placed: Placed): InstanceView {

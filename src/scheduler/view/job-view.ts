@@ -1,6 +1,6 @@
 // Builds the API views of jobs and scheduled workers, each with all its stored runs.
 
-import type { Picture } from "../planner/picture.ts";
+import type { Picture } from "../planner/cluster-state.ts";
 import type { JobView } from "../transfer/api.ts";
 import { runViews } from "./run-view.ts";
 import { workerViews } from "./worker-view.ts";

@@ -2,7 +2,7 @@
 // reports and recent events.
 
 import { prefixes } from "../model/keys.ts";
-import { type Picture, pictureOf, picturePrefixes } from "../planner/picture.ts";
+import { type Picture, pictureOf, picturePrefixes } from "../planner/cluster-state.ts";
 import { explain, type Now } from "../planner/plan.ts";
 import type { Store } from "../store/store.ts";
 import type { EventView, WhyView, WorkerView } from "../transfer/api.ts";

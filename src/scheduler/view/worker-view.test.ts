@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { keys } from "../model/keys.ts";
 import { workerSpecSchema } from "../model/worker-spec.ts";
-import { pictureOf } from "../planner/picture.ts";
+import { pictureOf } from "../planner/cluster-state.ts";
 import type { Entry } from "../store/store.ts";
 import { workerView } from "./worker-view.ts";
 

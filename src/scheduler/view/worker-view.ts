@@ -9,11 +9,11 @@ import {
   type WorkerRecord,
 } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
+import type { Picture, WorkerPicture } from "../planner/cluster-state.ts";
 import { blockingDependency } from "../planner/dependencies.ts";
 import { exitsOf } from "../planner/exits.ts";
-import type { Picture, WorkerPicture } from "../planner/picture.ts";
 import { type Plan, plan } from "../planner/plan.ts";
-import { currentResults, lastWordsIn } from "../planner/staff.ts";
+import { currentResults, lastWordsIn } from "../planner/replica-set.ts";
 import { parseRecord } from "../store/record.ts";
 import type { DeploymentView, InstanceView, WorkerStatus, WorkerView } from "../transfer/api.ts";
 import { bySlot, exitedInstance, instanceView, waitingInstance } from "./instance-view.ts";

@@ -10,7 +10,7 @@ import { Worker } from "./worker.ts";
 // Exports for applications.
 
 export type { Configuration, ConfigurationChange } from "./configuration.ts";
-export type { Stopping } from "./ending.ts";
+export type { Stopping } from "./graceful-shutdown.ts";
 export type { LeadOptions, Term } from "./leader-work.ts";
 export type { Worker } from "./worker.ts";
 

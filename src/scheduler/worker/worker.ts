@@ -6,7 +6,7 @@ import type { Client, ClientOptions } from "../../client/client.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import type { AgentLink } from "./agent-link.ts";
 import { Configuration } from "./configuration.ts";
-import { Ending, type EndingDependencies, type Stopping } from "./ending.ts";
+import { Ending, type EndingDependencies, type Stopping } from "./graceful-shutdown.ts";
 import type { LeadOptions, Term } from "./leader-work.ts";
 
 export interface WorkerOptions {

@@ -8,11 +8,11 @@ import type { Timer } from "../../../io/time/clock.ts";
 import { keys, prefixes } from "../../model/keys.ts";
 import type { OrderRecord } from "../../model/records.ts";
 import { type WorkerSpecInput, workerSpecSchema } from "../../model/worker-spec.ts";
-import type { MemoryClient } from "../../store/memory-client.ts";
-import { MemoryStore } from "../../store/memory-store.ts";
+import type { MemoryClient } from "../../store/testing/memory-client.ts";
+import { MemoryStore } from "../../store/testing/memory-store.ts";
 import { Agent, type AgentOptions } from "../agent.ts";
-import { AgentFolder } from "../agent-folder.ts";
-import type { Guard, WorkDeadline } from "../cut-off.ts";
+import { AgentFolder } from "../agent-directory.ts";
+import type { Guard, WorkDeadline } from "../lease-watchdog.ts";
 import { FakeProcesses } from "./fake-processes.ts";
 
 export interface RunningAgent {

@@ -14,7 +14,7 @@ import type {
   InstanceOptions,
   InstanceOutcome,
 } from "../types.ts";
-import { mortalise } from "./mortal.ts";
+import { mortalise } from "./killable.ts";
 
 const stepMs = 10;
 

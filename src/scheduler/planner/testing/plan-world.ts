@@ -16,12 +16,12 @@ import {
   type WorkerSpecInput,
   workerSpecSchema,
 } from "../../model/worker-spec.ts";
-import { MemoryStore } from "../../store/memory-store.ts";
 import { recordOf } from "../../store/record.ts";
 import type { Store } from "../../store/store.ts";
+import { MemoryStore } from "../../store/testing/memory-store.ts";
 import type { WorkerView } from "../../transfer/api.ts";
 import { workerView } from "../../view/worker-view.ts";
-import { Picture, picturePrefixes } from "../picture.ts";
+import { Picture, picturePrefixes } from "../cluster-state.ts";
 import { type Action, explain, type Plan, plan } from "../plan.ts";
 
 export type TestSpec = Omit<WorkerSpecInput, "run"> & Partial<Pick<WorkerSpecInput, "run">>;

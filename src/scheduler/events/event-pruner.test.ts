@@ -2,8 +2,8 @@ import { expect, test, vi } from "vitest";
 import { patience } from "../../base/testing/patience.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { keys, prefixes } from "../model/keys.ts";
-import { MemoryStore } from "../store/memory-store.ts";
-import { EventKeeper } from "./event-keeper.ts";
+import { MemoryStore } from "../store/testing/memory-store.ts";
+import { EventKeeper } from "./event-pruner.ts";
 
 test("keeps the newest events and deletes the rest, across several transactions", async () => {
   const store = new MemoryStore(systemClock);

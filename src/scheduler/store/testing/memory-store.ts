@@ -2,9 +2,8 @@
 // cluster. Each simulated process has its own MemoryClient, which can be partitioned, delayed or
 // made to lose responses.
 
-import { CompactedError } from "../../client/index.ts";
-import type { Clock, Timer } from "../../io/time/clock.ts";
-import { leaseNotFound, MemoryClient, type MemoryClientOptions } from "./memory-client.ts";
+import { CompactedError } from "../../../client/index.ts";
+import type { Clock, Timer } from "../../../io/time/clock.ts";
 import {
   type Change,
   type Commit,
@@ -13,7 +12,8 @@ import {
   type Entry,
   type KeyChange,
   type Snapshot,
-} from "./store.ts";
+} from "../store.ts";
+import { leaseNotFound, MemoryClient, type MemoryClientOptions } from "./memory-client.ts";
 
 interface ModelLease {
   readonly ttlMs: number;

@@ -7,8 +7,8 @@ import { instanceId } from "../model/names.ts";
 import type { Condition } from "../store/store.ts";
 import type { Machine, Tenant, Wish } from "./machines.ts";
 import { needOf } from "./order-facts.ts";
-import type { Planning } from "./planning.ts";
-import type { Staff } from "./staff.ts";
+import type { Planning } from "./plan-builder.ts";
+import type { Staff } from "./replica-set.ts";
 
 export interface Vacancy {
   readonly staff: Staff;

@@ -5,10 +5,10 @@ import { instanceId } from "../model/names.ts";
 import { isCurrent, type LastWords, type WorkerRecord } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import type { Condition } from "../store/store.ts";
+import type { Placed, Result, WorkerPicture } from "./cluster-state.ts";
 import { type Exit, exitsOf } from "./exits.ts";
 import { mayBeRefused } from "./lost-agents.ts";
-import type { Placed, Result, WorkerPicture } from "./picture.ts";
-import type { Planning } from "./planning.ts";
+import type { Planning } from "./plan-builder.ts";
 
 export interface Staff {
   readonly worker: WorkerPicture;

@@ -1,10 +1,10 @@
 // Tests the model's fault injection, and how a LiveView recovers from it.
 
 import { expect, test, vi } from "vitest";
-import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
-import { patience } from "../../base/testing/patience.ts";
-import { LiveView } from "../../client/watch/live-view.ts";
-import { systemClock } from "../../io/time/clock.ts";
+import { ignoreStalls } from "../../../../test/support/ignore-stalls.ts";
+import { patience } from "../../../base/testing/patience.ts";
+import { LiveView } from "../../../client/watch/live-view.ts";
+import { systemClock } from "../../../io/time/clock.ts";
 import { MemoryStore } from "./memory-store.ts";
 
 ignoreStalls();

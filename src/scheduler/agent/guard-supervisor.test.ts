@@ -3,9 +3,9 @@ import { readTextFile } from "../../io/disk/text-file.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import { MemoryProcesses } from "../../io/testing/memory-processes.ts";
-import { CutOffWatch, type WorkDeadline } from "./cut-off.ts";
 import { DEADLINE_FILE, parseDeadline } from "./deadline.ts";
-import { GuardKeeper } from "./guard-keeper.ts";
+import { GuardKeeper } from "./guard-supervisor.ts";
+import { CutOffWatch, type WorkDeadline } from "./lease-watchdog.ts";
 
 test("updates the guard's deadline on a full disk", async () => {
   const clock = new ManualClock();

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { SignIns } from "./sign-ins.ts";
+import { SignIns } from "./sign-in-queue.ts";
 
 test("a flood of sign-ins delays only its own sender", async () => {
   const signIns = new SignIns();

@@ -7,8 +7,8 @@ import { LogReader } from "../instance/log-reader.ts";
 import { LineFinder } from "../line-finder.ts";
 import { keys } from "../model/keys.ts";
 import { type LogRequest, logRequestSchema, usageRequestSchema } from "../model/records.ts";
-import type { AgentFolder } from "./agent-folder.ts";
-import { type Piece, Requests, type RequestsDependencies } from "./requests.ts";
+import type { AgentFolder } from "./agent-directory.ts";
+import { type Piece, Requests, type RequestsDependencies } from "./request-server.ts";
 import type { UsageHistory } from "./usage-history.ts";
 
 export interface AnswersDependencies extends RequestsDependencies {

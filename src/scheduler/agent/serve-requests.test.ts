@@ -14,8 +14,8 @@ import { readWorkerUsage } from "../control/read-usage.ts";
 import { readWorkerLogs, type WorkerLogOptions } from "../control/worker-logs.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import type { TailRecord } from "../model/records.ts";
-import { MemoryStore } from "../store/memory-store.ts";
-import { answerRequests } from "./answers.ts";
+import { MemoryStore } from "../store/testing/memory-store.ts";
+import { answerRequests } from "./serve-requests.ts";
 import { UsageHistory } from "./usage-history.ts";
 
 ignoreStalls();

@@ -2,11 +2,11 @@
 // responses can be lost after the request has taken effect. Leases are renewed on the process's own
 // clock, so they expire if the process is paused.
 
-import { Status } from "../../base/status.ts";
-import { isDeadlineExceeded, LeaseLostError, PortalError } from "../../client/index.ts";
-import type { Clock, Timer } from "../../io/time/clock.ts";
-import { delay } from "../../io/time/delay.ts";
-import { EtcdErrors } from "../../wire/errors.ts";
+import { Status } from "../../../base/status.ts";
+import { isDeadlineExceeded, LeaseLostError, PortalError } from "../../../client/index.ts";
+import type { Clock, Timer } from "../../../io/time/clock.ts";
+import { delay } from "../../../io/time/delay.ts";
+import { EtcdErrors } from "../../../wire/errors.ts";
 import {
   type Change,
   type Commit,
@@ -17,7 +17,7 @@ import {
   type Snapshot,
   type Store,
   type StoreLease,
-} from "./store.ts";
+} from "../store.ts";
 
 /** The synchronous server side, which MemoryStore implements. */
 export interface ModelCluster {

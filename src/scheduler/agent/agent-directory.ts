@@ -15,7 +15,7 @@ import type { Disk } from "../../io/disk/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import { forgetEnvironment } from "../instance/run-files.ts";
 import { RUN_FILE } from "../instance/run-record.ts";
-import { INSTANCES_FOLDER } from "./leftovers.ts";
+import { INSTANCES_FOLDER } from "./orphan-reaper.ts";
 
 export interface SavedLease {
   /** Name under which the agent was registered. */

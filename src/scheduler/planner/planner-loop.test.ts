@@ -4,8 +4,8 @@ import { patience } from "../../base/testing/patience.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { workerSpecSchema } from "../model/worker-spec.ts";
-import { MemoryStore } from "../store/memory-store.ts";
-import { PlannerDuty } from "./planner-duty.ts";
+import { MemoryStore } from "../store/testing/memory-store.ts";
+import { PlannerDuty } from "./planner-loop.ts";
 
 ignoreStalls();
 

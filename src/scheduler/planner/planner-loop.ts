@@ -8,14 +8,14 @@ import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
-import { EventKeeper } from "../events/event-keeper.ts";
+import { EventKeeper } from "../events/event-pruner.ts";
 import { EventWriter } from "../events/event-writer.ts";
 import { plannerElection } from "../model/keys.ts";
-import { adviceFor, isRefusal, Reminder } from "../store/refusal.ts";
+import { adviceFor, isRefusal, Reminder } from "../store/auth-errors.ts";
 import type { Mandate, Store } from "../store/store.ts";
-import { carryOut } from "./carry-out.ts";
-import { OpenStore } from "./open-store.ts";
-import { Picture, picturePrefixes } from "./picture.ts";
+import { OpenStore } from "./anonymous-access-monitor.ts";
+import { Picture, picturePrefixes } from "./cluster-state.ts";
+import { carryOut } from "./commit-actions.ts";
 import { type Plan, plan } from "./plan.ts";
 
 export interface PlannerDutyOptions {

@@ -6,7 +6,7 @@ import { drainAgent } from "../control/drain-agent.ts";
 import type { Author } from "../control/worker-changes.ts";
 import { keys } from "../model/keys.ts";
 import { workerSpecSchema } from "../model/worker-spec.ts";
-import { PlannerDuty } from "../planner/planner-duty.ts";
+import { PlannerDuty } from "../planner/planner-loop.ts";
 import { AgentWorld, type RunningAgent } from "./testing/agent-world.ts";
 
 const service = { name: "demo", run: { command: ["demo"] } };

@@ -2,8 +2,8 @@
 // of it are deleted.
 
 import { keys } from "../model/keys.ts";
-import type { Placed, WorkerPicture } from "./picture.ts";
-import type { Planning } from "./planning.ts";
+import type { Placed, WorkerPicture } from "./cluster-state.ts";
+import type { Planning } from "./plan-builder.ts";
 
 export function clearLeftovers(
   planning: Planning,

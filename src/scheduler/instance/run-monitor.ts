@@ -3,7 +3,7 @@
 
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import { describeBytes, describeEnd } from "./describe.ts";
-import { Health, type HealthDependencies, type HealthListener } from "./health.ts";
+import { Health, type HealthDependencies, type HealthListener } from "./health-monitor.ts";
 import type { Run, RunEnd } from "./run.ts";
 import type { RunFiles } from "./run-files.ts";
 import type { RunRecord } from "./run-record.ts";

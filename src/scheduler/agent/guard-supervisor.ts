@@ -9,9 +9,9 @@ import { installation } from "../../io/installation.ts";
 import type { Processes, ProcessIdentity } from "../../io/process/processes.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { uptimeMs } from "../../io/time/suspend-aware-clock.ts";
-import type { Guard, WorkDeadline } from "./cut-off.ts";
 import { DEADLINE_FILE, type Deadline } from "./deadline.ts";
 import { GUARD_FILE, parseGuard } from "./guard-file.ts";
+import type { Guard, WorkDeadline } from "./lease-watchdog.ts";
 
 export interface GuardKeeperOptions {
   readonly dataFolder: string;

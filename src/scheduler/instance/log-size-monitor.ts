@@ -4,7 +4,7 @@
 import type { Disk } from "../../io/disk/disk.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
-import type { CutFront } from "./cut-front.ts";
+import type { CutFront } from "./collapse-range.ts";
 import { LogRotation } from "./log-rotation.ts";
 
 const lookMinMs = 1_000;

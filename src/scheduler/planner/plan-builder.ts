@@ -4,9 +4,9 @@ import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import type { EventRecord } from "../model/records.ts";
 import type { Change, Condition } from "../store/store.ts";
+import { jsonOf, type Picture, type Placed } from "./cluster-state.ts";
 import { type Machine, Machines, type Tenant } from "./machines.ts";
 import { needOf } from "./order-facts.ts";
-import { jsonOf, type Picture, type Placed } from "./picture.ts";
 
 /**
  * The current time. `ms` is on the same clock as the cluster state. `wallMs` is for schedules and

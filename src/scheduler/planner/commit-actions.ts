@@ -4,7 +4,7 @@
 
 import type { Change, Condition, Store } from "../store/store.ts";
 import { maxCommitSteps } from "../store/store.ts";
-import type { Action } from "./planning.ts";
+import type { Action } from "./plan-builder.ts";
 
 /** Maximum size of a batch. It stays well below etcd's request limit of 1.5 MiB. */
 const maxBytes = 512 * 1024;

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { checksSchema } from "../model/worker-spec.ts";
-import { Health, type HealthOptions } from "./health.ts";
+import { Health, type HealthOptions } from "./health-monitor.ts";
 import type { ActiveProbe } from "./probes.ts";
 
 const tcp = { tcp: "127.0.0.1:1" };

@@ -5,7 +5,7 @@ import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { parseRunRecord } from "../instance/run-record.ts";
 import { TableMachine } from "../instance/testing/table-machine.ts";
-import { Leftovers } from "./leftovers.ts";
+import { Leftovers } from "./orphan-reaper.ts";
 
 const files = { first: "/data/instances/web/0/run.json", second: "/data/instances/web/1/run.json" };
 
