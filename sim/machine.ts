@@ -45,7 +45,7 @@ const dataDir = "/data";
 const tuning = {
   ...tinyTuning,
   blockBytes: 512,
-  segmentRows: 200,
+  maxSSTableRows: 200,
   smallBytes: 1000,
   indexCacheBytes: 128 * 1024,
 };

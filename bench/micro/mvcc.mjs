@@ -6,13 +6,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 const dist = process.env.PORTAL_DIST ?? "../../dist";
-const { SortedDatabases } = await import(`${dist}/src/store/storage/lsm/lsm-database-files.js`);
+const { LsmDatabaseFiles } = await import(`${dist}/src/store/storage/lsm/lsm-database-files.js`);
 const { Store } = await import(`${dist}/src/store/mvcc/store.js`);
 
 const total = Number(process.env.KEYS ?? 1_000_000);
 const flushChanges = Number(process.env.FLUSH_CHANGES ?? 10_000);
 const folder = join(tmpdir(), `portal-mvcc-bench-${process.getuid()}`);
-const overlayBytesMax = Number(process.env.OVERLAY_BYTES ?? 32e6);
+const maxMemtableBytes = Number(process.env.OVERLAY_BYTES ?? 32e6);
 const wanted = process.argv.slice(2);
 const value = Buffer.alloc(256, 97);
 if (wanted.length === 0) wanted.push("hot", "fill", "read");
@@ -20,7 +20,7 @@ for (const name of wanted) await { hot, fill, read, overwrite }[name]();
 
 async function open() {
   mkdirSync(folder, { recursive: true });
-  return Store.open({}, { backend: await new SortedDatabases().open(join(folder, "data")) });
+  return Store.open({}, { backend: await new LsmDatabaseFiles().open(join(folder, "data")) });
 }
 
 /** Keys as etcd's benchmark makes them: a zig-zag varint in eight bytes. */
@@ -53,7 +53,7 @@ async function puts(title, count, keyFor) {
       });
     }
     mainMs += performance.now() - from;
-    if (store.overlayBytes > overlayBytesMax) await flushing;
+    if (store.memtableBytes > maxMemtableBytes) await flushing;
     else if (i % 1000 === 0) await new Promise((resolve) => setImmediate(resolve));
   }
   await store.flush(index);

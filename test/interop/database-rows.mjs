@@ -11,7 +11,7 @@ import { buildDatabase } from "../../dist/src/store/member/snapshot/build-databa
 import { writeDatabaseFile } from "../../dist/src/store/member/snapshot/write-database-file.js";
 import { Store } from "../../dist/src/store/mvcc/store.js";
 import { BboltFile } from "../../dist/src/store/storage/bbolt/bbolt-file.js";
-import { SortedDatabases } from "../../dist/src/store/storage/lsm/lsm-database-files.js";
+import { LsmDatabaseFiles } from "../../dist/src/store/storage/lsm/lsm-database-files.js";
 import { createChecks } from "../support/checks.mjs";
 import { connect } from "../support/etcd-client.mjs";
 import { startEtcd } from "../support/servers.mjs";
@@ -89,7 +89,7 @@ async function check(what, client, endpoint) {
     const [saved, written] = [`${name}.db`, `${name}.written.db`];
     ctl(etcdctl, endpoint, "snapshot", "save", saved);
     const wanted = await client.call("hashKV", { revision: 0 });
-    const files = new SortedDatabases();
+    const files = new LsmDatabaseFiles();
     const backend = await files.open(`${name}.portal`);
     try {
       await buildDatabase({ disk, path: saved, backend, clock });

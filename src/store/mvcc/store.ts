@@ -509,8 +509,8 @@ export class Store {
    */
   flush(index: number): Promise<number> {
     assert(!this.#txn.isOpen, "cannot flush during a write transaction");
-    const { immutable: closed, active } = this.#state;
-    const covered = closed[closed.length - 1]?.index ?? this.#consistentIndex;
+    const { immutable, active } = this.#state;
+    const covered = immutable.at(-1)?.index ?? this.#consistentIndex;
     assert(index >= covered, "the index of a flush must not decrease");
     if (!active.isEmpty || index > covered) this.#state.rotate(index);
     this.#pendingFlushes++;

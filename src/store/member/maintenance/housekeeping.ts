@@ -119,10 +119,10 @@ export class Housekeeping {
   }
 
   #isOverFlushThreshold(): boolean {
-    const { pendingChanges, pendingKeys, memtableBytes: overlayBytes } = this.#store;
+    const { pendingChanges, pendingKeys, memtableBytes } = this.#store;
     const { flushChanges, flushBytes } = this.#options;
     return (
-      pendingKeys >= maxFlushKeys || pendingChanges >= flushChanges || overlayBytes > flushBytes
+      pendingKeys >= maxFlushKeys || pendingChanges >= flushChanges || memtableBytes > flushBytes
     );
   }
 

@@ -45,7 +45,7 @@ beforeAll(async () => {
 });
 
 test.each([
-  ["last", { sortOrder: SortOrder.descend }, "k/29999"],
+  ["last key", { sortOrder: SortOrder.descend }, "k/29999"],
   ["last, a revision ago", { sortOrder: SortOrder.descend, revision: keys + 1 }, "k/29999"],
   ["last changed", { sortOrder: SortOrder.descend, sortTarget: SortTarget.mod }, nameOf(keys - 1)],
   [

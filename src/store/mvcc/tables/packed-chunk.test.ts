@@ -22,23 +22,23 @@ test("a packed chunk unpacks to the same bytes, whole or one change at a time", 
   let packedChunks = 0;
   fc.assert(
     fc.property(fc.array(step, { maxLength: 80, size: "max" }), (steps) => {
-      const generation = new Memtable({ load: () => undefined });
+      const memtable = new Memtable({ load: () => undefined });
       let [main, sub] = [2, -1];
       for (const { key, value, lease, mainStep, subStep } of steps) {
         main += mainStep;
         sub = (mainStep === 0 ? sub : -1) + subStep;
-        const newest = generation.newest.get(key);
+        const newest = memtable.newest.get(key);
         const live = newest?.isTombstone ? undefined : newest;
-        if (value) generation.put(key, value, 0, value.length, main, sub, lease, live);
-        else if (live) generation.delete(key, main, sub, live);
+        if (value) memtable.put(key, value, 0, value.length, main, sub, lease, live);
+        else if (live) memtable.delete(key, main, sub, live);
       }
-      for (const chunk of generation.chunks()) {
+      for (const chunk of memtable.chunks()) {
         const plain = chunk.slab.subarray(chunk.start, chunk.end);
         const stored = packChunk(plain, chunk.main);
         expect(unpackChunk(stored, chunk.main, target).equals(plain)).toBe(true);
         if (stored === plain) continue;
         packedChunks++;
-        for (const change of generation.changes.filter((one) => one.chunk.start === chunk.start)) {
+        for (const change of memtable.changes.filter((one) => one.chunk.start === chunk.start)) {
           const alone = change.slab.subarray(change.headStart, change.end);
           expect(unpackChunk(stored, chunk.main, target, change).equals(alone)).toBe(true);
         }
@@ -49,15 +49,15 @@ test("a packed chunk unpacks to the same bytes, whole or one change at a time", 
 });
 
 test("changes keep their exact revisions when old and new keys are more than 2^52 apart", () => {
-  const generation = new Memtable({ load: () => undefined });
+  const memtable = new Memtable({ load: () => undefined });
   const value = Buffer.from("v");
   let old = { main: 2, sub: 0, chunkMain: 2, chunkSub: 0, create: 2, version: 1, lease: 0n };
   for (let main = 2 ** 52 + 100; main < 2 ** 52 + 120; main += 2) {
-    generation.put("old", value, 0, 1, main, 0, 0n, old);
-    generation.put(`new ${main}`, value, 0, 1, main + 1, 0, 0n, undefined);
+    memtable.put("old", value, 0, 1, main, 0, 0n, old);
+    memtable.put(`new ${main}`, value, 0, 1, main + 1, 0, 0n, undefined);
     old = { ...old, main, chunkMain: main, version: old.version + 1 };
   }
-  for (const chunk of generation.chunks()) {
+  for (const chunk of memtable.chunks()) {
     const plain = chunk.slab.subarray(chunk.start, chunk.end);
     expect(unpackChunk(packChunk(plain, chunk.main), chunk.main, target).equals(plain)).toBe(true);
   }

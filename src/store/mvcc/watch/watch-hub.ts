@@ -329,8 +329,8 @@ export class WatchHub {
       if (group.synced.length === 0) return;
       run = undefined;
     }
-    const { maxResponseBytes: responseBytesMax, maxHeldBytes: heldBytesMax } = this.#limits;
-    if ((run?.sizeBytes ?? 0) > responseBytesMax || this.#pendingBytes > heldBytesMax) {
+    const { maxResponseBytes, maxHeldBytes } = this.#limits;
+    if ((run?.sizeBytes ?? 0) > maxResponseBytes || this.#pendingBytes > maxHeldBytes) {
       this.#overflowToHistory(group, revision);
       return;
     }

@@ -23,9 +23,14 @@ interface Subject {
   close(): Promise<void>;
 }
 
-const smallSteps = { runBytesMax: 60, chunkBytes: 80, cohortWatchersMax: 3 };
+const smallSteps: Limits = { maxRunBytes: 60, chunkBytes: 80, maxCohortWatchers: 3 };
 /** Most transactions exceed these limits, and are delivered in parts. */
-const smallResponses = { ...smallSteps, responseBytesMax: 25, heldBytesMax: 70, partBytes: 10 };
+const smallResponses: Limits = {
+  ...smallSteps,
+  maxResponseBytes: 25,
+  maxHeldBytes: 70,
+  partBytes: 10,
+};
 type Limits = Partial<WatchHubLimits>;
 
 function arraySubject(limits: Limits): Subject {

@@ -147,8 +147,8 @@ export class BatchWriter {
   }
 
   get #isFileFull(): boolean {
-    const { targetFileBytes: segmentBytes, maxSSTableRows: segmentRows } = this.#tuning;
-    return this.#sstables.rows >= segmentRows || this.#file.offset >= segmentBytes;
+    const { targetFileBytes, maxSSTableRows } = this.#tuning;
+    return this.#sstables.rows >= maxSSTableRows || this.#file.offset >= targetFileBytes;
   }
 
   #endSSTable(): void {

@@ -20,7 +20,7 @@ import { type SSTable, sumOf } from "./format/version.ts";
 import { LsmDatabaseFiles } from "./lsm-database-files.ts";
 import { BlockCache } from "./read/block-cache.ts";
 import { SSTableFile } from "./read/sstable-file.ts";
-import { defaultTuning } from "./tuning.ts";
+import { defaultTuning, type Tuning } from "./tuning.ts";
 
 const key = (number: number) => Buffer.from(String(number).padStart(8, "0"));
 
@@ -50,7 +50,7 @@ function countRows(backend: Backend): number {
   return count;
 }
 
-async function inMemory(tuning = {}) {
+async function inMemory(tuning: Partial<Tuning> = {}) {
   const disk = new MemoryDisk(1);
   const databases = new LsmDatabaseFiles(tuning, { disk });
   const backend = await databases.open("/m/db");
@@ -59,7 +59,7 @@ async function inMemory(tuning = {}) {
 }
 
 async function onDisk() {
-  const folder = await mkdtemp(join(tmpdir(), "sorted-"));
+  const folder = await mkdtemp(join(tmpdir(), "lsm-"));
   const backend = await new LsmDatabaseFiles().open(join(folder, "db"));
   onTestFinished(async () => {
     vi.restoreAllMocks();
@@ -83,7 +83,10 @@ test("deleted rows stop counting as in use immediately, and the compaction threa
 });
 
 test("a large commit is split into files of bounded size that form one run and survive a restart", async () => {
-  const { databases, backend } = await inMemory({ segmentBytes: 200_000, freshFiles: 100 });
+  const { databases, backend } = await inMemory({
+    targetFileBytes: 200_000,
+    l0CompactionFiles: 100,
+  });
   await write(backend, 0, 2000, 1000);
   const [run, ...others] = backend.versions.current.history;
   expect(others).toEqual([]);
@@ -293,9 +296,9 @@ test("the compaction budget shrinks to its minimum while WAL writes are slow, an
   const budget = new CompactionBudget();
   const whole = budget.bytesPerSecond;
   let nowMs = 0;
-  const after = (ms: number, isMerging: boolean) => {
+  const after = (ms: number, isCompacting: boolean) => {
     for (let write = 0; write < 500; write++, nowMs += 10)
-      budget.recordLatency(ms, isMerging, nowMs);
+      budget.recordLatency(ms, isCompacting, nowMs);
     return budget.bytesPerSecond / whole;
   };
   expect([after(5, false), after(8, true), after(20, true), after(6, true)]).toEqual([
@@ -307,7 +310,7 @@ test("the compaction budget shrinks to its minimum while WAL writes are slow, an
 });
 
 test("a large history SSTable is moved without rewriting, unless other tables take much of its file", async () => {
-  const { backend } = await inMemory({ segmentBytes: 1_000_000 });
+  const { backend } = await inMemory({ targetFileBytes: 1_000_000 });
   for (const [at, otherBytes] of [10, 50_000].entries()) {
     const batch = new WriteBatch();
     batch.put("history", key(at), Buffer.alloc(200_000, at));
@@ -385,7 +388,7 @@ test("reads a Bloom filter ahead once after many lookups, but not after a single
 });
 
 test("the compaction thread stays alive between the L0 compactions of a slow writer, and exits when idle", async () => {
-  const folder = await mkdtemp(join(tmpdir(), "sorted-"));
+  const folder = await mkdtemp(join(tmpdir(), "lsm-"));
   const worker = new CompactionWorker();
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
   onTestFinished(async () => {

@@ -91,11 +91,15 @@ export function bytesToCopy({ inputs, tuning }: MergeJob): number {
 function isWorthMoving(sstable: SSTable, input: MergeInput, tuning: Tuning): boolean {
   if (sstable.bytes < sstable.fileBytes * (1 - maxDeadShare)) return false;
   if (input.isOldest && sstable.tombstones > 0) return false;
-  const { targetFileBytes: segmentBytes, maxSSTableRows: segmentRows } = tuning;
+  const { targetFileBytes, maxSSTableRows } = tuning;
   // The size threshold grows with the input, to keep the number of files small.
-  const wantedBytes = Math.min(segmentBytes / 3, sumOf(input.runs, "bytes") / targetSSTableCount);
+  const wantedBytes = Math.min(
+    targetFileBytes / 3,
+    sumOf(input.runs, "bytes") / targetSSTableCount,
+  );
   return (
-    sstable.bytes >= Math.max(segmentBytes / 32, wantedBytes) || 3 * sstable.rows >= segmentRows
+    sstable.bytes >= Math.max(targetFileBytes / 32, wantedBytes) ||
+    3 * sstable.rows >= maxSSTableRows
   );
 }
 
@@ -183,8 +187,8 @@ export class Merge {
   }
 
   get #isFileFull(): boolean {
-    const { targetFileBytes: segmentBytes, maxSSTableRows: segmentRows } = this.#job.tuning;
-    return this.#writer.rows >= segmentRows || this.#file.offset >= segmentBytes;
+    const { targetFileBytes, maxSSTableRows } = this.#job.tuning;
+    return this.#writer.rows >= maxSSTableRows || this.#file.offset >= targetFileBytes;
   }
 
   async #endFile(output: SSTable[]): Promise<void> {
