@@ -6,9 +6,9 @@
 // more than plain LRU. LFU and ARC did not win on a key-value cache trace. The benchmark is in
 // bench/cache-traces.
 
-import type { CacheEntry, Entries } from "./entries.ts";
+import type { CacheEntry, EvictionPolicy } from "./entries.ts";
 import { S3Fifo } from "./s3-fifo.ts";
-import { TwoLists } from "./two-lists.ts";
+import { SegmentedLru } from "./two-lists.ts";
 
 /** Exact statistics since the cache was created. */
 export interface CacheStats {
@@ -19,7 +19,7 @@ export interface CacheStats {
   readonly evictions: number;
 }
 
-const policies = { lru: TwoLists, "s3-fifo": S3Fifo };
+const policies = { lru: SegmentedLru, "s3-fifo": S3Fifo };
 
 /**
  * The eviction policy. `lru` evicts the least recently used entry, preferring entries that were
@@ -31,10 +31,10 @@ export const evictions = Object.keys(policies) as readonly Eviction[];
 
 export class ByteCache {
   /** The capacity that remains for entries after the policy's own overhead. */
-  readonly entryBytesMax: number;
+  readonly maxEntryBytes: number;
   readonly #maxBytes: number;
   readonly #eviction: Eviction;
-  #entries: Entries;
+  #entries: EvictionPolicy;
   #gets = 0;
   #hits = 0;
   /** Number of evictions before the last `clear`. */
@@ -43,8 +43,8 @@ export class ByteCache {
   constructor(maxBytes: number, eviction: Eviction = "lru") {
     this.#maxBytes = maxBytes;
     this.#eviction = eviction;
-    this.#entries = this.#makeEntries();
-    this.entryBytesMax = this.freeBytes;
+    this.#entries = this.#createEntries();
+    this.maxEntryBytes = this.freeBytes;
   }
 
   get stats(): CacheStats {
@@ -90,7 +90,7 @@ export class ByteCache {
   /** Removes all entries in constant time. */
   clear(): void {
     this.#evictionsBefore += this.#entries.evictions;
-    this.#entries = this.#makeEntries();
+    this.#entries = this.#createEntries();
   }
 
   /** Yields the keys, starting with those most likely to be requested again. */
@@ -98,7 +98,7 @@ export class ByteCache {
     return this.#entries.keys();
   }
 
-  #makeEntries(): Entries {
+  #createEntries(): EvictionPolicy {
     return new policies[this.#eviction](this.#maxBytes);
   }
 }

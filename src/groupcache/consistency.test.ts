@@ -62,17 +62,17 @@ class SlowDirectory implements PeerDirectory {
 
   async register(address: string, events: PeerDirectoryEvents) {
     this.#members.set(address, events);
-    this.#tellOthers(address);
+    this.#notifyOthers(address);
     await events.onPeers([...this.#members.keys()]);
     return {
       leave: async () => {
         this.#members.delete(address);
-        this.#tellOthers(address);
+        this.#notifyOthers(address);
       },
     };
   }
 
-  #tellOthers(address: string): void {
+  #notifyOthers(address: string): void {
     for (const [other, { onPeers }] of this.#members) {
       if (other === address) continue;
       void pause(this.#random.below(30)).then(() => onPeers([...this.#members.keys()]));
@@ -131,20 +131,20 @@ async function run(seed: number): Promise<void> {
   await Promise.all([join(), join(), join()]);
   const busyKeys = new Set<string>();
   const failures: unknown[] = [];
-  const underWay = new Set<Promise<void>>();
+  const inFlight = new Set<Promise<void>>();
   const begin = (work: Promise<void>) => {
     const done: Promise<void> = work
       .catch((error: unknown) => void failures.push(error))
-      .finally(() => underWay.delete(done));
-    underWay.add(done);
+      .finally(() => inFlight.delete(done));
+    inFlight.add(done);
   };
   for (let step = 0; step < steps && failures.length === 0; step++) {
     const { group } = random.pick(peers);
     const key = random.pick(keys);
-    const die = random.below(100);
-    if (die < 80) {
+    const roll = random.below(100);
+    if (roll < 80) {
       begin(model.checkGet(group, key));
-    } else if (die < 96 && !busyKeys.has(key)) {
+    } else if (roll < 96 && !busyKeys.has(key)) {
       busyKeys.add(key);
       const how = random.pick(["set", "remove", "remove", "removeAll"] as const);
       const change = async () => {
@@ -152,16 +152,16 @@ async function run(seed: number): Promise<void> {
         await Promise.all(peers.map((peer) => model.checkGet(peer.group, key)));
       };
       begin(change().finally(() => busyKeys.delete(key)));
-    } else if (die === 96 && peers.length < 6) {
+    } else if (roll === 96 && peers.length < 6) {
       begin(join());
-    } else if (die === 97 && peers.length > 2) {
+    } else if (roll === 97 && peers.length > 2) {
       const [leaving] = peers.splice(random.below(peers.length), 1);
       // Let the gets in flight finish before closing the peer.
-      if (leaving) begin(Promise.all(underWay).then(() => leaving.cache.close()));
+      if (leaving) begin(Promise.all(inFlight).then(() => leaving.cache.close()));
     }
     if (random.chance(0.3)) await pause(random.below(3));
   }
-  while (underWay.size > 0) await Promise.all(underWay);
+  while (inFlight.size > 0) await Promise.all(inFlight);
   await Promise.all(peers.map(({ cache }) => cache.close()));
   end.abort();
   expect(failures, `seed ${seed}`).toEqual([]);

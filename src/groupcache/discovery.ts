@@ -57,8 +57,8 @@ const rules = new LenientRules<DiscoverOptions>("discover", {
  * Returns a peer directory backed by Portal or etcd. The caller still owns the client and must
  * close it after the cache.
  */
-export function discover(client: KeyspaceClient, given: DiscoverOptions): PeerDirectory {
-  const options = withoutNullish(rules.read(given));
+export function discover(client: KeyspaceClient, rawOptions: DiscoverOptions): PeerDirectory {
+  const options = withoutNullish(rules.read(rawOptions));
   const { service } = options;
   if (typeof service !== "string" || !/^(?!\/).*[^/]$/s.test(service)) {
     const text = `Cannot discover peers of ${JSON.stringify(service)}: the service must be a name that does not start or end with "/"`;
@@ -133,13 +133,13 @@ class Registration implements PeerMembership {
   #onChange(changes: readonly KeyChange[]): void {
     const own = changes.findLast(({ type, entry }) => type === "put" && entry.key === this.#ownKey);
     const revision = own?.entry.createRevision ?? this.#createRevision;
-    const wasAway = this.#createRevision !== 0 && revision !== this.#createRevision;
+    const wasDeregistered = this.#createRevision !== 0 && revision !== this.#createRevision;
     this.#createRevision = revision;
     if (!this.#isReady) return;
-    const greeted = this.#events.onPeers(this.#addresses());
+    const contacted = this.#events.onPeers(this.#addresses());
     // Report the gap only after the peers know this process again, so that no further invalidation
     // is missed.
-    if (wasAway) void greeted.then(this.#events.onGap);
+    if (wasDeregistered) void contacted.then(this.#events.onGap);
   }
 
   #addresses(): string[] {

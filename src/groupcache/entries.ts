@@ -11,7 +11,7 @@ export interface CacheEntry {
 }
 
 /** A set of entries with an eviction policy. `bytes` never exceeds the capacity. */
-export interface Entries {
+export interface EvictionPolicy {
   readonly size: number;
   /** Total size, including the policy's own bookkeeping. */
   readonly bytes: number;
@@ -33,10 +33,10 @@ export interface Entries {
 }
 
 /** Per-entry overhead. An entry with its Map and list nodes was measured at 200 to 300 bytes. */
-const entryBytes = 256;
+const entryOverheadBytes = 256;
 
 /** Returns the number of bytes that an entry counts toward the cache's limit. */
 export function sizeOf(entry: Pick<CacheEntry, "value">, key: string): number {
   // V8 stores at most two bytes per character.
-  return entryBytes + 2 * key.length + (entry.value?.length ?? 0);
+  return entryOverheadBytes + 2 * key.length + (entry.value?.length ?? 0);
 }

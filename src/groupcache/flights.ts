@@ -13,7 +13,7 @@ class RunningFlight<T> implements Flight {
   outcome!: Promise<T>;
 }
 
-export class Flights<T> {
+export class SingleFlight<T> {
   readonly #byKey = new Map<string, RunningFlight<T>>();
   #running = 0;
 

@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
-import { Ghosts } from "./ghosts.ts";
+import { GhostQueue } from "./ghosts.ts";
 
 it("remembers an evicted key once, until a cache's worth of other entries is evicted", () => {
-  const ghosts = new Ghosts(64 * 1024);
+  const ghosts = new GhostQueue(64 * 1024);
   ghosts.add(1, 1024);
   expect(ghosts.take(2)).toBe(false);
   expect(ghosts.take(1)).toBe(true);

@@ -5,42 +5,43 @@
 // many small entries, newer keys overwrite some older ones early.
 
 /** The table has one 8-byte slot for this many bytes of cache capacity. */
-const bytesPerPlace = 1_024;
+const bytesPerSlot = 1_024;
 
-export class Ghosts {
+export class GhostQueue {
   readonly #cacheKib: number;
   readonly #hashes: Uint32Array;
   /** For each slot, the running total of evicted KiB when its key was added, modulo 2^32. */
-  readonly #gone: Uint32Array;
-  #goneBytes = 0;
+  readonly #evictedKibAtInsert: Uint32Array;
+  #evictedBytes = 0;
 
   constructor(cacheBytes: number) {
-    const places = 2 ** Math.floor(Math.log2(Math.max(1, cacheBytes / bytesPerPlace)));
+    const slots = 2 ** Math.floor(Math.log2(Math.max(1, cacheBytes / bytesPerSlot)));
     this.#cacheKib = cacheBytes / 1_024;
-    this.#hashes = new Uint32Array(places);
-    this.#gone = new Uint32Array(places);
+    this.#hashes = new Uint32Array(slots);
+    this.#evictedKibAtInsert = new Uint32Array(slots);
   }
 
   /** The size of the table itself. */
   get bytes(): number {
-    return this.#hashes.byteLength + this.#gone.byteLength;
+    return this.#hashes.byteLength + this.#evictedKibAtInsert.byteLength;
   }
 
   /** Remembers an evicted key. `bytes` is the size that its entry had in the cache. */
   add(hash: number, bytes: number): void {
-    const place = hash & (this.#hashes.length - 1);
-    this.#goneBytes += bytes;
-    this.#hashes[place] = hash;
-    this.#gone[place] = this.#goneBytes / 1_024;
+    const slot = hash & (this.#hashes.length - 1);
+    this.#evictedBytes += bytes;
+    this.#hashes[slot] = hash;
+    this.#evictedKibAtInsert[slot] = this.#evictedBytes / 1_024;
   }
 
   /** Reports whether a key was evicted recently, and forgets it. */
   take(hash: number): boolean {
-    const place = hash & (this.#hashes.length - 1);
+    const slot = hash & (this.#hashes.length - 1);
     // Zero marks an empty slot. The rare key whose hash is zero is never remembered.
-    if (hash === 0 || this.#hashes[place] !== hash) return false;
-    this.#hashes[place] = 0;
-    const sinceKib = (this.#goneBytes / 1_024 - (this.#gone[place] as number)) >>> 0;
+    if (hash === 0 || this.#hashes[slot] !== hash) return false;
+    this.#hashes[slot] = 0;
+    const sinceKib =
+      (this.#evictedBytes / 1_024 - (this.#evictedKibAtInsert[slot] as number)) >>> 0;
     return sinceKib < this.#cacheKib;
   }
 }

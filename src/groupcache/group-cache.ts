@@ -139,14 +139,14 @@ export class GroupCache implements AsyncDisposable {
    * cannot reach the directory.
    */
   static async start(
-    given: GroupCacheOptions = {},
+    rawOptions: GroupCacheOptions = {},
     dependencies: GroupCacheDependencies = {},
   ): Promise<GroupCache> {
-    const options = withoutNullish(cacheRules.read(given));
+    const options = withoutNullish(cacheRules.read(rawOptions));
     const { host, port } = parseListen(options);
     const { network = systemNetwork } = dependencies;
     const limits = {
-      maxReceiveMessageBytes: messageBytesMax(options),
+      maxReceiveMessageBytes: maxMessageBytes(options),
       pingPolicy: { minTimeMs: 100, permitWithoutStream: true },
     };
     const server = new GrpcServer(limits, { network });
@@ -190,8 +190,8 @@ export class GroupCache implements AsyncDisposable {
         timeoutMs,
         stalenessMs: options.stalenessMs ?? 15_000,
         channel: channelOptions(options, timeoutMs),
-        onGap: () => this.#forgetAll(),
-        onAgain: (change) => this.#groups.get(change.groupname)?.apply(change),
+        onGap: () => this.#invalidateAll(),
+        onRebroadcast: (change) => this.#groups.get(change.groupname)?.apply(change),
         onPeer: (link) => {
           for (const group of this.#groups.values()) this.#takeOver(group, link);
         },
@@ -230,38 +230,38 @@ export class GroupCache implements AsyncDisposable {
    * `StatusError` if the name is taken or the group's `bytesMax` exceeds the cache's remaining
    * memory.
    */
-  group(name: string, given: GroupOptions): Group {
+  group(name: string, rawOptions: GroupOptions): Group {
     checkName(name);
-    const options = withoutNullish(groupRules.read(given));
-    const cannot = `Cannot create the group ${JSON.stringify(name)}`;
+    const options = withoutNullish(groupRules.read(rawOptions));
+    const errorPrefix = `Cannot create the group ${JSON.stringify(name)}`;
     const { bytesMax = defaultMaxGroupBytes, eviction = "lru" } = options;
     if (this.#closing !== undefined) {
-      throw new StatusError(Status.CANCELLED, `${cannot}: the cache is closed`);
+      throw new StatusError(Status.CANCELLED, `${errorPrefix}: the cache is closed`);
     }
     if (this.#groups.has(name)) {
       throw new StatusError(
         Status.ALREADY_EXISTS,
-        `${cannot}: it already exists; reuse the object that group() returned`,
+        `${errorPrefix}: it already exists; reuse the object that group() returned`,
       );
     }
     if (!(bytesMax >= minGroupBytes)) {
-      const text = `${cannot}: its bytesMax is ${bytesMax}, and the minimum is ${minGroupBytes}`;
+      const text = `${errorPrefix}: its bytesMax is ${bytesMax}, and the minimum is ${minGroupBytes}`;
       throw new StatusError(Status.INVALID_ARGUMENT, text);
     }
     if (!evictions.includes(eviction)) {
-      const text = `${cannot}: its eviction is ${JSON.stringify(eviction)}; use ${evictions.join(" or ")}`;
+      const text = `${errorPrefix}: its eviction is ${JSON.stringify(eviction)}; use ${evictions.join(" or ")}`;
       throw new StatusError(Status.INVALID_ARGUMENT, text);
     }
     if (bytesMax > this.#freeBytes) {
       const state = `it needs ${bytesMax} bytes, but only ${this.#freeBytes} are left for groups`;
-      const text = `${cannot}: ${state}; lower the group's bytesMax or raise the cache's`;
+      const text = `${errorPrefix}: ${state}; lower the group's bytesMax or raise the cache's`;
       throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
     }
     const group = new LocalGroup(name, options, {
       clock: this.#clock,
       log: this.#log,
       peers: this.#peers,
-      valueBytesMax: valueBytesMax(this.#options),
+      maxValueBytes: valueBytesMax(this.#options),
       copiesSettleMs: 4 * (this.#options.peerTimeoutMs ?? defaultPeerTimeoutMs),
     });
     this.#freeBytes -= bytesMax;
@@ -296,7 +296,7 @@ export class GroupCache implements AsyncDisposable {
     if (!("register" in peers)) return this.setPeers(peers);
     this.#membership = await peers.register(this.address, {
       onPeers: (addresses) => this.#peers.setListed(addresses),
-      onGap: () => this.#forgetAll(),
+      onGap: () => this.#invalidateAll(),
       log: this.#log,
     });
   }
@@ -311,7 +311,7 @@ export class GroupCache implements AsyncDisposable {
     this.#removeMetrics();
   }
 
-  #forgetAll(): void {
+  #invalidateAll(): void {
     this.#log.warn("missed changes from other peers; clearing the cache");
     for (const group of this.#groups.values()) group.forgetAll();
   }
@@ -344,14 +344,14 @@ function valueBytesMax(options: GroupCacheOptions): number {
 }
 
 /** Returns the message size limit, which fits one value, its key and a batch of changes. */
-function messageBytesMax(options: GroupCacheOptions): number {
+function maxMessageBytes(options: GroupCacheOptions): number {
   return valueBytesMax(options) + 8 * 1024 * 1024;
 }
 
 function channelOptions(options: GroupCacheOptions, timeoutMs: number): ChannelOptions {
   return {
     tls: options.tls?.client,
-    maxReceiveMessageBytes: messageBytesMax(options),
+    maxReceiveMessageBytes: maxMessageBytes(options),
     connectTimeoutMs: timeoutMs,
     backoff: { initialMs: 100, maxMs: 2_000 },
     // Keepalive detects a peer that has silently disappeared, so that waiting callers can load the

@@ -10,11 +10,11 @@ import type { Change, Entry } from "../wire/generated/groupcache.ts";
 import { ByteCache, type CacheStats, type Eviction } from "./byte-cache.ts";
 import type { CacheEntry } from "./entries.ts";
 import { sizeOf } from "./entries.ts";
-import { ownBytes } from "./loader.ts";
+import { detachBytes } from "./loader.ts";
 import { offerEntries, TakeOver } from "./take-over.ts";
 
 export interface GroupStoreOptions {
-  readonly bytesMax: number;
+  readonly maxBytes: number;
   readonly eviction: Eviction;
   /**
    * Age after which any change that a copy could have missed has completed. The copy can then be
@@ -41,9 +41,9 @@ export class GroupStore {
   readonly #takeOvers = new Set<TakeOver>();
 
   constructor(options: GroupStoreOptions, { clock, trustedFromMs }: GroupStoreDependencies) {
-    const copiesBytes = Math.ceil(options.bytesMax / 8);
+    const copiesBytes = Math.ceil(options.maxBytes / 8);
     this.#main = new ByteCache(
-      Math.max(1, Math.floor(options.bytesMax) - copiesBytes),
+      Math.max(1, Math.floor(options.maxBytes) - copiesBytes),
       options.eviction,
     );
     this.#copies = new ByteCache(copiesBytes, options.eviction);
@@ -67,7 +67,7 @@ export class GroupStore {
 
   /** Reports whether an entry fits into the main cache at all. */
   canKeep(key: string, value: Uint8Array | undefined): boolean {
-    return sizeOf({ value }, key) <= this.#main.entryBytesMax;
+    return sizeOf({ value }, key) <= this.#main.maxEntryBytes;
   }
 
   find(key: string): CacheEntry | undefined {
@@ -128,14 +128,14 @@ export class GroupStore {
   }
 
   /** Yields batches of entries for a peer that now owns them. See `offerEntries`. */
-  offer(isWanted: (key: string) => boolean, bytesMax: number): Generator<Entry[], void> {
+  offer(isWanted: (key: string) => boolean, maxBytes: number): Generator<Entry[], void> {
     const toEntry = (key: string, { value, expiresAtMs }: CacheEntry) => {
       const nowMs = this.#clock.now();
       const isGood = nowMs < expiresAtMs && this.#trustedFromMs(nowMs) === Number.NEGATIVE_INFINITY;
       if (value === undefined || !isGood) return undefined;
       return { key, value, ttlMs: toWireTtl(expiresAtMs - nowMs) };
     };
-    return offerEntries(this.#main, isWanted, toEntry, bytesMax);
+    return offerEntries(this.#main, isWanted, toEntry, maxBytes);
   }
 
   /** Stores the entries that another peer hands over, while there is free space. */
@@ -160,7 +160,7 @@ export class GroupStore {
 
   #received({ value, ttlMs }: Entry, loadedAtMs: number): CacheEntry {
     const expiresAtMs = this.#clock.now() + fromWireTtl(ttlMs);
-    return { value: ownBytes(value), expiresAtMs, loadedAtMs };
+    return { value: detachBytes(value), expiresAtMs, loadedAtMs };
   }
 }
 

@@ -90,17 +90,20 @@ export class Loader {
   #check(key: string, loaded: Loaded): LoadedValue {
     if (loaded === undefined || loaded === null) return { value: undefined, ttlMs: undefined };
     const { groupName } = this.#options;
-    const cannot = `Cannot cache the result of load for ${nameOf(groupName, key)}`;
+    const errorPrefix = `Cannot cache the result of load for ${describeKey(groupName, key)}`;
     const isWrapped =
       typeof loaded === "object" && "value" in loaded && viewAsBytes(loaded) === undefined;
     const { value, ttlMs } = isWrapped
       ? loadedRules.read(loaded)
       : { value: loaded, ttlMs: undefined };
-    return { value: ownValue(value, cannot), ttlMs: checkTtl(ttlMs, cannot) };
+    return { value: copyValue(value, errorPrefix), ttlMs: checkTtl(ttlMs, errorPrefix) };
   }
 
   #error(code: typeof Status.DEADLINE_EXCEEDED, key: string, why: string) {
-    return new StatusError(code, `Cannot load ${nameOf(this.#options.groupName, key)}: ${why}`);
+    return new StatusError(
+      code,
+      `Cannot load ${describeKey(this.#options.groupName, key)}: ${why}`,
+    );
   }
 }
 
@@ -108,25 +111,25 @@ export class Loader {
  * Copies an application's value into new memory, so that later changes to the original do not
  * affect the cache. Throws INVALID_ARGUMENT if it is neither a well-formed string nor bytes.
  */
-export function ownValue(value: unknown, cannot: string): Uint8Array {
+export function copyValue(value: unknown, errorPrefix: string): Uint8Array {
   if (typeof value === "string" && /\p{Surrogate}/u.test(value)) {
-    const text = `${cannot}: its value contains an unpaired surrogate; use toWellFormed()`;
+    const text = `${errorPrefix}: its value contains an unpaired surrogate; use toWellFormed()`;
     throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
   }
-  return new Uint8Array(toBytes(value, cannot));
+  return new Uint8Array(toBytes(value, errorPrefix));
 }
 
 /** Validates an optional TTL. Throws INVALID_ARGUMENT if it is not a number. */
-export function checkTtl(ttlMs: number | undefined, cannot: string): number | undefined {
+export function checkTtl(ttlMs: number | undefined, errorPrefix: string): number | undefined {
   if (ttlMs === undefined || ttlMs === null) return undefined;
   if (typeof ttlMs === "number" && !Number.isNaN(ttlMs)) return ttlMs;
   const what = typeof ttlMs === "number" ? "NaN" : typeName(ttlMs);
-  const text = `${cannot}: its time to live is ${what}; pass a number of milliseconds`;
+  const text = `${errorPrefix}: its time to live is ${what}; pass a number of milliseconds`;
   throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
 }
 
 /** Formats a group and key for an error message, truncating long keys. */
-export function nameOf(groupName: string, key: string): string {
+export function describeKey(groupName: string, key: string): string {
   return JSON.stringify(`${groupName}/${key.length > 100 ? `${key.slice(0, 100)}...` : key}`);
 }
 
@@ -134,7 +137,7 @@ export function nameOf(groupName: string, key: string): string {
  * Returns a plain Uint8Array that owns its memory. Pooled Buffers and slices of received messages
  * would keep a larger buffer alive.
  */
-export function ownBytes(value: Uint8Array): Uint8Array {
+export function detachBytes(value: Uint8Array): Uint8Array {
   const isPlain = Object.getPrototypeOf(value) === Uint8Array.prototype;
   return isPlain && value.length === value.buffer.byteLength ? value : new Uint8Array(value);
 }

@@ -31,9 +31,9 @@ function makeGroup(
       peers: {
         ownerOf: () => undefined,
         trustedFromMs: () => Number.NEGATIVE_INFINITY,
-        tell: async () => undefined,
+        broadcast: async () => undefined,
       },
-      valueBytesMax: 1024 * 1024,
+      maxValueBytes: 1024 * 1024,
       copiesSettleMs: 10_000,
     },
   );

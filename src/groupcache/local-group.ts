@@ -18,11 +18,18 @@ import { Status, type StatusCode, StatusError } from "../base/status.ts";
 import type { Clock } from "../io/time/clock.ts";
 import { Change, type FetchResponse } from "../wire/generated/groupcache.ts";
 import type { CacheEntry } from "./entries.ts";
-import { type Flight, Flights } from "./flights.ts";
+import { type Flight, SingleFlight } from "./flights.ts";
 import type { Group, GroupOptions, SetOptions } from "./group.ts";
 import { GroupCounters, type GroupStats } from "./group-stats.ts";
 import { fromWireTtl, GroupStore, toWireTtl } from "./group-store.ts";
-import { checkTtl, type LoadedValue, Loader, nameOf, ownBytes, ownValue } from "./loader.ts";
+import {
+  checkTtl,
+  copyValue,
+  describeKey,
+  detachBytes,
+  type LoadedValue,
+  Loader,
+} from "./loader.ts";
 
 /** A remote peer that owns a key. */
 export interface Owner {
@@ -43,14 +50,14 @@ export interface GroupPeers {
    * Sends a change to all peers and resolves when the reachable ones have applied it. Only `owner`
    * receives the new value.
    */
-  tell(change: Change, owner?: Owner): Promise<void>;
+  broadcast(change: Change, owner?: Owner): Promise<void>;
 }
 
 export interface GroupDependencies {
   readonly clock: Clock;
   readonly peers: GroupPeers;
   readonly log?: Logger;
-  readonly valueBytesMax: number;
+  readonly maxValueBytes: number;
   readonly copiesSettleMs: number;
 }
 
@@ -75,9 +82,9 @@ export class LocalGroup implements Group {
    * Local loads, for this process and for peers. They never wait for another peer, so peers whose
    * rings disagree cannot deadlock.
    */
-  readonly #loads = new Flights<CacheEntry>();
+  readonly #loads = new SingleFlight<CacheEntry>();
   /** Fetches from other peers on behalf of local callers. */
-  readonly #fetches = new Flights<CacheEntry>();
+  readonly #fetches = new SingleFlight<CacheEntry>();
   readonly #counters = new GroupCounters();
   /** Number of times that the whole group has been invalidated. */
   #epoch = 0;
@@ -91,16 +98,16 @@ export class LocalGroup implements Group {
     const { load, loadTimeoutMs: timeoutMs = 30_000 } = options;
     const { bytesMax = defaultMaxGroupBytes, eviction = "lru" } = options;
     const { clock, peers, copiesSettleMs } = dependencies;
-    const cannot = `Cannot create the group ${JSON.stringify(name)}`;
+    const errorPrefix = `Cannot create the group ${JSON.stringify(name)}`;
     if (typeof load !== "function") {
-      const text = `${cannot}: its load is ${typeName(load)}; pass a function`;
+      const text = `${errorPrefix}: its load is ${typeName(load)}; pass a function`;
       throw new StatusError(Status.INVALID_ARGUMENT, text);
     }
-    checkTtl(options.ttlMs, cannot);
-    checkTtl(options.notFoundTtlMs, cannot);
+    checkTtl(options.ttlMs, errorPrefix);
+    checkTtl(options.notFoundTtlMs, errorPrefix);
     this.#loader = new Loader({ load, groupName: name, timeoutMs }, clock);
     this.#store = new GroupStore(
-      { bytesMax, eviction, copiesSettleMs },
+      { maxBytes: bytesMax, eviction, copiesSettleMs },
       { clock, trustedFromMs: (nowMs) => peers.trustedFromMs(nowMs) },
     );
   }
@@ -141,7 +148,7 @@ export class LocalGroup implements Group {
     const value = await this.get(key);
     if (value === undefined) return undefined;
     if (isUtf8(value)) return asBuffer(value).toString();
-    const text = `Cannot read ${nameOf(this.name, key)} as text: it is not UTF-8; use get`;
+    const text = `Cannot read ${describeKey(this.name, key)} as text: it is not UTF-8; use get`;
     throw new StatusError(Status.DATA_LOSS, text);
   }
 
@@ -150,29 +157,29 @@ export class LocalGroup implements Group {
     try {
       return json === undefined ? undefined : (JSON.parse(json.replace(/^\uFEFF/, "")) as Value);
     } catch (cause) {
-      const text = `Cannot read ${nameOf(this.name, key)} as JSON: write it with toJson or setJson`;
+      const text = `Cannot read ${describeKey(this.name, key)} as JSON: write it with toJson or setJson`;
       throw new StatusError(Status.DATA_LOSS, text, { cause });
     }
   }
 
   async set(key: string, value: GivenBytes, options: SetOptions = {}): Promise<void> {
     this.#check(key);
-    const cannot = `Cannot set ${nameOf(this.name, key)}`;
-    const bytes = ownValue(value, cannot);
+    const errorPrefix = `Cannot set ${describeKey(this.name, key)}`;
+    const bytes = copyValue(value, errorPrefix);
     const ttlMs =
-      checkTtl(setRules.read(ttlOptions(options ?? {})).ttlMs, cannot) ??
+      checkTtl(setRules.read(ttlOptions(options ?? {})).ttlMs, errorPrefix) ??
       this.#options.ttlMs ??
       Number.POSITIVE_INFINITY;
-    if (this.#fits(bytes) && !this.#store.canKeep(key, bytes)) this.#noteOversized(bytes);
+    if (this.#fits(bytes) && !this.#store.canKeep(key, bytes)) this.#recordOversized(bytes);
     if (this.#fits(bytes))
       return this.#change({ key, entry: { key, value: bytes, ttlMs: toWireTtl(ttlMs) } });
     // The new value is too large to cache, but the source has changed, so the old value must still
     // be removed.
     await this.#change({ key });
-    const state = `its value has ${bytes.length} bytes, and the limit is ${this.#dependencies.valueBytesMax}`;
+    const state = `its value has ${bytes.length} bytes, and the limit is ${this.#dependencies.maxValueBytes}`;
     throw new StatusError(
       Status.RESOURCE_EXHAUSTED,
-      `${cannot}: ${state}; see the option valueBytesMax`,
+      `${errorPrefix}: ${state}; see the option valueBytesMax`,
     );
   }
 
@@ -207,11 +214,12 @@ export class LocalGroup implements Group {
     const nowMs = this.#dependencies.clock.now();
     // While this process is cut off from any peer, it may have missed changes, so the requester
     // must not cache the value.
-    const isInTouch = this.#dependencies.peers.trustedFromMs(nowMs) === Number.NEGATIVE_INFINITY;
+    const isFullySynced =
+      this.#dependencies.peers.trustedFromMs(nowMs) === Number.NEGATIVE_INFINITY;
     return {
       value: entry.value,
       ttlMs: toWireTtl(entry.expiresAtMs - nowMs),
-      mayKeep: found.isSettled && isInTouch && this.#fits(entry.value),
+      mayKeep: found.isSettled && isFullySynced && this.#fits(entry.value),
       epoch: this.#epoch,
       failure: undefined,
     };
@@ -256,17 +264,17 @@ export class LocalGroup implements Group {
     const owner = entry && key !== undefined ? peers.ownerOf(this.name, key) : undefined;
     const withoutEntry = { ...change, entry: undefined };
     this.apply(owner === undefined ? change : withoutEntry);
-    await peers.tell(change, owner);
+    await peers.broadcast(change, owner);
     const second = { ...withoutEntry, onlyCopies: true };
     this.apply(second);
-    await peers.tell(second);
+    await peers.broadcast(second);
   }
 
   /** Loads a value in this process. Concurrent callers share one load. */
   #load(key: string): Promise<CacheEntry> {
     const running = this.#loads.get(key);
     if (running !== undefined) return running;
-    this.#checkRoom(key);
+    this.#checkLoadLimit(key);
     this.#counters.loadsDeduped++;
     // The load is shared, so it must not run in the async context of the caller that happens to
     // start it.
@@ -286,13 +294,13 @@ export class LocalGroup implements Group {
     const expiresAtMs = this.#dependencies.clock.now() + this.#ttlOf(loaded);
     const entry = { value: loaded.value, expiresAtMs, loadedAtMs };
     if (!this.#fits(entry.value) || !this.#store.canKeep(key, entry.value))
-      this.#noteOversized(entry.value);
+      this.#recordOversized(entry.value);
     else if (flight.isCurrent && !this.#isClosed) this.#store.keep(key, entry);
     return entry;
   }
 
   /** Counts an oversized value. Only the first one is logged. */
-  #noteOversized(value: Uint8Array | undefined): void {
+  #recordOversized(value: Uint8Array | undefined): void {
     if (this.#counters.oversized++ > 0) return;
     const limit = this.#fits(value) ? "the group's bytesMax" : "valueBytesMax";
     this.#dependencies.log?.error(`a value is too large to be cached; see ${limit}`, {
@@ -302,7 +310,7 @@ export class LocalGroup implements Group {
   }
 
   #fits(value: Uint8Array | undefined): boolean {
-    return (value?.length ?? 0) <= this.#dependencies.valueBytesMax;
+    return (value?.length ?? 0) <= this.#dependencies.maxValueBytes;
   }
 
   #ttlOf({ value, ttlMs }: LoadedValue): number {
@@ -315,7 +323,7 @@ export class LocalGroup implements Group {
   #fetch(owner: Owner, key: string): Promise<CacheEntry> {
     const running = this.#fetches.get(key);
     if (running !== undefined) return running;
-    this.#checkRoom(key);
+    this.#checkLoadLimit(key);
     return this.#fetches.begin(key, (flight) =>
       inRootContext(() => this.#fetchOnce(owner, key, flight)),
     );
@@ -346,7 +354,7 @@ export class LocalGroup implements Group {
     }
     this.#counters.peerLoads++;
     const expiresAtMs = this.#dependencies.clock.now() + fromWireTtl(ttlMs);
-    const entry = { value: value && ownBytes(value), expiresAtMs, loadedAtMs };
+    const entry = { value: value && detachBytes(value), expiresAtMs, loadedAtMs };
     if (response.mayKeep && flight.isCurrent && this.#fits(value)) this.#store.keepCopy(key, entry);
     return entry;
   }
@@ -357,27 +365,27 @@ export class LocalGroup implements Group {
       const text = `Cannot use ${typeName(key)} as a key of ${this.name}: pass a string`;
       throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
     }
-    const cannot = `Cannot use ${nameOf(this.name, key)}`;
+    const errorPrefix = `Cannot use ${describeKey(this.name, key)}`;
     if (this.#isClosed) {
-      throw new StatusError(Status.CANCELLED, `${cannot}: the cache is closed`, {
+      throw new StatusError(Status.CANCELLED, `${errorPrefix}: the cache is closed`, {
         notExecuted: true,
       });
     }
     if (key.length > maxKeyLength) {
-      const text = `${cannot}: the key has ${key.length} characters, and the limit is ${maxKeyLength}`;
+      const text = `${errorPrefix}: the key has ${key.length} characters, and the limit is ${maxKeyLength}`;
       throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
     }
     if (/\p{Surrogate}/u.test(key)) {
-      const text = `${cannot}: the key contains an unpaired surrogate; use toWellFormed()`;
+      const text = `${errorPrefix}: the key contains an unpaired surrogate; use toWellFormed()`;
       throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
     }
   }
 
-  #checkRoom(key: string): void {
+  #checkLoadLimit(key: string): void {
     const { loadsMax = 10_000 } = this.#options;
     if (this.#loads.running + this.#fetches.running < loadsMax) return;
     const state = `the group already has ${loadsMax} loads in flight`;
-    const text = `Cannot load ${nameOf(this.name, key)}: ${state}; try again later`;
+    const text = `Cannot load ${describeKey(this.name, key)}: ${state}; try again later`;
     throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
   }
 }

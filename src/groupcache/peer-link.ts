@@ -36,7 +36,7 @@ interface Waiting {
    * waiter only needs the earlier changes to be delivered.
    */
   readonly change: Change | undefined;
-  readonly settle: (isTold: boolean) => void;
+  readonly settle: (isDelivered: boolean) => void;
 }
 
 /**
@@ -125,10 +125,10 @@ export class PeerLink implements Owner {
    * Sends a change and resolves to true when the peer has applied it. Resolves to false if the peer
    * is unreachable, in which case the change is delivered later.
    */
-  tell(change: Change): Promise<boolean> {
+  sendChange(change: Change): Promise<boolean> {
     this.#behindSinceMs ??= this.#clock.now();
     if (this.#failure !== undefined) {
-      this.#miss(change);
+      this.#recordMissed(change);
       return Promise.resolve(false);
     }
     return new Promise((settle) => {
@@ -157,7 +157,7 @@ export class PeerLink implements Owner {
    * Clears the failure state after the peer has contacted this process, which shows that it is or
    * will soon be reachable.
    */
-  expect(): void {
+  markReachable(): void {
     if (this.#failure === undefined) return;
     this.#failure = undefined;
     this.#isExpected = true;
@@ -193,14 +193,14 @@ export class PeerLink implements Owner {
   }
 
   async #sendAll(): Promise<boolean> {
-    let isTold: boolean;
+    let isDelivered: boolean;
     do {
-      isTold = await this.#send(this.#options.timeoutMs);
-    } while (isTold && this.#hasMore);
+      isDelivered = await this.#send(this.#options.timeoutMs);
+    } while (isDelivered && this.#hasMore);
     // Clear this synchronously after the last check, so that any later change starts a new send
     // loop.
     this.#sending = undefined;
-    return isTold;
+    return isDelivered;
   }
 
   get #hasMore(): boolean {
@@ -235,12 +235,12 @@ export class PeerLink implements Owner {
       batch.push(...this.#waiting);
       this.#waiting = [];
       this.#waitingBytes = 0;
-      for (const { change } of batch) if (change !== undefined) this.#miss(change);
+      for (const { change } of batch) if (change !== undefined) this.#recordMissed(change);
     }
     this.#isExpected = false;
-    const isTold = this.#failure === undefined;
-    for (const { settle } of batch) settle(isTold);
-    return isTold;
+    const isDelivered = this.#failure === undefined;
+    for (const { settle } of batch) settle(isDelivered);
+    return isDelivered;
   }
 
   /** Dequeues the changes for one call. The batch has at least one change if any is queued. */
@@ -269,7 +269,7 @@ export class PeerLink implements Owner {
    * Remembers an undelivered change as a removal. A set's value would be outdated by the time of
    * delivery, and one removal covers both invalidation rounds.
    */
-  #miss(change: Change): void {
+  #recordMissed(change: Change): void {
     if (this.#missedEverything) return;
     const id = idOf(change);
     const known = this.#missed.get(id);

@@ -92,7 +92,7 @@ export class PeerService {
     if (request.address === address) return { instance, acquaintance: 0, behindMs: 0 };
     if (request.removeEverything) for (const group of groups.values()) group.forgetAll();
     for (const change of request.changes) groups.get(change.groupname)?.apply(change);
-    const { link, acquaintance, hasJustLeft } = peers.hear(request);
+    const { link, acquaintance, hasJustLeft } = peers.recordContact(request);
     if (hasJustLeft) await warmUp.takeAll(groups.values(), link);
     return { instance, acquaintance, behindMs: link.behindMs };
   }

@@ -28,7 +28,7 @@ export interface PeersOptions {
   /** Called when changes were missed, so that any cached entry may be stale. */
   readonly onGap: () => void;
   /** Called when a change is broadcast again, so that this process applies it again too. */
-  readonly onAgain: (change: Change) => void;
+  readonly onRebroadcast: (change: Change) => void;
   /** Called when a new peer becomes known. */
   readonly onPeer: (link: PeerLink) => void;
 }
@@ -48,7 +48,7 @@ interface Peer {
   readonly acquaintance: number;
   isListed: boolean;
   /** The time of the peer's last message, or -Infinity if it has sent none. */
-  heardMs: number;
+  lastContactMs: number;
   hasLeft: boolean;
 }
 
@@ -57,7 +57,7 @@ const maxPeers = 1_000;
  * Maximum number of keys awaiting a repeated broadcast. Beyond it, the whole group is invalidated
  * instead.
  */
-const maxAgain = 1_000;
+const maxRebroadcasts = 1_000;
 
 export class Peers implements GroupPeers {
   readonly #options: PeersOptions;
@@ -69,11 +69,11 @@ export class Peers implements GroupPeers {
   #ring: PeerRing;
   #isLeaving = false;
   #acquaintances = 0;
-  #inTouchUntilMs = Number.NEGATIVE_INFINITY;
+  #trustedUntilMs = Number.NEGATIVE_INFINITY;
   #isCutOff = false;
   /** Changes awaiting a repeated broadcast, by group and key. */
-  readonly #again = new Map<string, { readonly change: Change; readonly dueMs: number }>();
-  #againTimer: Timer | undefined;
+  readonly #rebroadcasts = new Map<string, { readonly change: Change; readonly dueMs: number }>();
+  #rebroadcastTimer: Timer | undefined;
 
   constructor(options: PeersOptions, { clock, network, log }: PeersDependencies) {
     this.#options = options;
@@ -81,7 +81,7 @@ export class Peers implements GroupPeers {
     this.#clock = clock;
     this.#log = log;
     this.#ring = new PeerRing([options.address]);
-    this.#heartbeat = repeat(clock, options.stalenessMs / 5, () => void this.#keepInTouch());
+    this.#heartbeat = repeat(clock, options.stalenessMs / 5, () => void this.#syncAll());
   }
 
   /** The addresses on the hash ring, including this process. */
@@ -116,25 +116,25 @@ export class Peers implements GroupPeers {
    * so entries then live for only `stalenessMs`.
    */
   trustedFromMs(nowMs: number): number {
-    if (nowMs < this.#inTouchUntilMs) return Number.NEGATIVE_INFINITY;
+    if (nowMs < this.#trustedUntilMs) return Number.NEGATIVE_INFINITY;
     const { stalenessMs } = this.#options;
     let syncedMs = nowMs;
     for (const { link, hasLeft } of this.#peers.values()) {
       if (!hasLeft) syncedMs = Math.min(syncedMs, link.syncedMs);
     }
-    this.#inTouchUntilMs = syncedMs + stalenessMs;
-    return nowMs < this.#inTouchUntilMs ? Number.NEGATIVE_INFINITY : nowMs - stalenessMs;
+    this.#trustedUntilMs = syncedMs + stalenessMs;
+    return nowMs < this.#trustedUntilMs ? Number.NEGATIVE_INFINITY : nowMs - stalenessMs;
   }
 
-  async tell(change: Change, owner?: PeerLink): Promise<void> {
+  async broadcast(change: Change, owner?: PeerLink): Promise<void> {
     const withoutEntry = { ...change, entry: undefined };
-    const told = await Promise.all(
+    const delivered = await Promise.all(
       [...this.#peers.values()].map(({ link, hasLeft }) => {
         if (hasLeft && link.failure !== undefined) return true;
-        return link.tell(link === owner ? change : withoutEntry);
+        return link.sendChange(link === owner ? change : withoutEntry);
       }),
     );
-    if (!change.onlyCopies && told.includes(false)) this.#tellAgain(withoutEntry);
+    if (!change.onlyCopies && delivered.includes(false)) this.#scheduleRebroadcast(withoutEntry);
   }
 
   /** Replaces the peer list. Resolves when every peer has been contacted or found unreachable. */
@@ -151,22 +151,22 @@ export class Peers implements GroupPeers {
         this.#log.warn("cannot add a listed peer", { peer: address, error });
       }
     }
-    this.#makeRing();
-    await this.#keepInTouch();
+    this.#rebuildRing();
+    await this.#syncAll();
   }
 
   /**
    * Records a peer's heartbeat or its announcement that it is leaving. `hasJustLeft` is true only
    * for the first such announcement.
    */
-  hear({ address, isLeaving }: ExchangeRequest): Peer & { readonly hasJustLeft: boolean } {
+  recordContact({ address, isLeaving }: ExchangeRequest): Peer & { readonly hasJustLeft: boolean } {
     const peer = this.#peers.get(address) ?? this.#add(address);
-    peer.heardMs = this.#clock.now();
-    if (!isLeaving) peer.link.expect();
-    const isNews = peer.hasLeft !== isLeaving;
+    peer.lastContactMs = this.#clock.now();
+    if (!isLeaving) peer.link.markReachable();
+    const hasChanged = peer.hasLeft !== isLeaving;
     peer.hasLeft = isLeaving;
-    if (isNews) this.#makeRing();
-    return { ...peer, hasJustLeft: isNews && isLeaving };
+    if (hasChanged) this.#rebuildRing();
+    return { ...peer, hasJustLeft: hasChanged && isLeaving };
   }
 
   /**
@@ -176,13 +176,13 @@ export class Peers implements GroupPeers {
   async leave(timeoutMs: number): Promise<void> {
     this.#isLeaving = true;
     this.#heartbeat.cancel();
-    this.#againTimer?.cancel();
+    this.#rebroadcastTimer?.cancel();
     await Promise.all(this.links.map((link) => link.leave(timeoutMs)));
   }
 
   async close(): Promise<void> {
     this.#heartbeat.cancel();
-    this.#againTimer?.cancel();
+    this.#rebroadcastTimer?.cancel();
     const { links } = this;
     this.#peers.clear();
     await Promise.all(links.map((link) => link.close()));
@@ -202,25 +202,26 @@ export class Peers implements GroupPeers {
       },
     );
     const acquaintance = ++this.#acquaintances;
-    const heardMs = Number.NEGATIVE_INFINITY;
-    const peer: Peer = { link, acquaintance, isListed: false, heardMs, hasLeft: false };
+    const lastContactMs = Number.NEGATIVE_INFINITY;
+    const peer: Peer = { link, acquaintance, isListed: false, lastContactMs, hasLeft: false };
     this.#peers.set(address, peer);
     onPeer(link);
     return peer;
   }
 
-  #makeRing(): void {
+  #rebuildRing(): void {
     const others = [...this.#peers].filter(([, peer]) => peer.isListed && !peer.hasLeft);
     const addresses = others.map(([address]) => address);
     this.#ring = new PeerRing([this.#options.address, ...addresses]);
   }
 
-  async #keepInTouch(): Promise<void> {
+  async #syncAll(): Promise<void> {
     await Promise.all(this.links.map((link) => link.sync()));
     const nowMs = this.#clock.now();
-    for (const [address, { link, isListed, heardMs }] of this.#peers) {
-      const isThere = link.failure === undefined && nowMs - heardMs < this.#options.stalenessMs;
-      if (isListed || isThere) continue;
+    for (const [address, { link, isListed, lastContactMs }] of this.#peers) {
+      const isAlive =
+        link.failure === undefined && nowMs - lastContactMs < this.#options.stalenessMs;
+      if (isListed || isAlive) continue;
       this.#peers.delete(address);
       void link.close();
     }
@@ -245,32 +246,32 @@ export class Peers implements GroupPeers {
    * value to others until it receives the change or notices that it is cut off. Once that time has
    * passed, all peers drop their copies again.
    */
-  #tellAgain(change: Change): void {
+  #scheduleRebroadcast(change: Change): void {
     const { groupname } = change;
-    const key = this.#again.size < maxAgain ? change.key : undefined;
+    const key = this.#rebroadcasts.size < maxRebroadcasts ? change.key : undefined;
     const id = JSON.stringify([groupname, key]);
     // Delete the key first, so that the map stays ordered by due time.
-    this.#again.delete(id);
+    this.#rebroadcasts.delete(id);
     const dueMs = this.#clock.now() + this.#options.stalenessMs + this.#options.timeoutMs;
-    this.#again.set(id, { change: { ...change, key, onlyCopies: true }, dueMs });
-    this.#waitForAgain();
+    this.#rebroadcasts.set(id, { change: { ...change, key, onlyCopies: true }, dueMs });
+    this.#startRebroadcastTimer();
   }
 
-  #waitForAgain(): void {
-    const [next] = this.#again.values();
-    if (next === undefined || this.#againTimer !== undefined) return;
-    const tellDue = () => {
-      this.#againTimer = undefined;
-      for (const [id, { change, dueMs }] of this.#again) {
+  #startRebroadcastTimer(): void {
+    const [next] = this.#rebroadcasts.values();
+    if (next === undefined || this.#rebroadcastTimer !== undefined) return;
+    const broadcastDue = () => {
+      this.#rebroadcastTimer = undefined;
+      for (const [id, { change, dueMs }] of this.#rebroadcasts) {
         if (dueMs > this.#clock.now()) break;
-        this.#again.delete(id);
-        this.#options.onAgain(change);
-        void this.tell(change);
+        this.#rebroadcasts.delete(id);
+        this.#options.onRebroadcast(change);
+        void this.broadcast(change);
       }
-      this.#waitForAgain();
+      this.#startRebroadcastTimer();
     };
     const delayMs = Math.max(1, next.dueMs - this.#clock.now());
-    this.#againTimer = this.#clock.setTimer(delayMs, tellDue, { unref: true });
+    this.#rebroadcastTimer = this.#clock.setTimer(delayMs, broadcastDue, { unref: true });
   }
 }
 

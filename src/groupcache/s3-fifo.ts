@@ -6,8 +6,8 @@
 // counter and never moves the entry.
 
 import { hashText } from "../base/text/hash-text.ts";
-import { type CacheEntry, type Entries, sizeOf } from "./entries.ts";
-import { Ghosts } from "./ghosts.ts";
+import { type CacheEntry, type EvictionPolicy, sizeOf } from "./entries.ts";
+import { GhostQueue } from "./ghosts.ts";
 
 interface Slot {
   entry: CacheEntry;
@@ -20,16 +20,16 @@ const maxUses = 3;
 /** Number of accesses in `small` that promote an entry to `main`. */
 const usesForMain = 2;
 
-export class S3Fifo implements Entries {
+export class S3Fifo implements EvictionPolicy {
   readonly #maxBytes: number;
   readonly #small = new Queue();
   readonly #main = new Queue();
-  readonly #ghosts: Ghosts;
+  readonly #ghosts: GhostQueue;
   #evictions = 0;
 
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes;
-    this.#ghosts = new Ghosts(maxBytes);
+    this.#ghosts = new GhostQueue(maxBytes);
   }
 
   get size(): number {
@@ -67,7 +67,7 @@ export class S3Fifo implements Entries {
     if (old !== undefined) queue.take(key);
     else if (this.#ghosts.take(hashText(key))) queue = this.#main;
     if (bytes > this.#maxBytes - this.#ghosts.bytes) return;
-    while (this.bytes + bytes > this.#maxBytes) this.#makeRoom();
+    while (this.bytes + bytes > this.#maxBytes) this.#evictOne();
     queue.add(key, { entry, bytes, uses: old?.uses ?? 0 });
   }
 
@@ -81,7 +81,7 @@ export class S3Fifo implements Entries {
   }
 
   /** Performs one eviction step: it evicts, promotes or reinserts the oldest entry of one queue. */
-  #makeRoom(): void {
+  #evictOne(): void {
     const isSmall = this.#main.size === 0 || this.#small.bytes > smallShare * this.#maxBytes;
     const [key, slot] = (isSmall ? this.#small : this.#main).takeFirst();
     if (isSmall && slot.uses >= usesForMain) {

@@ -33,7 +33,7 @@ export class TakeOver {
 }
 
 /** The cache from which the sender reads its entries. */
-export interface Offered {
+export interface TransferSource {
   /** Returns the keys, starting with the most valuable. */
   keys(): Iterable<string>;
   peek(key: string): CacheEntry | undefined;
@@ -51,26 +51,26 @@ const batchBytes = 64 * 1024;
  * asks the caller to yield to the event loop.
  */
 export function* offerEntries(
-  offered: Offered,
+  source: TransferSource,
   isWanted: (key: string) => boolean,
   toEntry: (key: string, entry: CacheEntry) => Entry | undefined,
   maxBytes: number,
 ): Generator<Entry[], void> {
   const keys: string[] = [];
   // Copy the keys first, because every get changes their order.
-  for (const key of offered.keys()) if (keys.push(key) === maxKeys) break;
+  for (const key of source.keys()) if (keys.push(key) === maxKeys) break;
   let batch: Entry[] = [];
   let bytes = 0;
-  let leftBytes = maxBytes;
+  let remainingBytes = maxBytes;
   for (const [i, key] of keys.entries()) {
     if (i % keysPerStep === keysPerStep - 1 && batch.length === 0) yield [];
     if (!isWanted(key)) continue;
-    const found = offered.peek(key);
+    const found = source.peek(key);
     const entry = found && toEntry(key, found);
     if (entry === undefined) continue;
     const entryBytes = entry.value.length + 2 * key.length;
-    if (entryBytes > leftBytes) break;
-    leftBytes -= entryBytes;
+    if (entryBytes > remainingBytes) break;
+    remainingBytes -= entryBytes;
     bytes += entryBytes;
     batch.push(entry);
     if (bytes < batchBytes) continue;

@@ -3,19 +3,19 @@
 // cannot evict protected entries. Each segment evicts its least recently used entry first.
 
 import { LRUCache } from "lru-cache";
-import { type CacheEntry, type Entries, sizeOf } from "./entries.ts";
+import { type CacheEntry, type EvictionPolicy, sizeOf } from "./entries.ts";
 
-const provenShare = 0.8;
+const protectedShare = 0.8;
 
-export class TwoLists implements Entries {
+export class SegmentedLru implements EvictionPolicy {
   readonly #maxBytes: number;
-  readonly #seen: LRUCache<string, CacheEntry>;
-  readonly #proven: LRUCache<string, CacheEntry>;
+  readonly #probationary: LRUCache<string, CacheEntry>;
+  readonly #protected: LRUCache<string, CacheEntry>;
   #evictions = 0;
 
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes;
-    this.#seen = new LRUCache<string, CacheEntry>({
+    this.#probationary = new LRUCache<string, CacheEntry>({
       maxSize: maxBytes,
       sizeCalculation: sizeOf,
       dispose: (_entry, _key, reason) => {
@@ -23,21 +23,21 @@ export class TwoLists implements Entries {
       },
     });
     // An entry evicted from the protected segment is demoted to the probationary segment.
-    this.#proven = new LRUCache<string, CacheEntry>({
-      maxSize: Math.ceil(maxBytes * provenShare),
+    this.#protected = new LRUCache<string, CacheEntry>({
+      maxSize: Math.ceil(maxBytes * protectedShare),
       sizeCalculation: sizeOf,
       dispose: (entry, key, reason) => {
-        if (reason === "evict") this.#seen.set(key, entry);
+        if (reason === "evict") this.#probationary.set(key, entry);
       },
     });
   }
 
   get size(): number {
-    return this.#seen.size + this.#proven.size;
+    return this.#probationary.size + this.#protected.size;
   }
 
   get bytes(): number {
-    return this.#seen.calculatedSize + this.#proven.calculatedSize;
+    return this.#probationary.calculatedSize + this.#protected.calculatedSize;
   }
 
   get evictions(): number {
@@ -45,47 +45,47 @@ export class TwoLists implements Entries {
   }
 
   peek(key: string): CacheEntry | undefined {
-    return this.#proven.peek(key) ?? this.#seen.peek(key);
+    return this.#protected.peek(key) ?? this.#probationary.peek(key);
   }
 
   use(key: string): CacheEntry | undefined {
-    const proven = this.#proven.get(key);
-    if (proven !== undefined) return proven;
-    const entry = this.#seen.peek(key);
+    const protectedEntry = this.#protected.get(key);
+    if (protectedEntry !== undefined) return protectedEntry;
+    const entry = this.#probationary.peek(key);
     if (entry === undefined) return undefined;
-    this.#seen.delete(key);
-    this.#proven.set(key, entry);
+    this.#probationary.delete(key);
+    this.#protected.set(key, entry);
     // An entry that is too large for the protected segment stays probationary.
-    if (!this.#proven.has(key)) this.#seen.set(key, entry);
+    if (!this.#protected.has(key)) this.#probationary.set(key, entry);
     return entry;
   }
 
   set(key: string, entry: CacheEntry): void {
-    if (this.#proven.has(key)) this.#proven.set(key, entry);
+    if (this.#protected.has(key)) this.#protected.set(key, entry);
     // This also covers an entry that has grown too large for the protected segment and was dropped
     // from it.
-    if (!this.#proven.has(key)) this.#seen.set(key, entry);
+    if (!this.#protected.has(key)) this.#probationary.set(key, entry);
     // Keep the new entry, even if protected entries must be evicted for it.
-    const minSeen = this.#proven.has(key) ? 0 : 1;
+    const minProbationary = this.#protected.has(key) ? 0 : 1;
     while (this.bytes > this.#maxBytes) {
-      if (this.#seen.size > minSeen) this.#seen.pop();
-      else this.#dropProven();
+      if (this.#probationary.size > minProbationary) this.#probationary.pop();
+      else this.#evictProtected();
     }
   }
 
   delete(key: string): void {
-    this.#proven.delete(key);
-    this.#seen.delete(key);
+    this.#protected.delete(key);
+    this.#probationary.delete(key);
   }
 
   *keys(): Generator<string, void> {
-    yield* this.#proven.keys();
-    yield* this.#seen.keys();
+    yield* this.#protected.keys();
+    yield* this.#probationary.keys();
   }
 
-  #dropProven(): void {
-    const [oldest] = this.#proven.rkeys();
-    this.#proven.delete(oldest as string);
+  #evictProtected(): void {
+    const [oldest] = this.#protected.rkeys();
+    this.#protected.delete(oldest as string);
     this.#evictions++;
   }
 }

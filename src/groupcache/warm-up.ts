@@ -16,7 +16,7 @@ const minBytes = 1_024;
 interface Job {
   readonly group: LocalGroup;
   readonly link: PeerLink;
-  readonly bytesMax: number;
+  readonly maxBytes: number;
 }
 
 export class WarmUp {
@@ -30,14 +30,14 @@ export class WarmUp {
   }
 
   /** Queues a background transfer with a size limit. */
-  add(group: LocalGroup, link: PeerLink, bytesMax: number): void {
-    if (this.#abort.signal.aborted || !this.#waiting.push({ group, link, bytesMax })) return;
+  add(group: LocalGroup, link: PeerLink, maxBytes: number): void {
+    if (this.#abort.signal.aborted || !this.#waiting.push({ group, link, maxBytes })) return;
     if (!this.#isRunning) void this.#run();
   }
 
   /** Immediately takes over the entries of a peer that is leaving. */
   async takeAll(groups: Iterable<LocalGroup>, link: PeerLink): Promise<void> {
-    for (const group of groups) await this.#take({ group, link, bytesMax: group.store.freeBytes });
+    for (const group of groups) await this.#take({ group, link, maxBytes: group.store.freeBytes });
   }
 
   close(): void {
@@ -53,7 +53,7 @@ export class WarmUp {
     this.#isRunning = false;
   }
 
-  async #take({ group, link, bytesMax }: Job): Promise<void> {
+  async #take({ group, link, maxBytes: bytesMax }: Job): Promise<void> {
     const limit = Math.min(bytesMax, group.store.freeBytes);
     if (limit < minBytes || this.#abort.signal.aborted) return;
     try {
