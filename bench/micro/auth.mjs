@@ -57,7 +57,7 @@ function grantAll(name, count, rangeOf) {
     return { permType: readWrite, key, rangeEnd };
   });
   auth.putRole({ name, permissions });
-  auth.raiseRevision();
+  auth.bumpRevision();
   auth.changed({ type: "other" });
 }
 

@@ -3,12 +3,12 @@
 export { defaultPeerLimits, type PeerLimits } from "./peer-context.ts";
 export { PeerDialer, type PeerDialTls, type PeerRequest } from "./peer-dialer.ts";
 export {
+  type PeerHttpHandler,
+  type PeerHttpReply,
+  type PeerHttpRequest,
   PeerListener,
   type PeerListenOptions,
   type PeerListenTls,
-  type PeerPage,
-  type PeerPageReply,
-  type PeerPageRequest,
 } from "./peer-listener.ts";
 export { PeerCounters, PeerMetrics } from "./peer-metrics.ts";
 export { formatId, type PeerIdentity, parseId } from "./peer-protocol.ts";

@@ -36,7 +36,7 @@ const rejectedLingerMs = 1000;
 const bodyIdleTimeoutMs = 5000;
 
 /** A request for a peer endpoint outside /raft, with its complete body. */
-export interface PeerPageRequest {
+export interface PeerHttpRequest {
   readonly method: string;
   readonly path: string;
   readonly query: URLSearchParams;
@@ -45,14 +45,14 @@ export interface PeerPageRequest {
   readonly secure: boolean;
 }
 
-export interface PeerPageReply {
+export interface PeerHttpReply {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string | Uint8Array;
 }
 
 /** Handles the peer endpoints outside /raft. If it throws or rejects, the reply has status 500. */
-export type PeerPage = (request: PeerPageRequest) => PeerPageReply | Promise<PeerPageReply>;
+export type PeerHttpHandler = (request: PeerHttpRequest) => PeerHttpReply | Promise<PeerHttpReply>;
 
 export interface PeerListenTls {
   /**
@@ -81,7 +81,7 @@ export interface PeerListenOptions {
   readonly tls?: PeerListenTls | undefined;
   /** Undefined until the member has started. Endpoints outside /raft are served before that. */
   readonly server: PeerServer | undefined;
-  readonly page?: PeerPage;
+  readonly httpHandler?: PeerHttpHandler;
   readonly log: Logger;
 }
 
@@ -89,7 +89,7 @@ export class PeerListener {
   /** The server for requests under /raft. Those requests get status 503 until it is set. */
   server: PeerServer | undefined;
   readonly #http: http.Server | https.Server;
-  readonly #page: PeerPage;
+  readonly #httpHandler: PeerHttpHandler;
   readonly #log: Logger;
   readonly #rejections: RejectionLog;
   /**
@@ -108,7 +108,7 @@ export class PeerListener {
 
   private constructor(options: PeerListenOptions) {
     this.server = options.server;
-    this.#page = options.page ?? notFound;
+    this.#httpHandler = options.httpHandler ?? notFound;
     this.#log = options.log.named("peer/listener");
     const message = "rejected connection on peer endpoint";
     this.#rejections = new RejectionLog(this.#log, message, systemClock);
@@ -263,9 +263,9 @@ export class PeerListener {
     response.writeHead(reply.status, reply.headers).end(reply.body);
   }
 
-  async #reply(request: IncomingMessage, body: Buffer): Promise<PeerPageReply> {
+  async #reply(request: IncomingMessage, body: Buffer): Promise<PeerHttpReply> {
     const [path = "/", query = ""] = (request.url ?? "/").split("?", 2);
-    return this.#page({
+    return this.#httpHandler({
       method: request.method ?? "GET",
       path,
       query: new URLSearchParams(query),
@@ -276,7 +276,7 @@ export class PeerListener {
   }
 }
 
-const notFound: PeerPage = () => ({
+const notFound: PeerHttpHandler = () => ({
   status: 404,
   headers: { "Content-Type": "text/plain; charset=utf-8" },
   body: "404 page not found\n",

@@ -148,7 +148,7 @@ test("answers probes with the time, and unknown paths under /raft with 404", asy
 
 test("passes requests outside /raft to the HTTP handler with their body", async () => {
   const member = await startOne({
-    page: ({ method, path, query, body, secure }: Record<string, unknown>) => ({
+    httpHandler: ({ method, path, query, body, secure }: Record<string, unknown>) => ({
       status: path === "/fails" ? Number.NaN : 201,
       headers: { "X-Page": "yes" },
       body: `${method} ${path} ${(query as URLSearchParams).get("q")} ${body} ${secure}`,

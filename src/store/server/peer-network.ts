@@ -17,18 +17,18 @@ import { validityWarning } from "../config/tls/pem-files.ts";
 import type { MemberDependencies, TransportIdentity } from "../member/open-member.ts";
 import {
   PeerDialer,
+  type PeerHttpHandler,
+  type PeerHttpReply,
   PeerListener,
   type PeerListenTls,
   type PeerMetrics,
-  type PeerPage,
-  type PeerPageReply,
   PeerServer,
   PeerTransport,
 } from "../peer/index.ts";
 import { HttpPeerClient } from "../peer/peer-client.ts";
 import { bindTarget } from "./bind-target.ts";
 
-const startingResponse: PeerPageReply = {
+const startingResponse: PeerHttpReply = {
   status: 503,
   headers: { "content-type": "text/plain; charset=utf-8" },
   body: "the member is starting\n",
@@ -131,14 +131,15 @@ export class PeerNetwork {
     this.#dialer.close();
   }
 
-  readonly #page: PeerPage = (request) => this.#pages?.answer(request) ?? startingResponse;
+  readonly #httpHandler: PeerHttpHandler = (request) =>
+    this.#pages?.answer(request) ?? startingResponse;
 
   async #listen(url: ListenUrl): Promise<void> {
     const { target, secure } = url;
     const options = {
       tls: secure ? this.#listenTls() : undefined,
       server: undefined,
-      page: this.#page,
+      httpHandler: this.#httpHandler,
       log: this.#log,
     };
     const listener = await bindTarget(target, this.#config, (address) =>

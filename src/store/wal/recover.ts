@@ -56,7 +56,7 @@ export interface WalTail {
   /** The offset after the last valid record in the last segment. */
   readonly position: number;
   /** The offset after the torn write in the last segment. It equals `position` if there is none. */
-  readonly garbageEnd: number;
+  readonly tornEnd: number;
   readonly crc: number;
 }
 
@@ -88,7 +88,7 @@ export async function recover(
   const replayer = new RecordReplayer(start ?? { index: Math.max(0, firstIndex - 1) }, firstIndex);
   let crc: number | undefined;
   let position = 0;
-  let garbageEnd = 0;
+  let tornEnd = 0;
   let path = "";
   for (let i = first; i < segments.length; i++) {
     path = join(
@@ -100,15 +100,15 @@ export async function recover(
       const reader = new SegmentReader(file, await file.size(), crc);
       await readSegment(reader, path, replayer);
       if (i < segments.length - 1) await checkFinished(file, path, reader);
-      else garbageEnd = await checkTail(file, path, reader, replayer.lastIndex);
+      else tornEnd = await checkTail(file, path, reader, replayer.lastIndex);
       crc = reader.crc;
       position = reader.offset;
     } finally {
       await file.close();
     }
   }
-  const recovered = replayer.result(path, position, garbageEnd - position);
-  return { recovered, tail: { segments, position, garbageEnd, crc: crc ?? 0 } };
+  const recovered = replayer.result(path, position, tornEnd - position);
+  return { recovered, tail: { segments, position, tornEnd, crc: crc ?? 0 } };
 }
 
 function segmentAt(segments: readonly SegmentName[], at: number): SegmentName {
@@ -200,7 +200,7 @@ async function checkTail(
   }
   const tailState = await classifyTail(file, offset, sizeBytes, stop, lastIndex);
   if (tailState.kind === "damaged") throw new WalCorruptError(path, offset, tailState.text);
-  return tailState.kind === "torn" ? tailState.garbageEnd : offset;
+  return tailState.kind === "torn" ? tailState.tornEnd : offset;
 }
 
 /**

@@ -49,7 +49,7 @@ import type { SegmentStop } from "./segment-reader.ts";
  */
 export type TailState =
   | { readonly kind: "clean" }
-  | { readonly kind: "torn"; readonly garbageEnd: number }
+  | { readonly kind: "torn"; readonly tornEnd: number }
   | { readonly kind: "damaged"; readonly text: string };
 
 const chunkBytes = 1024 * 1024;
@@ -70,9 +70,9 @@ export async function classifyTail(
   // Space is preallocated before it is written, so a crash cannot leave a record that extends past
   // the end of the file.
   if (stop.kind === "short") return { kind: "damaged", text: stop.text };
-  const garbageEnd = await lastNonZero(file, offset, sizeBytes);
-  if (garbageEnd === offset) return { kind: "clean" };
-  const rest = Buffer.allocUnsafeSlow(garbageEnd - offset);
+  const tornEnd = await lastNonZero(file, offset, sizeBytes);
+  if (tornEnd === offset) return { kind: "clean" };
+  const rest = Buffer.allocUnsafeSlow(tornEnd - offset);
   await file.read(rest, offset);
   const frameEnd = stop.kind === "broken" ? stop.end - offset : frameHeaderBytes;
   if (stop.kind === "zero") {
@@ -87,7 +87,7 @@ export async function classifyTail(
     const problem = stop.kind === "broken" ? stop.text : "expected a frame header, found zeros";
     return { kind: "damaged", text: `${problem}, followed by later appends` };
   }
-  return { kind: "torn", garbageEnd };
+  return { kind: "torn", tornEnd };
 }
 
 /** Returns whether the file contains only zeros from `offset` to its end. */

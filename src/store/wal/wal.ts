@@ -152,7 +152,7 @@ export class Wal {
       throw error;
     }
     tail.path = join(folder, fileName);
-    const at = { segments: [name], position: header.length, garbageEnd: 0, crc: header.crc };
+    const at = { segments: [name], position: header.length, tornEnd: 0, crc: header.crc };
     return new Wal(
       options,
       dependencies,
@@ -179,7 +179,7 @@ export class Wal {
     const last = at.segments[at.segments.length - 1] as SegmentName;
     const path = join(folder, segmentFileName(last.sequence, last.firstIndex));
     const tail = await SegmentFile.open(disk, path);
-    if (at.garbageEnd > at.position) await tail.erase(at.position, at.garbageEnd);
+    if (at.tornEnd > at.position) await tail.erase(at.position, at.tornEnd);
     const wal = new Wal(options, dependencies, recovered, { tail, at, recovered });
     return { wal, recovered };
   }

@@ -73,7 +73,7 @@ beforeAll(async () => {
   listener = await PeerListener.open({
     host: "127.0.0.1",
     server: undefined,
-    page: pages.answer,
+    httpHandler: pages.answer,
     log: silentLogger,
   });
   url = `http://127.0.0.1:${listener.port}`;

@@ -20,7 +20,7 @@ import type { CallerSource } from "../auth/callers.ts";
 import { encodeLeaseKeys } from "../lease/lease-key-list.ts";
 import type { Versions } from "./http-router.ts";
 
-export interface PeerPageRequest {
+export interface PeerHttpRequest {
   readonly method: string;
   /** The path without the query string. */
   readonly path: string;
@@ -29,7 +29,7 @@ export interface PeerPageRequest {
   readonly body: Uint8Array;
 }
 
-export interface PeerPageReply {
+export interface PeerHttpReply {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string | Uint8Array;
@@ -68,7 +68,7 @@ export class PeerPages {
    * Serves a request, with 404 for an unknown path. Malformed input produces an error reply, never
    * a rejection.
    */
-  readonly answer = async (request: PeerPageRequest): Promise<PeerPageReply> => {
+  readonly answer = async (request: PeerHttpRequest): Promise<PeerHttpReply> => {
     const { path, method } = request;
     if (path.startsWith(promotePrefix)) {
       return method === "POST"
@@ -95,12 +95,12 @@ export class PeerPages {
     }
   };
 
-  #members(): PeerPageReply {
+  #members(): PeerHttpReply {
     const members = this.#source.replica.members().map(memberJson);
     return json(`[${members.join(",")}]\n`, this.#clusterHeader());
   }
 
-  async #promote(text: string, token: string | undefined): Promise<PeerPageReply> {
+  async #promote(text: string, token: string | undefined): Promise<PeerHttpReply> {
     const headers = this.#clusterHeader();
     const id = /^\d{1,20}$/.test(text) ? BigInt(text) : -1n;
     if (BigInt.asUintN(64, id) !== id) {
@@ -125,7 +125,7 @@ export class PeerPages {
     }
   }
 
-  async #hash({ headers, body }: PeerPageRequest): Promise<PeerPageReply> {
+  async #hash({ headers, body }: PeerHttpRequest): Promise<PeerHttpReply> {
     const asked = headers["x-etcd-cluster-id"] ?? "";
     if (asked !== "" && asked !== this.#clusterId) {
       return failure(412, "cluster ID mismatch");
@@ -148,7 +148,7 @@ export class PeerPages {
     return json(JSON.stringify(plain), this.#clusterHeader());
   }
 
-  async #lease({ path, body }: PeerPageRequest): Promise<PeerPageReply> {
+  async #lease({ path, body }: PeerHttpRequest): Promise<PeerHttpReply> {
     if (body.length > maxLeaseRequestBytes) return failure(413, "request body too large");
     try {
       // A member that is not the leader must not forward the call, or two members could pass it
@@ -188,7 +188,7 @@ export class PeerPages {
     return Buffer.concat([prefix, ...parts]);
   }
 
-  async #downgrade(): Promise<PeerPageReply> {
+  async #downgrade(): Promise<PeerHttpReply> {
     const headers = this.#clusterHeader();
     try {
       await this.#source.replica.readIndexAsync();
@@ -215,11 +215,11 @@ const timeouts: ReadonlySet<EtcdError | undefined> = new Set([
   EtcdErrors.timeoutWaitAppliedIndex,
 ]);
 
-function notPrimary(path: string): PeerPageReply {
+function notPrimary(path: string): PeerHttpReply {
   return failure(path === "/leases" ? 400 : 500, "not a primary lessor");
 }
 
-function leaseFailure(path: string, error: unknown): PeerPageReply {
+function leaseFailure(path: string, error: unknown): PeerHttpReply {
   if (!(error instanceof StatusError)) return failure(400, "error unmarshalling request");
   switch (error.code) {
     case Status.NOT_FOUND:
@@ -245,7 +245,7 @@ function readRevision(body: Uint8Array): number | undefined {
   }
 }
 
-function json(body: string, headers: Readonly<Record<string, string>> = {}): PeerPageReply {
+function json(body: string, headers: Readonly<Record<string, string>> = {}): PeerHttpReply {
   return { status: 200, headers: { ...headers, "content-type": "application/json" }, body };
 }
 
@@ -253,7 +253,7 @@ function failure(
   status: number,
   text: string,
   headers: Readonly<Record<string, string>> = {},
-): PeerPageReply {
+): PeerHttpReply {
   const plain = {
     "content-type": "text/plain; charset=utf-8",
     "x-content-type-options": "nosniff",

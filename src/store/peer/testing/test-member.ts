@@ -76,7 +76,7 @@ export const testClusterId = 0xc1n;
 export async function startMember(
   id: bigint,
   options: Partial<PeerTransportOptions> &
-    Partial<Pick<PeerListenOptions, "page" | "port">> & {
+    Partial<Pick<PeerListenOptions, "httpHandler" | "port">> & {
       listenTls?: PeerListenOptions["tls"];
       clusterId?: bigint;
       disk?: Disk;
@@ -91,7 +91,7 @@ export async function startMember(
     tls: options.listenTls,
     server: undefined,
     log,
-    ...(options.page === undefined ? {} : { page: options.page }),
+    ...(options.httpHandler === undefined ? {} : { httpHandler: options.httpHandler }),
   });
   const url = `${scheme}://127.0.0.1:${listener.port}`;
   const transport = new PeerTransport(

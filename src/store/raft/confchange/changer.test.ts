@@ -91,9 +91,9 @@ describe("changing a configuration", () => {
       { kind: "remove", id: 3n },
       { kind: "addLearner", id: 3n },
     ]);
-    expect(result).toEqual({ config: before, forgotten: new Set([3n]) });
+    expect(result).toEqual({ config: before, removed: new Set([3n]) });
     const demoted = simpleChange(before, [{ kind: "addLearner", id: 2n }]);
-    expect(demoted).toMatchObject({ forgotten: new Set() });
+    expect(demoted).toMatchObject({ removed: new Set() });
   });
 
   it("refuses to restore an invalid configuration", () => {
@@ -104,7 +104,7 @@ describe("changing a configuration", () => {
     refused({ voters: [1n], learnersNext: [2n] });
     refused({ voters: [1n], autoLeave: true });
     refused({ voters: [1n], votersOutgoing: [2n], learners: [2n] });
-    expect(restore(emptyConfState)).toEqual({ config: emptyConfState, forgotten: new Set() });
+    expect(restore(emptyConfState)).toEqual({ config: emptyConfState, removed: new Set() });
   });
 });
 

@@ -28,7 +28,7 @@ export interface ConfigChanged {
    * The members that the change removed, even if it added them again. The leader discards their
    * progress.
    */
-  readonly forgotten: ReadonlySet<bigint>;
+  readonly removed: ReadonlySet<bigint>;
 }
 
 export interface ConfigRefused {
@@ -128,7 +128,7 @@ class Draft {
   readonly #outgoing: Set<bigint>;
   readonly #learners: Set<bigint>;
   readonly #learnersNext: Set<bigint>;
-  readonly #forgotten = new Set<bigint>();
+  readonly #removed = new Set<bigint>();
   autoLeave: boolean;
 
   constructor(config: ConfState) {
@@ -153,7 +153,7 @@ class Draft {
     this.#learnersNext.clear();
     const left = [...this.#outgoing];
     this.#outgoing.clear();
-    for (const id of left) if (!this.#isKnown(id)) this.#forgotten.add(id);
+    for (const id of left) if (!this.#isKnown(id)) this.#removed.add(id);
     this.autoLeave = false;
   }
 
@@ -166,9 +166,7 @@ class Draft {
       autoLeave: this.autoLeave,
     };
     const violation = violatedInvariant(config);
-    return violation === undefined
-      ? { config, forgotten: this.#forgotten }
-      : { refused: violation };
+    return violation === undefined ? { config, removed: this.#removed } : { refused: violation };
   }
 
   #addVoter(id: bigint): void {
@@ -188,7 +186,7 @@ class Draft {
     this.voters.delete(id);
     this.#learners.delete(id);
     this.#learnersNext.delete(id);
-    if (!this.#outgoing.has(id)) this.#forgotten.add(id);
+    if (!this.#outgoing.has(id)) this.#removed.add(id);
   }
 
   #isKnown(id: bigint): boolean {

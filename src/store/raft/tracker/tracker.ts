@@ -69,7 +69,7 @@ export class Tracker {
    */
   change(changed: ConfigChanged, lastIndex: number): void {
     this.#install(changed.config, lastIndex, (id) =>
-      changed.forgotten.has(id) ? undefined : this.#progress.get(id),
+      changed.removed.has(id) ? undefined : this.#progress.get(id),
     );
   }
 
