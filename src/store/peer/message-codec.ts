@@ -16,9 +16,9 @@ import {
 } from "../../base/encoding/varint.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { bytesFieldSize, numberFieldSize } from "../../wire/reply-writer.ts";
-import { emptyConfState } from "../raft/confchange/changer.ts";
 import {
   type ConfState,
+  emptyConfState,
   type Message,
   MessageType,
   type Snapshot,

@@ -3,9 +3,8 @@
 // entries only after they are durable in the WAL.
 
 import { assert } from "../../base/assert.ts";
-import { emptyConfState } from "./confchange/changer.ts";
 import { endWithin } from "./entry-size.ts";
-import type { ConfState, Snapshot, SnapshotMetadata } from "./message.ts";
+import { type ConfState, emptyConfState, type Snapshot, type SnapshotMetadata } from "./message.ts";
 import type { Entry, HardState } from "./types.ts";
 
 export interface InitialLog {

@@ -52,6 +52,14 @@ export interface ConfState {
   readonly autoLeave: boolean;
 }
 
+export const emptyConfState: ConfState = {
+  voters: [],
+  learners: [],
+  votersOutgoing: [],
+  learnersNext: [],
+  autoLeave: false,
+};
+
 export interface SnapshotMetadata {
   readonly index: number;
   readonly term: number;

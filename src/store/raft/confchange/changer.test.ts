@@ -4,13 +4,12 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ConfChange, ConfChangeV2 } from "../../../wire/generated/raft.ts";
-import type { ConfState } from "../message.ts";
+import { type ConfState, emptyConfState } from "../message.ts";
 import { EntryType } from "../types.ts";
 import {
   allVoters,
   applyChange,
   type ConfigResult,
-  emptyConfState,
   enterJoint,
   leaveJoint,
   restore,

@@ -14,14 +14,6 @@
 import type { ConfState } from "../message.ts";
 import type { MemberChange, MembershipChange } from "./conf-change.ts";
 
-export const emptyConfState: ConfState = {
-  voters: [],
-  learners: [],
-  votersOutgoing: [],
-  learnersNext: [],
-  autoLeave: false,
-};
-
 export interface ConfigChanged {
   readonly config: ConfState;
   /**

@@ -5,9 +5,9 @@
 import { assert } from "../../../base/assert.ts";
 import { Random } from "../../../base/random.ts";
 import { ConfChange, ConfChangeV2 } from "../../../wire/generated/raft.ts";
-import { allVoters, applyChange, emptyConfState } from "../confchange/changer.ts";
+import { allVoters, applyChange } from "../confchange/changer.ts";
 import { decodeMembershipChange } from "../confchange/conf-change.ts";
-import type { ConfState, Message } from "../message.ts";
+import { type ConfState, emptyConfState, type Message } from "../message.ts";
 import { EntryType, type Proposal } from "../types.ts";
 import { SafetyChecker } from "./safety-checker.ts";
 import { configOf, isSnapshotMessage, type MemberSettings, TestMember } from "./test-member.ts";

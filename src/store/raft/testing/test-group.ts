@@ -3,9 +3,8 @@
 
 import { assert } from "../../../base/assert.ts";
 import { ConfChangeV2 } from "../../../wire/generated/raft.ts";
-import { emptyConfState } from "../confchange/changer.ts";
 import type { MemberChange } from "../confchange/conf-change.ts";
-import type { ConfState, Message, MessageType } from "../message.ts";
+import { type ConfState, emptyConfState, type Message, type MessageType } from "../message.ts";
 import type { RawNode } from "../raw-node.ts";
 import type { ReadState, Ready } from "../ready.ts";
 import { type Entry, EntryType } from "../types.ts";

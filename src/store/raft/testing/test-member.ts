@@ -4,11 +4,12 @@
 
 import { Random } from "../../../base/random.ts";
 import { ConfChange, ConfChangeV2 } from "../../../wire/generated/raft.ts";
-import { applyChange, emptyConfState } from "../confchange/changer.ts";
+import { applyChange } from "../confchange/changer.ts";
 import { decodeMembershipChange } from "../confchange/conf-change.ts";
 import { LogStorage } from "../log-storage.ts";
 import {
   type ConfState,
+  emptyConfState,
   localAppendThread,
   localApplyThread,
   type Message,

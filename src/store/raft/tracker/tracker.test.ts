@@ -1,8 +1,8 @@
 // Tests the commit index, quorum activity and election result that Tracker computes.
 
 import { describe, expect, it } from "vitest";
-import { emptyConfState, enterJoint, leaveJoint, simpleChange } from "../confchange/changer.ts";
-import type { ConfState } from "../message.ts";
+import { enterJoint, leaveJoint, simpleChange } from "../confchange/changer.ts";
+import { type ConfState, emptyConfState } from "../message.ts";
 import { Tracker } from "./tracker.ts";
 
 const limits = { maxInflightMessages: 4, maxInflightBytes: 0 };

@@ -4,8 +4,8 @@
 // allocate.
 
 import type { ConfigChanged } from "../confchange/changer.ts";
-import { allVoters, emptyConfState, isJoint } from "../confchange/changer.ts";
-import type { ConfState } from "../message.ts";
+import { allVoters, isJoint } from "../confchange/changer.ts";
+import { type ConfState, emptyConfState } from "../message.ts";
 import { jointVote, majorityMatch, majorityOf, type VoteResult } from "../quorum/quorum.ts";
 import { Progress, type WindowLimits } from "./progress.ts";
 
