@@ -22,9 +22,9 @@
 //
 // The first check alone is not enough, because a replaced entry can come back (an ABA problem):
 //
-//     term 1: the leader sends entry 5 of term 1          write A is queued
-//     term 2: a new leader replaces it with one of term 2  write B is queued
-//     term 3: a third leader sends the original again      write C is queued
+// - In term 1, the leader sends an entry, and the follower queues write A.
+// - In term 2, a new leader replaces that entry, and the follower queues write B.
+// - In term 3, a leader that still has the original sends it again, which queues write C.
 //
 // The response to A now matches the log. If the core accepted it, the entry would leave the
 // unstable log while B is still about to overwrite it. Between B and C, the core would read the

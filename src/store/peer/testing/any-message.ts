@@ -1,3 +1,5 @@
+// Generators and helpers for Raft messages in codec tests.
+
 import fc from "fast-check";
 import type { ConfState, Message, MessageType, Snapshot } from "../../raft/message.ts";
 import type { Entry } from "../../raft/types.ts";

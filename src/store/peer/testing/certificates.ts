@@ -1,3 +1,5 @@
+// Generates TLS certificates for tests.
+
 import "reflect-metadata";
 import { webcrypto } from "node:crypto";
 import {

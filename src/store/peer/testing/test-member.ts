@@ -1,3 +1,5 @@
+// Starts real transports on loopback for tests, with a handler that records what they deliver.
+
 import { silentLogger } from "../../../base/log/logger.ts";
 import { Random } from "../../../base/random.ts";
 import { patienceMs } from "../../../base/testing/patience.ts";
