@@ -30,8 +30,8 @@ const costShare = 0.1;
 const rounds = 3;
 
 ensureBuilt();
-const { ByteCache } = await import("../../dist/src/groupcache/byte-cache.js");
-const { sizeOf } = await import("../../dist/src/groupcache/entries.js");
+const { ByteCache } = await import("../../dist/src/groupcache/cache/byte-cache.js");
+const { sizeOf } = await import("../../dist/src/groupcache/cache/eviction-policy.js");
 const zeros = new Uint8Array(1 << 24);
 const entries = new Map();
 const own = {

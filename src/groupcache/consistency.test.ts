@@ -5,9 +5,9 @@
 import { expect, it } from "vitest";
 import { Random } from "../base/random.ts";
 import { type Connection, type Network, systemNetwork } from "../io/net/network.ts";
-import type { PeerDirectory, PeerDirectoryEvents } from "./discovery.ts";
 import type { Group } from "./group.ts";
 import { GroupCache } from "./group-cache.ts";
+import type { PeerDirectory, PeerDirectoryEvents } from "./peers/discovery.ts";
 
 const steps = 250;
 const keys = Array.from({ length: 12 }, (_, i) => `k${i}`);

@@ -7,7 +7,7 @@ import { patience } from "../base/testing/patience.ts";
 import { Channel } from "../rpc/grpc/client/channel.ts";
 import { createClient } from "../rpc/grpc/client/client.ts";
 import { GroupCacheDefinition, GroupCachePeerDefinition } from "../wire/generated/groupcache.ts";
-import type { Eviction } from "./byte-cache.ts";
+import type { Eviction } from "./cache/byte-cache.ts";
 import type { GroupOptions } from "./group.ts";
 import { GroupCache, type GroupCacheOptions } from "./group-cache.ts";
 

@@ -16,16 +16,16 @@ import { type Clock, systemClock } from "../io/time/clock.ts";
 import type { ChannelOptions } from "../rpc/grpc/client/channel.ts";
 import { GrpcServer } from "../rpc/grpc/server/server.ts";
 import { parseTargets } from "../rpc/grpc/target.ts";
-import { evictions } from "./byte-cache.ts";
-import type { PeerDirectory, PeerMembership } from "./discovery.ts";
+import { evictions } from "./cache/byte-cache.ts";
 import type { Group, GroupOptions } from "./group.ts";
 import type { GroupStats } from "./group-stats.ts";
 import { defaultMaxGroupBytes, LocalGroup } from "./local-group.ts";
 import { addMetrics } from "./metrics.ts";
-import type { PeerLink } from "./peer-link.ts";
-import { PeerService } from "./peer-service.ts";
-import { Peers } from "./peers.ts";
-import { WarmUp } from "./warm-up.ts";
+import type { PeerDirectory, PeerMembership } from "./peers/discovery.ts";
+import type { PeerLink } from "./peers/peer-link.ts";
+import { PeerService } from "./peers/peer-service.ts";
+import { Peers } from "./peers/peers.ts";
+import { WarmUp } from "./peers/warm-up.ts";
 
 export interface GroupCacheOptions {
   /**

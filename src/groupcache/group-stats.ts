@@ -1,6 +1,6 @@
 // A group's statistics. The names match Go's groupcache, so existing dashboards keep working.
 
-import type { CacheStats } from "./byte-cache.ts";
+import type { CacheStats } from "./cache/byte-cache.ts";
 
 export interface GroupStats {
   /** Number of gets, including those from peers. */

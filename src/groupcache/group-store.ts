@@ -7,11 +7,11 @@
 
 import type { Clock } from "../io/time/clock.ts";
 import type { Change, Entry } from "../wire/generated/groupcache.ts";
-import { ByteCache, type CacheStats, type Eviction } from "./byte-cache.ts";
-import type { CacheEntry } from "./entries.ts";
-import { sizeOf } from "./entries.ts";
+import { ByteCache, type CacheStats, type Eviction } from "./cache/byte-cache.ts";
+import type { CacheEntry } from "./cache/eviction-policy.ts";
+import { sizeOf } from "./cache/eviction-policy.ts";
 import { detachBytes } from "./loader.ts";
-import { offerEntries, TakeOver } from "./take-over.ts";
+import { offerEntries, TakeOver } from "./peers/take-over.ts";
 
 export interface GroupStoreOptions {
   readonly maxBytes: number;

@@ -2,7 +2,7 @@
 // all peers.
 
 import type { GivenBytes } from "../base/encoding/to-bytes.ts";
-import type { Eviction } from "./byte-cache.ts";
+import type { Eviction } from "./cache/byte-cache.ts";
 import type { GroupStats } from "./group-stats.ts";
 import type { Load } from "./loader.ts";
 

@@ -5,14 +5,14 @@
 export { toJson } from "../base/encoding/strict-json.ts";
 export type { GivenBytes } from "../base/encoding/to-bytes.ts";
 export { Status, type StatusCode, StatusError } from "../base/status.ts";
-export type { CacheStats, Eviction } from "./byte-cache.ts";
-export { type DiscoverOptions, discover } from "./discovery.ts";
+export type { CacheStats, Eviction } from "./cache/byte-cache.ts";
 export type { Group, GroupOptions, SetOptions } from "./group.ts";
 export { GroupCache, type GroupCacheOptions } from "./group-cache.ts";
 export type { GroupStats } from "./group-stats.ts";
 export type { Load, Loaded } from "./loader.ts";
+export { type DiscoverOptions, discover } from "./peers/discovery.ts";
 
 // Exports for libraries that build on the cache.
 
-export type { PeerDirectory, PeerDirectoryEvents, PeerMembership } from "./discovery.ts";
 export type { GroupCacheDependencies } from "./group-cache.ts";
+export type { PeerDirectory, PeerDirectoryEvents, PeerMembership } from "./peers/discovery.ts";

@@ -6,7 +6,7 @@ import { describe, expect, it } from "vitest";
 import type { GivenBytes } from "../base/encoding/to-bytes.ts";
 import { Status } from "../base/status.ts";
 import { systemClock } from "../io/time/clock.ts";
-import { evictions } from "./byte-cache.ts";
+import { evictions } from "./cache/byte-cache.ts";
 import type { GroupOptions } from "./group.ts";
 import type { Loaded } from "./loader.ts";
 import { LocalGroup } from "./local-group.ts";

@@ -17,8 +17,7 @@ import { ttlOptions } from "../base/options/ttl.ts";
 import { Status, type StatusCode, StatusError } from "../base/status.ts";
 import type { Clock } from "../io/time/clock.ts";
 import { Change, type FetchResponse } from "../wire/generated/groupcache.ts";
-import type { CacheEntry } from "./entries.ts";
-import { type Flight, SingleFlight } from "./flights.ts";
+import type { CacheEntry } from "./cache/eviction-policy.ts";
 import type { Group, GroupOptions, SetOptions } from "./group.ts";
 import { GroupCounters, type GroupStats } from "./group-stats.ts";
 import { fromWireTtl, GroupStore, toWireTtl } from "./group-store.ts";
@@ -30,6 +29,7 @@ import {
   type LoadedValue,
   Loader,
 } from "./loader.ts";
+import { type Flight, SingleFlight } from "./single-flight.ts";
 
 /** A remote peer that owns a key. */
 export interface Owner {

@@ -4,14 +4,14 @@
 // Only listed peers are on the hash ring. An unlisted peer that contacts this process still
 // receives changes, because it may have just joined or may have a different list.
 
-import { repeat } from "../base/async/repeat.ts";
-import type { Logger } from "../base/log/logger.ts";
-import { Status, StatusError } from "../base/status.ts";
-import type { Network } from "../io/net/network.ts";
-import type { Clock, Timer } from "../io/time/clock.ts";
-import type { ChannelOptions } from "../rpc/grpc/client/channel.ts";
-import type { Change, ExchangeRequest } from "../wire/generated/groupcache.ts";
-import type { GroupPeers } from "./local-group.ts";
+import { repeat } from "../../base/async/repeat.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { Status, StatusError } from "../../base/status.ts";
+import type { Network } from "../../io/net/network.ts";
+import type { Clock, Timer } from "../../io/time/clock.ts";
+import type { ChannelOptions } from "../../rpc/grpc/client/channel.ts";
+import type { Change, ExchangeRequest } from "../../wire/generated/groupcache.ts";
+import type { GroupPeers } from "../local-group.ts";
 import { PeerLink } from "./peer-link.ts";
 import { PeerRing } from "./peer-ring.ts";
 

@@ -6,9 +6,9 @@
 // more than plain LRU. LFU and ARC did not win on a key-value cache trace. The benchmark is in
 // bench/cache-traces.
 
-import type { CacheEntry, EvictionPolicy } from "./entries.ts";
+import type { CacheEntry, EvictionPolicy } from "./eviction-policy.ts";
 import { S3Fifo } from "./s3-fifo.ts";
-import { SegmentedLru } from "./two-lists.ts";
+import { SegmentedLru } from "./segmented-lru.ts";
 
 /** Exact statistics since the cache was created. */
 export interface CacheStats {

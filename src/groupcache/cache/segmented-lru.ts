@@ -3,7 +3,7 @@
 // cannot evict protected entries. Each segment evicts its least recently used entry first.
 
 import { LRUCache } from "lru-cache";
-import { type CacheEntry, type EvictionPolicy, sizeOf } from "./entries.ts";
+import { type CacheEntry, type EvictionPolicy, sizeOf } from "./eviction-policy.ts";
 
 const protectedShare = 0.8;
 

@@ -4,19 +4,19 @@
 // kept as plain removals for the next call. If too many accumulate, the peer is asked to clear
 // everything instead. A call without changes serves as a heartbeat.
 
-import type { Network } from "../io/net/network.ts";
-import type { Clock } from "../io/time/clock.ts";
-import { Channel, type ChannelOptions } from "../rpc/grpc/client/channel.ts";
-import { createClient } from "../rpc/grpc/client/client.ts";
-import type { Client } from "../rpc/grpc/types.ts";
+import type { Network } from "../../io/net/network.ts";
+import type { Clock } from "../../io/time/clock.ts";
+import { Channel, type ChannelOptions } from "../../rpc/grpc/client/channel.ts";
+import { createClient } from "../../rpc/grpc/client/client.ts";
+import type { Client } from "../../rpc/grpc/types.ts";
 import {
   type Change,
   type ExchangeResponse,
   type FetchResponse,
   GroupCachePeerDefinition,
   type TakeOverResponse,
-} from "../wire/generated/groupcache.ts";
-import type { LocalGroup, Owner } from "./local-group.ts";
+} from "../../wire/generated/groupcache.ts";
+import type { LocalGroup, Owner } from "../local-group.ts";
 
 export interface PeerLinkOptions {
   readonly address: string;

@@ -1,9 +1,9 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from "vitest";
-import { Status } from "../base/status.ts";
-import { patience } from "../base/testing/patience.ts";
-import { Portal } from "../portal.ts";
+import { Status } from "../../base/status.ts";
+import { patience } from "../../base/testing/patience.ts";
+import { Portal } from "../../portal.ts";
+import { GroupCache } from "../group-cache.ts";
 import { discover } from "./discovery.ts";
-import { GroupCache } from "./group-cache.ts";
 
 let portal: Portal;
 const caches: GroupCache[] = [];

@@ -4,9 +4,9 @@
 // Transfers run one at a time in the background and are best effort. An entry that is not
 // transferred is loaded on demand.
 
-import { BoundedQueue } from "../base/collections/bounded-queue.ts";
-import type { Logger } from "../base/log/logger.ts";
-import type { LocalGroup } from "./local-group.ts";
+import { BoundedQueue } from "../../base/collections/bounded-queue.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import type { LocalGroup } from "../local-group.ts";
 import type { PeerLink } from "./peer-link.ts";
 
 const maxWaiting = 10_000;

@@ -1,8 +1,8 @@
 import { LRUCache } from "lru-cache";
 import { describe, expect, it } from "vitest";
-import { Random } from "../base/random.ts";
+import { Random } from "../../base/random.ts";
 import { ByteCache, evictions } from "./byte-cache.ts";
-import { type CacheEntry, sizeOf } from "./entries.ts";
+import { type CacheEntry, sizeOf } from "./eviction-policy.ts";
 
 const entryOf = (bytes: number): CacheEntry => ({
   value: new Uint8Array(bytes),

@@ -2,10 +2,10 @@
 // caches or by a local load, and is never forwarded. Peers with different lists therefore cannot
 // wait for each other in a cycle.
 
-import { errorText } from "../base/error-text.ts";
-import { Status, type StatusCode, StatusError } from "../base/status.ts";
-import type { GrpcServer } from "../rpc/grpc/server/server.ts";
-import type { CallContext } from "../rpc/grpc/types.ts";
+import { errorText } from "../../base/error-text.ts";
+import { Status, type StatusCode, StatusError } from "../../base/status.ts";
+import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
+import type { CallContext } from "../../rpc/grpc/types.ts";
 import {
   type ExchangeRequest,
   type ExchangeResponse,
@@ -18,9 +18,9 @@ import {
   type StatisticsResponse,
   type TakeOverRequest,
   type TakeOverResponse,
-} from "../wire/generated/groupcache.ts";
-import { countersOf } from "./group-stats.ts";
-import type { LocalGroup } from "./local-group.ts";
+} from "../../wire/generated/groupcache.ts";
+import { countersOf } from "../group-stats.ts";
+import type { LocalGroup } from "../local-group.ts";
 import type { Peers } from "./peers.ts";
 import type { WarmUp } from "./warm-up.ts";
 

@@ -5,9 +5,9 @@
 // eviction. In `main`, each access, up to three, earns one reinsertion. An access only increments a
 // counter and never moves the entry.
 
-import { hashText } from "../base/text/hash-text.ts";
-import { type CacheEntry, type EvictionPolicy, sizeOf } from "./entries.ts";
-import { GhostQueue } from "./ghosts.ts";
+import { hashText } from "../../base/text/hash-text.ts";
+import { type CacheEntry, type EvictionPolicy, sizeOf } from "./eviction-policy.ts";
+import { GhostQueue } from "./ghost-queue.ts";
 
 interface Slot {
   entry: CacheEntry;

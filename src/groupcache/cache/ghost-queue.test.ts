@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { GhostQueue } from "./ghosts.ts";
+import { GhostQueue } from "./ghost-queue.ts";
 
 it("remembers an evicted key once, until a cache's worth of other entries is evicted", () => {
   const ghosts = new GhostQueue(64 * 1024);

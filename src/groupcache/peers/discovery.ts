@@ -2,13 +2,13 @@
 // and watches the keys of the others. A process that dies drops off the list when its lease
 // expires.
 
-import type { Logger } from "../base/log/logger.ts";
-import { LenientRules } from "../base/options/lenient-rules.ts";
-import { Kind, withoutNullish } from "../base/options/option-rules.ts";
-import { leaseSecondsOf } from "../base/options/ttl.ts";
-import { Status, StatusError } from "../base/status.ts";
-import { ClientKeySource, KeptKeys, type KeyspaceClient, LiveView } from "../client/index.ts";
-import type { KeyChange } from "../client/watch/key-source.ts";
+import type { Logger } from "../../base/log/logger.ts";
+import { LenientRules } from "../../base/options/lenient-rules.ts";
+import { Kind, withoutNullish } from "../../base/options/option-rules.ts";
+import { leaseSecondsOf } from "../../base/options/ttl.ts";
+import { Status, StatusError } from "../../base/status.ts";
+import { ClientKeySource, KeptKeys, type KeyspaceClient, LiveView } from "../../client/index.ts";
+import type { KeyChange } from "../../client/watch/key-source.ts";
 
 /** The source of a cache's peer list. Implement it to use another discovery system. */
 export interface PeerDirectory {

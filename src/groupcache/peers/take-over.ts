@@ -2,8 +2,8 @@
 // leave the cache cold. Keys that change during the transfer are skipped, because the old value
 // could arrive after the change.
 
-import type { Entry } from "../wire/generated/groupcache.ts";
-import type { CacheEntry } from "./entries.ts";
+import type { Entry } from "../../wire/generated/groupcache.ts";
+import type { CacheEntry } from "../cache/eviction-policy.ts";
 
 /** Maximum number of changed keys to track. The transfer stops if there are more. */
 const maxChanges = 10_000;

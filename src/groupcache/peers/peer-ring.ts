@@ -1,8 +1,8 @@
 // Assigns keys to peers by consistent hashing. When a peer joins or leaves, only the keys adjacent
 // to its points on the ring move. Peers with the same list compute the same owners.
 
-import { HashRing } from "../base/collections/hash-ring.ts";
-import { hashText } from "../base/text/hash-text.ts";
+import { HashRing } from "../../base/collections/hash-ring.ts";
+import { hashText } from "../../base/text/hash-text.ts";
 
 export class PeerRing {
   /** The peers' addresses, sorted and without duplicates. */
