@@ -10,7 +10,7 @@ import { ReadRounds } from "../../src/store/member/loop/read-rounds.ts";
 import type { MemberDependencies } from "../../src/store/member/open-member.ts";
 import { MemberReplica } from "../../src/store/member/replica.ts";
 import { MemberSnapshots } from "../../src/store/member/snapshot/member-snapshots.ts";
-import { metaKeys } from "../../src/store/mvcc/memtable/flush.ts";
+import { metaKeys } from "../../src/store/mvcc/tables/meta-table.ts";
 import { WatchHub } from "../../src/store/mvcc/watch/watch-hub.ts";
 import { WriteTxn } from "../../src/store/mvcc/write-txn.ts";
 import { type Message, MessageType } from "../../src/store/raft/message.ts";

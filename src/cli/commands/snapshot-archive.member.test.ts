@@ -9,7 +9,7 @@ import { systemDisk as disk } from "../../io/disk/disk.ts";
 import { Portal } from "../../portal.ts";
 import { appendHash } from "../../store/member/snapshot/file-hash.ts";
 import { MemberSnapshots } from "../../store/member/snapshot/member-snapshots.ts";
-import { metaKeys, uint64 } from "../../store/mvcc/memtable/flush.ts";
+import { metaKeys, uint64 } from "../../store/mvcc/tables/meta-table.ts";
 import { WriteBatch } from "../../store/storage/backend.ts";
 import { BboltWriter } from "../../store/storage/bbolt/bbolt-writer.ts";
 import { LsmDatabaseFiles } from "../../store/storage/lsm/lsm-database-files.ts";

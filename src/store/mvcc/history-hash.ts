@@ -19,6 +19,8 @@ export interface KeyValueHash {
   readonly compactRevision: number;
 }
 
+export type HashFailure = { readonly error: "compacted" | "future" };
+
 const stagingBytes = 64 * 1024;
 const underscore = 0x5f;
 const tombstoneMark = 0x74;
@@ -207,6 +209,45 @@ export class HashWalk {
     walkHistory(this.#state, this.#main, this.#revision, step, this.#sub);
     return !isStepOver;
   }
+}
+
+/** Maximum number of hash walks in progress that other callers can join. */
+const maxSharedWalks = 16;
+
+/** Starts hash walks, and shares them between callers that need the same revision. */
+export class HashWalks {
+  readonly #state: StoreState;
+  readonly #finishedCompaction: () => number;
+  readonly #walks = new Map<number, HashWalk>();
+
+  constructor(state: StoreState, finishedCompaction: () => number) {
+    this.#state = state;
+    this.#finishedCompaction = finishedCompaction;
+  }
+
+  /** Returns a walk up to `revision`. Walks for 0, the current revision, are never shared. */
+  get(revision: number): HashWalk | HashFailure {
+    const state = this.#state;
+    if (revision > 0 && revision < state.compactRevision) return { error: "compacted" };
+    if (revision > state.currentRevision) return { error: "future" };
+    const shared = this.#walks.get(revision);
+    if (shared && shared.result === undefined && revision > 0) return shared;
+    const walk = new HashWalk(state, revision, this.#finishedCompaction);
+    for (const [key, { result }] of this.#walks) if (result) this.#walks.delete(key);
+    if (this.#walks.size < maxSharedWalks) this.#walks.set(revision, walk);
+    else this.#walks.clear(); // the callers of existing walks keep running them
+    return walk;
+  }
+}
+
+/** Hashes every change that is still stored, including those that compaction has yet to remove. */
+export function hashStoredHistory(state: StoreState): number {
+  const hasher = new HistoryHasher();
+  walkHistory(state, 0, state.currentRevision, (change, source, start, end) => {
+    hasher.add(change.main, change.sub, change.isTombstone, source, start, end);
+    return undefined;
+  });
+  return hasher.finish();
 }
 
 export function* isAnyLive(state: StoreState, revision: number): Steps<boolean> {

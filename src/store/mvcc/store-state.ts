@@ -38,6 +38,7 @@ import { Memtable, type StagedRow } from "./memtable/memtable.ts";
 import { ZoneMap } from "./range/zone-map.ts";
 import { type LiveVersion, Reader } from "./reader.ts";
 import { KeyCounts } from "./tables/key-counts.ts";
+import type { StoreMetadata } from "./tables/meta-table.ts";
 
 /**
  * Called when a put or delete moves a key from one lease to another. Lease 0 means no lease. The
@@ -70,6 +71,8 @@ export class StoreState {
   compactRevision: number;
   /** All changes up to this revision are in the backend. */
   flushedRevision: number;
+  /** Index of the last log entry whose effects are in the backend. */
+  consistentIndex: number;
   onLeaseChange: LeaseChangeListener | undefined;
   active: Memtable;
   /** The memtables that are waiting to be flushed, oldest first. */
@@ -78,8 +81,7 @@ export class StoreState {
 
   constructor(
     backend: Backend,
-    revision: number,
-    compactRevision: number,
+    { consistentIndex, revision, scheduledCompaction: compactRevision }: StoreMetadata,
     stepKeys: number,
     maxFoldedBytes: number,
   ) {
@@ -93,13 +95,17 @@ export class StoreState {
     this.visibleRevision = revision;
     this.intactRevision = compactRevision;
     this.flushedRevision = revision;
+    this.consistentIndex = consistentIndex;
     this.compactRevision = compactRevision;
     this.active = new Memtable(this.reader);
     this.reader.memtables = [this.active];
   }
 
   /** Switches to another database and discards all memtables. */
-  adopt(backend: Backend, revision: number, compactRevision: number): void {
+  adopt(
+    backend: Backend,
+    { consistentIndex, revision, scheduledCompaction: compactRevision }: StoreMetadata,
+  ): void {
     this.backend = backend;
     this.reader = new Reader(backend, this.#maxFoldedBytes);
     this.counts = new KeyCounts(backend);
@@ -108,6 +114,7 @@ export class StoreState {
     this.visibleRevision = revision;
     this.intactRevision = compactRevision;
     this.flushedRevision = revision;
+    this.consistentIndex = consistentIndex;
     this.compactRevision = compactRevision;
     this.immutable = [];
     this.active = new Memtable(this.reader);

@@ -20,7 +20,8 @@ import { LsmDatabaseFiles } from "../storage/lsm/lsm-database-files.ts";
 import { MemoryBackend } from "../storage/memory-backend.ts";
 import { tinyTuning } from "../storage/testing/tiny-tuning.ts";
 import { HistoryHasher } from "./history-hash.ts";
-import { Store, type StoreOptions } from "./store.ts";
+import { Store } from "./store.ts";
+import type { StoreOptions } from "./store-options.ts";
 import {
   type ModelKeyValue,
   type ModelOperation,

@@ -7,17 +7,21 @@
 // memtable/flush.ts the flush protocol and write-txn.ts paused transactions.
 
 import { assert } from "../../base/assert.ts";
-import { SerialQueue } from "../../base/async/serial-queue.ts";
 import { runSteps, type Steps } from "../../base/async/steps.ts";
 import { asBuffer, latin1Bytes } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoint.ts";
 import type { Backend, BackendSnapshot, TableName } from "../storage/backend.ts";
 import { MvccCompactor } from "./compaction/mvcc-compactor.ts";
-import { type EventsResult, eventsSince, walkHistory } from "./history.ts";
-import { HashWalk, HistoryHasher, type KeyValueHash } from "./history-hash.ts";
-import { readMetadata, type StoreMetadata } from "./import-export/history-export.ts";
+import { type EventsResult, eventsSince } from "./history.ts";
+import {
+  type HashFailure,
+  HashWalk,
+  HashWalks,
+  hashStoredHistory,
+  type KeyValueHash,
+} from "./history-hash.ts";
 import type { Change, EventBatch } from "./memtable/change.ts";
-import { flushBatch, metaKeys, uint64 } from "./memtable/flush.ts";
+import { Flusher } from "./memtable/flusher.ts";
 import type {
   RangeFailure,
   RangeOptions,
@@ -28,61 +32,31 @@ import type {
 import { RangeScan } from "./range/range-scan.ts";
 import { ReadCache } from "./read-cache.ts";
 import { type BytesVisitor, copyInto } from "./reader.ts";
+import { type StoreOptions, withDefaults } from "./store-options.ts";
 import { type LeaseChangeListener, StoreState } from "./store-state.ts";
 import { rowNameOf } from "./tables/folded-keys.ts";
+import { metaKeys, readMetadata, type StoreMetadata, uint64 } from "./tables/meta-table.ts";
 import { WriteTxn } from "./write-txn.ts";
-
-export interface StoreOptions {
-  /** Maximum size of the cache of values read from the backend. */
-  readonly cacheBytes?: number;
-  /** Maximum number of versions that one step of a compaction removes. */
-  readonly compactionBatchLimit?: number | undefined;
-  /** Number of keys that one step of a long operation processes. It does not affect results. */
-  readonly stepKeys?: number | undefined;
-  /**
-   * A transaction starts to pack its deletes once its changes take this much memory. It does not
-   * affect results.
-   */
-  readonly packAfterBytes?: number | undefined;
-  /**
-   * Size of the heap, from which the memory limits for unflushed changes, sorts and folded keys are
-   * derived. By default there are no limits.
-   */
-  readonly heapBytes?: number | undefined;
-}
 
 export interface StoreDependencies {
   readonly backend: Backend;
 }
 
-const cacheBytesDefault = 16 * 1024 * 1024;
-const stepKeysDefault = 512;
-/**
- * Multiplied by `stepKeys`, the default for `packAfterBytes`. With the default step, that is about
- * 6,000 deletes of short keys.
- */
-const packAfterBytesPerStepKey = 4096;
 /** Limit on unflushed layers of packed deletes, because every lookup searches each layer. */
 const maxDeleteLayers = 16;
 /** The shares of the heap that unflushed changes and one row of folded keys may take. */
 const backlogHeapShare = 1 / 4;
 const foldedHeapShare = 1 / 16;
 const maxUnpreparedChanges = 8;
-/** Maximum number of hash walks in progress that other callers can join. */
-const maxSharedWalks = 16;
-
-export type HashFailure = { readonly error: "compacted" | "future" };
 
 export class Store {
   readonly #state: StoreState;
   readonly #txn: WriteTxn;
-  readonly #options: StoreOptions;
+  readonly #options: ReturnType<typeof withDefaults>;
   #compactor: MvccCompactor;
   #cache: ReadCache;
-  #consistentIndex: number;
-  readonly #hashWalks = new Map<number, HashWalk>();
-  readonly #flushes = new SerialQueue();
-  #pendingFlushes = 0;
+  readonly #hashWalks: HashWalks;
+  readonly #flusher: Flusher;
   #hasPreparedEvents = false;
   readonly #txnWaiters: (() => void)[] = [];
   readonly #holds = new Set<{ readonly revision: number }>();
@@ -98,10 +72,7 @@ export class Store {
    * command's revision is the current one by then, and `eventsSince` reads its events in bounded pieces.
    */
   onLargeRevision: (() => void) | undefined;
-  /**
-   * Called after the store has switched to another database, so that state derived from it can be
-   * reloaded.
-   */
+  /** Called after `adopt`, so that state derived from the database can be reloaded. */
   onAdopted: ((backend: Backend) => void) | undefined;
   /**
    * Runs the steps of a flush. A member replaces it with a function that yields to the event loop
@@ -115,21 +86,18 @@ export class Store {
   }
 
   private constructor(options: StoreOptions, backend: Backend) {
-    this.#options = options;
+    this.#options = withDefaults(options);
     const metadata = readMetadata(backend);
-    this.#consistentIndex = metadata.consistentIndex;
-    const { stepKeys = stepKeysDefault } = options;
-    const { packAfterBytes = stepKeys * packAfterBytesPerStepKey } = options;
-    this.#state = new StoreState(
-      backend,
-      metadata.revision,
-      metadata.scheduledCompaction,
-      stepKeys,
-      this.heapBytes * foldedHeapShare,
-    );
+    const { stepKeys, packAfterBytes, heapBytes, cacheBytes } = this.#options;
+    this.#state = new StoreState(backend, metadata, stepKeys, heapBytes * foldedHeapShare);
     this.#txn = new WriteTxn(this.#state, packAfterBytes, (changes) => this.#finish(changes));
     this.#compactor = this.#openCompactor(metadata);
-    this.#cache = this.#openCache();
+    this.#cache = new ReadCache(cacheBytes);
+    this.#hashWalks = new HashWalks(this.#state, () => this.#compactor.finishedRevision);
+    this.#flusher = new Flusher(this.#state, {
+      runSteps: (steps) => this.runSteps(steps),
+      onFlushed: (memtable) => this.#cache.invalidate(memtable),
+    });
   }
 
   /**
@@ -142,14 +110,13 @@ export class Store {
     assert(!this.isFlushing, "cannot adopt a database during a flush");
     const metadata = readMetadata(backend);
     assert(
-      metadata.consistentIndex >= this.#consistentIndex,
+      metadata.consistentIndex >= this.#state.consistentIndex,
       "cannot adopt a database with an older index",
     );
     backend.onDamage = this.#state.backend.onDamage;
-    this.#state.adopt(backend, metadata.revision, metadata.scheduledCompaction);
-    this.#consistentIndex = metadata.consistentIndex;
+    this.#state.adopt(backend, metadata);
     this.#compactor = this.#openCompactor(metadata);
-    this.#cache = this.#openCache();
+    this.#cache = new ReadCache(this.#options.cacheBytes);
     this.onAdopted?.(backend);
   }
 
@@ -157,10 +124,6 @@ export class Store {
     const compactor = new MvccCompactor(this.#state, finished, this.#options.compactionBatchLimit);
     if (scheduled > finished) compactor.schedule(scheduled, finished, false);
     return compactor;
-  }
-
-  #openCache(): ReadCache {
-    return new ReadCache(this.#options.cacheBytes ?? cacheBytesDefault);
   }
 
   get currentRevision(): number {
@@ -174,7 +137,7 @@ export class Store {
 
   /** Index of the last log entry whose effects are durable in the backend. */
   get consistentIndex(): number {
-    return this.#consistentIndex;
+    return this.#state.consistentIndex;
   }
 
   /** Number of live keys. */
@@ -190,7 +153,7 @@ export class Store {
   }
 
   get heapBytes(): number {
-    return this.#options.heapBytes ?? Number.POSITIVE_INFINITY;
+    return this.#options.heapBytes;
   }
 
   get maxBacklogBytes(): number {
@@ -379,10 +342,7 @@ export class Store {
     return eventsSince(this.#state, revision, limitBytes, sub, isHeld);
   }
 
-  /**
-   * Makes revisions below `revision` unreadable immediately. `compactionStep` later removes their
-   * data.
-   */
+  /** Makes revisions below `revision` unreadable at once. `compactionStep` removes them later. */
   compact(revision: number): { readonly error?: "compacted" | "future" } {
     const state = this.#state;
     const previous = state.compactRevision;
@@ -409,10 +369,7 @@ export class Store {
     return this.#compactor.step();
   }
 
-  /**
-   * Returns and clears the error of the last failed compaction commit. The next step retries that
-   * commit.
-   */
+  /** Returns and clears the error of a failed compaction commit, which the next step retries. */
   takeCompactionFailure(): Error | undefined {
     return this.#compactor.takeFailure();
   }
@@ -433,18 +390,8 @@ export class Store {
    * hash.
    */
   hashWalk(revision: number): HashWalk | KeyValueHash | HashFailure {
-    const state = this.#state;
     const known = this.#compactor.hashes.find((hash) => hash.revision === revision);
-    if (known) return known;
-    if (revision > 0 && revision < state.compactRevision) return { error: "compacted" };
-    if (revision > state.currentRevision) return { error: "future" };
-    const shared = this.#hashWalks.get(revision);
-    if (shared && shared.result === undefined && revision > 0) return shared;
-    const walk = new HashWalk(state, revision, () => this.#compactor.finishedRevision);
-    for (const [key, { result }] of this.#hashWalks) if (result) this.#hashWalks.delete(key);
-    if (this.#hashWalks.size < maxSharedWalks) this.#hashWalks.set(revision, walk);
-    else this.#hashWalks.clear(); // the callers of existing walks keep running them
-    return walk;
+    return known ?? this.#hashWalks.get(revision);
   }
 
   /** Revision of the last compaction that has finished removing its data. */
@@ -472,12 +419,7 @@ export class Store {
    * compaction.
    */
   hash(): number {
-    const hasher = new HistoryHasher();
-    walkHistory(this.#state, 0, this.currentRevision, (change, source, start, end) => {
-      hasher.add(change.main, change.sub, change.isTombstone, source, start, end);
-      return undefined;
-    });
-    return hasher.finish();
+    return hashStoredHistory(this.#state);
   }
 
   /**
@@ -509,21 +451,16 @@ export class Store {
    */
   flush(index: number): Promise<number> {
     assert(!this.#txn.isOpen, "cannot flush during a write transaction");
-    const { immutable, active } = this.#state;
-    const covered = immutable.at(-1)?.index ?? this.#consistentIndex;
-    assert(index >= covered, "the index of a flush must not decrease");
-    if (!active.isEmpty || index > covered) this.#state.rotate(index);
-    this.#pendingFlushes++;
-    return this.#flushes.run(() => this.#drain().finally(() => this.#pendingFlushes--));
+    return this.#flusher.flush(index);
   }
 
   get isFlushing(): boolean {
-    return this.#pendingFlushes > 0;
+    return this.#flusher.isFlushing;
   }
 
   /** Resolves when all flushes requested so far have succeeded or failed. */
   whenFlushed(): Promise<void> {
-    return this.#flushes.whenIdle();
+    return this.#flusher.whenIdle();
   }
 
   /** Returns a snapshot of the backend. It does not include unflushed changes. */
@@ -531,32 +468,12 @@ export class Store {
     return this.#state.backend.snapshot();
   }
 
-  async #drain(): Promise<number> {
-    const state = this.#state;
-    for (let oldest = state.immutable[0]; oldest; oldest = state.immutable[0]) {
-      const { memtable, index, revision } = oldest;
-      const onVisible = () => {
-        state.dropOldest();
-        state.flushedRevision = revision;
-        this.#consistentIndex = index;
-        this.#cache.invalidate(memtable);
-      };
-      failpoints.commitBeforePreCommitHook?.reachSync();
-      const batch = await this.runSteps(flushBatch(state, oldest));
-      failpoints.commitAfterPreCommitHook?.reachSync();
-      await state.backend.commit(batch, onVisible);
-    }
-    return this.#consistentIndex;
-  }
-
   /** The database that the store currently uses. */
   get backend(): Backend {
     return this.#state.backend;
   }
 
-  /**
-   * Waits for the flushes in progress and closes the backend. Unflushed changes remain in the WAL.
-   */
+  /** Waits for flushes in progress and closes the backend. Unflushed changes stay in the WAL. */
   async close(): Promise<void> {
     await this.whenFlushed();
     await this.#state.backend.close();

@@ -12,8 +12,8 @@ import type { Listener } from "../../../rpc/http2/listener.ts";
 import { MaintenanceDefinition, type SnapshotResponse } from "../../../wire/generated/rpc.ts";
 import { buildDatabase } from "../../member/snapshot/build-database.ts";
 import { MemberWorld } from "../../member/testing/member-world.ts";
-import { readMetadata } from "../../mvcc/import-export/history-export.ts";
 import { Store } from "../../mvcc/store.ts";
+import { readMetadata } from "../../mvcc/tables/meta-table.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
 import { MaintenanceService } from "./maintenance-service.ts";
 

@@ -1,7 +1,8 @@
 // Hashes the store's history in small steps, so that the member keeps serving in between.
 
+import type { HashFailure } from "../../mvcc/history-hash.ts";
 import { HashWalk, type KeyValueHash } from "../../mvcc/history-hash.ts";
-import type { HashFailure, Store } from "../../mvcc/store.ts";
+import type { Store } from "../../mvcc/store.ts";
 
 /**
  * Computes the same hash as `Store.hashKv`. Concurrent writes do not affect the result. Rejects

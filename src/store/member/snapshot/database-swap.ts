@@ -11,7 +11,7 @@
 
 import { join } from "node:path";
 import { Status, StatusError } from "../../../base/status.ts";
-import { readMetadata } from "../../mvcc/import-export/history-export.ts";
+import { readMetadata } from "../../mvcc/tables/meta-table.ts";
 import type { Backend } from "../../storage/backend.ts";
 import type { DatabaseFiles } from "../../storage/database-files.ts";
 

@@ -8,11 +8,8 @@ import type { Disk } from "../../../io/disk/disk.ts";
 import type { Clock } from "../../../io/time/clock.ts";
 import { TimeSlicer } from "../../../io/time/time-slicer.ts";
 import { withoutDeadline } from "../../lease/lease.ts";
-import {
-  HistoryExport,
-  readMetadata,
-  type StoreMetadata,
-} from "../../mvcc/import-export/history-export.ts";
+import { HistoryExport } from "../../mvcc/import-export/history-export.ts";
+import { readMetadata, type StoreMetadata } from "../../mvcc/tables/meta-table.ts";
 import type { BackendSnapshot, TableName } from "../../storage/backend.ts";
 import { type BboltBucket, BboltWriter } from "../../storage/bbolt/bbolt-writer.ts";
 import { AlarmSet } from "../apply/alarm-set.ts";

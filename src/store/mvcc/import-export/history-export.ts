@@ -2,10 +2,9 @@
 // revision order. It reads a backend snapshot in bounded batches, so the store keeps running and
 // memory use does not grow with the history.
 
-import { readUint64, writeUint64 } from "../../../base/bytes.ts";
+import { writeUint64 } from "../../../base/bytes.ts";
 import type { BackendSnapshot } from "../../storage/backend.ts";
 import { walkChunks } from "../history.ts";
-import { metaKeys } from "../memtable/flush.ts";
 
 /**
  * Length of etcd's revision key: main revision, "_", sub-revision. A tombstone's key has one more
@@ -20,33 +19,6 @@ export const tombstoneMark = 0x74;
  * valid only during the call.
  */
 export type RowVisitor = (key: Buffer, source: Buffer, start: number, end: number) => void;
-
-/** The values in the `meta` table that describe the state a database holds. */
-export interface StoreMetadata {
-  /** Index of the last Raft log entry whose effects are in the database. */
-  readonly consistentIndex: number;
-  readonly revision: number;
-  /**
-   * Revision of the last compaction requested, or -1 if there was none. `finishedCompaction` is the
-   * same for the last one completed.
-   */
-  readonly scheduledCompaction: number;
-  readonly finishedCompaction: number;
-}
-
-export function readMetadata(source: Pick<BackendSnapshot, "get">): StoreMetadata {
-  const number = (key: Buffer, absent: number) => {
-    const bytes = source.get("meta", key);
-    return bytes ? readUint64(bytes, 0) : absent;
-  };
-  const finishedCompaction = number(metaKeys.finishedCompaction, -1);
-  return {
-    consistentIndex: number(metaKeys.consistentIndex, 0),
-    revision: number(metaKeys.revision, 1),
-    scheduledCompaction: number(metaKeys.scheduledCompaction, finishedCompaction),
-    finishedCompaction,
-  };
-}
 
 export class HistoryExport {
   readonly #snapshot: BackendSnapshot;

@@ -7,10 +7,11 @@ import { byLength } from "../../../../test/support/length.ts";
 import { encodeKeyValueHead } from "../../../wire/key-value.ts";
 import { MemoryBackend } from "../../storage/memory-backend.ts";
 import { Store } from "../store.ts";
+import { readMetadata } from "../tables/meta-table.ts";
 import { StoreModel } from "../testing/store-model.ts";
 import { RecordingSink, runHub } from "../testing/watch-fakes.ts";
 import { WatchHub } from "../watch/watch-hub.ts";
-import { HistoryExport, readMetadata } from "./history-export.ts";
+import { HistoryExport } from "./history-export.ts";
 import { StoreImporter } from "./store-importer.ts";
 
 const bytes = (text: string) => Buffer.from(text, "latin1");

@@ -12,19 +12,14 @@ import { readUint32, readUint64 } from "../../../base/bytes.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { KeyValueView } from "../../../wire/key-value.ts";
 import { type Backend, type TableName, WriteBatch } from "../../storage/backend.ts";
-import { metaKeys, uint64 } from "../memtable/flush.ts";
 import { CurrentTable, encodeFolded, encodeMeta } from "../tables/current-table.ts";
 import { isFolded, rowNameOf } from "../tables/folded-keys.ts";
 import { CountsBuilder } from "../tables/key-counts.ts";
+import { metaKeys, type StoreMetadata, uint64 } from "../tables/meta-table.ts";
 import { compareRevisions, type KeyMeta, RowArena } from "../tables/row-codec.ts";
 import { type VersionSection, VersionsTable } from "../tables/versions-table.ts";
 import { ChunkWriter } from "./chunk-writer.ts";
-import {
-  exportedKeyBytes,
-  type StoreMetadata,
-  tombstoneMark,
-  underscore,
-} from "./history-export.ts";
+import { exportedKeyBytes, tombstoneMark, underscore } from "./history-export.ts";
 import { ImportedKey, ImportedKeys } from "./imported-keys.ts";
 
 /** Default number of rows in a group, whose keys are sorted and written together. */

@@ -28,7 +28,7 @@
 // order. They still commit atomically.
 
 import { StepCounter, type Steps } from "../../../base/async/steps.ts";
-import { latin1Bytes, writeUint64 } from "../../../base/bytes.ts";
+import { latin1Bytes } from "../../../base/bytes.ts";
 import { mergeSorted } from "../../../base/collections/merge-sorted.ts";
 import { ascending } from "../../../base/collections/sorted-keys.ts";
 import { WriteBatch } from "../../storage/backend.ts";
@@ -37,19 +37,13 @@ import type { ImmutableMemtable, StoreState } from "../store-state.ts";
 import { encodeFolded, encodeMeta } from "../tables/current-table.ts";
 import { foldedKeyBytes, rowNameOf } from "../tables/folded-keys.ts";
 import type { Chunk } from "../tables/history-chunk.ts";
+import { metaKeys, uint64 } from "../tables/meta-table.ts";
 import { isWorthPacking, packChunk } from "../tables/packed-chunk.ts";
 import { compareRevisions, type KeyMeta, RowArena, revisionKey } from "../tables/row-codec.ts";
 import { type KeyVersion, type VersionSection, versionAt } from "../tables/versions-table.ts";
 import type { Change } from "./change.ts";
 import type { Memtable } from "./memtable.ts";
 import type { PackedDelete, PackedDeletes } from "./packed-deletes.ts";
-
-export const metaKeys = {
-  consistentIndex: latin1Bytes("consistentIndex"),
-  revision: latin1Bytes("revision"),
-  scheduledCompaction: latin1Bytes("scheduledCompactRev"),
-  finishedCompaction: latin1Bytes("finishedCompactRev"),
-} as const;
 
 const rowsPerStep = 256;
 const bytesPerPart = 256 * 1024;
@@ -82,12 +76,6 @@ export function* flushBatch(state: StoreState, immutable: ImmutableMemtable): St
   batch.put("meta", metaKeys.consistentIndex, uint64(index));
   batch.put("meta", metaKeys.revision, uint64(revision));
   return batch;
-}
-
-export function uint64(value: number): Buffer {
-  const bytes = Buffer.allocUnsafe(8);
-  writeUint64(bytes, 0, value);
-  return bytes;
 }
 
 /** Adds a chunk to the `history` table. Returns the work done, in rows. */
