@@ -21,7 +21,10 @@ export interface LeaseKeyRow {
 const empty = Buffer.alloc(0);
 
 export class LeaseKeyRows {
-  /** An entry for each row that holds a long key: the result of `prefixOf`, followed by the row's number. */
+  /**
+   * One entry for each row that holds a long key. An entry is `prefixOf(key)` followed by the row's
+   * number.
+   */
   readonly #numbers = new LeaseKeySet();
   #nextNumber = 0;
 

@@ -1,12 +1,13 @@
-// An ordered set of (lease id, key) pairs, stored outside the V8 heap. A JavaScript Set holds at most 2^24 entries and
-// takes about 100 bytes of heap for each key, while a lease may have any number of keys.
+// An ordered set of (lease id, key) pairs, stored outside the V8 heap. A JavaScript Set holds at
+// most 2^24 entries and takes about 100 bytes of heap for each key, while a lease may have any
+// number of keys.
 //
-// The set is a sorted list of pages. A page holds up to 512 entries back to back in one Buffer, so the heap holds a few
-// objects per page. An entry is the lease id (8 bytes) followed by the key, which makes the keys of one lease adjacent
-// and puts them in byte order.
+// The set is a sorted list of pages. A page holds up to 512 entries back to back in one Buffer, so
+// the heap holds a few objects per page. An entry is the lease id (8 bytes) followed by the key,
+// which makes the keys of one lease adjacent and puts them in byte order.
 //
-// Invariants: no page is empty, and all entries of a page are below those of the next page. A page that a snapshot refers
-// to is never modified; the set replaces it with a copy first.
+// Invariants: no page is empty, and all entries of a page are below those of the next page. A page
+// that a snapshot refers to is never modified. The set replaces it with a copy first.
 
 import { compareRanges, copyRange, writeLatin1, writeUint64Big } from "../../base/bytes.ts";
 import { partitionPoint } from "../../base/collections/sorted-keys.ts";
@@ -41,7 +42,7 @@ class Page {
     return compareRanges(this.bytes, this.#offset(at), this.#offset(at + 1), probe, 0, length);
   }
 
-  /** The position of the first entry at or above probe[0, length). */
+  /** Returns the position of the first entry at or above probe[0, length). */
   search(probe: Buffer, length: number): number {
     let [low, high] = [0, this.count];
     while (low < high) {
@@ -84,7 +85,7 @@ class Page {
     this.count--;
   }
 
-  /** A new page with the entries from `from` to below `to`. */
+  /** Returns a new page with the entries in [from, to). */
   copy(from: number, to: number): Page {
     const [start, end] = [this.#offset(from), this.#offset(to)];
     const page = new Page(end - start);
@@ -99,7 +100,10 @@ class Page {
   }
 }
 
-/** This is a class because V8 is slow to create a generator function for each snapshot. */
+/**
+ * Iterates over a snapshot's keys. It is a class because V8 is slow to create a generator function
+ * for each snapshot.
+ */
 class KeySnapshot implements Iterable<string> {
   readonly #parts: readonly (Page | string[])[];
 
@@ -114,13 +118,16 @@ class KeySnapshot implements Iterable<string> {
 
 export class LeaseKeySet {
   readonly #pages: Page[] = [];
-  /** The entry that was last looked up is #probe[0, #length). It is, or belongs, at position #at of page #pageAt. */
+  /**
+   * The last lookup. Its entry is #probe[0, #length), and it is, or would be inserted, at position
+   * #at of page #pageAt.
+   */
   #probe = Buffer.allocUnsafeSlow(minPageBytes);
   #length = 0;
   #pageAt = 0;
   #at = 0;
 
-  /** Returns false if the lease already has the key. Keys are latin1 strings. */
+  /** Adds a key (latin1) to a lease. Returns false if the lease already has the key. */
   add(id: bigint, key: string): boolean {
     if (this.#seek(id, key)) return false;
     if (this.#pages.length === 0) this.#pages.push(new Page(this.#length));
@@ -145,10 +152,13 @@ export class LeaseKeySet {
     return true;
   }
 
-  /** The keys of a lease that has `count` of them, in byte order. Later changes to the set do not affect the result. */
+  /**
+   * Returns the keys of a lease that has `count` of them, in byte order. Later changes to the set
+   * do not affect the result.
+   */
   snapshot(id: bigint, count: number): Iterable<string> {
-    // Whole pages are shared with the set. The keys of a page that also holds other leases are copied, so that listing a
-    // small lease does not make the next write copy the page.
+    // Whole pages are shared with the set. The keys of a page that also holds other leases are
+    // copied, so that listing a small lease does not make the next write copy the page.
     const parts: (Page | string[])[] = [];
     this.#seek(id, "");
     for (let pageAt = this.#pageAt, from = this.#at, left = count; left > 0; pageAt++, from = 0) {
@@ -162,13 +172,15 @@ export class LeaseKeySet {
     return parts.length === 1 && Array.isArray(first) ? first : new KeySnapshot(parts);
   }
 
-  /** The lowest key of a lease that is at or above `key`. The lease must have such a key. */
+  /**
+   * Returns the lowest key of a lease that is at or above `key`. The lease must have such a key.
+   */
   firstFrom(id: bigint, key: string): string {
     this.#seek(id, key);
     return (this.#pages[this.#pageAt] as Page).key(this.#at);
   }
 
-  /** The lowest and the highest key of a lease that has at least one. */
+  /** Returns the lowest and the highest key of a lease that has at least one. */
   bounds(id: bigint): [lowest: string, highest: string] {
     const lowest = this.firstFrom(id, "");
     const after = BigInt.asUintN(64, id + 1n);
@@ -190,7 +202,8 @@ export class LeaseKeySet {
     const probe = this.#probe;
     this.#length = writeLatin1(probe, writeUint64Big(probe, 0, id), key);
     const pages = this.#pages;
-    // Revocations and restores go through the keys in order, so the page of the previous lookup is tried first.
+    // Revocations and restores visit the keys in order, so try the page of the previous lookup
+    // first.
     const recent = pages[this.#pageAt];
     const isInRecent =
       recent !== undefined &&

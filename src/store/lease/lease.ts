@@ -42,7 +42,10 @@ export class Lease {
   isRevoking = false;
   isRevoked = false;
   keyCount = 0;
-  /** Most leases have one short key, which is kept here. If this is undefined, all keys are in the lessor's LeaseKeySet. */
+  /**
+   * The lease's only key, stored inline because most leases have one short key. If it is undefined,
+   * all keys are in the lessor's LeaseKeySet.
+   */
   onlyKey: string | undefined;
   /** The permissions that are known to cover all attached keys. See `Lessor.markAuthorized`. */
   authorizedFor: object | undefined;

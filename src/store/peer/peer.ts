@@ -127,9 +127,9 @@ export class Peer {
   }
 
   /**
-   * Messages from the peer have arrived, so the streams to it are not cut as stalled. Node reports queued writes only
-   * when all of them are done, which on a slow link takes longer than the silence limit. A peer that is alive
-   * detects a stream that really is dead, and dials again.
+   * Restarts the idle timeouts of the outgoing streams, because the peer has shown that it is
+   * alive. Node reports queued writes only when all of them are done, which on a slow link can
+   * exceed the idle timeout. If a stream really is dead, a live peer detects that and redials.
    */
   onMessagesReceived(): void {
     const nowMs = this.#link.context.clock.now();

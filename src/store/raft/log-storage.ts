@@ -17,18 +17,25 @@ export interface InitialLog {
   readonly entries: readonly Entry[];
 }
 
-/** The compacted entries that the node keeps elsewhere for followers that catch up from a snapshot. */
+/**
+ * Provides compacted entries, read back from the WAL, to followers that catch up after installing a
+ * snapshot.
+ */
 export interface Backlog {
-  /** Whether the entries after `index` are kept for this follower. */
+  /** Returns whether the entries after `index` are retained for this follower. */
   holds(id: bigint, index: number): boolean;
   /**
-   * Returns held entries from `first` on: at most `maxBytes`, or one. Returns undefined if they must be read first,
-   * and the node then calls `RawNode.sendAppends` when they are ready.
+   * Returns retained entries from `first` on, limited to `maxBytes` but including at least one.
+   * Returns undefined if they must be read from disk first. The backlog's owner then calls
+   * `RawNode.sendAppends` when they are ready.
    */
   entries(id: bigint, first: number, maxBytes: number): readonly Entry[] | undefined;
 }
 
-/** A backlog begins near the end of the log, so it spans only the last few terms. */
+/**
+ * Maximum number of compacted terms to remember. A backlog starts near the end of the log, so it
+ * spans only a few.
+ */
 const maxPastTerms = 256;
 
 /**
@@ -54,7 +61,10 @@ export class LogStorage {
   /** The first known index of each term up to the compaction point, in order. */
   #pastTerms: { readonly index: number; readonly term: number }[];
 
-  /** Supplied by the node. Without it, a follower that needs compacted entries always gets a snapshot. */
+  /**
+   * Set by the caller. Without a backlog, a follower that needs compacted entries always gets a
+   * snapshot.
+   */
   backlog: Backlog | undefined;
 
   /**

@@ -382,7 +382,10 @@ describe("a follower that needs a snapshot", () => {
     return { node, storage, answer };
   }
 
-  /** The snapshot has arrived, and entries up to 9 are committed and compacted. A backlog holds them. */
+  /**
+   * Continues until the snapshot has arrived and the entries up to 9 are committed, compacted and
+   * held in a backlog.
+   */
   function catchUp() {
     const { node, storage, answer } = sendSnapshot();
     node.propose(Array(3).fill({ type: 0, data: Buffer.from("x") }));

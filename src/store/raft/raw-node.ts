@@ -230,7 +230,10 @@ export class RawNode {
     step(this.#core, message);
   }
 
-  /** Sends `id` as many entries as its window allows. The node calls this when it has read more of a backlog. */
+  /**
+   * Sends `id` as many entries as its window allows. Call this when more of its backlog has been
+   * read.
+   */
   sendAppends(id: bigint): void {
     const progress = this.#core.tracker.progress(id);
     if (this.#core.role !== "leader" || progress === undefined) return;

@@ -81,8 +81,9 @@ export function sendAppend(core: RaftCore, progress: Progress, sendIfEmpty: bool
 }
 
 /**
- * Serves a follower that catches up from a snapshot. Its probes carry no entries: a probe is repeated at every
- * heartbeat while the follower installs the snapshot, and the copies would fill a link that the backlog needs.
+ * Sends backlog entries to a follower that catches up after a snapshot. Probes carry no entries
+ * here. A probe is repeated at every heartbeat while the follower installs the snapshot, and the
+ * duplicate entries would saturate the link.
  */
 function sendBacklog(
   core: RaftCore,

@@ -1,8 +1,9 @@
 // Reads committed entries back from the segments of an open WAL, in order and in bounded pages.
 //
-// A segment may also hold entries that a later leader replaced, and they precede their replacements. A reader that
-// moves forward cannot recognize them from the file alone, so the caller supplies the committed term of each index.
-// Raft guarantees that an index and a term identify one entry, so a record that matches both is the right one.
+// A segment may also hold entries that a later leader replaced, and they precede their
+// replacements. A reader that moves forward cannot recognize them from the file alone, so the
+// caller supplies the committed term of each index. Raft guarantees that an index and a term
+// identify one entry, so a record that matches both is the right one.
 
 import { join } from "node:path";
 import { FieldReader } from "../../base/encoding/varint.ts";
@@ -11,7 +12,10 @@ import { WalCorruptError } from "./errors.ts";
 import { RecordType, type SegmentName, segmentFileName, type WalEntry } from "./format.ts";
 import { SegmentReader } from "./segment-reader.ts";
 
-/** A page costs at least one turn of the event loop, so it must be larger than what clients write in a turn. */
+/**
+ * Target size of a page. Reading one takes at least one event loop turn, so it must exceed what
+ * clients write in a turn, or the reader would never catch up.
+ */
 const pageBytes = 4 * 1024 * 1024;
 /** Limits the time for which a page of small entries blocks the event loop. */
 const maxPageEntries = 16_384;
@@ -44,8 +48,9 @@ export class EntryReader {
   }
 
   /**
-   * Returns one page of the durable entries from `first` to `last`: at least one entry, without gaps. Rejects if an
-   * entry is damaged or was released. Calls, including `close`, must not overlap.
+   * Returns one page of the durable entries from `first` to `last`. The page has at least one entry
+   * and no gaps. Rejects if an entry is damaged or was released. Calls, including `close`, must not
+   * overlap.
    */
   async read(
     first: number,
@@ -55,7 +60,8 @@ export class EntryReader {
     let segment = this.#segment;
     const oldest = this.#source.segments[0] as SegmentName;
     if (segment === undefined || first !== this.#next || segment.sequence < oldest.sequence) {
-      // A segment's name shows that the log ended before `first` when it began, so the entry is in it or later.
+      // When this segment was created, the log ended before `first`. The entry is therefore in this
+      // segment or a later one.
       const name = this.#source.segments.findLast(({ firstIndex }) => firstIndex <= first);
       if (name === undefined) throw new Error(`entry ${first} is no longer in the WAL`);
       segment = await this.#open(name, undefined);
@@ -84,7 +90,10 @@ export class EntryReader {
     await segment?.file.close();
   }
 
-  /** Continues where the records stopped: in the part that was appended since, or in the next segment. */
+  /**
+   * Continues after the last record that was read, either in newly appended data or in the next
+   * segment.
+   */
   async #advance(segment: OpenSegment, wanted: number): Promise<OpenSegment> {
     const { sequence, path, file, records } = segment;
     const { stop } = records;
@@ -116,13 +125,16 @@ export class EntryReader {
     return this.#segment;
   }
 
-  /** The last segment is read only as far as it is durable, because a write may be in flight behind that point. */
+  /**
+   * Returns how much of a segment to read. For the last one that is only the durable part, because
+   * a write may be in flight after it.
+   */
   async #sizeOf(sequence: number, file: DiskFile): Promise<number> {
     const isTail = sequence === this.#source.segments.at(-1)?.sequence;
     return isTail ? this.#source.tailBytes() : file.size();
   }
 
-  /** The entry's data is a view of the reader's window, which is never overwritten. */
+  /** Decodes an entry. Its data is a view of the reader's window, which is never overwritten. */
   #decode({ source, dataStart, dataEnd }: SegmentReader): WalEntry {
     const fields = this.#fields.reset(source, dataStart, dataEnd);
     let [type, term, index, start, end] = [0, 0, 0, 0, 0];

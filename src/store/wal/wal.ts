@@ -188,7 +188,7 @@ export class Wal {
     return this.#segments.length;
   }
 
-  /** Index of the last durable entry. */
+  /** The index of the last durable entry. */
   get lastIndex(): number {
     return this.#lastIndex;
   }
@@ -208,7 +208,10 @@ export class Wal {
     return following === 0 ? 0 : (following - 1) * this.#segmentBytes + this.#position;
   }
 
-  /** Returns a reader of committed entries. The caller closes it, and must not release what it is going to read. */
+  /**
+   * Returns a reader of committed entries. The caller must close it, and must not release entries
+   * that it has yet to read.
+   */
   openReader(): EntryReader {
     return new EntryReader({
       disk: this.#disk,
@@ -243,7 +246,8 @@ export class Wal {
    * after the latest one.
    */
   saveSnapshot(snapshot: WalSnapshot): Promise<void> {
-    // Recovery trusts the last record. An older one must not follow the record of a snapshot that is being installed.
+    // Recovery uses the last snapshot record, so an older one must not follow that of a snapshot
+    // that is being installed.
     return this.#enqueue(() =>
       snapshot.index < this.#snapshotIndex ? undefined : this.#write({ snapshot }),
     );
