@@ -56,7 +56,9 @@ async function serve(program: Program, argv: readonly string[]): Promise<void> {
 
 async function headerTraces(): Promise<readonly ServerInterceptor[]> {
   if (process.env.GODEBUG === undefined) return [];
-  const { asksForHeaderTrace, headerTrace } = await import("./store/api/http/header-trace.ts");
+  const { isHeaderTraceEnabled: asksForHeaderTrace, headerTrace } = await import(
+    "./store/api/http/header-trace.ts"
+  );
   if (!asksForHeaderTrace(process.env.GODEBUG)) return [];
   return [headerTrace((line) => process.stderr.write(line))];
 }

@@ -278,7 +278,7 @@ test("a large revision reaches each watch in the form that it asked for, and not
 });
 
 test("a response beyond the proxy's limit ends only the watch that allows no fragments", async () => {
-  const { portal, url } = await start({ joinedBytesMax: 6 << 20 });
+  const { portal, url } = await start({ maxJoinedBytes: 6 << 20 });
   await fill(portal);
   const next = await openWatches(url, {}, { prevKv: false });
   await portal.client.delete(prefix("k/"));

@@ -3,7 +3,7 @@
 import { Status, StatusError } from "../base/status.ts";
 
 /** The error for a request that is not valid protobuf. */
-export class UnreadableRequest extends StatusError {
+export class MalformedRequestError extends StatusError {
   constructor(cause: unknown) {
     super(Status.INTERNAL, `malformed protobuf: ${(cause as Error).message}`, { cause });
   }
@@ -21,6 +21,6 @@ export function decodeRequest<T>(
   try {
     return codec.decode(source.subarray(start, end));
   } catch (error) {
-    throw new UnreadableRequest(error);
+    throw new MalformedRequestError(error);
   }
 }

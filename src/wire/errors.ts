@@ -13,7 +13,7 @@ export interface EtcdError {
 /**
  * Returns the error for one of Portal's own limits. `setting` names the flag that raises the limit.
  */
-export function tooMuch(what: string, setting: string): EtcdError {
+export function limitReached(what: string, setting: string): EtcdError {
   return etcdError(Status.RESOURCE_EXHAUSTED, `portal: limit reached: ${what} (see ${setting})`);
 }
 

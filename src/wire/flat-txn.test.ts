@@ -33,7 +33,7 @@ test("agrees with the generated decoder on every request that it accepts", () =>
     const { compare, success, failure } = TxnRequest.decode(message);
     expect([
       hexOf(all(view.success).map(operationOf), all(view.failure).map(operationOf)),
-      all(view.compares).map((one) => [keyOf(one), 0, one.target, one.result, one.wanted]),
+      all(view.compares).map((one) => [keyOf(one), 0, one.target, one.result, one.operand]),
     ]).toEqual([
       hexOf(success, failure),
       compare.map(({ key, rangeEnd, target, result, targetUnion: union }) => {

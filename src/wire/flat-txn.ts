@@ -22,7 +22,7 @@ export class FlatCompare {
   /**
    * The number to compare with. It is rounded beyond 2^53, which no version or revision reaches.
    */
-  wanted = 0;
+  operand = 0;
 }
 
 export class FlatOperation {
@@ -113,11 +113,11 @@ function readCompare(reader: FieldReader, end: number, compare: FlatCompare | un
     else if (tag === CompareTag.key) readKey(reader, compare);
     else if (tag >= CompareTag.version && tag <= CompareTag.mod && tag % 8 === 0) {
       givenTarget = (tag - CompareTag.version) >> 3;
-      compare.wanted = reader.int64();
+      compare.operand = reader.int64();
     } else return false;
   }
   // The number applies only if it was set in the field of the compared target.
-  if (givenTarget !== compare.target) compare.wanted = 0;
+  if (givenTarget !== compare.target) compare.operand = 0;
   return compare.keyEnd > compare.keyStart && compare.target >= 0 && compare.target <= 2;
 }
 

@@ -53,7 +53,7 @@ export function runGateway(argv: readonly string[], io: ServerIo): Promise<Serve
         await rejectForwardingLoop(listen, endpoints);
         const { retryDelayMs } = values;
         return TcpGateway.open(
-          { listen, endpoints, retryDelayMs, connectionsMax: maxConnections },
+          { listen, endpoints, retryDelayMs, maxConnections },
           { network: systemNetwork, clock: systemClock, log, random: Math.random },
         );
       },

@@ -16,7 +16,7 @@ import { trustIntermediates } from "../../io/net/tls-trust.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { ClientStore } from "../../scheduler/store/client-store.ts";
 import { transferRoutes } from "../../scheduler/transfer/routes.ts";
-import { fetchPage } from "../../store/proxy/fetch-metrics.ts";
+import { httpGet } from "../../store/proxy/fetch-metrics.ts";
 import { limitBodies } from "./request-bodies.ts";
 
 export interface TransferServerOptions {
@@ -113,7 +113,7 @@ export async function openTransferServer(
 
 /** Fetches a member's metrics over HTTP, using the client's TLS settings. */
 async function fetchMetrics(url: string, { tls }: Client, timeoutMs: number): Promise<string> {
-  const { status, body } = await fetchPage(url, tls ?? {}, timeoutMs);
+  const { status, body } = await httpGet(url, tls ?? {}, timeoutMs);
   if (status !== 200) throw new Error(`${url} returned status ${status}`);
   return body.toString();
 }

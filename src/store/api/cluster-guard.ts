@@ -32,7 +32,7 @@ export class ClusterGuard implements ServerInterceptor {
   constructor(dependencies: ClusterGuardDependencies) {
     this.#dependencies = dependencies;
     const { clock, electionTimeoutMs } = dependencies;
-    this.#timer = repeat(clock, electionTimeoutMs, () => this.#cutOff());
+    this.#timer = repeat(clock, electionTimeoutMs, () => this.#failLeaderlessStreams());
   }
 
   readonly begin = (call: ServerCall): CallObserver | undefined => {
@@ -47,7 +47,7 @@ export class ClusterGuard implements ServerInterceptor {
     if (this.#isClosed && call.method.kind === "bidi") throw toStatusError(EtcdErrors.stopped);
     if (call.metadata.get("hasleader") !== "true") return undefined;
     if (leaderlessSinceMs !== undefined) throw toStatusError(EtcdErrors.noLeader);
-    return this.#watch(call);
+    return this.#track(call);
   };
 
   close(): void {
@@ -55,13 +55,13 @@ export class ClusterGuard implements ServerInterceptor {
     this.#timer.cancel();
   }
 
-  #watch(call: ServerCall): CallObserver | undefined {
+  #track(call: ServerCall): CallObserver | undefined {
     if (!(call instanceof ServerCallBase)) return undefined;
     this.#streams.add(call);
     return { onEnd: () => this.#streams.delete(call) };
   }
 
-  #cutOff(): void {
+  #failLeaderlessStreams(): void {
     const { clock, electionTimeoutMs, replica } = this.#dependencies;
     const sinceMs = replica().leaderlessSinceMs;
     if (sinceMs === undefined || clock.now() - sinceMs < electionsToWait * electionTimeoutMs)

@@ -17,7 +17,7 @@ export function failWith(call: Pick<RawUnaryCall, "fail">, error: unknown): void
  * Wraps a handler so that a thrown `StatusError` fails the call. Use it for deferred handlers,
  * which run outside the server's own try block.
  */
-export function failing(handler: RawUnaryHandler): RawUnaryHandler {
+export function failCallOnThrow(handler: RawUnaryHandler): RawUnaryHandler {
   return (call, message, start, end) => {
     try {
       handler(call, message, start, end);
@@ -31,7 +31,7 @@ export function failing(handler: RawUnaryHandler): RawUnaryHandler {
 /**
  * Wraps a handler so that a malformed request fails the call with grpc-go's unmarshalling error.
  */
-export function guarded(handler: RawUnaryHandler): RawUnaryHandler {
+export function failCallOnMalformedRequest(handler: RawUnaryHandler): RawUnaryHandler {
   return (call, message, start, end) => {
     try {
       handler(call, message, start, end);

@@ -9,7 +9,7 @@ import type {
   ServiceDefinition,
   ServiceHandlers,
 } from "../../rpc/grpc/types.ts";
-import { guarded } from "./failed-calls.ts";
+import { failCallOnMalformedRequest } from "./failed-calls.ts";
 
 /** Handlers of decoded messages, one for each method of `Service`. */
 export type TypedHandlers<Service extends ServiceDefinition> = Required<ServiceHandlers<Service>>;
@@ -35,7 +35,8 @@ export function addRawService<Service extends ServiceDefinition>(
 ): void {
   for (const [key, method] of Object.entries(service.methods)) {
     const { path, kind } = describeMethod(service, method);
-    if (kind === "unary") server.addRawUnary(path, guarded(handlers[key] as RawUnaryHandler));
+    if (kind === "unary")
+      server.addRawUnary(path, failCallOnMalformedRequest(handlers[key] as RawUnaryHandler));
     else server.addRawStream(path, handlers[key] as RawStreamOpener, kind);
   }
 }

@@ -47,9 +47,9 @@ export class EndpointPicker {
     const candidates = working.filter(({ priority }) => priority === best);
     const weighted = candidates.filter(({ weight }) => weight > 0);
     const unweighted = candidates.filter(({ weight }) => weight === 0);
-    if (weighted.length === 0) return this.#byTurns(unweighted);
+    if (weighted.length === 0) return this.#roundRobin(unweighted);
     if (unweighted.length > 0 && this.#random() * unweightedShare < 1) {
-      return this.#byTurns(unweighted);
+      return this.#roundRobin(unweighted);
     }
     const total = weighted.reduce((sum, { weight }) => sum + weight, 0);
     let rest = this.#random() * total;
@@ -59,7 +59,7 @@ export class EndpointPicker {
     });
   }
 
-  #byTurns(endpoints: readonly GatewayEndpoint[]): GatewayEndpoint | undefined {
+  #roundRobin(endpoints: readonly GatewayEndpoint[]): GatewayEndpoint | undefined {
     if (endpoints.length === 0) return undefined;
     this.#turn += 1;
     return endpoints[(this.#turn - 1) % endpoints.length];

@@ -7,7 +7,7 @@ import { formatEndpoint, parseEndpoint } from "../../client/connection/endpoint.
 import { withDial } from "../../io/net/dial.ts";
 import { normalizeTlsOptions } from "../../io/net/tls-trust.ts";
 
-export interface FetchedPage {
+export interface HttpGetResult {
   readonly status: number;
   readonly body: Buffer;
 }
@@ -29,18 +29,18 @@ export async function fetchMetrics(
   const socketPath = endpoint.kind === "unix" ? endpoint.path : undefined;
   const authority = socketPath === undefined ? formatEndpoint(endpoint) : "localhost";
   const url = `${isSecure ? "https" : "http"}://${authority}/metrics`;
-  const { status, body } = await fetchPage(url, tls ?? {}, timeoutMs, socketPath);
+  const { status, body } = await httpGet(url, tls ?? {}, timeoutMs, socketPath);
   if (status !== 200) throw new Error(`${url} returned HTTP status ${status}`);
   return body.toString();
 }
 
 /** Sends a GET request. Rejects if it fails or the body is larger than 64 MiB. */
-export function fetchPage(
+export function httpGet(
   url: string,
   { ca, cert, key, rejectUnauthorized }: ConnectionOptions,
   timeoutMs = defaultTimeoutMs,
   socketPath?: string,
-): Promise<FetchedPage> {
+): Promise<HttpGetResult> {
   return new Promise((resolve, reject) => {
     const isSecure = url.startsWith("https:");
     const agent = withDial(isSecure ? new https.Agent() : new http.Agent(), timeoutMs);

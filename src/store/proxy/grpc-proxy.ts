@@ -25,7 +25,7 @@ import { fetchMetrics } from "./fetch-metrics.ts";
 import { KvProxy } from "./kv-proxy.ts";
 import { timeToLiveHandler } from "./lease-proxy.ts";
 import { Namespace } from "./namespace.ts";
-import { proxyPages } from "./proxy-endpoints.ts";
+import { proxyEndpoints } from "./proxy-endpoints.ts";
 import { registerProxyMethods } from "./proxy-methods.ts";
 import { RangeCache } from "./range-cache.ts";
 import { Upstream } from "./upstream.ts";
@@ -57,7 +57,7 @@ export interface GrpcProxyOptions extends WatchProxyOptions, ClusterProxyOptions
 
 const drainMs = 3_000;
 /** This leaves time to try another member within Prometheus' default scrape timeout of 10 s. */
-const memberPageTimeoutMs = 4_000;
+const memberMetricsTimeoutMs = 4_000;
 const maxReceiveBytes = 4 * 1024 * 1024;
 
 export class GrpcProxy {
@@ -114,14 +114,14 @@ export class GrpcProxy {
   /** Starts listening. Rejects if an address cannot be bound. */
   async open(): Promise<void> {
     const { listen: address, metrics } = this.#options;
-    const pages = proxyPages({
+    const endpoints = proxyEndpoints({
       upstream: this.#upstream,
       self: this.#self,
       registry: this.#registry,
       fetchMetrics: (endpoint) =>
-        fetchMetrics(endpoint, this.#options.channel.tls, memberPageTimeoutMs),
+        fetchMetrics(endpoint, this.#options.channel.tls, memberMetricsTimeoutMs),
     });
-    const httpHandler = handlerOf(pages);
+    const httpHandler = handlerOf(endpoints);
     await this.#listen(address, true, { onGrpcStream: this.#server.onStream, httpHandler });
     const where = `${address.host}:${this.port}`;
     this.#log.info("listening for gRPC proxy client requests", { address: where });

@@ -23,7 +23,12 @@ import {
 import type { Namespace } from "./namespace.ts";
 import type { CachedRange, PendingRead, RangeCache } from "./range-cache.ts";
 import { answerWith, failAs, optionsFor } from "./relay.ts";
-import { type Passport, passportKey, type UnaryOptions, type Upstream } from "./upstream.ts";
+import {
+  type ForwardedMetadata,
+  forwardedMetadataKey,
+  type UnaryOptions,
+  type Upstream,
+} from "./upstream.ts";
 
 export interface KvProxyOptions {
   readonly namespace: Namespace | undefined;
@@ -42,7 +47,7 @@ export interface KvProxyDependencies {
 const service = "/etcdserverpb.KV/";
 const none = new Uint8Array(0);
 /** Number of retries per endpoint when a read reaches a member that lags behind. */
-const maxLaggards = 5;
+const maxStaleRetries = 5;
 
 export class KvProxy {
   readonly #options: KvProxyOptions;
@@ -97,7 +102,7 @@ export class KvProxy {
       if (!this.#isOlderThanSeen(request, reply.header)) {
         return RangeResponse.encode(namespace ? namespace.rangeReply(reply) : reply).finish();
       }
-      if (attempt > maxLaggards * this.#upstream.endpoints.length) {
+      if (attempt > maxStaleRetries * this.#upstream.endpoints.length) {
         throw new RpcError(
           Status.UNKNOWN,
           "etcdclient: no cluster members have a revision higher than the previously received revision",
@@ -152,7 +157,7 @@ export class KvProxy {
     const touched = request.compare.map(({ key, rangeEnd }): Touched => [key, rangeEnd]);
     const reads: ReadInTxn[] = [];
     for (const { request: one } of [...request.success, ...request.failure]) {
-      gather(one, touched);
+      collectWrites(one, touched);
       if (one?.$case !== "requestRange") continue;
       const read = this.#cache.beginRead(one.value.key, one.value.rangeEnd);
       reads.push({ operation: one.value, read });
@@ -175,7 +180,7 @@ export class KvProxy {
     reads: readonly ReadInTxn[],
     request: TxnRequest,
     bytes: Uint8Array,
-    passport: Passport,
+    passport: ForwardedMetadata,
   ): void {
     const { succeeded, responses, header } = TxnResponse.decode(bytes);
     const operations = succeeded ? request.success : request.failure;
@@ -201,14 +206,14 @@ export class KvProxy {
    * cache the old state.
    */
   async #write(touched: readonly Touched[], send: () => Promise<Uint8Array>): Promise<Uint8Array> {
-    const forget = () => {
+    const invalidate = () => {
       for (const [key, end] of touched) this.#cache.invalidate(key, end);
     };
-    forget();
+    invalidate();
     try {
       return await send();
     } finally {
-      forget();
+      invalidate();
     }
   }
 
@@ -225,7 +230,7 @@ interface ReadInTxn {
 }
 
 /** Adds the ranges that a transaction's operation may write to `into`. */
-function gather(request: RequestOp["request"], into: Touched[]): void {
+function collectWrites(request: RequestOp["request"], into: Touched[]): void {
   switch (request?.$case) {
     case "requestPut":
       into.push([request.value.key, none]);
@@ -235,7 +240,7 @@ function gather(request: RequestOp["request"], into: Touched[]): void {
       break;
     case "requestTxn":
       for (const { request: inner } of [...request.value.success, ...request.value.failure]) {
-        gather(inner, into);
+        collectWrites(inner, into);
       }
       break;
     default:
@@ -246,11 +251,16 @@ function gather(request: RequestOp["request"], into: Touched[]): void {
  * Returns the cache key of a request. It ignores `serializable`, so linearizable responses also
  * serve serializable reads.
  */
-function cachedRange(request: RangeRequest, passport: Passport): CachedRange {
+function cachedRange(request: RangeRequest, passport: ForwardedMetadata): CachedRange {
   const bytes = RangeRequest.encode({ ...request, serializable: true }).finish();
   const { key, rangeEnd, revision } = request;
-  const who = passportKey(passport);
-  return { id: `${who}\n${Buffer.from(bytes).toString("latin1")}`, key, rangeEnd, revision };
+  const credentials = forwardedMetadataKey(passport);
+  return {
+    id: `${credentials}\n${Buffer.from(bytes).toString("latin1")}`,
+    key,
+    rangeEnd,
+    revision,
+  };
 }
 
 function errorOf({ code, message }: (typeof EtcdErrors)["compacted"]): RpcError {

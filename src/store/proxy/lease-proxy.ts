@@ -20,7 +20,9 @@ export function timeToLiveHandler(
       const reply = LeaseTimeToLiveResponse.decode(
         await upstream.unary(path, bytes, optionsFor(call, true)),
       );
-      const keys = reply.keys.filter((key) => namespace.has(key)).map((key) => namespace.bare(key));
+      const keys = reply.keys
+        .filter((key) => namespace.has(key))
+        .map((key) => namespace.strip(key));
       return LeaseTimeToLiveResponse.encode({ ...reply, keys }).finish();
     };
     answerWith(call, ask());

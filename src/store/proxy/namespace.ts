@@ -39,7 +39,7 @@ export class Namespace {
   }
 
   /** Returns the key without the prefix. */
-  bare(key: Uint8Array): Uint8Array {
+  strip(key: Uint8Array): Uint8Array {
     return key.subarray(this.#prefix.length);
   }
 
@@ -74,23 +74,23 @@ export class Namespace {
   }
 
   rangeReply(reply: RangeResponse): RangeResponse {
-    return { ...reply, kvs: reply.kvs.map((kv) => this.bareKv(kv)) };
+    return { ...reply, kvs: reply.kvs.map((kv) => this.stripKv(kv)) };
   }
 
   putReply(reply: PutResponse): PutResponse {
-    return { ...reply, prevKv: reply.prevKv && this.bareKv(reply.prevKv) };
+    return { ...reply, prevKv: reply.prevKv && this.stripKv(reply.prevKv) };
   }
 
   deleteReply(reply: DeleteRangeResponse): DeleteRangeResponse {
-    return { ...reply, prevKvs: reply.prevKvs.map((kv) => this.bareKv(kv)) };
+    return { ...reply, prevKvs: reply.prevKvs.map((kv) => this.stripKv(kv)) };
   }
 
   txnReply(reply: TxnResponse): TxnResponse {
     return { ...reply, responses: reply.responses.map((one) => this.#reply(one)) };
   }
 
-  bareKv<Kv extends { key: Uint8Array }>(kv: Kv): Kv {
-    return { ...kv, key: this.bare(kv.key) };
+  stripKv<Kv extends { key: Uint8Array }>(kv: Kv): Kv {
+    return { ...kv, key: this.strip(kv.key) };
   }
 
   #operation({ request }: RequestOp): RequestOp {

@@ -4,11 +4,11 @@
 import { errorText } from "../../base/error-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { RangeRequest, WatchRequest } from "../../wire/generated/rpc.ts";
-import { getOnly, type Page, reply, textReply } from "../api/http/endpoint.ts";
+import { type Endpoint, getOnly, reply, textReply } from "../api/http/endpoint.ts";
 import { type MetricRegistry, metricsContentType } from "../api/metrics/metric-registry.ts";
 import type { Upstream } from "./upstream.ts";
 
-export interface ProxyPagesDependencies {
+export interface ProxyEndpointsDependencies {
   readonly upstream: Upstream;
   /** A connection to this proxy itself, or undefined if it advertises no address. */
   readonly self: Upstream | undefined;
@@ -19,9 +19,11 @@ export interface ProxyPagesDependencies {
 const readTimeoutMs = 1_000;
 const watchTimeoutMs = 3_000;
 
-export function proxyPages(dependencies: ProxyPagesDependencies): ReadonlyMap<string, Page> {
+export function proxyEndpoints(
+  dependencies: ProxyEndpointsDependencies,
+): ReadonlyMap<string, Endpoint> {
   const { upstream, self, registry } = dependencies;
-  return new Map<string, Page>([
+  return new Map<string, Endpoint>([
     ["/health", getOnly(() => health(() => read(upstream)))],
     [
       "/proxy/health",
@@ -42,7 +44,7 @@ export function proxyPages(dependencies: ProxyPagesDependencies): ReadonlyMap<st
  * Returns the metrics of the first member that responds, so that counters come from the same member
  * while it is up.
  */
-async function memberMetrics({ upstream, fetchMetrics }: ProxyPagesDependencies) {
+async function memberMetrics({ upstream, fetchMetrics }: ProxyEndpointsDependencies) {
   const failures: string[] = [];
   for (const endpoint of upstream.endpoints) {
     try {

@@ -11,7 +11,7 @@ import type {
   RawUnaryCall,
   RawUnaryHandler,
 } from "../../rpc/grpc/types.ts";
-import { passportOf, type UnaryOptions, type Upstream } from "./upstream.ts";
+import { forwardedMetadataOf, type UnaryOptions, type Upstream } from "./upstream.ts";
 
 /**
  * Returns the options for the upstream call, with the client's credentials, deadline and
@@ -21,7 +21,7 @@ export function optionsFor(call: RawUnaryCall, isRead = false): UnaryOptions {
   const abort = new AbortController();
   call.onCancel = () => abort.abort();
   return {
-    passport: passportOf(call),
+    passport: forwardedMetadataOf(call),
     signal: abort.signal,
     isRead,
     ...(call.deadlineMs === Number.POSITIVE_INFINITY ? {} : { deadlineMs: call.deadlineMs }),
@@ -80,7 +80,7 @@ export class StreamRelay implements RawStreamHandler {
       onDrain: () => client.resume(),
       onEnd: (code, message) => client.end(relayed(code), message),
     };
-    this.#server = upstream.stream(path, listener, passportOf(client));
+    this.#server = upstream.stream(path, listener, forwardedMetadataOf(client));
   }
 
   onMessage(message: Buffer, start: number, end: number): void {

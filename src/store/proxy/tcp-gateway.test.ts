@@ -33,7 +33,7 @@ async function startEcho(port = 0): Promise<{ port: number; close(): Promise<voi
 async function startGateway(ports: readonly number[], retryDelayMs = 50): Promise<TcpGateway> {
   const endpoints = ports.map((port) => ({ host: "127.0.0.1", port, priority: 0, weight: 0 }));
   const gateway = await TcpGateway.open(
-    { listen: { host: "127.0.0.1", port: 0 }, endpoints, retryDelayMs, connectionsMax: 100 },
+    { listen: { host: "127.0.0.1", port: 0 }, endpoints, retryDelayMs, maxConnections: 100 },
     { network: systemNetwork, clock: systemClock, log: silentLogger, random: () => 0.5 },
   );
   closing.push(() => gateway.close());

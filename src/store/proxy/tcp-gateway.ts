@@ -17,7 +17,7 @@ export interface TcpGatewayOptions {
   /** Interval between probes of unreachable endpoints. */
   readonly retryDelayMs: number;
   /** Maximum number of concurrent client connections. Further ones are closed immediately. */
-  readonly connectionsMax: number;
+  readonly maxConnections: number;
 }
 
 export interface TcpGatewayDependencies {
@@ -75,24 +75,24 @@ export class TcpGateway {
   }
 
   #accept(client: Connection): void {
-    if (this.#connections.size >= 2 * this.#options.connectionsMax) {
+    if (this.#connections.size >= 2 * this.#options.maxConnections) {
       client.destroy();
       return;
     }
     this.#connections.add(client);
-    let isGone = false;
+    let isClosed = false;
     client.pause();
     client.handler = {
-      ...deaf,
+      ...ignoringHandler,
       onClose: () => {
-        isGone = true;
+        isClosed = true;
         this.#connections.delete(client);
       },
     };
     void this.#connect().then((server) => {
       if (server === undefined) {
         client.destroy();
-      } else if (isGone) {
+      } else if (isClosed) {
         server.destroy();
       } else {
         this.#join(client, server);
@@ -168,7 +168,7 @@ export class TcpGateway {
   }
 }
 
-const deaf = { onData() {}, onWritable() {}, onEnd() {} };
+const ignoringHandler = { onData() {}, onWritable() {}, onEnd() {} };
 
 export function addressOf({ host, port }: GatewayEndpoint): string {
   return formatAddress(host, port);

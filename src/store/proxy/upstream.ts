@@ -32,10 +32,10 @@ export interface UpstreamOptions {
 }
 
 /** The part of a client's metadata that is forwarded to the cluster, including its credentials. */
-export type Passport = Metadata | undefined;
+export type ForwardedMetadata = Metadata | undefined;
 
 export interface UnaryOptions {
-  readonly passport?: Passport;
+  readonly passport?: ForwardedMetadata;
   /** The deadline, on the channel's clock. */
   readonly deadlineMs?: number;
   readonly signal?: AbortSignal;
@@ -103,7 +103,11 @@ export class Upstream {
     }
   }
 
-  stream(path: string, listener: ClientCallListener, passport?: Passport): ClientCallHandle {
+  stream(
+    path: string,
+    listener: ClientCallListener,
+    passport?: ForwardedMetadata,
+  ): ClientCallHandle {
     const options = passport === undefined ? {} : { metadata: passport };
     return this.#channel.rawStream(path, listener, options);
   }
@@ -167,12 +171,12 @@ function borrowed(channel: Channel): Transport {
   return { ...transportOver(channel), close: async () => {} };
 }
 
-const passedNames = ["token", "authorization", "hasleader", archiveMetadata.name] as const;
+const forwardedNames = ["token", "authorization", "hasleader", archiveMetadata.name] as const;
 
 /** Returns the part of a call's metadata that is forwarded to the cluster. */
-export function passportOf(call: Pick<ServerCall, "metadata">): Passport {
+export function forwardedMetadataOf(call: Pick<ServerCall, "metadata">): ForwardedMetadata {
   let passport: Metadata | undefined;
-  for (const name of passedNames) {
+  for (const name of forwardedNames) {
     const value = call.metadata.get(name);
     if (value === undefined) continue;
     passport ??= new Metadata();
@@ -182,6 +186,6 @@ export function passportOf(call: Pick<ServerCall, "metadata">): Passport {
 }
 
 /** Returns a key for the forwarded metadata. Only calls with equal keys may share a response. */
-export function passportKey(passport: Passport): string {
-  return passedNames.map((name) => passport?.get(name) ?? "").join("\n");
+export function forwardedMetadataKey(passport: ForwardedMetadata): string {
+  return forwardedNames.map((name) => passport?.get(name) ?? "").join("\n");
 }

@@ -34,7 +34,7 @@ export interface ClientStreamHost {
    * client has read it.
    */
   readonly joinBudget: ByteBudget;
-  readonly joinedBytesMax: number;
+  readonly maxJoinedBytes: number;
   join(stream: ClientStream): WatchSession;
   openDedicated(stream: ClientStream): WatchSession;
   abortStalledStreams(): void;
@@ -70,8 +70,8 @@ export class ClientStream implements RawStreamHandler, ReceiverStream {
     this.call = call;
   }
 
-  get joinedBytesMax(): number {
-    return this.#proxy.joinedBytesMax;
+  get maxJoinedBytes(): number {
+    return this.#proxy.maxJoinedBytes;
   }
 
   onMessage(message: Buffer, start: number, end: number): void {
@@ -104,7 +104,7 @@ export class ClientStream implements RawStreamHandler, ReceiverStream {
     this.#continueSoon();
   }
 
-  hasRoomFor(receiver: WatchReceiver): boolean {
+  canAccept(receiver: WatchReceiver): boolean {
     return this.#dedicated ? this.#dedicated.receiver === receiver : !this.#isFull;
   }
 
@@ -175,11 +175,11 @@ export class ClientStream implements RawStreamHandler, ReceiverStream {
    * Forwards a progress response from the cluster if it covers all of this client's watches. It may
    * answer another client's request and predate those watches.
    */
-  tellProgress(header: ResponseHeader | undefined): void {
+  sendProgress(header: ResponseHeader | undefined): void {
     if (!this.#wantsProgress) return;
     for (const receiver of this.#receivers.values()) if (!this.#session?.feeds(receiver)) return;
     this.#wantsProgress = false;
-    this.#tell({ header, watchId: noWatchId });
+    this.#sendFields({ header, watchId: noWatchId });
   }
 
   end(code: StatusCode, message: string): void {
@@ -244,7 +244,7 @@ export class ClientStream implements RawStreamHandler, ReceiverStream {
     const { watchId } = request;
     if (watchId !== 0 && this.#receivers.has(watchId)) {
       const cancelReason = "mvcc: duplicate watch ID provided on the WatchStream";
-      this.#tell({ watchId: noWatchId, created: true, canceled: true, cancelReason });
+      this.#sendFields({ watchId: noWatchId, created: true, canceled: true, cancelReason });
       return;
     }
     while (this.#receivers.has(this.#nextId)) this.#nextId += 1;
@@ -259,10 +259,10 @@ export class ClientStream implements RawStreamHandler, ReceiverStream {
     this.#receivers.delete(id);
     this.#parked.delete(receiver);
     this.#session?.remove(receiver);
-    this.#tell({ header: receiver.header, watchId: id, canceled: true });
+    this.#sendFields({ header: receiver.header, watchId: id, canceled: true });
   }
 
-  #tell(fields: Partial<WatchResponse>): void {
+  #sendFields(fields: Partial<WatchResponse>): void {
     this.send(WatchResponse.encode(WatchResponse.fromPartial(fields)).finish());
   }
 

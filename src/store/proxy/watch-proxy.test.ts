@@ -94,7 +94,7 @@ test("a burst below 16 MiB is not fetched again, because a compaction may have f
 });
 
 test("a stalled client gives up the memory of its large response when another client needs it", async () => {
-  const { clock, answer, connect } = open({ joinedBytesMax: 2_500_000 });
+  const { clock, answer, connect } = open({ maxJoinedBytes: 2_500_000 });
   const fetchLarge = async () => {
     const { call, send } = connect();
     send({ $case: "createRequest", value: { key } });

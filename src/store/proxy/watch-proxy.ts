@@ -4,7 +4,7 @@ import { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { Status } from "../../base/status.ts";
 import type { RawStreamCall } from "../../rpc/grpc/types.ts";
 import type { Namespace } from "./namespace.ts";
-import { passportKey, passportOf, type Upstream } from "./upstream.ts";
+import { forwardedMetadataKey, forwardedMetadataOf, type Upstream } from "./upstream.ts";
 import { ClientStream } from "./watch-client-stream.ts";
 import { WatchSession } from "./watch-session.ts";
 
@@ -13,7 +13,7 @@ export interface WatchProxyOptions {
    * Largest response to a watch that does not allow fragments, which the proxy has to hold in
    * memory. The default is 256 MiB.
    */
-  readonly joinedBytesMax?: number | undefined;
+  readonly maxJoinedBytes?: number | undefined;
 }
 
 export interface WatchProxyDependencies {
@@ -27,7 +27,7 @@ interface SharedSession {
 }
 
 export class WatchProxy {
-  readonly joinedBytesMax: number;
+  readonly maxJoinedBytes: number;
   readonly joinBudget: ByteBudget;
   readonly #dependencies: WatchProxyDependencies;
   readonly #sessions = new Map<string, SharedSession>();
@@ -36,8 +36,8 @@ export class WatchProxy {
   #endedEvents = 0;
 
   constructor(options: WatchProxyOptions, dependencies: WatchProxyDependencies) {
-    this.joinedBytesMax = options.joinedBytesMax ?? 256 * 1024 * 1024;
-    this.joinBudget = new ByteBudget(2 * this.joinedBytesMax);
+    this.maxJoinedBytes = options.maxJoinedBytes ?? 256 * 1024 * 1024;
+    this.joinBudget = new ByteBudget(2 * this.maxJoinedBytes);
     this.#dependencies = dependencies;
   }
 
@@ -71,8 +71,8 @@ export class WatchProxy {
 
   /** Returns the shared session for a stream's credentials, creating it if necessary. */
   join(stream: ClientStream): WatchSession {
-    const passport = passportOf(stream.call);
-    const key = passportKey(passport);
+    const passport = forwardedMetadataOf(stream.call);
+    const key = forwardedMetadataKey(passport);
     const known = this.#sessions.get(key);
     if (known !== undefined) {
       known.streams.add(stream);
@@ -89,7 +89,7 @@ export class WatchProxy {
       },
       onIdle: () => end(),
       onProgress: (header) => {
-        for (const one of streams) one.tellProgress(header);
+        for (const one of streams) one.sendProgress(header);
       },
     });
     const end = () => {
@@ -104,7 +104,7 @@ export class WatchProxy {
   openDedicated(stream: ClientStream): WatchSession {
     return new WatchSession({
       ...this.#dependencies,
-      passport: passportOf(stream.call),
+      passport: forwardedMetadataOf(stream.call),
       isDedicated: true,
       onFailed: (code, message) => stream.end(code, message),
       onIdle: () => {},

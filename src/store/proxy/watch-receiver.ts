@@ -19,8 +19,8 @@ const fragmentBytes = 1024 * 1024;
 
 /** The parts of a client's stream that its watches use. */
 export interface ReceiverStream {
-  readonly joinedBytesMax: number;
-  hasRoomFor(receiver: WatchReceiver): boolean;
+  readonly maxJoinedBytes: number;
+  canAccept(receiver: WatchReceiver): boolean;
   send(response: Uint8Array, receiver: WatchReceiver): void;
   /**
    * Reserves memory for a response that is joined from fragments. Returns false if the proxy's
@@ -111,7 +111,7 @@ export class WatchReceiver {
    * been sent.
    */
   progress(header: ResponseHeader | undefined): void {
-    if (this.#request.progressNotify && this.stream.hasRoomFor(this)) this.#send({ header });
+    if (this.#request.progressNotify && this.stream.canAccept(this)) this.#send({ header });
   }
 
   /** Parks the watch. It will resume later with the events of `revision`. */
@@ -168,10 +168,10 @@ export class WatchReceiver {
   #join(header: ResponseHeader | undefined, events: Event[], revision: number): boolean {
     if (events.length === 0) return true;
     const bytes = encode({ events });
-    const { joinedBytesMax } = this.stream;
+    const { maxJoinedBytes } = this.stream;
     this.#joinedBytes += bytes.length;
-    if (this.#joinedBytes > joinedBytesMax) {
-      const cancelReason = tooLargeRevisionText(revision, joinedBytesMax);
+    if (this.#joinedBytes > maxJoinedBytes) {
+      const cancelReason = tooLargeRevisionText(revision, maxJoinedBytes);
       this.canceled(
         WatchResponse.fromPartial({ header, compactRevision: revision + 1, cancelReason }),
       );

@@ -17,12 +17,12 @@ import {
   WatchResponse,
 } from "../../wire/generated/rpc.ts";
 import type { Namespace } from "./namespace.ts";
-import type { Passport, Upstream } from "./upstream.ts";
+import type { ForwardedMetadata, Upstream } from "./upstream.ts";
 import { noWatchId, type WatchRange, type WatchReceiver } from "./watch-receiver.ts";
 
 export interface WatchSessionDependencies {
   readonly upstream: Upstream;
-  readonly passport: Passport;
+  readonly passport: ForwardedMetadata;
   readonly namespace: Namespace | undefined;
   /** Whether the session serves a single watch and forwards fragments as they arrive. */
   readonly isDedicated: boolean;
@@ -186,7 +186,7 @@ export class WatchSession {
     }
     for (const receiver of this.#byReceiver.keys()) receiver.interrupted();
     if (this.#isClosed) return;
-    if (!isPassing(code, message)) {
+    if (!isTransient(code, message)) {
       this.#dependencies.onFailed(code, message);
       return;
     }
@@ -266,7 +266,7 @@ export class WatchSession {
     this.#live.set(response.watchId, broadcast);
     if (broadcast.next === 0) broadcast.next = (response.header?.revision ?? 0) + 1;
     for (const receiver of broadcast.receivers) receiver.created(response.header);
-    this.#unite(broadcast);
+    this.#merge(broadcast);
   }
 
   #onCanceled(broadcast: Broadcast, response: WatchResponse): void {
@@ -288,25 +288,25 @@ export class WatchSession {
       broadcast.next = Math.max(broadcast.next, (header?.revision ?? 0) + 1);
       for (const receiver of broadcast.receivers) receiver.progress(header);
     } else {
-      const shown = namespace ? events.map((event) => bareEvent(namespace, event)) : events;
+      const shown = namespace ? events.map((event) => stripEvent(namespace, event)) : events;
       // The header's revision may be ahead of the events received, so take the position from the
       // last event.
       const last = events.at(-1)?.kv?.modRevision ?? 0;
       if (!fragment) broadcast.next = Math.max(broadcast.next, last + 1);
       this.#coalescedEvents += events.length * (broadcast.receivers.size - 1);
       for (const receiver of broadcast.receivers) {
-        if (receiver.stream.hasRoomFor(receiver)) receiver.events(header, shown, fragment);
+        if (receiver.stream.canAccept(receiver)) receiver.events(header, shown, fragment);
         else receiver.park(events[0]?.kv?.modRevision ?? 0, false);
       }
     }
-    if (broadcast.group.size > 1 && isLive(broadcast)) this.#unite(broadcast);
+    if (broadcast.group.size > 1 && isLive(broadcast)) this.#merge(broadcast);
   }
 
   /**
    * Moves this broadcast's receivers to another broadcast of the same range, if one will deliver
    * every event that they still need.
    */
-  #unite(broadcast: Broadcast): void {
+  #merge(broadcast: Broadcast): void {
     if (broadcast.receivers.size > maxMoved) return;
     for (const other of broadcast.group) {
       if (other === broadcast || !isLive(other) || other.next > broadcast.next) continue;
@@ -355,7 +355,7 @@ function groupKey({ key, rangeEnd, prevKv }: WatchRange): string {
 }
 
 /** Returns whether the stream should be reopened after it ended with this status. */
-function isPassing(code: StatusCode, message: string): boolean {
+function isTransient(code: StatusCode, message: string): boolean {
   if (message === EtcdErrors.noLeader.message) return false;
   return code === Status.UNAVAILABLE || code === Status.CANCELLED || code === Status.OK;
 }
@@ -372,11 +372,11 @@ function namespacedRange(
 
 type WatchEvent = WatchResponse["events"][number];
 
-function bareEvent(namespace: Namespace, event: WatchEvent): WatchEvent {
+function stripEvent(namespace: Namespace, event: WatchEvent): WatchEvent {
   const { kv, prevKv } = event;
   return {
     ...event,
-    kv: kv && namespace.bareKv(kv),
-    prevKv: prevKv && namespace.bareKv(prevKv),
+    kv: kv && namespace.stripKv(kv),
+    prevKv: prevKv && namespace.stripKv(prevKv),
   };
 }

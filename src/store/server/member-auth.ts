@@ -8,11 +8,11 @@ import { AuthGuard } from "../api/auth/auth-guard.ts";
 import { AuthService } from "../api/auth/auth-service.ts";
 import { Callers } from "../api/auth/callers.ts";
 import { JwtSigner } from "../api/auth/jwt-signer.ts";
-import { JwtKind } from "../api/auth/jwt-token-provider.ts";
-import { noTokenKind } from "../api/auth/no-token-provider.ts";
+import { JwtTokenProvider } from "../api/auth/jwt-token-provider.ts";
+import { noTokenProvider } from "../api/auth/no-token-provider.ts";
 import { PasswordWorkers } from "../api/auth/password-workers.ts";
-import { SimpleTokenKind } from "../api/auth/simple-token-provider.ts";
-import type { TokenKind } from "../api/auth/token-provider.ts";
+import { SimpleTokenProvider } from "../api/auth/simple-token-provider.ts";
+import type { TokenProvider } from "../api/auth/token-provider.ts";
 import { type JwtKeys, readJwtKeys } from "../config/auth-token.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import type { MemberReplica } from "../member/replica.ts";
@@ -69,13 +69,14 @@ function tokenKind(
   { auth, member }: ServerConfig,
   keys: JwtKeys | undefined,
   clock: Clock,
-): TokenKind {
+): TokenProvider {
   const dependencies = { auth: replica.auth, clock };
-  if (keys !== undefined) return new JwtKind({ ...dependencies, signer: new JwtSigner(keys) });
-  if (auth.token.kind !== "simple") return noTokenKind;
+  if (keys !== undefined)
+    return new JwtTokenProvider({ ...dependencies, signer: new JwtSigner(keys) });
+  if (auth.token.kind !== "simple") return noTokenProvider;
   const appliedIndex = () => replica.status().appliedIndex;
   const options = { ttlMs: auth.tokenTtlMs, waitMs: 5000 + 2 * member.electionTimeoutMs };
-  return new SimpleTokenKind(options, { ...dependencies, appliedIndex });
+  return new SimpleTokenProvider(options, { ...dependencies, appliedIndex });
 }
 
 /** Unauthenticated clients can trigger these warnings, so their rate is limited. */

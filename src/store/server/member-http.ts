@@ -5,14 +5,14 @@ import type { Logger } from "../../base/log/logger.ts";
 import { readProcessStats } from "../../io/runtime/process-stats.ts";
 import { takeCpuProfile, takeHeapSnapshot } from "../../io/runtime/profiles.ts";
 import type { GrpcServer } from "../../rpc/grpc/server/server.ts";
-import { adminPages } from "../api/auth/admin-endpoint.ts";
+import { adminEndpoints } from "../api/auth/admin-endpoint.ts";
 import type { Callers } from "../api/auth/callers.ts";
 import { Gateway } from "../api/gateway/gateway.ts";
-import { debugVarsPage, debugVarsPath } from "../api/http/debug-vars.ts";
+import { debugVarsEndpoint, debugVarsPath } from "../api/http/debug-vars.ts";
 import { healthSourceOf } from "../api/http/health-source.ts";
-import { HttpPages, type Versions } from "../api/http/http-router.ts";
-import { logLevelPage, logLevelPath } from "../api/http/log-level-endpoint.ts";
-import { profilePages } from "../api/http/profile-endpoints.ts";
+import { HttpRouter, type Versions } from "../api/http/http-router.ts";
+import { logLevelEndpoint, logLevelPath } from "../api/http/log-level-endpoint.ts";
+import { profileEndpoints } from "../api/http/profile-endpoints.ts";
 import type { MetricRegistry } from "../api/metrics/metric-registry.ts";
 import type { MetricsHistory } from "../api/metrics/metrics-history.ts";
 import type { ServerConfig } from "../config/server-config.ts";
@@ -29,22 +29,28 @@ export interface MemberHttpDependencies {
   readonly versions: () => Versions;
 }
 
-export function memberHttp(dependencies: MemberHttpDependencies): HttpPages {
+export function memberHttp(dependencies: MemberHttpDependencies): HttpRouter {
   const { replica, config, log, registry, grpc, callers, versions } = dependencies;
   const raft = () => raftStatus(replica);
   const profiles = config.enablePprof
-    ? adminPages(callers, profilePages({ processor: takeCpuProfile, heap: takeHeapSnapshot }))
+    ? adminEndpoints(
+        callers,
+        profileEndpoints({ processor: takeCpuProfile, heap: takeHeapSnapshot }),
+      )
     : [];
-  return new HttpPages({
+  return new HttpRouter({
     health: healthSourceOf(replica, config.member.electionTimeoutMs * 2 + 5000),
     registry,
     versions,
     gateway: config.enableGrpcGateway ? new Gateway(grpc) : undefined,
     refusesCommonNames: () => config.tls.clientCertAuth && replica.auth.enabled,
-    morePages: new Map([
-      [logLevelPath, logLevelPage(log, callers)],
-      [debugVarsPath, debugVarsPage({ commandLine: process.argv, facts: readProcessStats, raft })],
-      ["/metrics/history", dependencies.history.page],
+    extraEndpoints: new Map([
+      [logLevelPath, logLevelEndpoint(log, callers)],
+      [
+        debugVarsPath,
+        debugVarsEndpoint({ commandLine: process.argv, processStats: readProcessStats, raft }),
+      ],
+      ["/metrics/history", dependencies.history.endpoint],
       ...profiles,
     ]),
     log,

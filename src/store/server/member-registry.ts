@@ -7,7 +7,7 @@ import { type CallTimes, registerClientMetrics } from "../api/metrics/call-times
 import { registerGrpcMetrics } from "../api/metrics/grpc-metrics.ts";
 import { registerMemberMetrics } from "../api/metrics/member-metrics.ts";
 import { MetricRegistry } from "../api/metrics/metric-registry.ts";
-import { registerAbsentMetrics } from "../api/metrics/placeholder-metrics.ts";
+import { registerPlaceholderMetrics } from "../api/metrics/placeholder-metrics.ts";
 import { registerProcessMetrics } from "../api/metrics/process-metrics.ts";
 import { registerRuntimeMetrics } from "../api/metrics/runtime-metrics.ts";
 import type { WatchService } from "../api/watch/watch-service.ts";
@@ -33,7 +33,7 @@ export function memberRegistry(
   registerGrpcMetrics(registry, grpc);
   registerClientMetrics(registry, grpc);
   times.register(registry, grpc);
-  registerAbsentMetrics(registry);
+  registerPlaceholderMetrics(registry);
   registerRuntimeMetrics(registry);
   registerProcessMetrics(registry, Date.now() / 1000 - process.uptime(), readProcessStats);
   return registry;

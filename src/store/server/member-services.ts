@@ -21,7 +21,7 @@ import type { Callers } from "../api/auth/callers.ts";
 import { ClusterGuard } from "../api/cluster-guard.ts";
 import { ElectionService } from "../api/concurrency/election-service.ts";
 import { LockService } from "../api/concurrency/lock-service.ts";
-import type { HttpPages, Versions } from "../api/http/http-router.ts";
+import type { HttpRouter, Versions } from "../api/http/http-router.ts";
 import { KvService } from "../api/kv/kv-service.ts";
 import { LeaseService } from "../api/lease/lease-service.ts";
 import { InFlight } from "../api/limits/in-flight.ts";
@@ -51,7 +51,7 @@ const messageOverheadBytes = 512 * 1024;
 
 export interface MemberServices {
   readonly grpc: GrpcServer;
-  readonly http: HttpPages;
+  readonly http: HttpRouter;
   readonly versions: () => Versions;
   readonly registry: MetricRegistry;
   readonly callers: Callers;

@@ -8,7 +8,7 @@ import { serverVersion } from "../../base/versions.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { systemHostNames } from "../../io/dns/host-names.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { PeerPages, type PeerPagesSource } from "../api/http/peer-endpoints.ts";
+import { PeerEndpoints, type PeerEndpointsSource } from "../api/http/peer-endpoints.ts";
 import { FileReloader } from "../config/file-reloader.ts";
 import type { ListenUrl } from "../config/listen-url.ts";
 import type { ServerConfig } from "../config/server-config.ts";
@@ -44,7 +44,7 @@ export class PeerNetwork {
   readonly #client: HttpPeerClient;
   #tls: PeerTls;
   #transport: PeerTransport | undefined;
-  #pages: PeerPages | undefined;
+  #pages: PeerEndpoints | undefined;
   #certificates: FileReloader<PeerTls> | undefined;
 
   private constructor(config: ServerConfig, tls: PeerTls, disk: Disk, log: Logger, clock: Clock) {
@@ -120,8 +120,8 @@ export class PeerNetwork {
   }
 
   /** Starts serving the peer HTTP endpoints. Until this is called, they respond with 503. */
-  serveHttp(source: PeerPagesSource): void {
-    this.#pages = new PeerPages(source);
+  serveHttp(source: PeerEndpointsSource): void {
+    this.#pages = new PeerEndpoints(source);
   }
 
   /** Closes the listeners and the dialer. The member owns the transport and closes it. */

@@ -21,7 +21,7 @@ import { clusterVersionOf, downgradeTargetOf } from "../../member/membership/clu
 import { CommandField, type Replica } from "../../member/replica-types.ts";
 import type { SnapshotFormat } from "../../member/snapshot/snapshot-reader.ts";
 import type { TypedHandlers } from "../service-handlers.ts";
-import { snapshotPieces } from "./snapshot-stream.ts";
+import { snapshotChunks } from "./snapshot-stream.ts";
 
 type Handlers = TypedHandlers<typeof MaintenanceDefinition>;
 
@@ -159,7 +159,7 @@ export class MaintenanceService implements Handlers {
     const reader = await this.#replica.openSnapshot(signal, format);
     this.#log.info("sending database snapshot to client", { "total-bytes": reader.sizeBytes });
     const { storageVersion } = this.#replica.status();
-    yield* snapshotPieces(reader, this.#replica.header(), storageVersion);
+    yield* snapshotChunks(reader, this.#replica.header(), storageVersion);
     this.#log.info("successfully sent database snapshot to client", {
       "total-bytes": reader.sizeBytes,
     });

@@ -10,13 +10,13 @@ import type { SnapshotReader } from "../../member/snapshot/snapshot-reader.ts";
  * etcd sends 32 KiB chunks. Larger chunks cost both sides less CPU time, and every client accepts
  * this size.
  */
-const pieceBytes = 128 * 1024;
+const chunkBytes = 128 * 1024;
 
 /**
  * Yields the responses of a snapshot stream and always closes `reader`. The first response's header
  * carries the snapshot's revision.
  */
-export async function* snapshotPieces(
+export async function* snapshotChunks(
   reader: SnapshotReader,
   header: ResponseHeader,
   version: string,
@@ -26,7 +26,7 @@ export async function* snapshotPieces(
     const hash = createHash("sha256");
     for (let at = 0; at < sizeBytes; ) {
       // Each chunk needs its own buffer because the transport does not copy it.
-      const blob = Buffer.allocUnsafe(Math.min(pieceBytes, sizeBytes - at));
+      const blob = Buffer.allocUnsafe(Math.min(chunkBytes, sizeBytes - at));
       const count = await reader.read(blob, at);
       if (count !== blob.length)
         throw new Error("the snapshot file is shorter than its reported size");

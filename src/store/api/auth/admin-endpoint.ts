@@ -1,14 +1,14 @@
 // Restricts HTTP endpoints to users with the root role while authentication is enabled.
 
 import { StatusError } from "../../../base/status.ts";
-import { type Page, textReply } from "../http/endpoint.ts";
+import { type Endpoint, textReply } from "../http/endpoint.ts";
 import type { CallerSource } from "./callers.ts";
 
 /**
  * Wraps an endpoint so that it answers 403 unless the `Authorization` header holds the token of a
  * root user.
  */
-export function adminPage(callers: Pick<CallerSource, "admin">, page: Page): Page {
+export function adminEndpoint(callers: Pick<CallerSource, "admin">, endpoint: Endpoint): Endpoint {
   return (request) => {
     const token = request.headers.authorization;
     const headers = token === undefined ? [] : ["authorization", token];
@@ -21,13 +21,15 @@ export function adminPage(callers: Pick<CallerSource, "admin">, page: Page): Pag
       if (!(error instanceof StatusError)) throw error;
       return textReply(403, error.message);
     }
-    return page(request);
+    return endpoint(request);
   };
 }
 
-export function adminPages(
+export function adminEndpoints(
   callers: Pick<CallerSource, "admin">,
-  pages: ReadonlyMap<string, Page>,
-): ReadonlyMap<string, Page> {
-  return new Map([...pages].map(([path, page]) => [path, adminPage(callers, page)]));
+  endpoints: ReadonlyMap<string, Endpoint>,
+): ReadonlyMap<string, Endpoint> {
+  return new Map(
+    [...endpoints].map(([path, endpoint]) => [path, adminEndpoint(callers, endpoint)]),
+  );
 }

@@ -4,11 +4,11 @@ import * as rpc from "../../../wire/generated/rpc.ts";
 import { AuthStore } from "../../auth/auth-store.ts";
 import { AuthGuard } from "./auth-guard.ts";
 import { Callers } from "./callers.ts";
-import { noTokenKind } from "./no-token-provider.ts";
+import { noTokenProvider } from "./no-token-provider.ts";
 
 function guard(): AuthGuard {
   const auth = new AuthStore({ stage: () => {} });
-  return new AuthGuard(new Callers({ auth, tokens: noTokenKind, byCertificate: false }));
+  return new AuthGuard(new Callers({ auth, tokens: noTokenProvider, byCertificate: false }));
 }
 
 test("every etcd method has an auth rule", () => {

@@ -71,7 +71,7 @@ export class AuthGuard implements ServerInterceptor {
         this.#callers.admin(call);
         break;
       case "alarm":
-        if (isQuestion(message, start, end)) this.#callers.known(call);
+        if (isAlarmQuery(message, start, end)) this.#callers.known(call);
         else this.#callers.admin(call);
         break;
       default:
@@ -103,13 +103,13 @@ export class AuthGuard implements ServerInterceptor {
  */
 class HeldStream implements RawStreamHandler {
   #handler: RawStreamHandler | undefined;
-  #isOver = false;
+  #isCancelled = false;
 
   constructor(call: RawStreamCall, open: RawStreamOpener, decided: Promise<void>) {
     call.pause();
     decided
       .then(() => {
-        if (this.#isOver) return;
+        if (this.#isCancelled) return;
         this.#handler = open(call);
         call.resume();
       })
@@ -128,7 +128,7 @@ class HeldStream implements RawStreamHandler {
   }
 
   onCancel(): void {
-    this.#isOver = true;
+    this.#isCancelled = true;
     this.#handler?.onCancel();
   }
 
@@ -139,6 +139,6 @@ class HeldStream implements RawStreamHandler {
 
 const noBytes = Buffer.alloc(0);
 
-function isQuestion(message: Buffer, start: number, end: number): boolean {
+function isAlarmQuery(message: Buffer, start: number, end: number): boolean {
   return decodeRequest(AlarmRequest, message, start, end).action === AlarmAction.GET;
 }

@@ -13,8 +13,8 @@ import { CommandField, type Replica } from "../../member/replica-types.ts";
 import type { TypedHandlers } from "../service-handlers.ts";
 import type { CallerSource } from "./callers.ts";
 import { senderOf } from "./fair-queue.ts";
-import type { PasswordAsker, PasswordWorkers } from "./password-workers.ts";
-import type { TokenKind } from "./token-provider.ts";
+import type { PasswordWorkers, Requester } from "./password-workers.ts";
+import type { TokenProvider } from "./token-provider.ts";
 
 type Handlers = TypedHandlers<typeof rpc.AuthDefinition>;
 
@@ -28,7 +28,7 @@ export interface AuthServiceDependencies {
   readonly replica: AuthReplica;
   readonly callers: CallerSource;
   readonly passwords: Pick<PasswordWorkers, "hash" | "isMatch">;
-  readonly tokens: Pick<TokenKind, "newSeed" | "issue">;
+  readonly tokens: Pick<TokenProvider, "newSeed" | "issue">;
   readonly log: Pick<Logger, "warn">;
 }
 
@@ -50,7 +50,7 @@ export class AuthService implements Handlers {
    * The hash that is compared when the user does not exist, so that timing does not reveal which
    * users exist.
    */
-  #hashOfNobody: Promise<string> | undefined;
+  #dummyHash: Promise<string> | undefined;
 
   constructor(options: AuthServiceOptions, dependencies: AuthServiceDependencies) {
     this.#options = options;
@@ -69,7 +69,7 @@ export class AuthService implements Handlers {
     const { replica, log } = this.#dependencies;
     await replica.readIndexAsync();
     try {
-      return await this.#logIn(request, askerOf(call));
+      return await this.#logIn(request, requesterOf(call));
     } catch (error) {
       if (error instanceof StatusError && error.message !== EtcdErrors.authNotEnabled.message) {
         log.warn("invalid authentication was requested", { user: request.name, error });
@@ -207,7 +207,7 @@ export class AuthService implements Handlers {
     const hash = await this.#dependencies.passwords.hash(
       request.password,
       bcryptCost,
-      askerOf(call),
+      requesterOf(call),
     );
     return { ...request, password: "", hashedPassword: Buffer.from(hash).toString("base64") };
   }
@@ -218,7 +218,7 @@ export class AuthService implements Handlers {
    */
   async #logIn(
     { name, password }: rpc.AuthenticateRequest,
-    requester: PasswordAsker,
+    requester: Requester,
   ): Promise<rpc.AuthenticateResponse> {
     const { replica, tokens } = this.#dependencies;
     for (let attempt = 0; attempt < maxAttempts; attempt++) {
@@ -240,32 +240,32 @@ export class AuthService implements Handlers {
   /**
    * Returns the auth revision at which the password was verified. Throws if the password is wrong.
    */
-  async #checkPassword(name: string, password: string, requester: PasswordAsker): Promise<number> {
+  async #checkPassword(name: string, password: string, requester: Requester): Promise<number> {
     const { auth } = this.#dependencies.replica;
     if (!auth.enabled) throw toStatusError(EtcdErrors.authNotEnabled);
     const user = auth.user(name);
     if (user?.noPassword) throw new StatusError(Status.UNKNOWN, noPasswordUser);
     const { revision } = auth;
-    const hash = user?.passwordHash ?? (await this.#nobodysHash(requester));
-    const isRight = await this.#dependencies.passwords.isMatch(password, hash, requester);
-    if (!isRight || user === undefined) throw toStatusError(EtcdErrors.authFailed);
+    const hash = user?.passwordHash ?? (await this.#getDummyHash(requester));
+    const isMatch = await this.#dependencies.passwords.isMatch(password, hash, requester);
+    if (!isMatch || user === undefined) throw toStatusError(EtcdErrors.authFailed);
     return revision;
   }
 
-  async #nobodysHash(requester: PasswordAsker): Promise<string> {
+  async #getDummyHash(requester: Requester): Promise<string> {
     const { passwords } = this.#dependencies;
-    this.#hashOfNobody ??= passwords.hash("", this.#options.bcryptCost, {
+    this.#dummyHash ??= passwords.hash("", this.#options.bcryptCost, {
       sender: requester.sender,
     });
     try {
-      return await this.#hashOfNobody;
+      return await this.#dummyHash;
     } catch (error) {
-      this.#hashOfNobody = undefined;
+      this.#dummyHash = undefined;
       throw error;
     }
   }
 }
 
-function askerOf(call: CallContext): PasswordAsker {
+function requesterOf(call: CallContext): Requester {
   return { sender: senderOf(call.peer.address), isWanted: () => !call.cancelled };
 }

@@ -13,7 +13,7 @@ import type { AuthStore } from "../../auth/auth-store.ts";
 import { commonNameOf } from "./common-name.ts";
 import { senderOf } from "./fair-queue.ts";
 import { fingerprintOf, type TokenHolder } from "./token-holder.ts";
-import type { TokenKind } from "./token-provider.ts";
+import type { TokenProvider } from "./token-provider.ts";
 
 /** The parts of a call that identify its user. */
 export type Call = Pick<ServerCall, "headers" | "peer">;
@@ -57,7 +57,7 @@ export interface StreamCaller {
 
 export interface CallersDependencies {
   readonly auth: AuthStore;
-  readonly tokens: Pick<TokenKind, "find" | "isUndecided" | "whenDecided">;
+  readonly tokens: Pick<TokenProvider, "find" | "isUndecided" | "whenDecided">;
   /** Whether the common name of a client certificate identifies the user (`--client-cert-auth`). */
   readonly byCertificate: boolean;
   /** Called for each call that has an invalid token. */

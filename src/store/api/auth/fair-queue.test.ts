@@ -20,7 +20,7 @@ function jobs() {
 
 test("a flood from one sender does not make another sender wait for its whole queue", async () => {
   const { began, job, endAll } = jobs();
-  const queue = new FairQueue({ atOnce: 1, waitingPerSenderMax: 100, waitingMax: 1000 });
+  const queue = new FairQueue({ concurrency: 1, maxWaitingPerSender: 100, maxWaiting: 1000 });
   const flood = Array.from({ length: 50 }, (_, i) => queue.run("bad", job(`bad ${i}`)));
   const honest = queue.run("good", job("good"));
   await endAll();
@@ -32,7 +32,7 @@ test("a flood from one sender does not make another sender wait for its whole qu
 
 test("enforces the per-sender and total limits by rejecting jobs of the longest queue", async () => {
   const { job, endAll } = jobs();
-  const queue = new FairQueue({ atOnce: 1, waitingPerSenderMax: 3, waitingMax: 4 });
+  const queue = new FairQueue({ concurrency: 1, maxWaitingPerSender: 3, maxWaiting: 4 });
   const bad = Array.from({ length: 5 }, (_, i) => queue.run("bad", job(`bad ${i}`)));
   const good = [queue.run("a", job("a")), queue.run("b", job("b")), queue.run("c", job("c"))];
   const settled = Promise.allSettled([...bad, ...good]);
@@ -55,7 +55,7 @@ test("enforces the per-sender and total limits by rejecting jobs of the longest 
 
 test("skips abandoned jobs and continues after a failed job", async () => {
   const { began, job, endAll } = jobs();
-  const queue = new FairQueue({ atOnce: 1, waitingPerSenderMax: 10, waitingMax: 10 });
+  const queue = new FairQueue({ concurrency: 1, maxWaitingPerSender: 10, maxWaiting: 10 });
   const first = queue.run("a", job("first"));
   const gone = queue.run("a", job("gone"), () => false);
   const failing = queue.run("a", () => Promise.reject(new Error("no")));

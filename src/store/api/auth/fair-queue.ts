@@ -11,9 +11,9 @@ import { clientOf } from "../limits/client-of.ts";
 
 export interface FairQueueOptions {
   /** Maximum number of jobs that run concurrently. */
-  readonly atOnce: number;
-  readonly waitingPerSenderMax: number;
-  readonly waitingMax: number;
+  readonly concurrency: number;
+  readonly maxWaitingPerSender: number;
+  readonly maxWaiting: number;
 }
 
 interface Job {
@@ -55,18 +55,18 @@ export class FairQueue {
 
   #add(sender: string, job: Job): void {
     const jobs = this.#waiting.get(sender);
-    if ((jobs?.length ?? 0) >= this.#options.waitingPerSenderMax) {
+    if ((jobs?.length ?? 0) >= this.#options.maxWaitingPerSender) {
       job.refuse(toStatusError(EtcdErrors.tooManyRequests));
       return;
     }
     if (jobs === undefined) this.#waiting.set(sender, [job]);
     else jobs.push(job);
     this.#waitingCount++;
-    if (this.#waitingCount > this.#options.waitingMax) this.#dropNewestOfLongest();
+    if (this.#waitingCount > this.#options.maxWaiting) this.#dropNewestOfLongest();
   }
 
   #next(): void {
-    while (this.#running < this.#options.atOnce) {
+    while (this.#running < this.#options.concurrency) {
       const job = this.#take();
       if (job === undefined) return;
       if (!job.isWanted()) {

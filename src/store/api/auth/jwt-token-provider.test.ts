@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { AuthStore } from "../../auth/auth-store.ts";
 import { JwtSigner } from "./jwt-signer.ts";
-import { JwtKind } from "./jwt-token-provider.ts";
+import { JwtTokenProvider } from "./jwt-token-provider.ts";
 
 const { privateKey, publicKey } = generateKeyPairSync("ed25519");
 const signer = new JwtSigner({
@@ -16,7 +16,7 @@ const signer = new JwtSigner({
 function world() {
   const clock = new ManualClock();
   const auth = new AuthStore({ stage: () => {} });
-  return { clock, auth, kind: new JwtKind({ auth, clock, signer }) };
+  return { clock, auth, kind: new JwtTokenProvider({ auth, clock, signer }) };
 }
 
 const requester = { sender: "10.0.0.1" };

@@ -8,11 +8,11 @@ import type { AuthInfo } from "../../auth/auth-info.ts";
 import type { AuthStore } from "../../auth/auth-store.ts";
 import { FairQueue } from "./fair-queue.ts";
 import type { JwtSigner, UnverifiedJwt } from "./jwt-signer.ts";
-import type { PasswordAsker } from "./password-workers.ts";
+import type { Requester } from "./password-workers.ts";
 import type { TokenHolder } from "./token-holder.ts";
-import type { TokenKind } from "./token-provider.ts";
+import type { TokenProvider } from "./token-provider.ts";
 
-const maxRemembered = 10_000;
+const maxCachedTokens = 10_000;
 const maxRefused = 256;
 const maxWaitingPerSender = 1024;
 const maxWaiting = 16_384;
@@ -47,7 +47,7 @@ class JwtToken implements TokenHolder {
   }
 }
 
-export class JwtKind implements TokenKind {
+export class JwtTokenProvider implements TokenProvider {
   readonly #dependencies: JwtDependencies;
   readonly #verified = new Map<string, JwtToken>();
   /**
@@ -57,9 +57,9 @@ export class JwtKind implements TokenKind {
   readonly #refused = new Set<string>();
   readonly #verifying = new Map<string, Promise<void>>();
   readonly #queue = new FairQueue({
-    atOnce: 1,
-    waitingPerSenderMax: maxWaitingPerSender,
-    waitingMax: maxWaiting,
+    concurrency: 1,
+    maxWaitingPerSender,
+    maxWaiting,
   });
 
   constructor(dependencies: JwtDependencies) {
@@ -71,7 +71,7 @@ export class JwtKind implements TokenKind {
     if (known !== undefined || this.#refused.has(token)) return known;
     const read = this.#read(token);
     if (read === undefined || !this.#dependencies.signer.isSignedNow(read)) return undefined;
-    return this.#remember(token, read);
+    return this.#cache(token, read);
   }
 
   isUndecided(token: string): boolean {
@@ -79,7 +79,7 @@ export class JwtKind implements TokenKind {
     return this.#read(token) !== undefined;
   }
 
-  whenDecided(token: string, requester: PasswordAsker): Promise<void> {
+  whenDecided(token: string, requester: Requester): Promise<void> {
     const verifying = this.#verifying.get(token);
     if (verifying !== undefined) return verifying;
     // The job is not tied to this call's cancellation, because other calls may wait for the same
@@ -108,7 +108,7 @@ export class JwtKind implements TokenKind {
     const read = this.#read(token);
     if (read === undefined) return;
     if (await this.#dependencies.signer.isSigned(read)) {
-      this.#remember(token, read);
+      this.#cache(token, read);
       return;
     }
     this.#refused.add(token);
@@ -121,11 +121,11 @@ export class JwtKind implements TokenKind {
     return this.#dependencies.signer.read(token, this.#dependencies.clock.wallNow());
   }
 
-  #remember(token: string, read: UnverifiedJwt): JwtToken {
+  #cache(token: string, read: UnverifiedJwt): JwtToken {
     const { auth, clock } = this.#dependencies;
     const made = new JwtToken(auth.infoOf(read.user, read.revision), read.expiresWallMs, clock);
     this.#verified.set(token, made);
-    if (this.#verified.size > maxRemembered) {
+    if (this.#verified.size > maxCachedTokens) {
       const [oldest] = this.#verified.keys();
       this.#verified.delete(oldest as string);
     }

@@ -9,7 +9,7 @@ import type { Lessor } from "../../lease/lessor.ts";
 /**
  * Number of keys checked between yields to the event loop, which is about a millisecond of work.
  */
-const keysAtOnce = 5000;
+const keysPerTurn = 5000;
 
 /**
  * Rejects with a `StatusError` unless `principal` may read every key on these leases. A lease can
@@ -24,13 +24,13 @@ export async function checkLeasesReadable(
 ): Promise<void> {
   if (auth.checkAdmin(principal) === undefined) return;
   const { revision } = auth;
-  let looked = 0;
+  let checked = 0;
   for (const id of ids) {
     for (const key of lessor.keysOf(id)) {
       const refusal = auth.checkRangeText(principal, key);
       if (refusal) throw toStatusError(refusal);
-      looked++;
-      if (looked % keysAtOnce === 0) await nextTurn();
+      checked++;
+      if (checked % keysPerTurn === 0) await nextTurn();
     }
   }
   if (auth.revision !== revision) throw toStatusError(EtcdErrors.authOldRevision);

@@ -2,9 +2,9 @@
 // identify users.
 
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
-import type { TokenKind } from "./token-provider.ts";
+import type { TokenProvider } from "./token-provider.ts";
 
-export const noTokenKind: TokenKind = {
+export const noTokenProvider: TokenProvider = {
   find: () => undefined,
   isUndecided: () => false,
   whenDecided: () => Promise.resolve(),

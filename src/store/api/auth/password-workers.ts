@@ -16,17 +16,17 @@ const maxWaitingPerSender = 256;
 const maxWaiting = 4096;
 const maxWorkers = 4;
 
-type Question =
+type BcryptJob =
   | { readonly kind: "hash"; readonly password: Uint8Array; readonly cost: number }
   | { readonly kind: "compare"; readonly password: Uint8Array; readonly hash: string };
 
-interface Answer {
+interface BcryptResult {
   readonly result?: string | boolean;
   /** The error with which the worker thread failed. */
   readonly error?: unknown;
 }
 
-export interface PasswordAsker {
+export interface Requester {
   /** The key under which the job is queued. See `senderOf`. */
   readonly sender: string;
   /** Returns false once the caller no longer needs the result. */
@@ -43,34 +43,34 @@ export class PasswordWorkers {
   constructor() {
     const atOnce = Math.min(maxWorkers, Math.max(1, availableParallelism() - 1));
     this.#queue = new FairQueue({
-      atOnce,
-      waitingPerSenderMax: maxWaitingPerSender,
-      waitingMax: maxWaiting,
+      concurrency: atOnce,
+      maxWaitingPerSender,
+      maxWaiting,
     });
   }
 
   /**
    * Returns the bcrypt hash of a password. Rejects with etcd's error if the password is too long.
    */
-  async hash(password: string, cost: number, requester: PasswordAsker): Promise<string> {
+  async hash(password: string, cost: number, requester: Requester): Promise<string> {
     const bytes = Buffer.from(password);
     if (bytes.length > maxPasswordBytes) {
       throw new StatusError(Status.UNKNOWN, "bcrypt: password length exceeds 72 bytes");
     }
-    return String(await this.#ask({ kind: "hash", password: bytes, cost }, requester));
+    return String(await this.#enqueue({ kind: "hash", password: bytes, cost }, requester));
   }
 
   /**
    * Returns whether the password matches the hash. A malformed hash matches nothing. Successful
    * checks are cached.
    */
-  async isMatch(password: string, hash: string, requester: PasswordAsker): Promise<boolean> {
+  async isMatch(password: string, hash: string, requester: Requester): Promise<boolean> {
     if (this.#verified.has(hash, password)) return true;
     const bytes = Buffer.from(password).subarray(0, maxPasswordBytes);
-    const isRight =
-      (await this.#ask({ kind: "compare", password: bytes, hash }, requester)) === true;
-    if (isRight) this.#verified.add(hash, password);
-    return isRight;
+    const isMatch =
+      (await this.#enqueue({ kind: "compare", password: bytes, hash }, requester)) === true;
+    if (isMatch) this.#verified.add(hash, password);
+    return isMatch;
   }
 
   /** Stops the workers. No job may be submitted afterwards. */
@@ -79,14 +79,14 @@ export class PasswordWorkers {
     await Promise.all([...this.#all].map((worker) => worker.stop()));
   }
 
-  #ask(question: Question, requester: PasswordAsker): Promise<string | boolean> {
+  #enqueue(job: BcryptJob, requester: Requester): Promise<string | boolean> {
     const isWanted = () => !this.#closed && (requester.isWanted?.() ?? true);
-    return this.#queue.run(requester.sender, () => this.#run(question), isWanted);
+    return this.#queue.run(requester.sender, () => this.#run(job), isWanted);
   }
 
-  async #run(question: Question): Promise<string | boolean> {
+  async #run(job: BcryptJob): Promise<string | boolean> {
     const worker = this.#idle.pop() ?? this.#startWorker();
-    const answer = await worker.ask(question);
+    const answer = await worker.run(job);
     if (worker.isAlive) this.#idle.push(worker);
     else this.#all.delete(worker);
     if (answer.result === undefined) {
@@ -111,7 +111,7 @@ export class PasswordWorkers {
 class BcryptWorker {
   isAlive = true;
   readonly #worker: Worker;
-  #onAnswer: ((answer: Answer) => void) | undefined;
+  #onAnswer: ((answer: BcryptResult) => void) | undefined;
 
   constructor() {
     const niceness = availableParallelism() > 1 ? 1 : 5;
@@ -125,12 +125,12 @@ class BcryptWorker {
     });
     this.#worker.unref();
     this.#worker.once("message", library.release).once("exit", library.release);
-    this.#worker.on("message", (answer: Answer) => this.#answer(answer));
+    this.#worker.on("message", (answer: BcryptResult) => this.#answer(answer));
     this.#worker.on("error", (error) => this.#end(error));
     this.#worker.on("exit", () => this.#end());
   }
 
-  ask(question: Question): Promise<Answer> {
+  run(job: BcryptJob): Promise<BcryptResult> {
     return new Promise((resolve) => {
       if (!this.isAlive) {
         resolve({});
@@ -138,7 +138,7 @@ class BcryptWorker {
       }
       this.#onAnswer = resolve;
       this.#worker.ref();
-      this.#worker.postMessage(question);
+      this.#worker.postMessage(job);
     });
   }
 
@@ -146,7 +146,7 @@ class BcryptWorker {
     await this.#worker.terminate();
   }
 
-  #answer(answer: Answer): void {
+  #answer(answer: BcryptResult): void {
     const onAnswer = this.#onAnswer;
     this.#onAnswer = undefined;
     this.#worker.unref();

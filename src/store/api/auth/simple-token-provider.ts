@@ -8,7 +8,7 @@ import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { EtcdErrors, toStatusError } from "../../../wire/errors.ts";
 import type { AuthChange, AuthStore } from "../../auth/auth-store.ts";
 import { type SimpleToken, SimpleTokens } from "./simple-tokens.ts";
-import type { TokenKind } from "./token-provider.ts";
+import type { TokenProvider } from "./token-provider.ts";
 
 const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 const seedLength = 16;
@@ -39,7 +39,7 @@ interface Waiter {
   readonly resolve: () => void;
 }
 
-export class SimpleTokenKind implements TokenKind {
+export class SimpleTokenProvider implements TokenProvider {
   readonly #options: SimpleTokenOptions;
   readonly #dependencies: SimpleTokenDependencies;
   readonly #tokens: SimpleTokens;

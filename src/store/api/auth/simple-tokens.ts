@@ -73,7 +73,7 @@ export class SimpleTokens {
 
   assign(text: string, user: string, passwordHash: string, nowMs: number): void {
     this.#drop(this.#tokens.get(text));
-    if (this.#tokens.size >= this.#options.tokensMax) this.#makeRoom(user);
+    if (this.#tokens.size >= this.#options.tokensMax) this.#evictOne(user);
     const token = new SimpleToken(text, user, passwordHash, nowMs + this.#options.ttlMs);
     this.#tokens.set(text, token);
     const own = this.#byUser.get(user);
@@ -104,11 +104,11 @@ export class SimpleTokens {
     for (const token of this.#byUser.get(user) ?? []) this.#revoke(token);
   }
 
-  revokeWhere(isOver: (token: SimpleToken) => boolean): void {
-    for (const token of this.#tokens.values()) if (isOver(token)) this.#revoke(token);
+  revokeWhere(shouldRevoke: (token: SimpleToken) => boolean): void {
+    for (const token of this.#tokens.values()) if (shouldRevoke(token)) this.#revoke(token);
   }
 
-  #makeRoom(user: string): void {
+  #evictOne(user: string): void {
     const own = this.#byUser.get(user);
     const hasMany = own !== undefined && own.size > this.#options.manyPerUser;
     const [oldest] = hasMany ? own : this.#tokens.values();

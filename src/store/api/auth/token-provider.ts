@@ -1,10 +1,10 @@
 // The interface that the token types of `--auth-token` implement: issuing tokens, looking them up
 // and waiting for them.
 
-import type { PasswordAsker } from "./password-workers.ts";
+import type { Requester } from "./password-workers.ts";
 import type { TokenHolder } from "./token-holder.ts";
 
-export interface TokenKind {
+export interface TokenProvider {
   /** Returns the token's holder, or undefined if the token is not valid. */
   find(token: string): TokenHolder | undefined;
   /**
@@ -16,7 +16,7 @@ export interface TokenKind {
    * Resolves when the token has been validated or rejected, or after a timeout. Rejects with a
    * `StatusError` if too many calls are waiting.
    */
-  whenDecided(token: string, requester: PasswordAsker): Promise<void>;
+  whenDecided(token: string, requester: Requester): Promise<void>;
   /**
    * Returns the seed that a login's log entry carries, from which members derive the token. Returns
    * "" if they need none.

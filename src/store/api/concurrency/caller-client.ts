@@ -28,7 +28,7 @@ import { LocalCall, LocalSession } from "../gateway/local-call.ts";
 export type LocalServer = Pick<GrpcServer, "onStream">;
 
 /** The metadata that inner calls inherit from the outer call. */
-const passedOn: ReadonlySet<string> = new Set([
+const inheritedMetadata: ReadonlySet<string> = new Set([
   "token",
   "authorization",
   // This header marks the certificate as a gateway's, so that it is not used as the caller's
@@ -64,7 +64,7 @@ export class CallerClient implements QueueStore {
     this.#session = new LocalSession(address, secure, certificate as PeerCertificate | undefined);
     const metadata: string[] = [];
     for (const [name, value] of call.metadata) {
-      if (passedOn.has(name) && typeof value === "string") metadata.push(name, value);
+      if (inheritedMetadata.has(name) && typeof value === "string") metadata.push(name, value);
     }
     this.#metadata = metadata;
     this.#signal = signal;
@@ -94,11 +94,11 @@ export class CallerClient implements QueueStore {
 
   async *changes(keys: QueueKeys, startRevision: number): AsyncGenerator<QueueChange, void> {
     const waiting: QueueChange[] = [];
-    const news = new Wakeup();
+    const changed = new Wakeup();
     let end: StatusError | "missed" | undefined;
     const endWith = (how: StatusError | "missed") => {
       end ??= how;
-      news.wake();
+      changed.wake();
     };
     const call = this.#begin("/etcdserverpb.Watch/Watch", {
       onMessage: (source, from, to) => {
@@ -106,14 +106,14 @@ export class CallerClient implements QueueStore {
         const response = WatchResponse.decode(source.subarray(from, to));
         if (response.compactRevision > 0) return endWith("missed");
         if (response.canceled)
-          return endWith(unknown(response.cancelReason || EtcdErrors.futureRevision.message));
+          return endWith(unknownError(response.cancelReason || EtcdErrors.futureRevision.message));
         const header = headerOf(response);
         for (const { type, kv } of response.events) {
           if (kv) waiting.push({ header, kv, isDelete: type === Event_EventType.DELETE });
         }
-        news.wake();
+        changed.wake();
       },
-      onEnd: (_code, message) => endWith(unknown(message)),
+      onEnd: (_code, message) => endWith(unknownError(message)),
     });
     this.#whenCancelled(call, endWith);
     const requestUnion = { $case: "createRequest", value: { ...keys, startRevision } } as const;
@@ -121,7 +121,7 @@ export class CallerClient implements QueueStore {
     try {
       while (waiting.length > 0 || end === undefined) {
         if (waiting.length > 0) yield* waiting.splice(0);
-        else await news.wait();
+        else await changed.wait();
       }
       if (end !== "missed") throw end;
     } finally {
@@ -143,7 +143,7 @@ export class CallerClient implements QueueStore {
         },
         onEnd: (code, message) => {
           if (code === Status.OK && response !== undefined) resolve(response);
-          else reject(unknown(message));
+          else reject(unknownError(message));
         },
       });
       this.#whenCancelled(call, reject);
@@ -175,7 +175,7 @@ export function headerOf(reply: { readonly header: ResponseHeader | undefined })
 }
 
 /** Returns an UNKNOWN error, which is how etcd reports every failure of these services. */
-export function unknown(text: string): StatusError {
+export function unknownError(text: string): StatusError {
   return new StatusError(Status.UNKNOWN, text);
 }
 

@@ -10,7 +10,7 @@ import type {
   LeaderResponse,
 } from "../../../wire/generated/election.ts";
 import type { TypedHandlers } from "../service-handlers.ts";
-import { CallerClient, type LocalServer, unknown } from "./caller-client.ts";
+import { CallerClient, type LocalServer, unknownError } from "./caller-client.ts";
 import { leaseOrNew, waitInQueue } from "./wait-in-queue.ts";
 
 type Handlers = TypedHandlers<typeof ElectionDefinition>;
@@ -47,7 +47,7 @@ export class ElectionService implements Handlers {
 
   readonly leader: Handlers["leader"] = async ({ name }, call) => {
     const leader = await new KeyQueue(name, new CallerClient(this.#server, call)).first();
-    if (leader === undefined) throw unknown("election: no leader");
+    if (leader === undefined) throw unknownError("election: no leader");
     return leader;
   };
 
@@ -67,10 +67,10 @@ async function* untilFailure(
 }
 
 function seatOf(leader: LeaderKey | undefined): Contender {
-  if (leader === undefined) throw unknown('"leader" field must be provided');
+  if (leader === undefined) throw unknownError('"leader" field must be provided');
   return { key: leader.key, revision: leader.rev, lease: leader.lease };
 }
 
 function notLeader(): StatusError {
-  return unknown("election: not leader");
+  return unknownError("election: not leader");
 }

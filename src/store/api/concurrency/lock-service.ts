@@ -4,7 +4,7 @@
 
 import type { LockDefinition } from "../../../wire/generated/lock.ts";
 import type { TypedHandlers } from "../service-handlers.ts";
-import { CallerClient, headerOf, type LocalServer, unknown } from "./caller-client.ts";
+import { CallerClient, headerOf, type LocalServer, unknownError } from "./caller-client.ts";
 import { waitInQueue } from "./wait-in-queue.ts";
 
 type Handlers = TypedHandlers<typeof LockDefinition>;
@@ -18,7 +18,7 @@ export class LockService implements Handlers {
 
   readonly lock: Handlers["lock"] = async (request, call) => {
     const { seat, header } = await waitInQueue(this.#server, call, request);
-    if (header === undefined) throw unknown("mutex: session is expired");
+    if (header === undefined) throw unknownError("mutex: session is expired");
     return { header, key: seat.key };
   };
 

@@ -22,9 +22,9 @@ type Headers = Readonly<Record<string, string>>;
 
 const prefix = "/v3/";
 /** The route prefix that etcd 3.3 used. */
-const olderPrefix = "/v3beta/";
+const legacyPrefix = "/v3beta/";
 /** An empty body stands for a message with no fields set. */
-const withoutFields = Buffer.alloc(0);
+const emptyMessage = Buffer.alloc(0);
 const messagesPerStep = 64;
 /**
  * A stream's remaining requests wait while more than this many bytes of its responses are unread.
@@ -41,7 +41,7 @@ export class Gateway {
 
   /** Returns whether the gateway serves this path. */
   static owns(path: string): boolean {
-    return path.startsWith(prefix) || path.startsWith(olderPrefix);
+    return path.startsWith(prefix) || path.startsWith(legacyPrefix);
   }
 
   /**
@@ -54,7 +54,7 @@ export class Gateway {
     reply: HttpReply,
     common: Headers,
   ): Promise<void> {
-    const known = path.startsWith(olderPrefix) ? prefix + path.slice(olderPrefix.length) : path;
+    const known = path.startsWith(legacyPrefix) ? prefix + path.slice(legacyPrefix.length) : path;
     const route = routes.get(known);
     if (route === undefined) return sendStatus(reply, common, Status.NOT_FOUND, "Not Found");
     if (request.method !== "POST" || isOverridden(request)) {
@@ -75,7 +75,7 @@ export class Gateway {
         call.cancel("the client disconnected");
       };
       // A method that takes one request ignores anything after the first JSON value.
-      if (!route.streamsIn) return call.write(first ?? withoutFields, true);
+      if (!route.streamsIn) return call.write(first ?? emptyMessage, true);
       if (first !== undefined) call.write(first, false);
       const rest = writeRest(requests, call);
       if (!isLong) return runSteps(rest);

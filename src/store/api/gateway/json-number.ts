@@ -2,17 +2,17 @@
 // Fractions and values out of range are rejected.
 
 export interface IntegerRange {
-  readonly least: bigint;
-  readonly most: bigint;
+  readonly min: bigint;
+  readonly max: bigint;
 }
 
 export const integerRanges: Readonly<
   Record<"int32" | "int64" | "uint32" | "uint64", IntegerRange>
 > = {
-  int32: { least: -(2n ** 31n), most: 2n ** 31n - 1n },
-  int64: { least: -(2n ** 63n), most: 2n ** 63n - 1n },
-  uint32: { least: 0n, most: 2n ** 32n - 1n },
-  uint64: { least: 0n, most: 2n ** 64n - 1n },
+  int32: { min: -(2n ** 31n), max: 2n ** 31n - 1n },
+  int64: { min: -(2n ** 63n), max: 2n ** 63n - 1n },
+  uint32: { min: 0n, max: 2n ** 32n - 1n },
+  uint64: { min: 0n, max: 2n ** 64n - 1n },
 };
 
 /** Maximum number of decimal digits in a 64-bit integer. */
@@ -26,7 +26,7 @@ export function parseInteger(text: string, range: IntegerRange): bigint | undefi
   const digits = shift(whole === "0" ? "" : whole, trimZeros(fraction), exponent);
   if (digits === undefined || digits.length > maxDigits) return undefined;
   const value = BigInt(`0${digits}`) * (sign === "-" ? -1n : 1n);
-  return value >= range.least && value <= range.most ? value : undefined;
+  return value >= range.min && value <= range.max ? value : undefined;
 }
 
 /**

@@ -6,7 +6,7 @@ import { TxnResponse } from "../../../wire/generated/rpc.ts";
 import { JsonReply, Replies } from "./json-reply.ts";
 import { JsonRequests } from "./json-requests.ts";
 import { stepBytes } from "./json-scan.ts";
-import { JsonStream, pieceBytes } from "./json-stream.ts";
+import { chunkBytes, JsonStream } from "./json-stream.ts";
 import { jsonOfMessage } from "./message-to-json.ts";
 import { type Route, routes } from "./routes.ts";
 
@@ -45,8 +45,8 @@ function slowReader(all: Replies) {
 }
 
 test("produces the same JSON however the input is split", () => {
-  const list = fc.array(fc.oneof(fc.nat(3), fc.nat(2 * pieceBytes)), { maxLength: 4 });
-  const cuts = fc.infiniteStream(fc.oneof(fc.nat(9), fc.nat(pieceBytes)));
+  const list = fc.array(fc.oneof(fc.nat(3), fc.nat(2 * chunkBytes)), { maxLength: 4 });
+  const cuts = fc.infiniteStream(fc.oneof(fc.nat(9), fc.nat(chunkBytes)));
   const holds = fc.property(fc.array(list, { maxLength: 3 }), cuts, (sizes, lengths) => {
     const message = responseOf(sizes);
     const header = Buffer.alloc(5);
@@ -72,7 +72,7 @@ test("converts a long response in small chunks and counts it as unread until it 
   expect(all.unreadBytes).toBeGreaterThan(long.length);
   read();
   await expect.poll(() => sent.at(-1)).toBe("end");
-  expect(Math.max(...(sent.slice(0, -1) as number[]))).toBeLessThan(2 * pieceBytes);
+  expect(Math.max(...(sent.slice(0, -1) as number[]))).toBeLessThan(2 * chunkBytes);
   expect(all.unreadBytes).toBe(0);
 });
 

@@ -5,9 +5,9 @@
 import { Status, type StatusCode } from "../../../base/status.ts";
 import { frameHeaderBytes, writeFrameHeader } from "../../../rpc/grpc/message-reader.ts";
 import type { HttpReply } from "../../../rpc/http2/http-handler.ts";
-import { Turns } from "../limits/turns.ts";
+import { FairTaskQueue } from "../limits/turns.ts";
 import { httpStatusOf, jsonHeaders, sendStatus, statusJson } from "./gateway-status.ts";
-import { JsonStream, pieceBytes } from "./json-stream.ts";
+import { chunkBytes, JsonStream } from "./json-stream.ts";
 import type { LocalCallListener } from "./local-call.ts";
 import { jsonOfMessage } from "./message-to-json.ts";
 import type { Route } from "./routes.ts";
@@ -25,7 +25,7 @@ const okHeaders: Headers = { ...jsonHeaders, "grpc-metadata-content-type": "appl
  * responses are unread.
  */
 export class Replies {
-  readonly turns = new Turns();
+  readonly turns = new FairTaskQueue();
   readonly arePaced = true;
   unreadBytes = 0;
 
@@ -43,20 +43,20 @@ export class JsonReply implements LocalCallListener {
   readonly #route: Route;
   readonly #reply: HttpReply;
   readonly #common: Headers;
-  readonly #all: Replies;
+  readonly #replies: Replies;
   /** The JSON of a unary response that is small enough to send in one write. */
   #short = "{}";
   #stream: JsonStream | undefined;
   #pumping: Promise<void> | undefined;
   #countedBytes = 0;
-  #isGone = false;
+  #isAbandoned = false;
 
   /** The `common` headers are added to the response. */
   constructor(route: Route, reply: HttpReply, common: Headers, all: Replies) {
     this.#route = route;
     this.#reply = reply;
     this.#common = common;
-    this.#all = all;
+    this.#replies = all;
   }
 
   /** Resolves when everything received so far has been written. */
@@ -65,7 +65,7 @@ export class JsonReply implements LocalCallListener {
   }
 
   onMessage(source: Buffer, start: number, end: number): void {
-    if (!this.#route.streamsOut && end - start <= pieceBytes) {
+    if (!this.#route.streamsOut && end - start <= chunkBytes) {
       this.#short = jsonOfMessage(this.#route.response, source, start, end);
       return;
     }
@@ -76,7 +76,7 @@ export class JsonReply implements LocalCallListener {
   }
 
   onFrames(source: Uint8Array, start: number, end: number): void {
-    if (this.#isGone) return;
+    if (this.#isAbandoned) return;
     if (this.#stream === undefined) {
       const { response, streamsOut } = this.#route;
       this.#stream = new JsonStream(response, streamsOut ? ['{"result":', "}\n"] : ["", ""]);
@@ -95,34 +95,35 @@ export class JsonReply implements LocalCallListener {
       else reply.send(httpStatusOf(code), isOk ? common : { ...common, ...jsonHeaders }, line);
     } else if (this.#stream !== undefined) {
       if (isOk) void this.#endWith("");
-      else this.#cutOff();
+      else this.#abort();
     } else if (isOk) reply.send(200, { ...common, ...okHeaders }, this.#short);
     else sendStatus(reply, common, code, message, cause);
   }
 
   /** Stops writing because the client has disconnected. */
   abandon(): void {
-    this.#isGone = true;
+    this.#isAbandoned = true;
   }
 
   async #pump(stream: JsonStream): Promise<void> {
     const stall = this.#route.streamsOut
       ? undefined
-      : setTimeout(() => this.#cutOff(), stallMs).unref();
+      : setTimeout(() => this.#abort(), stallMs).unref();
     // Wait for one microtask so that messages that the service writes together are sent together.
     await undefined;
     try {
-      while (!this.#isGone) {
-        const isLong = stream.waitingBytes > pieceBytes;
+      while (!this.#isAbandoned) {
+        const isLong = stream.waitingBytes > chunkBytes;
         // More bytes may have arrived while waiting for a queued step that produced no text, so try
         // again.
-        const text = (isLong && (await this.#all.turns.call(() => stream.next()))) || stream.next();
+        const text =
+          (isLong && (await this.#replies.turns.call(() => stream.next()))) || stream.next();
         if (text === "") break;
         await this.#reply.write(Buffer.from(text));
         stall?.refresh();
       }
     } catch {
-      this.#cutOff();
+      this.#abort();
     }
     clearTimeout(stall);
     this.#pumping = undefined;
@@ -132,15 +133,15 @@ export class JsonReply implements LocalCallListener {
   }
 
   #count(bytes: number): void {
-    if (!this.#route.streamsOut) this.#all.unreadBytes += bytes - this.#countedBytes;
+    if (!this.#route.streamsOut) this.#replies.unreadBytes += bytes - this.#countedBytes;
     this.#countedBytes = bytes;
     this.onBuffered(bytes);
   }
 
   async #endWith(line: string): Promise<void> {
     await this.#pumping;
-    if (this.#isGone) return;
-    if (this.#stream?.isMidMessage) return this.#cutOff();
+    if (this.#isAbandoned) return;
+    if (this.#stream?.isMidMessage) return this.#abort();
     if (line !== "") await this.#reply.write(Buffer.from(line));
     this.#reply.end();
   }
@@ -149,7 +150,7 @@ export class JsonReply implements LocalCallListener {
    * Aborts the response. Sending a second response to one request closes the connection, so the
    * client cannot mistake a truncated body for a complete one.
    */
-  #cutOff(): void {
+  #abort(): void {
     this.abandon();
     this.#reply.send(500, {}, "");
   }

@@ -75,7 +75,7 @@ class Scanner {
   *value(start: number): Steps<number> {
     const source = this.#source;
     let at = start;
-    for (let restedAt = at; ; ) {
+    for (let yieldedAt = at; ; ) {
       at = skipSpace(source, at);
       const byte = this.#byte(at);
       if (byte === openBrace || byte === openBracket) {
@@ -95,8 +95,8 @@ class Scanner {
       } else {
         at = this.scalar(byte, at);
       }
-      if (at - restedAt > stepBytes) {
-        restedAt = at;
+      if (at - yieldedAt > stepBytes) {
+        yieldedAt = at;
         yield;
       }
       const next = this.#afterValue(at);
@@ -177,7 +177,7 @@ class Scanner {
         throw unexpected(escaped, "in string escape code");
       }
     }
-    throw cutShort();
+    throw unexpectedEof();
   }
 
   #number(start: number): number {
@@ -206,14 +206,14 @@ class Scanner {
   }
 
   #byte(at: number): number {
-    if (at >= this.#source.length) throw cutShort();
+    if (at >= this.#source.length) throw unexpectedEof();
     return this.#source[at] as number;
   }
 }
 
 const escapes: ReadonlySet<number> = new Set([...Buffer.from('bfnrt\\/"')]);
 
-function cutShort(): JsonError {
+function unexpectedEof(): JsonError {
   return new JsonError("unexpected EOF");
 }
 

@@ -8,13 +8,13 @@ import { type MessageTable, messageTable } from "./message-table.ts";
 import { JsonObject } from "./message-to-json.ts";
 
 /** Protobuf bytes converted per chunk. With small fields this is about a millisecond of work. */
-export const pieceBytes = 32 * 1024;
+export const chunkBytes = 32 * 1024;
 /** Maximum size of a field's tag plus its varint value or length. */
 const maxFieldHeadBytes = 15;
 
 interface OpenMessage {
   readonly object: JsonObject;
-  leftBytes: number;
+  remainingBytes: number;
 }
 
 export class JsonStream {
@@ -22,7 +22,7 @@ export class JsonStream {
   readonly #around: readonly [before: string, after: string];
   /** The messages being converted, outermost first. */
   readonly #open: OpenMessage[] = [];
-  readonly #later: Uint8Array[] = [];
+  readonly #pending: Uint8Array[] = [];
   #source: Buffer = Buffer.alloc(0);
   #at = 0;
   #waitingBytes = 0;
@@ -43,15 +43,15 @@ export class JsonStream {
 
   /** Adds received bytes without copying them. The caller must not modify them afterwards. */
   add(source: Uint8Array, start: number, end: number): void {
-    for (let at = start; at < end; at += pieceBytes) {
-      this.#later.push(source.subarray(at, Math.min(end, at + pieceBytes)));
+    for (let at = start; at < end; at += chunkBytes) {
+      this.#pending.push(source.subarray(at, Math.min(end, at + chunkBytes)));
     }
     this.#waitingBytes += end - start;
   }
 
   /** Returns the next chunk of JSON, or "" if more input is needed. */
   next(): string {
-    const enough = this.#waitingBytes - pieceBytes;
+    const enough = this.#waitingBytes - chunkBytes;
     let text = "";
     while (this.#waitingBytes > enough || text === "") {
       const part = this.#step();
@@ -68,40 +68,42 @@ export class JsonStream {
       const length = this.#source.readUInt32BE(this.#at + 1);
       return this.#around[0] + this.#enter(this.#table, frameHeaderBytes, length);
     }
-    if (message.leftBytes > 0) return this.#field(message);
+    if (message.remainingBytes > 0) return this.#field(message);
     this.#open.pop();
     return message.object.end() + (this.#open.length === 0 ? this.#around[1] : "");
   }
 
   #field(message: OpenMessage): string | undefined {
-    if (!this.#has(Math.min(message.leftBytes, maxFieldHeadBytes))) return undefined;
+    if (!this.#has(Math.min(message.remainingBytes, maxFieldHeadBytes))) return undefined;
     const { object } = message;
     const start = this.#at;
     // The reader touches only the field's tag and length, so the end of the message need not have
     // arrived yet.
-    const reader = new FieldReader(this.#source, start, start + message.leftBytes);
+    const reader = new FieldReader(this.#source, start, start + message.remainingBytes);
     reader.next();
     const size = reader.position - start;
     const field = object.table.byNumber[reader.field];
-    if (size > pieceBytes && field?.kind === "message" && reader.wireType === WireType.bytes) {
-      message.leftBytes -= size;
+    if (size > chunkBytes && field?.kind === "message" && reader.wireType === WireType.bytes) {
+      message.remainingBytes -= size;
       const head = reader.valueStart - start;
-      return object.lead(field) + this.#enter(messageTable(field.messageName), head, size - head);
+      return (
+        object.prefixOf(field) + this.#enter(messageTable(field.messageName), head, size - head)
+      );
     }
     if (!this.#has(size)) return undefined;
     reader.reset(this.#source, this.#at, this.#at + size).next();
-    message.leftBytes -= size;
-    this.#pass(size);
+    message.remainingBytes -= size;
+    this.#consume(size);
     return object.field(this.#source, reader);
   }
 
-  #enter(table: MessageTable, headBytes: number, leftBytes: number): string {
-    this.#pass(headBytes);
-    this.#open.push({ object: new JsonObject(table), leftBytes });
+  #enter(table: MessageTable, headBytes: number, remainingBytes: number): string {
+    this.#consume(headBytes);
+    this.#open.push({ object: new JsonObject(table), remainingBytes });
     return "{";
   }
 
-  #pass(bytes: number): void {
+  #consume(bytes: number): void {
     this.#at += bytes;
     this.#waitingBytes -= bytes;
   }
@@ -112,10 +114,10 @@ export class JsonStream {
     if (length >= bytes) return true;
     if (this.#waitingBytes < bytes) return false;
     let count = 0;
-    while (length < bytes) length += (this.#later[count++] as Uint8Array).length;
+    while (length < bytes) length += (this.#pending[count++] as Uint8Array).length;
     this.#source = Buffer.concat([
       this.#source.subarray(this.#at),
-      ...this.#later.splice(0, count),
+      ...this.#pending.splice(0, count),
     ]);
     this.#at = 0;
     return true;

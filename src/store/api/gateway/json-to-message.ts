@@ -42,7 +42,7 @@ class Reader {
   readonly writer: MessageWriter;
   readonly #source: Buffer;
   #at = 0;
-  #restedAt = 0;
+  #yieldedAt = 0;
 
   constructor(source: Buffer) {
     this.#source = source;
@@ -222,8 +222,8 @@ class Reader {
   }
 
   #isStepDone(): boolean {
-    if (this.#at - this.#restedAt <= stepBytes) return false;
-    this.#restedAt = this.#at;
+    if (this.#at - this.#yieldedAt <= stepBytes) return false;
+    this.#yieldedAt = this.#at;
     return true;
   }
 

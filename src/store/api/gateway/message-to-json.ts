@@ -40,13 +40,13 @@ export class JsonObject {
     if (field === undefined) return "";
     const value =
       field.packed && reader.wireType === WireType.bytes
-        ? writeRun(field, source, reader)
+        ? writePacked(field, source, reader)
         : writeValue(field, source, reader, field.repeated || field.oneof !== "");
-    return value === undefined ? "" : this.lead(field) + value;
+    return value === undefined ? "" : this.prefixOf(field) + value;
   }
 
   /** Returns the punctuation and key that precede the next value of `field`. */
-  lead(field: Field): string {
+  prefixOf(field: Field): string {
     const last = this.#last;
     if (last === field && field.repeated) return ",";
     this.#last = field;
@@ -119,7 +119,7 @@ function wideInteger({ low, high }: FieldReader, signed: boolean): string {
 }
 
 /** Returns the values of a packed field, separated by commas. */
-function writeRun(field: Field, source: Buffer, reader: FieldReader): string {
+function writePacked(field: Field, source: Buffer, reader: FieldReader): string {
   const values: string[] = [];
   // Packed values have no tags, so add a tag to each one in order to read it with `FieldReader`.
   for (let at = reader.valueStart; at < reader.valueEnd; ) {

@@ -3,13 +3,13 @@
 
 import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
 import type { ProcessStats } from "../../../io/runtime/process-stats.ts";
-import { getOnly, type Page, reply } from "./endpoint.ts";
+import { type Endpoint, getOnly, reply } from "./endpoint.ts";
 
 export const debugVarsPath = "/debug/vars";
 
 export interface DebugVarsDependencies {
   readonly commandLine: readonly string[];
-  readonly facts: () => ProcessStats;
+  readonly processStats: () => ProcessStats;
   /** Returns the values for the `raft.status` variable. */
   readonly raft: () => {
     readonly id: bigint;
@@ -20,13 +20,17 @@ export interface DebugVarsDependencies {
   };
 }
 
-export function debugVarsPage({ commandLine, facts, raft }: DebugVarsDependencies): Page {
+export function debugVarsEndpoint({
+  commandLine,
+  processStats,
+  raft,
+}: DebugVarsDependencies): Endpoint {
   return getOnly(() => {
     const { id, term, leader, committed, applied } = raft();
     const memory = getHeapStatistics();
     const values = {
       cmdline: commandLine.map(withoutSecret),
-      file_descriptor_limit: facts().maxDescriptors ?? 0,
+      file_descriptor_limit: processStats().maxDescriptors ?? 0,
       memstats: {
         Alloc: memory.used_heap_size + memory.external_memory,
         HeapAlloc: memory.used_heap_size,
@@ -37,7 +41,7 @@ export function debugVarsPage({ commandLine, facts, raft }: DebugVarsDependencie
           Size: space.space_size,
           Used: space.space_used_size,
         })),
-        Sys: facts().residentBytes,
+        Sys: processStats().residentBytes,
       },
       "raft.status": {
         id: id.toString(16),

@@ -6,7 +6,7 @@ import type { ServerInterceptor } from "../../../rpc/grpc/types.ts";
 const secretNames: ReadonlySet<string> = new Set(["token", "authorization"]);
 
 /** Returns whether this value of GODEBUG enables the trace. */
-export function asksForHeaderTrace(godebug: string | undefined): boolean {
+export function isHeaderTraceEnabled(godebug: string | undefined): boolean {
   return /(^|,)http2debug=[12](,|$)/.test(godebug ?? "");
 }
 

@@ -5,7 +5,7 @@ import { errorText } from "../../../base/error-text.ts";
 import type { Logger } from "../../../base/log/logger.ts";
 import { Counter } from "../../../base/metrics/instruments.ts";
 import type { MetricRegistry, Sample } from "../metrics/metric-registry.ts";
-import { getOnly, type Page, type PageReply, reply, textReply } from "./endpoint.ts";
+import { type Endpoint, type EndpointReply, getOnly, reply, textReply } from "./endpoint.ts";
 
 /** The member state that the health checks read. */
 export interface HealthSource {
@@ -37,7 +37,7 @@ const checks: Readonly<Record<"livez" | "readyz", Readonly<Record<string, Check>
   },
 };
 
-export class HealthPages {
+export class HealthEndpoints {
   readonly #source: HealthSource;
   readonly #log: Logger;
   readonly #succeeded = new Counter();
@@ -53,15 +53,15 @@ export class HealthPages {
   }
 
   /** Returns the endpoints by path. */
-  pages(): ReadonlyMap<string, Page> {
-    const pages = new Map<string, Page>();
-    pages.set(
+  endpoints(): ReadonlyMap<string, Endpoint> {
+    const endpoints = new Map<string, Endpoint>();
+    endpoints.set(
       "/health",
       getOnly((request) => this.#health(request.query)),
     );
     for (const type of ["livez", "readyz"] as const) {
       const names = Object.keys(checks[type]);
-      pages.set(
+      endpoints.set(
         `/${type}`,
         getOnly((request) => {
           const excluded = new Set(request.query.getAll("exclude"));
@@ -70,13 +70,13 @@ export class HealthPages {
         }),
       );
       for (const name of names) {
-        pages.set(
+        endpoints.set(
           `/${type}/${name}`,
           getOnly((request) => this.#run(type, [name], request.query)),
         );
       }
     }
-    return pages;
+    return endpoints;
   }
 
   register(registry: MetricRegistry): void {
@@ -108,7 +108,7 @@ export class HealthPages {
     );
   }
 
-  async #health(query: URLSearchParams): Promise<PageReply> {
+  async #health(query: URLSearchParams): Promise<EndpointReply> {
     const reason = await this.#unhealthyReason(query);
     const body = JSON.stringify({ health: String(reason === ""), reason });
     if (reason === "") {
@@ -141,15 +141,15 @@ export class HealthPages {
     type: "livez" | "readyz",
     names: readonly string[],
     query: URLSearchParams,
-  ): Promise<PageReply> {
+  ): Promise<EndpointReply> {
     let details = "";
-    let allWell = true;
+    let isHealthy = true;
     for (const name of names) {
       const failure = await this.#failureOf(type, name);
-      allWell &&= failure === undefined;
+      isHealthy &&= failure === undefined;
       details += failure === undefined ? `[+]${name} ok\n` : `[-]${name} failed: ${failure}\n`;
     }
-    if (!allWell) {
+    if (!isHealthy) {
       const path = `/${type}`;
       this.#log.error("Health check error", { path, reason: details, "status-code": 503 });
       return textReply(503, details);

@@ -4,7 +4,7 @@ import { Histogram } from "../../../base/metrics/instruments.ts";
 import type { HttpHandler, HttpReply, HttpRequest } from "../../../rpc/http2/http-handler.ts";
 import { MetricRegistry } from "../metrics/metric-registry.ts";
 import type { HealthSource } from "./health-endpoints.ts";
-import { HttpPages } from "./http-router.ts";
+import { HttpRouter } from "./http-router.ts";
 
 class FakeHealth implements HealthSource {
   raised: string[] = [];
@@ -58,7 +58,7 @@ async function askPage(
 function pagesWith(options: { cors?: string[]; hosts?: string[] } = {}) {
   const health = new FakeHealth();
   const registry = new MetricRegistry();
-  const pages = new HttpPages({
+  const pages = new HttpRouter({
     health,
     registry,
     versions: () => ({ server: "3.7.3", cluster: "3.7.0", storage: "3.7.0" }),

@@ -7,10 +7,10 @@ import type { HttpHandler, HttpReply, HttpRequest } from "../../../rpc/http2/htt
 import { Gateway } from "../gateway/gateway.ts";
 import { jsonHeaders, refusalJson } from "../gateway/gateway-status.ts";
 import { type MetricRegistry, metricsContentType } from "../metrics/metric-registry.ts";
-import { getOnly, type Page, type PageReply, reply, textReply } from "./endpoint.ts";
-import { HealthPages, type HealthSource } from "./health-endpoints.ts";
+import { type Endpoint, type EndpointReply, getOnly, reply, textReply } from "./endpoint.ts";
+import { HealthEndpoints, type HealthSource } from "./health-endpoints.ts";
 import { parseTarget } from "./request-target.ts";
-import { handlerOf, servePage } from "./serve-endpoint.ts";
+import { handlerOf, serveEndpoint } from "./serve-endpoint.ts";
 
 export interface Versions {
   readonly server: string;
@@ -19,7 +19,7 @@ export interface Versions {
   readonly storage: string;
 }
 
-export interface HttpPagesOptions {
+export interface HttpRouterOptions {
   readonly health: HealthSource;
   readonly registry: MetricRegistry;
   readonly versions: () => Versions;
@@ -31,7 +31,7 @@ export interface HttpPagesOptions {
    */
   readonly refusesCommonNames?: () => boolean;
   /** Additional endpoints, by path. */
-  readonly morePages?: ReadonlyMap<string, Page>;
+  readonly extraEndpoints?: ReadonlyMap<string, Endpoint>;
   readonly log: Logger;
   /** Origins from which browsers may send requests. "*" allows all. */
   readonly corsOrigins: readonly string[];
@@ -39,23 +39,23 @@ export interface HttpPagesOptions {
   readonly hostWhitelist: readonly string[];
 }
 
-export class HttpPages {
+export class HttpRouter {
   /** The handler for `--listen-metrics-urls`, which serves only metrics and health. */
   readonly metrics: HttpHandler;
-  readonly #options: HttpPagesOptions;
-  readonly #clientPages: ReadonlyMap<string, Page>;
+  readonly #options: HttpRouterOptions;
+  readonly #clientEndpoints: ReadonlyMap<string, Endpoint>;
 
-  constructor(options: HttpPagesOptions) {
+  constructor(options: HttpRouterOptions) {
     this.#options = options;
-    const health = new HealthPages(options.health, options.log);
+    const health = new HealthEndpoints(options.health, options.log);
     health.register(options.registry);
-    const metricsPage = countedPage(options.registry);
-    const metricsPages = new Map([...health.pages(), ["/metrics", metricsPage]]);
-    this.metrics = handlerOf(metricsPages);
-    this.#clientPages = new Map([
-      ...metricsPages,
+    const metricsEndpoint = metricsEndpointOf(options.registry);
+    const metricsEndpoints = new Map([...health.endpoints(), ["/metrics", metricsEndpoint]]);
+    this.metrics = handlerOf(metricsEndpoints);
+    this.#clientEndpoints = new Map([
+      ...metricsEndpoints,
       ["/version", getOnly(() => this.#version())],
-      ...(options.morePages ?? []),
+      ...(options.extraEndpoints ?? []),
     ]);
   }
 
@@ -71,7 +71,7 @@ export class HttpPages {
 
   #serveClient(request: HttpRequest, reply: HttpReply): void | Promise<void> {
     const { gateway, log } = this.#options;
-    const { path, query, location, isBroken } = parseTarget(request.path);
+    const { path, query, location, isMalformed: isBroken } = parseTarget(request.path);
     const isForGateway = gateway !== undefined && Gateway.owns(path);
     const refuse = (status: number, reason: string): void => {
       if (isForGateway) reply.send(status, jsonHeaders, refusalJson(status, reason));
@@ -90,14 +90,14 @@ export class HttpPages {
     const cors = this.#corsHeaders(request.headers.origin);
     if (request.method === "OPTIONS") return reply.send(200, cors, "");
     if (location !== undefined) return reply.send(307, { ...cors, location }, "");
-    if (isForGateway && this.#isForeign(request.headers.origin, authority)) {
+    if (isForGateway && this.#isForbiddenOrigin(request.headers.origin, authority)) {
       return refuse(403, foreignOriginText);
     }
     if (isForGateway) return gateway.handle(path, request, reply, cors);
     if (gateway !== undefined && path === "/v3") {
       return reply.send(307, { ...cors, location: "/v3/" }, "");
     }
-    return servePage(this.#clientPages, path, query, request, reply, cors);
+    return serveEndpoint(this.#clientEndpoints, path, query, request, reply, cors);
   }
 
   /**
@@ -105,7 +105,7 @@ export class HttpPages {
    * requests without a preflight, so such a request would take effect even though the page cannot
    * read the response.
    */
-  #isForeign(origin: string | undefined, authority: string): boolean {
+  #isForbiddenOrigin(origin: string | undefined, authority: string): boolean {
     if (origin === undefined || allows(this.#options.corsOrigins, origin)) return false;
     return origin.replace(/^https?:\/\//, "") !== authority;
   }
@@ -116,7 +116,7 @@ export class HttpPages {
     return name !== undefined && name.length > 0;
   }
 
-  #version(): PageReply {
+  #version(): EndpointReply {
     const { server, cluster, storage } = this.#options.versions();
     const body = JSON.stringify({ etcdserver: server, etcdcluster: cluster, storage });
     return reply(200, body, "application/json");
@@ -138,7 +138,7 @@ export class HttpPages {
  * Returns the /metrics endpoint, and counts scrapes under the names that Prometheus' promhttp
  * handler uses.
  */
-function countedPage(registry: MetricRegistry): Page {
+function metricsEndpointOf(registry: MetricRegistry): Endpoint {
   let served = 0;
   registry.labelled(
     "counter",
@@ -162,7 +162,7 @@ function countedPage(registry: MetricRegistry): Page {
   };
 }
 
-function send(reply: HttpReply, answer: PageReply): void {
+function send(reply: HttpReply, answer: EndpointReply): void {
   reply.send(answer.status, answer.headers, answer.body);
 }
 

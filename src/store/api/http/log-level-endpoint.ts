@@ -3,14 +3,14 @@
 // 3.4.
 
 import { isLogLevel, type Logger, logLevels } from "../../../base/log/logger.ts";
-import { adminPage } from "../auth/admin-endpoint.ts";
+import { adminEndpoint } from "../auth/admin-endpoint.ts";
 import type { CallerSource } from "../auth/callers.ts";
-import { type Page, reply, textReply } from "./endpoint.ts";
+import { type Endpoint, reply, textReply } from "./endpoint.ts";
 
 export const logLevelPath = "/config/local/log";
 
-export function logLevelPage(log: Logger, callers: Pick<CallerSource, "admin">): Page {
-  return adminPage(callers, ({ method, query }) => {
+export function logLevelEndpoint(log: Logger, callers: Pick<CallerSource, "admin">): Endpoint {
+  return adminEndpoint(callers, ({ method, query }) => {
     const { threshold } = log;
     if (threshold === undefined) return textReply(404, "this logger has no adjustable level");
     if (method !== "GET" && method !== "PUT") {

@@ -10,7 +10,7 @@ import type { Replica } from "../../member/replica-types.ts";
 import { PeerDialer, PeerListener } from "../../peer/index.ts";
 import { HttpPeerClient } from "../../peer/peer-client.ts";
 import { anyCaller } from "../testing/any-caller.ts";
-import { PeerPages } from "./peer-endpoints.ts";
+import { PeerEndpoints } from "./peer-endpoints.ts";
 
 const members = [
   { ID: 5n, name: "a", peerURLs: ["http://a:1"], clientURLs: ["http://c:1"], isLearner: false },
@@ -64,7 +64,7 @@ const client = new HttpPeerClient(dialer);
 const soonMs = 3000;
 
 beforeAll(async () => {
-  const pages = new PeerPages({
+  const pages = new PeerEndpoints({
     replica,
     callers: anyCaller,
     versions: () => ({ server: "3.7.3", cluster: "3.7.0", storage: "3.7.0" }),

@@ -36,7 +36,7 @@ export interface PeerHttpReply {
 }
 
 /** The member state that the peer endpoints read. */
-export interface PeerPagesSource {
+export interface PeerEndpointsSource {
   readonly replica: Pick<
     Replica,
     "clusterId" | "members" | "reconfigurer" | "lessor" | "leaseCalls" | "store" | "readIndexAsync"
@@ -57,10 +57,10 @@ const promotePrefix = "/members/promote/";
 
 const badMethod = (allowed: string) => failure(405, "Method Not Allowed", { allow: allowed });
 
-export class PeerPages {
-  readonly #source: PeerPagesSource;
+export class PeerEndpoints {
+  readonly #source: PeerEndpointsSource;
 
-  constructor(source: PeerPagesSource) {
+  constructor(source: PeerEndpointsSource) {
     this.#source = source;
   }
 

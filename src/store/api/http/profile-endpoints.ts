@@ -3,7 +3,7 @@
 // a time. A heap snapshot pauses the member, so it is taken only on request.
 
 import { getHeapStatistics } from "node:v8";
-import { getOnly, type Page, type PageReply, reply, textReply } from "./endpoint.ts";
+import { type Endpoint, type EndpointReply, getOnly, reply, textReply } from "./endpoint.ts";
 
 const maxSeconds = 60;
 const defaultSeconds = 30;
@@ -11,31 +11,31 @@ const defaultSeconds = 30;
 const maxSnapshotHeapBytes = 256 * 1024 * 1024;
 
 /** Takes profiles. Both methods resolve to the contents of the profile file. */
-export interface ProfileTakers {
+export interface Profiler {
   processor(ms: number): Promise<string>;
   heap(): Promise<string>;
 }
 
-export function profilePages(take: ProfileTakers): ReadonlyMap<string, Page> {
+export function profileEndpoints(take: Profiler): ReadonlyMap<string, Endpoint> {
   const taken = { busy: false };
-  const alone = (page: Page): Page =>
+  const exclusive = (endpoint: Endpoint): Endpoint =>
     getOnly(async (request) => {
       if (taken.busy) return textReply(429, "another profile is in progress");
       taken.busy = true;
       try {
-        return await page(request);
+        return await endpoint(request);
       } finally {
         taken.busy = false;
       }
     });
-  return new Map<string, Page>([
+  return new Map<string, Endpoint>([
     ["/debug/pprof", getOnly(() => index)],
     ["/debug/pprof/", getOnly(() => index)],
     [
       "/debug/pprof/profile",
-      alone(({ query }) => processorProfile(take.processor, query.get("seconds"))),
+      exclusive(({ query }) => cpuProfile(take.processor, query.get("seconds"))),
     ],
-    ["/debug/pprof/heap", alone(() => heapSnapshot(take.heap))],
+    ["/debug/pprof/heap", exclusive(() => heapSnapshot(take.heap))],
     ["/debug/pprof/cmdline", getOnly(() => reply(200, process.execArgv.join("\0")))],
     ["/debug/pprof/goroutine", getOnly(() => reply(200, activeText()))],
   ]);
@@ -52,7 +52,7 @@ const index = reply(
   ].join("\n"),
 );
 
-function download(name: string, body: string): PageReply {
+function download(name: string, body: string): EndpointReply {
   const headers = {
     "content-type": "application/json",
     "content-disposition": `attachment; filename="${name}"`,
@@ -60,10 +60,10 @@ function download(name: string, body: string): PageReply {
   return { status: 200, headers, body };
 }
 
-async function processorProfile(
-  take: ProfileTakers["processor"],
+async function cpuProfile(
+  take: Profiler["processor"],
   seconds: string | null,
-): Promise<PageReply> {
+): Promise<EndpointReply> {
   const wanted = seconds === null ? defaultSeconds : Number(seconds);
   if (!(wanted > 0 && wanted <= maxSeconds)) {
     return textReply(400, `seconds must be above 0 and at most ${maxSeconds}`);
@@ -71,7 +71,7 @@ async function processorProfile(
   return download("portal.cpuprofile", await take(wanted * 1000));
 }
 
-async function heapSnapshot(take: ProfileTakers["heap"]): Promise<PageReply> {
+async function heapSnapshot(take: Profiler["heap"]): Promise<EndpointReply> {
   if (getHeapStatistics().used_heap_size > maxSnapshotHeapBytes) {
     return textReply(503, "the heap is too large for a snapshot over HTTP");
   }

@@ -9,7 +9,7 @@ export interface HttpTarget {
   readonly query: string;
   /** The redirect target if the path is not canonical. */
   readonly location: string | undefined;
-  readonly isBroken: boolean;
+  readonly isMalformed: boolean;
 }
 
 export function parseTarget(target: string): HttpTarget {
@@ -26,8 +26,8 @@ export function parseTarget(target: string): HttpTarget {
     clean === escaped ? undefined : clean.replace(/[\\\t]/g, encodeURIComponent) + search;
   const query = search.slice(1);
   try {
-    return { path: decodeURIComponent(escaped), query, location, isBroken: false };
+    return { path: decodeURIComponent(escaped), query, location, isMalformed: false };
   } catch {
-    return { path: escaped, query, location, isBroken: true };
+    return { path: escaped, query, location, isMalformed: true };
   }
 }

@@ -11,7 +11,7 @@ test.each([2, 128])("accepts only valid transactions that write (limit %d)", (li
   let passed = 0;
   for (let i = 0; i < 20_000; i++) {
     const bytes = anyTxn(random);
-    if (!check.isSoundWrite(bytes, 0, bytes.length)) continue;
+    if (!check.isValidWrite(bytes, 0, bytes.length)) continue;
     passed++;
     const request = TxnRequest.decode(bytes);
     const verdict = checkTxn(request, limit) ?? isReadOnlyTxn(request);
@@ -26,7 +26,7 @@ test("accepts 128 puts and leaves more puts or duplicate keys to the full check"
       request: { $case: "requestPut", value: { key: Buffer.from(`key/${key}`) } } as const,
     }));
     const bytes = TxnRequest.encode(TxnRequest.fromPartial({ success })).finish();
-    return new FlatTxnCheck(1000).isSoundWrite(bytes, 0, bytes.length);
+    return new FlatTxnCheck(1000).isValidWrite(bytes, 0, bytes.length);
   };
   const keys = [...Array(128).keys()];
   expect([keys, [...keys, 128], keys.with(127, 0)].map(passes)).toEqual([true, false, false]);

@@ -22,7 +22,7 @@ export class FlatTxnCheck {
    * Returns true if the encoded TxnRequest is certainly valid and at least one of its branches
    * writes.
    */
-  isSoundWrite(source: Uint8Array, start: number, end: number): boolean {
+  isValidWrite(source: Uint8Array, start: number, end: number): boolean {
     if (!this.#request.read(source, start, end)) return false;
     const { compares, success, failure } = this.#request;
     if (Math.max(compares.length, success.length, failure.length) > this.#maxOperations)

@@ -28,11 +28,11 @@ import { decodeTxn, maxInlineTxnBytes } from "../../member/apply/decode-txn.ts";
 import { rangeOptionsOf } from "../../member/apply/range-options.ts";
 import { CommandField, type Replica } from "../../member/replica-types.ts";
 import { type CallerSource, refuseStale } from "../auth/callers.ts";
-import { failing, failWith, guarded } from "../failed-calls.ts";
+import { failCallOnMalformedRequest, failCallOnThrow, failWith } from "../failed-calls.ts";
 import { LongRanges } from "../limits/long-ranges.ts";
 import { addRawService } from "../service-handlers.ts";
 import { FlatTxnCheck } from "./flat-txn-check.ts";
-import { WaitingRead } from "./pending-read.ts";
+import { PendingRead } from "./pending-read.ts";
 import { CallRangeReceiver } from "./range-receiver.ts";
 import { sendRange } from "./range-reply.ts";
 import { RangeStream, type RangeStreamDependencies } from "./range-stream.ts";
@@ -75,7 +75,7 @@ export class KvService {
       this.#range.read(message, start, end);
       this.#serve(call, message, start, end);
     };
-    this.#serveLater = failing(guarded(serve));
+    this.#serveLater = failCallOnThrow(failCallOnMalformedRequest(serve));
     this.#options = options;
     this.#flatTxns = new FlatTxnCheck(options.maxTxnOps);
     this.#header = new HeaderEncoder(replica.clusterId, replica.memberId);
@@ -87,7 +87,7 @@ export class KvService {
       replica: this.#replica,
       header: this.#header,
       callers: this.#callers,
-      pieceBytes: this.#options.maxRequestBytes,
+      chunkBytes: this.#options.maxRequestBytes,
       turns: this.#longRanges.turns,
     };
     addRawService(server, KVDefinition, {
@@ -128,23 +128,23 @@ export class KvService {
 
   #onTxn(call: RawUnaryCall, message: Buffer, start: number, end: number): void {
     if (end - start <= maxInlineTxnBytes) {
-      if (this.#flatTxns.isSoundWrite(message, start, end)) {
+      if (this.#flatTxns.isValidWrite(message, start, end)) {
         this.#replica.propose(CommandField.txn, call, message, start, end, this.#callers.of(call));
         return;
       }
       const request = decodeRequest(TxnRequest, message, start, end);
       const error = checkTxn(request, this.#options.maxTxnOps);
       if (error) refuse(call, error);
-      else this.#takeTxn(call, request, message, start, end);
+      else this.#dispatchTxn(call, request, message, start, end);
       return;
     }
     if (hasFarTooManyOperations(message, start, end, this.#options.maxTxnOps)) {
       refuse(call, EtcdErrors.tooManyOperations);
       return;
     }
-    const steps = this.#takeLargeTxn(call, message, start, end);
-    const resume = failing(
-      guarded(() => {
+    const steps = this.#dispatchLargeTxn(call, message, start, end);
+    const resume = failCallOnThrow(
+      failCallOnMalformedRequest(() => {
         if (steps.next().done || call.cancelled) return;
         this.#longRanges.turns.add(() => resume(call, message, start, end));
       }),
@@ -152,14 +152,14 @@ export class KvService {
     resume(call, message, start, end);
   }
 
-  *#takeLargeTxn(call: RawUnaryCall, message: Buffer, start: number, end: number): Steps {
+  *#dispatchLargeTxn(call: RawUnaryCall, message: Buffer, start: number, end: number): Steps {
     const request = yield* decodeTxn(message, start, end);
     const error = yield* checkTxnInSteps(request, this.#options.maxTxnOps);
     if (error) refuse(call, error);
-    else this.#takeTxn(call, request, message, start, end);
+    else this.#dispatchTxn(call, request, message, start, end);
   }
 
-  #takeTxn(
+  #dispatchTxn(
     call: RawUnaryCall,
     request: TxnRequest,
     message: Buffer,
@@ -201,7 +201,7 @@ export class KvService {
       return;
     }
     if (range.serializable || this.#replica.canReadNow()) this.#serve(call, message, start, end);
-    else this.#replica.readIndex(new WaitingRead(this.#serveLater, call, message, start, end));
+    else this.#replica.readIndex(new PendingRead(this.#serveLater, call, message, start, end));
   }
 
   /** Serves the request that `#range` has just parsed. */

@@ -9,7 +9,7 @@ import type { Reader } from "../../member/loop/read-rounds.ts";
 /** Serves the request in message[start, end). It must not throw. */
 export type ServeRead<Call> = (call: Call, message: Buffer, start: number, end: number) => void;
 
-export class WaitingRead<Call extends Pick<RawUnaryCall, "cancelled" | "fail">> implements Reader {
+export class PendingRead<Call extends Pick<RawUnaryCall, "cancelled" | "fail">> implements Reader {
   readonly #serve: ServeRead<Call>;
   readonly #call: Call;
   readonly #message: Buffer;

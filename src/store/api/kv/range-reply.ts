@@ -10,7 +10,7 @@
 
 import type { Steps } from "../../../base/async/steps.ts";
 import { StatusError } from "../../../base/status.ts";
-import { type EtcdError, EtcdErrors, tooMuch } from "../../../wire/errors.ts";
+import { type EtcdError, EtcdErrors, limitReached } from "../../../wire/errors.ts";
 import {
   bytesFieldSize,
   type HeaderEncoder,
@@ -21,11 +21,11 @@ import { rangeErrorOf } from "../../member/apply/range-options.ts";
 import type { RangeFailure, RangeOptions } from "../../mvcc/range/range.ts";
 import type { RangeScan } from "../../mvcc/range/range-scan.ts";
 import type { Store } from "../../mvcc/store.ts";
-import { type LongRanges, stepsPerPiece } from "../limits/long-ranges.ts";
+import { type LongRanges, stepsPerSlice } from "../limits/long-ranges.ts";
 
 const chunkBytes = 1024 * 1024;
 /** Maximum number of bytes that one response may buffer. */
-const maxKeptBytes = 64 * 1024 * 1024;
+const maxBufferedBytes = 64 * 1024 * 1024;
 /** A response up to this size is sent at once. A larger one is paced by the client. */
 const promptBytes = 1024 * 1024;
 /**
@@ -110,7 +110,7 @@ class RangeReply {
    * Bytes reserved from the shared budget for the buffered parts. `#sortedBytes` is the same for
    * the rows of a sorted range.
    */
-  #keptBytes = 0;
+  #bufferedBytes = 0;
   #sortedBytes = 0;
   #readKeys = 0;
   #readBytes = 0;
@@ -118,7 +118,7 @@ class RangeReply {
   #measured: RangeScan | undefined;
   #measuredBytes = 0;
   /** Bytes of the announced length that have not been sent yet. */
-  #owedBytes = 0;
+  #unsentBytes = 0;
 
   constructor(
     store: Store,
@@ -132,7 +132,7 @@ class RangeReply {
     this.#writer = writer;
     this.#receiver = receiver;
     this.#long = long;
-    this.#steps = scan.read((source, start, end) => this.#keep(source, start, end));
+    this.#steps = scan.read((source, start, end) => this.#buffer(source, start, end));
   }
 
   /** Reads one slice and schedules the next. */
@@ -141,7 +141,7 @@ class RangeReply {
     let steps = 1;
     let hasMore = this.#step();
     for (; hasMore && !this.#mayPause(steps); steps++) hasMore = this.#step();
-    if (isFirst) this.#long.noteRead(steps, this.#readKeys, this.#readBytes);
+    if (isFirst) this.#long.chargeRead(steps, this.#readKeys, this.#readBytes);
     if (this.#state === "over") return;
     if (!hasMore) this.#finish();
     else if (this.#holdSorted()) this.#long.turns.add(() => this.read());
@@ -169,7 +169,7 @@ class RangeReply {
    * range is read to its end and a long one is refused.
    */
   #mayPause(steps: number): boolean {
-    if (steps < stepsPerPiece) return false;
+    if (steps < stepsPerSlice) return false;
     const refusal = this.#enter();
     if (refusal === undefined) return true;
     const isShort = steps < maxShortSteps && this.#readKeys <= maxShortKeys;
@@ -201,7 +201,7 @@ class RangeReply {
       return true;
     }
     const what = "not enough memory to sort a range that has no limit";
-    this.#refuse(tooMuch(what, "--limit-range-bytes"));
+    this.#refuse(limitReached(what, "--limit-range-bytes"));
     return false;
   }
 
@@ -211,7 +211,7 @@ class RangeReply {
     this.#receiver.onDrain = undefined;
     this.#receiver.onCancel = undefined;
     this.#releaseHistory?.();
-    this.#long.release(this.#keptBytes + this.#sortedBytes);
+    this.#long.release(this.#bufferedBytes + this.#sortedBytes);
     this.#parts = [];
     if (this.#isLong) this.#long.leave(this.#receiver.client);
   }
@@ -223,11 +223,11 @@ class RangeReply {
     else this.#receiver.refuse(error);
   }
 
-  #keep(source: Buffer, start: number, end: number): void {
+  #buffer(source: Buffer, start: number, end: number): void {
     const size = bytesFieldSize(end - start);
     this.#readKeys++;
     this.#readBytes += size;
-    if (!this.#measured && (this.#hasRoom(size) || this.#takeChunk(size))) {
+    if (!this.#measured && (this.#fits(size) || this.#takeChunk(size))) {
       writeField(this.#writer, source, start, end);
       return;
     }
@@ -235,7 +235,7 @@ class RangeReply {
     this.#measuredBytes += size;
   }
 
-  #hasRoom(size: number): boolean {
+  #fits(size: number): boolean {
     return this.#writer.end + size + maxTailBytes <= this.#writer.buffer.length;
   }
 
@@ -243,8 +243,8 @@ class RangeReply {
   #takeChunk(size: number): boolean {
     const bytes = Math.max(chunkBytes, size + maxTailBytes);
     if (!this.#scan.isSingleKey) {
-      if (this.#keptBytes + bytes > maxKeptBytes || !this.#long.hold(bytes)) return false;
-      this.#keptBytes += bytes;
+      if (this.#bufferedBytes + bytes > maxBufferedBytes || !this.#long.hold(bytes)) return false;
+      this.#bufferedBytes += bytes;
     }
     this.#parts.push(this.#writer.continueInNewBuffer(bytes));
     return true;
@@ -261,15 +261,15 @@ class RangeReply {
       return this.#receiver.reply(writer.buffer, writer.start, writer.end);
     }
     parts.push(writer.buffer.subarray(writer.start, writer.end));
-    this.#owedBytes = parts.reduce((sum, part) => sum + part.length, 0);
-    if (this.#measured) this.#owedBytes += this.#measuredBytes + tailSize(more, count);
-    else if (this.#owedBytes <= promptBytes) {
+    this.#unsentBytes = parts.reduce((sum, part) => sum + part.length, 0);
+    if (this.#measured) this.#unsentBytes += this.#measuredBytes + tailSize(more, count);
+    else if (this.#unsentBytes <= promptBytes) {
       this.#leave();
       return this.#receiver.replyParts(parts);
     }
     const refusal = this.#enter() ?? (this.#receiver.isPaced ? undefined : this.#holdAll());
     if (refusal) return this.#refuse(refusal);
-    if (!this.#receiver.beginReply(this.#owedBytes)) return this.#leave();
+    if (!this.#receiver.beginReply(this.#unsentBytes)) return this.#leave();
     this.#state = "sending";
     // From here on the client sets the pace, and a slow client must not block compaction.
     this.#releaseHistory?.();
@@ -282,11 +282,14 @@ class RangeReply {
 
   /** Reserves memory for the whole response, including the part that was only measured. */
   #holdAll(): EtcdError | undefined {
-    const missing = Math.max(0, this.#owedBytes - this.#keptBytes);
+    const missing = Math.max(0, this.#unsentBytes - this.#bufferedBytes);
     if (!this.#long.hold(missing)) {
-      return tooMuch("not enough memory to buffer a long range response", "--limit-range-bytes");
+      return limitReached(
+        "not enough memory to buffer a long range response",
+        "--limit-range-bytes",
+      );
     }
-    this.#keptBytes += missing;
+    this.#bufferedBytes += missing;
     return undefined;
   }
 
@@ -299,11 +302,11 @@ class RangeReply {
     const { turns } = this.#long;
     if (this.#state === "over") return;
     if (receiver.isCongested) return turns.addLater(() => this.#send());
-    let hasRoom = true;
-    for (const part of this.#parts.length > 0 ? [this.#takeKept()] : this.#readAgain()) {
-      this.#owedBytes -= part.length;
-      if (this.#owedBytes < 0) return this.#refuse(changed);
-      if (part.length > 0) hasRoom = receiver.replyPart(part, 0, part.length);
+    let canWrite = true;
+    for (const part of this.#parts.length > 0 ? [this.#takeBufferedPart()] : this.#readAgain()) {
+      this.#unsentBytes -= part.length;
+      if (this.#unsentBytes < 0) return this.#refuse(changed);
+      if (part.length > 0) canWrite = receiver.replyPart(part, 0, part.length);
     }
     if (receiver.cancelled || this.#state !== "sending") return this.#leave();
     if (this.#parts.length === 0 && !this.#measured) return this.#end();
@@ -311,15 +314,15 @@ class RangeReply {
       receiver.onDrain = undefined;
       turns.add(() => this.#send());
     };
-    if (hasRoom) resume();
+    if (canWrite) resume();
     else receiver.onDrain = resume;
   }
 
-  #takeKept(): Uint8Array {
+  #takeBufferedPart(): Uint8Array {
     if (this.#receiver.isPaced) {
       const isLast = this.#parts.length === 1;
-      const bytes = isLast ? this.#keptBytes : Math.min(chunkBytes, this.#keptBytes);
-      this.#keptBytes -= bytes;
+      const bytes = isLast ? this.#bufferedBytes : Math.min(chunkBytes, this.#bufferedBytes);
+      this.#bufferedBytes -= bytes;
       this.#long.release(bytes);
     }
     return this.#parts.shift() as Uint8Array;
@@ -342,13 +345,12 @@ class RangeReply {
 
   #addAgain(source: Buffer, start: number, end: number): void {
     const size = bytesFieldSize(end - start);
-    if (!this.#hasRoom(size))
-      this.#parts.push(this.#writer.continueInNewBuffer(size + maxTailBytes));
+    if (!this.#fits(size)) this.#parts.push(this.#writer.continueInNewBuffer(size + maxTailBytes));
     writeField(this.#writer, source, start, end);
   }
 
   #end(): void {
-    if (this.#owedBytes !== 0) return this.#refuse(changed);
+    if (this.#unsentBytes !== 0) return this.#refuse(changed);
     this.#leave();
     this.#receiver.endReply();
   }

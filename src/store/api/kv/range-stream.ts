@@ -19,18 +19,18 @@ import { rangeErrorOf, rangeOptionsOf } from "../../member/apply/range-options.t
 import type { Replica } from "../../member/replica-types.ts";
 import type { RangeScan } from "../../mvcc/range/range-scan.ts";
 import { type CallerSource, refuseStale } from "../auth/callers.ts";
-import type { Turns } from "../limits/turns.ts";
+import type { FairTaskQueue } from "../limits/turns.ts";
 import { checkRange } from "./txn-check.ts";
 
-const firstPieceKeys = 10;
+const firstChunkKeys = 10;
 
 export interface RangeStreamDependencies {
   readonly replica: Replica;
   readonly header: HeaderEncoder;
   readonly callers: CallerSource;
   /** Target size of a chunk. */
-  readonly pieceBytes: number;
-  readonly turns: Turns;
+  readonly chunkBytes: number;
+  readonly turns: FairTaskQueue;
 }
 
 export class RangeStream implements RawStreamHandler {
@@ -38,13 +38,13 @@ export class RangeStream implements RawStreamHandler {
   readonly #replica: Replica;
   readonly #header: HeaderEncoder;
   readonly #callers: CallerSource;
-  readonly #pieceBytes: number;
+  readonly #chunkBytes: number;
   readonly #writer = new ReplyWriter();
-  readonly #turns: Turns;
+  readonly #turns: FairTaskQueue;
   /** The KeyValues of the chunk being collected. */
   #kvs: Uint8Array[] = [];
   #bytes = 0;
-  #pieceKeys = firstPieceKeys;
+  #chunkKeys = firstChunkKeys;
   #isFull = false;
   #request: RangeRequest | undefined;
   readonly #wakeup = new Wakeup();
@@ -52,13 +52,13 @@ export class RangeStream implements RawStreamHandler {
 
   constructor(
     call: RawStreamCall,
-    { replica, header, callers, pieceBytes, turns }: RangeStreamDependencies,
+    { replica, header, callers, chunkBytes, turns }: RangeStreamDependencies,
   ) {
     this.#call = call;
     this.#replica = replica;
     this.#header = header;
     this.#callers = callers;
-    this.#pieceBytes = pieceBytes;
+    this.#chunkBytes = chunkBytes;
     this.#turns = turns;
   }
 
@@ -122,10 +122,10 @@ export class RangeStream implements RawStreamHandler {
    * must carry the header.
    */
   #add(source: Buffer, start: number, end: number): void {
-    if (this.#kvs.length === this.#pieceKeys || this.#bytes > 4 * this.#pieceBytes) {
+    if (this.#kvs.length === this.#chunkKeys || this.#bytes > 4 * this.#chunkBytes) {
       const body = { kvs: this.#kvs, more: false, count: 0 };
       this.#send(this.#bytes, () => writeRangeBody(this.#writer, body));
-      this.#pieceKeys = this.#nextPieceKeys();
+      this.#chunkKeys = this.#nextChunkKeys();
       this.#kvs = [];
       this.#bytes = 0;
     }
@@ -155,10 +155,10 @@ export class RangeStream implements RawStreamHandler {
   /**
    * Returns the key count for the next chunk, doubling or halving it to approach the target size.
    */
-  #nextPieceKeys(): number {
+  #nextChunkKeys(): number {
     const keys = this.#kvs.length;
-    if (this.#bytes < this.#pieceBytes / 2) return keys * 2;
-    return this.#bytes > this.#pieceBytes * 2 ? Math.max(1, Math.floor(keys / 2)) : keys;
+    if (this.#bytes < this.#chunkBytes / 2) return keys * 2;
+    return this.#bytes > this.#chunkBytes * 2 ? Math.max(1, Math.floor(keys / 2)) : keys;
   }
 
   #drained(): Promise<void> {

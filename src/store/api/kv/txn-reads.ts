@@ -14,7 +14,7 @@ import { writeResponse } from "../../member/apply/txn-result.ts";
 import type { Replica } from "../../member/replica-types.ts";
 import { failWith } from "../failed-calls.ts";
 import { clientOf } from "../limits/client-of.ts";
-import { type LongRanges, stepsPerPiece } from "../limits/long-ranges.ts";
+import { type LongRanges, stepsPerSlice } from "../limits/long-ranges.ts";
 
 type ReadReplica = Pick<Replica, "store" | "lessor" | "raftTerm">;
 
@@ -29,7 +29,7 @@ export class TxnReads {
   readonly #long: LongRanges;
   readonly #writer = new ReplyWriter();
   /** The one transaction that is currently allowed to exceed the memory budget. */
-  #overdrawn: TxnRun | undefined;
+  #overBudget: TxnRun | undefined;
 
   constructor(replica: ReadReplica, header: HeaderEncoder, long: LongRanges) {
     this.#replica = replica;
@@ -41,8 +41,8 @@ export class TxnReads {
     const { store, lessor } = this.#replica;
     const run = new TxnRun(store, lessor);
     const steps = this.#answer(call, run, request);
-    if (!runPiece(call, steps)) return;
-    this.#long.noteRead(stepsPerPiece, 0, run.replyBytes);
+    if (!runSlice(call, steps)) return;
+    this.#long.chargeRead(stepsPerSlice, 0, run.replyBytes);
     const client = clientOf(call.peer.address);
     const refusal = this.#long.enter(client);
     if (refusal) return call.fail(refusal.code, refusal.message);
@@ -58,19 +58,19 @@ export class TxnReads {
   #runSlices(call: RawUnaryCall, run: TxnRun, steps: Steps, onEnd: () => void): void {
     const long = this.#long;
     let heldBytes = 0;
-    const piece = (): void => {
+    const slice = (): void => {
       if (run.overflow) call.fail(Status.RESOURCE_EXHAUSTED, overflowMessages[run.overflow]);
       else if (!call.cancelled) {
         if (long.hold(run.heldBytes - heldBytes)) heldBytes = run.heldBytes;
-        else if ((this.#overdrawn ?? run) === run) this.#overdrawn = run;
-        else return long.turns.addLater(piece);
-        if (runPiece(call, steps)) return long.turns.add(piece);
+        else if ((this.#overBudget ?? run) === run) this.#overBudget = run;
+        else return long.turns.addLater(slice);
+        if (runSlice(call, steps)) return long.turns.add(slice);
       }
-      if (this.#overdrawn === run) this.#overdrawn = undefined;
+      if (this.#overBudget === run) this.#overBudget = undefined;
       long.release(heldBytes);
       onEnd();
     };
-    long.turns.add(piece);
+    long.turns.add(slice);
   }
 
   *#answer(call: RawUnaryCall, run: TxnRun, request: TxnRequest): Steps {
@@ -87,9 +87,9 @@ export class TxnReads {
 }
 
 /** Runs one time slice. Returns false if the call has been answered. */
-function runPiece(call: RawUnaryCall, steps: Steps): boolean {
+function runSlice(call: RawUnaryCall, steps: Steps): boolean {
   try {
-    for (let step = 0; step < stepsPerPiece; step++) if (steps.next().done) return false;
+    for (let step = 0; step < stepsPerSlice; step++) if (steps.next().done) return false;
     return true;
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;

@@ -155,7 +155,7 @@ export class KeepAliveStream implements RawStreamHandler {
 
   #renewLater(renewal: Renewal): void {
     this.#waiting.push(renewal);
-    if (!this.#hasRoom) this.#call.pause();
+    if (!this.#hasCapacity) this.#call.pause();
     const settle = (ttl: number) => {
       renewal.ttl = ttl;
       this.#answer();
@@ -206,10 +206,10 @@ export class KeepAliveStream implements RawStreamHandler {
   }
 
   #resume(): void {
-    if (!this.#full && !this.#awaitsTurn && this.#hasRoom) this.#call.resume();
+    if (!this.#full && !this.#awaitsTurn && this.#hasCapacity) this.#call.resume();
   }
 
-  get #hasRoom(): boolean {
+  get #hasCapacity(): boolean {
     const max = this.#replica.lessor.isPrimary ? maxWaitingAtLeader : maxWaitingElsewhere;
     return this.#waiting.length < max;
   }

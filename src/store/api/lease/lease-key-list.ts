@@ -8,15 +8,15 @@ import { bytesFieldSize } from "../../../wire/reply-writer.ts";
 import { maxReplyBytes } from "../../member/apply/packed-key-values.ts";
 
 const keysTag = 0x2a;
-const keysPerPiece = 512;
-const bytesPerPiece = 256 * 1024;
+const keysPerChunk = 512;
+const bytesPerChunk = 256 * 1024;
 
 /**
  * Returns the repeated field `keys` in chunks, to be appended to the rest of the response. Rejects
  * with RESOURCE_EXHAUSTED if the response would be too long for gRPC.
  */
 export async function encodeLeaseKeys(keys: Iterable<string>): Promise<Buffer[]> {
-  const pieces: Buffer[] = [];
+  const chunks: Buffer[] = [];
   let pending: string[] = [];
   let [pendingBytes, totalBytes] = [0, 0];
   for (const key of keys) {
@@ -27,22 +27,22 @@ export async function encodeLeaseKeys(keys: Iterable<string>): Promise<Buffer[]>
         "portal: the keys of this lease take over 2 GiB; ask for its time to live without the keys",
       );
     }
-    if (pending.push(key) < keysPerPiece && pendingBytes < bytesPerPiece) continue;
-    pieces.push(encodePiece(pending, pendingBytes));
+    if (pending.push(key) < keysPerChunk && pendingBytes < bytesPerChunk) continue;
+    chunks.push(encodeChunk(pending, pendingBytes));
     totalBytes += pendingBytes;
     [pending, pendingBytes] = [[], 0];
     await new Promise((resolve) => setImmediate(resolve));
   }
-  pieces.push(encodePiece(pending, pendingBytes));
-  return pieces;
+  chunks.push(encodeChunk(pending, pendingBytes));
+  return chunks;
 }
 
-function encodePiece(keys: readonly string[], bytes: number): Buffer {
-  const piece = Buffer.allocUnsafe(bytes);
+function encodeChunk(keys: readonly string[], bytes: number): Buffer {
+  const chunk = Buffer.allocUnsafe(bytes);
   let at = 0;
   for (const key of keys) {
-    piece[at] = keysTag;
-    at = writeLatin1(piece, writeVarint(piece, at + 1, key.length), key);
+    chunk[at] = keysTag;
+    at = writeLatin1(chunk, writeVarint(chunk, at + 1, key.length), key);
   }
-  return piece;
+  return chunk;
 }

@@ -4,7 +4,7 @@
 
 import type { CallAccount, CallAdmission } from "../../../rpc/grpc/types.ts";
 import type { Http2Session } from "../../../rpc/http2/types.ts";
-import { tooMuch } from "../../../wire/errors.ts";
+import { limitReached } from "../../../wire/errors.ts";
 import { clientOf } from "./client-of.ts";
 
 export interface InFlightLimits {
@@ -137,6 +137,6 @@ export class ClientAccount implements CallAccount {
 
   #refuse(what: string, flag: string): string {
     this.#all.refusals++;
-    return tooMuch(what, flag).message;
+    return limitReached(what, flag).message;
   }
 }

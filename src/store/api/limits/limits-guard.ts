@@ -11,7 +11,7 @@ import type {
   ServerInterceptor,
 } from "../../../rpc/grpc/types.ts";
 import { decodeRequest } from "../../../wire/decode-request.ts";
-import { type EtcdError, tooMuch } from "../../../wire/errors.ts";
+import { type EtcdError, limitReached } from "../../../wire/errors.ts";
 import { DeleteRangeRequest, TxnRequest } from "../../../wire/generated/rpc.ts";
 import { PutView, RangeView } from "../../../wire/kv-requests.ts";
 import type { Store } from "../../mvcc/store.ts";
@@ -130,7 +130,7 @@ export class LimitsGuard implements ServerInterceptor {
       const counted = store.range({ ...rangeOf(prefix), countOnly: true });
       if (!("error" in counted) && counted.count + added > keys) {
         const what = `the quota of ${keys} keys under ${JSON.stringify(prefix)} is used up`;
-        return tooMuch(what, "--limits-file");
+        return limitReached(what, "--limits-file");
       }
     }
     return undefined;

@@ -2,8 +2,8 @@
 // event loop, and a limited number of slots. A response that exceeds the memory budget is normally
 // not refused. It is measured first and then read again while it is sent.
 
-import { type EtcdError, tooMuch } from "../../../wire/errors.ts";
-import { Turns } from "./turns.ts";
+import { type EtcdError, limitReached } from "../../../wire/errors.ts";
+import { FairTaskQueue } from "./turns.ts";
 
 export interface LongRangeLimits {
   /**
@@ -32,17 +32,17 @@ const stepCostBytes = 128 * 1024;
 const keyCostBytes = 512;
 
 /** Number of scan steps in one time slice, which takes one or two milliseconds. */
-export const stepsPerPiece = 4;
+export const stepsPerSlice = 4;
 
 export class LongRanges {
-  readonly turns: Turns;
+  readonly turns: FairTaskQueue;
   readonly #limits: LongRangeLimits;
   readonly #byClient = new Map<string, number>();
   #count = 0;
   #heldBytes = 0;
   #readBytes = 0;
 
-  constructor(limits: LongRangeLimits = defaultLongRangeLimits, turns = new Turns()) {
+  constructor(limits: LongRangeLimits = defaultLongRangeLimits, turns = new FairTaskQueue()) {
     this.#limits = limits;
     this.turns = turns;
   }
@@ -56,7 +56,7 @@ export class LongRanges {
   }
 
   /** Charges a synchronous read to the budget of the current turn of the event loop. */
-  noteRead(steps: number, keys: number, bytes: number): void {
+  chargeRead(steps: number, keys: number, bytes: number): void {
     if (this.#readBytes === 0) setImmediate(() => this.#endTurn());
     this.#readBytes += (steps - 1) * stepCostBytes + (keys + 1) * keyCostBytes + bytes;
   }
@@ -81,10 +81,10 @@ export class LongRanges {
     const { perClientMax, totalMax } = this.#limits;
     const own = this.#byClient.get(client) ?? 0;
     if (perClientMax > 0 && own >= perClientMax) {
-      return tooMuch(`this client has ${own} long ranges in flight`, "--limit-client-ranges");
+      return limitReached(`this client has ${own} long ranges in flight`, "--limit-client-ranges");
     }
     if (totalMax > 0 && this.#count >= totalMax) {
-      return tooMuch(`${this.#count} long ranges are in flight`, "--limit-ranges");
+      return limitReached(`${this.#count} long ranges are in flight`, "--limit-ranges");
     }
     this.#byClient.set(client, own + 1);
     this.#count++;

@@ -4,7 +4,7 @@
 
 import type { RateRule } from "../../../base/limits/limit-rules.ts";
 import { TokenBucket } from "../../../base/limits/token-bucket.ts";
-import { type EtcdError, tooMuch } from "../../../wire/errors.ts";
+import { type EtcdError, limitReached } from "../../../wire/errors.ts";
 import { type KeyUses, touches, worstCaseCount } from "./key-uses.ts";
 
 /** Number of buckets in one rule at which full buckets are dropped. */
@@ -55,8 +55,8 @@ class RuleBuckets {
 
   bucket(isWrite: boolean, user: string, client: string, nowMs: number): TokenBucket {
     const { writesPerSecond, writeBurst, readsPerSecond, readBurst } = this.#rule;
-    const who = `${this.#rule.user === "*" ? user : ""}\0${this.#rule.client === "*" ? client : ""}`;
-    const name = `${isWrite ? "w" : "r"}${who}`;
+    const owner = `${this.#rule.user === "*" ? user : ""}\0${this.#rule.client === "*" ? client : ""}`;
+    const name = `${isWrite ? "w" : "r"}${owner}`;
     let bucket = this.#buckets.get(name);
     if (bucket !== undefined) return bucket;
     if (this.#buckets.size >= this.#maxBuckets) this.#forgetFull(nowMs);
@@ -75,7 +75,7 @@ class RuleBuckets {
       this.#rule.client === "" ? "" : ` of client ${client}`,
       prefix === "" ? "" : ` under ${JSON.stringify(prefix)}`,
     ];
-    return tooMuch(`${rate} per second${of.join("")} are used up`, "--limits-file");
+    return limitReached(`${rate} per second${of.join("")} are used up`, "--limits-file");
   }
 
   #forgetFull(nowMs: number): void {

@@ -6,7 +6,7 @@ import type { Steps } from "../../../base/async/steps.ts";
 const turnMs = 4;
 const laterMs = 10;
 
-export class Turns {
+export class FairTaskQueue {
   readonly #now: () => number;
   #waiting: (() => void)[] = [];
   #isScheduled = false;
@@ -19,17 +19,17 @@ export class Turns {
   }
 
   /** Queues a task, which never runs synchronously. The task may queue its own continuation. */
-  add(piece: () => void): void {
-    this.#waiting.push(piece);
+  add(task: () => void): void {
+    this.#waiting.push(task);
     this.#schedule();
   }
 
   /** Queues a task and settles with its result or its exception. */
-  call<Result>(piece: () => Result): Promise<Result> {
+  call<Result>(task: () => Result): Promise<Result> {
     return new Promise((resolve, reject) => {
       this.add(() => {
         try {
-          resolve(piece());
+          resolve(task());
         } catch (error) {
           reject(error);
         }
@@ -46,8 +46,8 @@ export class Turns {
   }
 
   /** Queues a task after a short delay. Use it to poll a condition that has no notification. */
-  addLater(piece: () => void): void {
-    this.#later.push(piece);
+  addLater(task: () => void): void {
+    this.#later.push(task);
     this.#timer ??= setTimeout(() => {
       this.#timer = undefined;
       for (const one of this.#later.splice(0)) this.add(one);
@@ -62,16 +62,16 @@ export class Turns {
 
   #run(): void {
     this.#isScheduled = false;
-    const pieces = this.#waiting;
+    const tasks = this.#waiting;
     this.#waiting = [];
     const endMs = this.#now() + turnMs;
     let done = 0;
-    while (done < pieces.length) {
-      (pieces[done++] as () => void)();
+    while (done < tasks.length) {
+      (tasks[done++] as () => void)();
       if (this.#now() >= endMs) break;
     }
     // Tasks that were queued during this run go behind those that have not run yet.
-    if (done < pieces.length) this.#waiting = pieces.slice(done).concat(this.#waiting);
+    if (done < tasks.length) this.#waiting = tasks.slice(done).concat(this.#waiting);
     if (this.#waiting.length > 0) this.#schedule();
   }
 }

@@ -11,7 +11,7 @@ import {
   sampledFamilies,
 } from "../../../base/metrics/metric-samples.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
-import { getOnly, type Page, reply } from "../http/endpoint.ts";
+import { type Endpoint, getOnly, reply } from "../http/endpoint.ts";
 import type { MetricRegistry } from "./metric-registry.ts";
 
 export class MetricsHistory {
@@ -32,7 +32,7 @@ export class MetricsHistory {
     return this.#samples;
   }
 
-  readonly page: Page = getOnly(() =>
+  readonly endpoint: Endpoint = getOnly(() =>
     reply(200, JSON.stringify({ samples: this.#samples }), "application/json"),
   );
 

@@ -5,13 +5,13 @@
 import { exponentialBounds, Histogram } from "../../../base/metrics/instruments.ts";
 import type { MetricRegistry } from "./metric-registry.ts";
 
-type Absent = readonly [name: string, type: "counter" | "gauge", help: string];
+type Placeholder = readonly [name: string, type: "counter" | "gauge", help: string];
 
 const bbolt = "Always zero: Portal has no B-tree pages to rebalance or spill.";
 const v2 = "Always zero: there is no v2 store.";
 const proxy = "Always zero: this process is not a gRPC proxy.";
 
-const absent: readonly Absent[] = [
+const placeholders: readonly Placeholder[] = [
   ["etcd_debugging_store_expires_total", "counter", v2],
   ["etcd_debugging_store_watch_requests_total", "counter", v2],
   ["etcd_debugging_store_watchers", "gauge", v2],
@@ -28,12 +28,12 @@ const absent: readonly Absent[] = [
   ["etcd_mvcc_db_open_read_transactions", "gauge", "Always zero: reads hold no transaction open."],
 ];
 
-type AbsentHistogram = readonly [name: string, bounds: readonly number[], help: string];
+type PlaceholderHistogram = readonly [name: string, bounds: readonly number[], help: string];
 
 const seconds = exponentialBounds(0.001, 2, 14);
 const loop = "Always empty: Portal has no send loop for watch responses.";
 
-const absentHistograms: readonly AbsentHistogram[] = [
+const placeholderHistograms: readonly PlaceholderHistogram[] = [
   ["etcd_debugging_disk_backend_commit_rebalance_duration_seconds", seconds, bbolt],
   ["etcd_debugging_disk_backend_commit_spill_duration_seconds", seconds, bbolt],
   [
@@ -52,12 +52,12 @@ const absentHistograms: readonly AbsentHistogram[] = [
   ],
 ];
 
-export function registerAbsentMetrics(registry: MetricRegistry): void {
-  for (const [name, type, help] of absent) {
+export function registerPlaceholderMetrics(registry: MetricRegistry): void {
+  for (const [name, type, help] of placeholders) {
     if (type === "counter") registry.counter(name, help, () => 0);
     else registry.gauge(name, help, () => 0);
   }
-  for (const [name, bounds, help] of absentHistograms) {
+  for (const [name, bounds, help] of placeholderHistograms) {
     registry.histogram(name, help, new Histogram(bounds));
   }
 }

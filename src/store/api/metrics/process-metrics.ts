@@ -10,20 +10,20 @@ import type { MetricRegistry, Sample } from "./metric-registry.ts";
 export function registerProcessMetrics(
   registry: MetricRegistry,
   startedSeconds: number,
-  readFacts: () => ProcessStats,
+  readStats: () => ProcessStats,
 ): void {
   const publish = (
     type: "counter" | "gauge",
     name: string,
     help: string,
-    pick: (facts: ProcessStats) => number | undefined,
+    pick: (stats: ProcessStats) => number | undefined,
   ) => {
     registry.labelled(type, name, help, (): Sample[] => {
-      const value = pick(readFacts());
+      const value = pick(readStats());
       return value === undefined ? [] : [[{}, value]];
     });
   };
-  publish("counter", "process_cpu_seconds_total", "CPU time spent.", (facts) => facts.cpuSeconds);
+  publish("counter", "process_cpu_seconds_total", "CPU time spent.", (stats) => stats.cpuSeconds);
   publish(
     "gauge",
     "process_start_time_seconds",

@@ -21,8 +21,8 @@ const withoutCounterpart = [
 ];
 
 export function registerRuntimeMetrics(registry: MetricRegistry): void {
-  const heap = (name: string, help: string, read: (facts: Facts) => number) =>
-    registry.gauge(`go_memstats_${name}`, help, () => read(readFacts()));
+  const heap = (name: string, help: string, read: (stats: MemoryStats) => number) =>
+    registry.gauge(`go_memstats_${name}`, help, () => read(readMemoryStats()));
   heap("alloc_bytes", "JavaScript objects and buffers in use.", (f) => f.used + f.external);
   heap("heap_alloc_bytes", "JavaScript objects in use.", (f) => f.used);
   heap("heap_inuse_bytes", "JavaScript objects in use.", (f) => f.used);
@@ -42,7 +42,7 @@ export function registerRuntimeMetrics(registry: MetricRegistry): void {
   }
   registry.gauge("go_gc_gogc_percent", none, () => 0);
   registry.gauge("go_gc_gomemlimit_bytes", "Size limit of the JavaScript heap.", () => {
-    return readFacts().limit;
+    return readMemoryStats().limit;
   });
   registry.summary(
     "go_gc_duration_seconds",
@@ -67,7 +67,7 @@ export function registerRuntimeMetrics(registry: MetricRegistry): void {
   ]);
 }
 
-interface Facts {
+interface MemoryStats {
   readonly used: number;
   readonly total: number;
   readonly physical: number;
@@ -76,7 +76,7 @@ interface Facts {
   readonly resident: number;
 }
 
-function readFacts(): Facts {
+function readMemoryStats(): MemoryStats {
   const heap = getHeapStatistics();
   return {
     used: heap.used_heap_size,

@@ -82,7 +82,7 @@ test("a large revision reserves its stream without delaying other streams", asyn
 });
 
 test("a revision over the response limit cancels only the watch that allows no fragments", async () => {
-  const { bench, client, deleteAll } = open({ responseBytesMax: 1_000_000 });
+  const { bench, client, deleteAll } = open({ maxResponseBytes: 1_000_000 });
   client.create(all);
   client.create({ ...all, fragment: true });
   deleteAll();

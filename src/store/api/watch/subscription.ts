@@ -20,7 +20,7 @@ const lostWhileSending = "a revision was compacted while its watch response was 
 export interface SubscriptionStream {
   readonly isFull: boolean;
   readonly responseLimit: ResponseLimit;
-  takes(subscription: Subscription, run: EventRun, from: number, isLive: boolean): boolean;
+  canAccept(subscription: Subscription, run: EventRun, from: number, isLive: boolean): boolean;
   holdBack(subscription: Subscription): false;
   reserve(subscription: Subscription | undefined): void;
   writeEvents(
@@ -39,9 +39,9 @@ export interface SubscriptionStream {
 }
 
 export interface ResponseLimit {
-  readonly bytesMax: number;
+  readonly maxBytes: number;
   /** What happens to a larger response if the watcher did not ask for fragments. */
-  readonly beyond: "cancellation" | "fragments";
+  readonly onOverflow: "cancellation" | "fragments";
 }
 
 export class Subscription implements WatchSink {
@@ -70,12 +70,12 @@ export class Subscription implements WatchSink {
   }
 
   get maxMeasuredBytes(): number {
-    return this.#fragment ? 0 : this.#stream.responseLimit.bytesMax - responseHeadBytes;
+    return this.#fragment ? 0 : this.#stream.responseLimit.maxBytes - responseHeadBytes;
   }
 
   deliver(run: EventRun, from: number, to: number, isLive: boolean): boolean {
     const stream = this.#stream;
-    if (!stream.takes(this, run, from, isLive)) return stream.holdBack(this);
+    if (!stream.canAccept(this, run, from, isLive)) return stream.holdBack(this);
     if (this.#fragment) stream.writeFragments(this.idField, run, from, to, false);
     else stream.writeEvents(this.idField, run, run.startOf(from), run.startOf(to), false);
     this.isQuiet = false;
@@ -84,13 +84,13 @@ export class Subscription implements WatchSink {
 
   deliverPart(run: EventRun, totalBytes: number, isLast: boolean): boolean {
     const stream = this.#stream;
-    if (!stream.takes(this, run, 0, false)) return stream.holdBack(this);
+    if (!stream.canAccept(this, run, 0, false)) return stream.holdBack(this);
     if (this.#sending === undefined) {
       const fits = totalBytes <= this.maxMeasuredBytes;
-      const { bytesMax, beyond } = stream.responseLimit;
-      if (!fits && !this.#fragment && beyond === "cancellation") {
+      const { maxBytes, onOverflow } = stream.responseLimit;
+      if (!fits && !this.#fragment && onOverflow === "cancellation") {
         this.watcher?.cancel();
-        stream.onLost(this, run.lastRevision + 1, tooLargeRevisionText(run.lastRevision, bytesMax));
+        stream.onLost(this, run.lastRevision + 1, tooLargeRevisionText(run.lastRevision, maxBytes));
         return true;
       }
       this.#sending = fits ? "whole" : "fragments";

@@ -4,7 +4,7 @@
 
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 
-export const unreadBytesMaxDefault = 256 * 1024 * 1024;
+export const defaultMaxUnreadBytes = 256 * 1024 * 1024;
 /**
  * A stream is aborted if its client reads nothing for this long while other streams wait for
  * memory.
@@ -17,7 +17,7 @@ export interface UnreadStream {
   /** Called when memory is available again. */
   resumeWatchers(): void;
   /** Discards the unsent output and aborts the stream. */
-  cutOff(): void;
+  abortStalled(): void;
 }
 
 export class UnreadResponses {
@@ -75,16 +75,16 @@ export class UnreadResponses {
       buffers,
       bytes: stream.unreadBytes,
     }));
-    const look = () => {
+    const check = () => {
       this.#timer = undefined;
       if (this.#waiting.size === 0) return;
       for (const { stream, buffers, bytes } of before) {
         if (bytes === undefined || this.#buffersOf.get(stream) !== buffers) continue;
-        if (stream.unreadBytes === bytes) stream.cutOff();
+        if (stream.unreadBytes === bytes) stream.abortStalled();
       }
       this.#resumeAll();
     };
-    this.#timer = this.#clock.setTimer(stallMs, look, { unref: true });
+    this.#timer = this.#clock.setTimer(stallMs, check, { unref: true });
   }
 
   #resumeAll(): void {

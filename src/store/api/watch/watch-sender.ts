@@ -7,7 +7,7 @@ import type { TurnQuota } from "../limits/turn-quota.ts";
 
 /** Limits shared by all streams. */
 export interface SenderLimits {
-  readonly streamBytesMax: number;
+  readonly maxStreamBytes: number;
   readonly largeQuota: TurnQuota;
 }
 
@@ -26,13 +26,13 @@ export class WatchSender {
   isFull = false;
   readonly #call: RawStreamCall;
   readonly #limits: SenderLimits;
-  readonly #onRoom: () => void;
+  readonly #onWritable: () => void;
   #waiting: Write[] | undefined;
 
-  constructor(call: RawStreamCall, limits: SenderLimits, onRoom: () => void) {
+  constructor(call: RawStreamCall, limits: SenderLimits, onWritable: () => void) {
     this.#call = call;
     this.#limits = limits;
-    this.#onRoom = onRoom;
+    this.#onWritable = onWritable;
   }
 
   /**
@@ -47,7 +47,7 @@ export class WatchSender {
     if (this.#waiting) this.#waiting.push([source, start, end, messages]);
     else if (!this.#call.writeFramed(source, start, end, messages)) {
       this.isCongested = true;
-      if (this.#call.bufferedBytes > this.#limits.streamBytesMax) this.#becomeFull();
+      if (this.#call.bufferedBytes > this.#limits.maxStreamBytes) this.#becomeFull();
     }
   }
 
@@ -70,17 +70,17 @@ export class WatchSender {
 
   /** Writes the output that was waiting for the quota. Returns true if the call can take more. */
   flush(): boolean {
-    let hasRoom = true;
+    let canWrite = true;
     const waiting = this.#waiting ?? [];
     this.#waiting = undefined;
-    for (const write of waiting) hasRoom = this.#call.writeFramed(...write);
-    return hasRoom;
+    for (const write of waiting) canWrite = this.#call.writeFramed(...write);
+    return canWrite;
   }
 
   onDrain(): void {
     if (this.#waiting) return;
     this.isCongested = this.isFull = false;
-    this.#onRoom();
+    this.#onWritable();
   }
 
   #becomeFull(): void {

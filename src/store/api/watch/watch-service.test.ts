@@ -356,7 +356,7 @@ describe("large events", () => {
   });
 
   test("abort a stalled stream at the memory limit without losing other streams' events", async () => {
-    const bench = new Bench({ unreadBytesMax: 150_000 });
+    const bench = new Bench({ maxUnreadBytes: 150_000 });
     const [deaf, slow, quick] = [
       watching(bench, "a", true),
       watching(bench, "b", true),

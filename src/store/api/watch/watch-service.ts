@@ -15,7 +15,7 @@ import { TurnQuota } from "../limits/turn-quota.ts";
 import { addRawService } from "../service-handlers.ts";
 import { OutputPool } from "./output-pool.ts";
 import type { ResponseLimit } from "./subscription.ts";
-import { UnreadResponses, unreadBytesMaxDefault } from "./unread-responses.ts";
+import { defaultMaxUnreadBytes, UnreadResponses } from "./unread-responses.ts";
 import { WatchStream } from "./watch-stream.ts";
 
 /**
@@ -28,7 +28,7 @@ export const fragmentAboveName = "portal-fragment-above-bytes";
 const maxMessageBytes = 0x7fff_ffff;
 const minProgressIntervalMs = 100;
 const minStreamBytes = 64 * 1024;
-const streamBytesMax = 1024 * 1024;
+const maxStreamBytes = 1024 * 1024;
 const maxAllStreamsBytes = 256 * 1024 * 1024;
 /** Quotas for all streams together. Each is a few milliseconds of work. */
 const requestsPerTurn = 256;
@@ -46,9 +46,9 @@ export interface WatchServiceOptions {
    */
   readonly fragmentBytes?: number;
   /** Largest response to a watcher that does not allow fragments. Default and maximum 2 GiB - 1. */
-  readonly responseBytesMax?: number;
+  readonly maxResponseBytes?: number;
   /** Maximum total size of the large responses that clients have not read yet. */
-  readonly unreadBytesMax?: number;
+  readonly maxUnreadBytes?: number;
 }
 
 export interface WatchServiceDependencies {
@@ -91,10 +91,10 @@ export class WatchService {
     this.hub = dependencies.replica.watchHub;
     this.fragmentBytes = options.fragmentBytes ?? 2 * 1024 * 1024;
     this.unread = new UnreadResponses(
-      options.unreadBytesMax ?? unreadBytesMaxDefault,
+      options.maxUnreadBytes ?? defaultMaxUnreadBytes,
       dependencies.clock,
     );
-    this.#maxResponseBytes = Math.min(options.responseBytesMax ?? maxMessageBytes, maxMessageBytes);
+    this.#maxResponseBytes = Math.min(options.maxResponseBytes ?? maxMessageBytes, maxMessageBytes);
     const intervalMs = options.progressIntervalMs ?? 600_000;
     this.#progressIntervalMs = Math.max(intervalMs, minProgressIntervalMs);
     this.#encoder = new HeaderEncoder(
@@ -125,15 +125,15 @@ export class WatchService {
   }
 
   /** Whether authentication is enabled, so that watches need a permission check. */
-  get isGuarded(): boolean {
+  get isAuthEnabled(): boolean {
     return this.#dependencies.replica.auth.enabled;
   }
 
   responseLimitOf(call: RawStreamCall): ResponseLimit {
     const bytes = Number(call.metadata.get(fragmentAboveName));
     if (bytes > 0)
-      return { bytesMax: Math.min(bytes, this.#maxResponseBytes), beyond: "fragments" };
-    return { bytesMax: this.#maxResponseBytes, beyond: "cancellation" };
+      return { maxBytes: Math.min(bytes, this.#maxResponseBytes), onOverflow: "fragments" };
+    return { maxBytes: this.#maxResponseBytes, onOverflow: "cancellation" };
   }
 
   callerOf(call: RawStreamCall): StreamCaller {
@@ -154,9 +154,9 @@ export class WatchService {
   }
 
   /** Maximum buffered output of one stream, in bytes. It shrinks as the number of streams grows. */
-  get streamBytesMax(): number {
+  get maxStreamBytes(): number {
     const share = Math.floor(maxAllStreamsBytes / Math.max(1, this.#streams.size));
-    return Math.min(streamBytesMax, Math.max(minStreamBytes, share));
+    return Math.min(maxStreamBytes, Math.max(minStreamBytes, share));
   }
 
   /** Ends every stream. The service cannot be used afterwards. */

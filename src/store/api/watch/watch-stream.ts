@@ -42,7 +42,7 @@ interface WatchStreamHost extends SenderLimits {
   readonly unread: UnreadResponses;
   readonly fragmentBytes: number;
   readonly requestQuota: TurnQuota;
-  readonly isGuarded: boolean;
+  readonly isAuthEnabled: boolean;
   responseLimitOf(call: RawStreamCall): ResponseLimit;
   callerOf(call: RawStreamCall): StreamCaller;
   refusal(caller: StreamCaller, key: Buffer, rangeEnd: Buffer): EtcdError | undefined;
@@ -70,14 +70,14 @@ export class WatchStream implements RawStreamHandler {
   #gathered: Buffer | undefined;
   #gatheredEnd = 0;
   #gatheredMessages = 0;
-  #progressAsked = false;
+  #isProgressRequested = false;
   #closed = false;
   #caller: StreamCaller | undefined;
 
   constructor(service: WatchStreamHost, call: RawStreamCall) {
     this.#service = service;
     this.#call = call;
-    this.#sender = new WatchSender(call, service, () => this.#onRoom());
+    this.#sender = new WatchSender(call, service, () => this.#onWritable());
     this.#account = call.account instanceof ClientAccount ? call.account : undefined;
   }
 
@@ -116,7 +116,7 @@ export class WatchStream implements RawStreamHandler {
    */
   onHalfClose(): void {
     this.#isHalfClosed = true;
-    this.#endIfOver();
+    this.#endIfFinished();
   }
 
   onCancel(): void {
@@ -127,7 +127,7 @@ export class WatchStream implements RawStreamHandler {
     this.#sender.onDrain();
   }
 
-  #onRoom(): void {
+  #onWritable(): void {
     this.#service.unread.release(this);
     this.#continue();
   }
@@ -136,8 +136,8 @@ export class WatchStream implements RawStreamHandler {
     if (this.#closed || this.#sender.isFull) return;
     if (!this.#reservedFor) this.#call.resume();
     this.resumeWatchers();
-    if (this.#progressAsked) this.#service.retryProgress(this);
-    this.#endIfOver();
+    if (this.#isProgressRequested) this.#service.retryProgress(this);
+    this.#endIfFinished();
   }
 
   get unreadBytes(): number | undefined {
@@ -145,7 +145,7 @@ export class WatchStream implements RawStreamHandler {
   }
 
   /** Returns whether the stream can accept the events of `run`, starting at index `from`. */
-  takes(subscription: Subscription, run: EventRun, from: number, isLive: boolean): boolean {
+  canAccept(subscription: Subscription, run: EventRun, from: number, isLive: boolean): boolean {
     if (this.#reservedFor !== undefined && this.#reservedFor !== subscription) return false;
     if (isLive ? this.#sender.isCongested : this.#sender.isFull) return false;
     const isShared = run.sizeBytes - run.startOf(from) > maxGatherBytes;
@@ -175,7 +175,7 @@ export class WatchStream implements RawStreamHandler {
     this.#heldBack.clear();
   }
 
-  cutOff(): void {
+  abortStalled(): void {
     this.abort("the client is not reading its watch responses, and other streams need the memory");
   }
 
@@ -204,19 +204,19 @@ export class WatchStream implements RawStreamHandler {
     const fields = encodeFields(lost);
     // etcd sends revision 0 in this header.
     this.#writeFields(this.#service.headerField(0), subscription.idField, fields);
-    this.#endIfOver();
+    this.#endIfFinished();
   }
 
   onCaughtUp(): void {
-    if (this.#progressAsked) this.#service.retryProgress(this);
+    if (this.#isProgressRequested) this.#service.retryProgress(this);
   }
 
   /** Answers a pending progress request if all watchers have caught up. */
   tryProgress(): void {
-    if (!this.#progressAsked || this.isFull || this.#closed) return;
+    if (!this.#isProgressRequested || this.isFull || this.#closed) return;
     const revision = this.#service.hub.progressRevision(this.#watchers());
     if (revision !== undefined && !this.isFull) {
-      this.#progressAsked = false;
+      this.#isProgressRequested = false;
       this.#writeFields(this.#service.headerField(revision), encodeIdField(noWatchId), empty);
       return;
     }
@@ -225,7 +225,7 @@ export class WatchStream implements RawStreamHandler {
     for (const watcher of this.#watchers()) {
       if (watcher.state === "ready" || watcher.state === "blocked") return;
     }
-    this.#progressAsked = false;
+    this.#isProgressRequested = false;
   }
 
   /**
@@ -316,7 +316,7 @@ export class WatchStream implements RawStreamHandler {
    * Ends a half-closed stream that has no watchers left. A congested stream stays open, so that its
    * unread bytes remain accounted for.
    */
-  #endIfOver(): void {
+  #endIfFinished(): void {
     if (this.#isHalfClosed && this.#subscriptions.size === 0 && !this.#sender.isCongested)
       this.end(Status.OK, "");
   }
@@ -331,7 +331,7 @@ export class WatchStream implements RawStreamHandler {
       return;
     }
     const key = request.key.length === 0 ? Buffer.alloc(1) : request.key;
-    if (this.#service.isGuarded && !this.#mayWatch(key, request.rangeEnd)) return;
+    if (this.#service.isAuthEnabled && !this.#mayWatch(key, request.rangeEnd)) return;
     const rangeEnd = rangeEndOf(request.rangeEnd);
     if (this.#service.hub.isEmptyRange(key, rangeEnd)) {
       this.#refuse(emptyRange);
@@ -391,12 +391,12 @@ export class WatchStream implements RawStreamHandler {
     this.#account?.removeWatchers(1);
     subscription.watcher?.cancel();
     this.#writeFields(this.#currentHeader(), subscription.idField, canceledFields);
-    if (this.#progressAsked) this.#service.retryProgress(this);
+    if (this.#isProgressRequested) this.#service.retryProgress(this);
   }
 
   #requestProgress(): void {
     if (this.#subscriptions.size === 0) return;
-    this.#progressAsked = true;
+    this.#isProgressRequested = true;
     this.tryProgress();
   }
 
@@ -429,7 +429,7 @@ export class WatchStream implements RawStreamHandler {
    * continue.
    */
   #begin(header: Buffer, idField: Buffer, size: number, sharedBytes = 0): number {
-    const out = this.#makeRoom(framePrefixBytes + size - sharedBytes);
+    const out = this.#ensureCapacity(framePrefixBytes + size - sharedBytes);
     let at = this.#gatheredEnd;
     out[at] = 0;
     out[at + 1] = size >>> 24;
@@ -449,7 +449,7 @@ export class WatchStream implements RawStreamHandler {
     if (end >= maxGatherBytes) this.send();
   }
 
-  #makeRoom(sizeBytes: number): Buffer {
+  #ensureCapacity(sizeBytes: number): Buffer {
     const pool = this.#service.outputs;
     const gathered = this.#gathered;
     if (gathered === undefined) {

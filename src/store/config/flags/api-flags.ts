@@ -1,7 +1,7 @@
 // The flags that configure the client API in src/store/api.
 
 import { formatDuration } from "../../../base/text/durations.ts";
-import type { HttpPagesOptions } from "../../api/http/http-router.ts";
+import type { HttpRouterOptions } from "../../api/http/http-router.ts";
 import type { KvOptions } from "../../api/kv/kv-service.ts";
 import type { WatchServiceOptions } from "../../api/watch/watch-service.ts";
 import { defaultBcryptCost, maxBcryptCost, minBcryptCost, parseAuthToken } from "../auth-token.ts";
@@ -45,7 +45,7 @@ export const httpFlags = {
     "*",
     "Host names that an HTTP request without TLS may have in its Host header. * allows all.",
   ),
-} satisfies FlagsFor<HttpPagesOptions>;
+} satisfies FlagsFor<HttpRouterOptions>;
 
 export const authFlags = {
   token: converted(

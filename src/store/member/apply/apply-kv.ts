@@ -4,7 +4,7 @@
 import type { Steps } from "../../../base/async/steps.ts";
 import { failpoints } from "../../../base/failpoint.ts";
 import { Status } from "../../../base/status.ts";
-import { decodeRequest, UnreadableRequest } from "../../../wire/decode-request.ts";
+import { decodeRequest, MalformedRequestError } from "../../../wire/decode-request.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import { FlatTxnView } from "../../../wire/flat-txn.ts";
 import { CompactionRequest, DeleteRangeRequest, TxnRequest } from "../../../wire/generated/rpc.ts";
@@ -135,7 +135,7 @@ export class KvApplier {
     try {
       request = yield* decoding;
     } catch (error) {
-      if (!(error instanceof UnreadableRequest)) throw error;
+      if (!(error instanceof MalformedRequestError)) throw error;
       return error;
     } finally {
       txn.end();

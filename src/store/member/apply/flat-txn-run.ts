@@ -50,7 +50,7 @@ export function runFlatTxn(
 }
 
 function holds(compare: FlatCompare, source: Buffer, txn: WriteTxn): boolean {
-  const { keyStart, keyEnd, target, result, wanted } = compare;
+  const { keyStart, keyEnd, target, result, operand: wanted } = compare;
   const meta = txn.meta(source.latin1Slice(keyStart, keyEnd));
   // The version and revisions of a missing key count as 0.
   let actual = 0;

@@ -5,7 +5,7 @@
 import type { Steps } from "../../../base/async/steps.ts";
 import { asBuffer } from "../../../base/bytes.ts";
 import { failpoints } from "../../../base/failpoint.ts";
-import { decodeRequest, UnreadableRequest } from "../../../wire/decode-request.ts";
+import { decodeRequest, MalformedRequestError } from "../../../wire/decode-request.ts";
 import { type EtcdError, EtcdErrors } from "../../../wire/errors.ts";
 import {
   ClusterMemberAttrSetRequest,
@@ -191,7 +191,7 @@ export class StateMachine {
     } catch (error) {
       // A malformed request fails before it changes anything, and it fails the same way on every
       // replay.
-      if (!(error instanceof UnreadableRequest)) throw error;
+      if (!(error instanceof MalformedRequestError)) throw error;
       return { code: error.code, message: error.message };
     }
   }
