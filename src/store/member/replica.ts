@@ -22,14 +22,11 @@ import { advanceFirstElection } from "./leadership/first-election.ts";
 import { LeaderTracker } from "./leadership/leader-tracker.ts";
 import { transferLeadership } from "./leadership/transfer-leadership.ts";
 import type { LeaseCalls } from "./leases/lease-calls.ts";
-import { AppliedPoll } from "./loop/applied-poll.ts";
-import { Applier } from "./loop/applier.ts";
 import type { Log } from "./loop/log.ts";
-import { ProposalDrain } from "./loop/proposal-drain.ts";
-import { awaitProposal, Proposals, type Proposer } from "./loop/proposals.ts";
-import { RaftLoop } from "./loop/raft-loop.ts";
-import { type Reader, ReadRounds } from "./loop/read-rounds.ts";
-import { RequestIds } from "./loop/request-id.ts";
+import { createPipeline, type Pipeline } from "./loop/pipeline.ts";
+import { awaitProposal, type Proposals, type Proposer } from "./loop/proposals.ts";
+import type { RaftLoop } from "./loop/raft-loop.ts";
+import type { Reader, ReadRounds } from "./loop/read-rounds.ts";
 import { Housekeeping } from "./maintenance/housekeeping.ts";
 import type { MemberMetrics } from "./member-metrics.ts";
 import { memberStatus, reportedAlarms } from "./member-status.ts";
@@ -65,17 +62,15 @@ export class MemberReplica implements Replica {
   readonly #membership: Membership;
   readonly #stateMachine: StateMachine;
   readonly #snapshots: SnapshotExchange;
+  readonly #pipeline: Pipeline;
   readonly #proposals: Proposals;
   readonly #reads: ReadRounds;
-  readonly #poll: AppliedPoll;
   readonly #bridge: TransportBridge;
   readonly #admission: WriteAdmission;
   readonly #housekeeping: Housekeeping;
   readonly #leadership: LeaderTracker;
   readonly #loop: RaftLoop;
   readonly #services: ClusterServices;
-  readonly #applier: Applier;
-  readonly #drain: ProposalDrain;
   #isStarted = false;
   #serving = false;
   #ready = false;
@@ -103,48 +98,26 @@ export class MemberReplica implements Replica {
     this.#membership = dependencies.membership;
     this.#stateMachine = dependencies.stateMachine;
     this.#snapshots = dependencies.snapshots;
-    const { clock, metrics } = dependencies;
-    const ids = new RequestIds(options.memberId, clock.wallNow());
-    this.#proposals = new Proposals(options, { ids, clock, failed: metrics.proposalsFailed });
-    this.#reads = new ReadRounds(options.maxPendingProposals, ids, metrics);
     this.#leadership = new LeaderTracker({
       ...dependencies,
       ...options,
       peers: () => this.peers(),
     });
-    this.#applier = new Applier(options, {
-      ...dependencies,
-      proposals: this.#proposals,
+    this.#pipeline = createPipeline(options, dependencies, {
+      onTick: (hasTimedOut) => this.#leadership.onTick(hasTimedOut),
+      onSoftState: (state) => this.#onSoftState(state),
       onApplied: () => this.#onApplied(),
-      hasReadersBefore: (index) => this.#poll.hasReadersBefore(index),
-      guard: (slice) => this.#loop.withCore(slice),
-    });
-    const loopDependencies = { ...dependencies, ids, applier: this.#applier, reads: this.#reads };
-    this.#poll = new AppliedPoll(loopDependencies);
-    this.#loop = new RaftLoop({
-      ...loopDependencies,
-      retention: options,
-      proposals: this.#proposals,
-      poll: this.#poll,
-      handler: {
-        onTick: (hasTimedOut) => this.#leadership.onTick(hasTimedOut),
-        onSoftState: (state) => this.#onSoftState(state),
-        sendSnapshot: (message) => this.#snapshots.send(message),
-        installSnapshot: async (snapshot, hardState) => {
-          await this.#snapshots.install(snapshot, hardState);
-          this.#bridge.syncPeers();
-          this.#housekeeping.afterApply();
-        },
-        onLogWritten: (ms, bytes) => {
-          this.metrics.onLogWritten(ms, bytes);
-          if (bytes > 0) this.store.backend.noteLatency?.(ms);
-        },
-        onLogRefused: (error) => this.#onLogRefused(error),
-        onRunDone: () => this.#drain.check(),
-        onFailed: (error) => this.fail(error),
+      installSnapshot: async (snapshot, hardState) => {
+        await this.#snapshots.install(snapshot, hardState);
+        this.#bridge.syncPeers();
+        this.#housekeeping.afterApply();
       },
+      onLogRefused: (error) => this.#onLogRefused(error),
+      onFailed: (error) => this.fail(error),
     });
-    this.#drain = new ProposalDrain({ clock, loop: this.#loop, proposals: this.#proposals });
+    this.#proposals = this.#pipeline.proposals;
+    this.#reads = this.#pipeline.reads;
+    this.#loop = this.#pipeline.loop;
     this.#housekeeping = new Housekeeping(this, options, dependencies);
     this.#bridge = new TransportBridge({
       ...dependencies,
@@ -173,7 +146,7 @@ export class MemberReplica implements Replica {
 
   /** Index of the last applied entry. */
   get appliedIndex(): number {
-    return this.#applier.index;
+    return this.#pipeline.applier.index;
   }
 
   get raftTerm(): number {
@@ -207,7 +180,7 @@ export class MemberReplica implements Replica {
     this.#loop.run();
     if (this.#loop.isSingleMember) await this.#leadership.whenLeading();
     this.#isStarted = true;
-    this.#applier.isTimeSliced = true;
+    this.#pipeline.applier.isTimeSliced = true;
     this.#serving = true;
     this.#housekeeping.start();
     this.#services.versions.start();
@@ -226,7 +199,7 @@ export class MemberReplica implements Replica {
       snapshots: this.#snapshots,
     });
     this.#ready = true;
-    this.#poll.isEnabled = true;
+    this.#pipeline.poll.isEnabled = true;
   }
 
   propose(
@@ -303,7 +276,7 @@ export class MemberReplica implements Replica {
       store: this.store,
       raw: this.#raw,
       quotaBytes: this.#admission.quotaBytes,
-      appliedIndex: this.#applier.index,
+      appliedIndex: this.#pipeline.applier.index,
       isLearner: this.isLearner,
       alarms: reportedAlarms(this),
       fullDisk: this.fullDisk,
@@ -377,7 +350,7 @@ export class MemberReplica implements Replica {
     this.#ready = false;
     this.#services.versions.stop();
     await this.#transferLeadership();
-    if (!this.#failure) await this.#drain.wait();
+    if (!this.#failure) await this.#pipeline.drain.wait();
     for (const tick of this.#ticks) tick.cancel();
     this.#loop.stop();
     this.#failRequests(Number.POSITIVE_INFINITY, () => EtcdErrors.stopped);
@@ -427,14 +400,14 @@ export class MemberReplica implements Replica {
    */
   onStoreAdopted(): void {
     this.#stateMachine.reload();
-    this.#applier.index = this.store.consistentIndex;
-    this.#poll.onConfigChange(this.#applier.index);
+    this.#pipeline.applier.index = this.store.consistentIndex;
+    this.#pipeline.poll.onConfigChange(this.#pipeline.applier.index);
   }
 
   /** Called by the state machine when a membership change is applied. */
   onMembership(effect: MembershipEffect): void {
     this.#bridge.onMembership(effect);
-    this.#poll.onConfigChange(this.#applier.index + 1);
+    this.#pipeline.poll.onConfigChange(this.#pipeline.applier.index + 1);
   }
 
   /**
@@ -467,7 +440,7 @@ export class MemberReplica implements Replica {
     this.#ready = false;
     this.#loop.stop();
     this.#failRequests(Number.POSITIVE_INFINITY, () => EtcdErrors.stopped);
-    this.#drain.cancel();
+    this.#pipeline.drain.cancel();
     this.#leadership.fail(error);
     this.onFatal?.(error);
   }

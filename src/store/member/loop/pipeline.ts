@@ -1,0 +1,62 @@
+// Creates the components that carry a request from submission to result, and connects them to each
+// other. raft-loop.ts describes how a write moves through them.
+
+import type { ReplicaDependencies, ReplicaOptions } from "../replica-options.ts";
+import { AppliedPoll } from "./applied-poll.ts";
+import { Applier, type ApplierDependencies } from "./applier.ts";
+import { ProposalDrain } from "./proposal-drain.ts";
+import { Proposals } from "./proposals.ts";
+import { RaftLoop, type RaftLoopHandler } from "./raft-loop.ts";
+import { ReadRounds } from "./read-rounds.ts";
+import { RequestIds } from "./request-id.ts";
+
+export interface Pipeline {
+  readonly proposals: Proposals;
+  readonly reads: ReadRounds;
+  readonly poll: AppliedPoll;
+  readonly applier: Applier;
+  readonly loop: RaftLoop;
+  readonly drain: ProposalDrain;
+}
+
+/** The events of the loop and the applier that the replica handles. */
+export type PipelineHandler = Omit<RaftLoopHandler, "sendSnapshot" | "onLogWritten" | "onRunDone"> &
+  Pick<ApplierDependencies, "onApplied">;
+
+export function createPipeline(
+  options: ReplicaOptions,
+  dependencies: ReplicaDependencies,
+  handler: PipelineHandler,
+): Pipeline {
+  const { clock, metrics, snapshots, store } = dependencies;
+  const ids = new RequestIds(options.memberId, clock.wallNow());
+  const proposals = new Proposals(options, { ids, clock, failed: metrics.proposalsFailed });
+  const reads = new ReadRounds(options.maxPendingProposals, ids, metrics);
+  const applier: Applier = new Applier(options, {
+    ...dependencies,
+    proposals,
+    onApplied: handler.onApplied,
+    hasReadersBefore: (index) => poll.hasReadersBefore(index),
+    guard: (slice) => loop.withCore(slice),
+  });
+  const poll = new AppliedPoll({ ...dependencies, ids, applier, reads });
+  const loop: RaftLoop = new RaftLoop({
+    ...dependencies,
+    retention: options,
+    proposals,
+    reads,
+    poll,
+    applier,
+    handler: {
+      ...handler,
+      sendSnapshot: (message) => snapshots.send(message),
+      onLogWritten: (ms, bytes) => {
+        metrics.onLogWritten(ms, bytes);
+        if (bytes > 0) store.backend.noteLatency?.(ms);
+      },
+      onRunDone: () => drain.check(),
+    },
+  });
+  const drain = new ProposalDrain({ clock, loop, proposals });
+  return { proposals, reads, poll, applier, loop, drain };
+}
