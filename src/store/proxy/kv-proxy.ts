@@ -76,7 +76,7 @@ export class KvProxy {
   async #onRange(call: RawUnaryCall, bytes: Buffer): Promise<Uint8Array> {
     const request = RangeRequest.decode(bytes);
     const options = optionsFor(call, true);
-    const cached = cachedRange(request, options.passport);
+    const cached = cachedRange(request, options.forwarded);
     if (request.serializable) {
       const known = this.#cache.get(cached.id, request.revision);
       if (known === "compacted") throw errorOf(EtcdErrors.compacted);
@@ -169,7 +169,7 @@ export class KvProxy {
         const answer = TxnResponse.decode(await this.#send("Txn", rewritten, options));
         return TxnResponse.encode(namespace.txnReply(answer)).finish();
       });
-      if (reads.length > 0) this.#keepReads(reads, request, reply, options.passport);
+      if (reads.length > 0) this.#keepReads(reads, request, reply, options.forwarded);
       return reply;
     } finally {
       for (const { read } of reads) this.#cache.drop(read);
@@ -180,7 +180,7 @@ export class KvProxy {
     reads: readonly ReadInTxn[],
     request: TxnRequest,
     bytes: Uint8Array,
-    passport: ForwardedMetadata,
+    forwarded: ForwardedMetadata,
   ): void {
     const { succeeded, responses, header } = TxnResponse.decode(bytes);
     const operations = succeeded ? request.success : request.failure;
@@ -190,7 +190,7 @@ export class KvProxy {
       const found = reads.find(({ operation }) => operation === one.value);
       if (found === undefined) continue;
       const reply = RangeResponse.encode({ ...response.value, header }).finish();
-      this.#cache.keep(found.read, cachedRange(one.value, passport), reply);
+      this.#cache.keep(found.read, cachedRange(one.value, forwarded), reply);
     }
   }
 
@@ -251,10 +251,10 @@ function collectWrites(request: RequestOp["request"], into: Touched[]): void {
  * Returns the cache key of a request. It ignores `serializable`, so linearizable responses also
  * serve serializable reads.
  */
-function cachedRange(request: RangeRequest, passport: ForwardedMetadata): CachedRange {
+function cachedRange(request: RangeRequest, forwarded: ForwardedMetadata): CachedRange {
   const bytes = RangeRequest.encode({ ...request, serializable: true }).finish();
   const { key, rangeEnd, revision } = request;
-  const credentials = forwardedMetadataKey(passport);
+  const credentials = forwardedMetadataKey(forwarded);
   return {
     id: `${credentials}\n${Buffer.from(bytes).toString("latin1")}`,
     key,

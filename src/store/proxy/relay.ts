@@ -21,7 +21,7 @@ export function optionsFor(call: RawUnaryCall, isRead = false): UnaryOptions {
   const abort = new AbortController();
   call.onCancel = () => abort.abort();
   return {
-    passport: forwardedMetadataOf(call),
+    forwarded: forwardedMetadataOf(call),
     signal: abort.signal,
     isRead,
     ...(call.deadlineMs === Number.POSITIVE_INFINITY ? {} : { deadlineMs: call.deadlineMs }),

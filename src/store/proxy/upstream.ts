@@ -35,7 +35,7 @@ export interface UpstreamOptions {
 export type ForwardedMetadata = Metadata | undefined;
 
 export interface UnaryOptions {
-  readonly passport?: ForwardedMetadata;
+  readonly forwarded?: ForwardedMetadata;
   /** The deadline, on the channel's clock. */
   readonly deadlineMs?: number;
   readonly signal?: AbortSignal;
@@ -88,9 +88,9 @@ export class Upstream {
 
   /** Makes a unary call with retries. Rejects with an `RpcError`. */
   async unary(path: string, message: Uint8Array, options: UnaryOptions = {}): Promise<Buffer> {
-    const { passport, isRead = false, ...callOptions } = options;
+    const { forwarded, isRead = false, ...callOptions } = options;
     const call: CallOptions =
-      passport === undefined ? callOptions : { ...callOptions, metadata: passport };
+      forwarded === undefined ? callOptions : { ...callOptions, metadata: forwarded };
     let retries: Retries | undefined;
     for (;;) {
       try {
@@ -106,9 +106,9 @@ export class Upstream {
   stream(
     path: string,
     listener: ClientCallListener,
-    passport?: ForwardedMetadata,
+    forwarded?: ForwardedMetadata,
   ): ClientCallHandle {
-    const options = passport === undefined ? {} : { metadata: passport };
+    const options = forwarded === undefined ? {} : { metadata: forwarded };
     return this.#channel.rawStream(path, listener, options);
   }
 
@@ -175,17 +175,17 @@ const forwardedNames = ["token", "authorization", "hasleader", archiveMetadata.n
 
 /** Returns the part of a call's metadata that is forwarded to the cluster. */
 export function forwardedMetadataOf(call: Pick<ServerCall, "metadata">): ForwardedMetadata {
-  let passport: Metadata | undefined;
+  let forwarded: Metadata | undefined;
   for (const name of forwardedNames) {
     const value = call.metadata.get(name);
     if (value === undefined) continue;
-    passport ??= new Metadata();
-    passport.set(name, value);
+    forwarded ??= new Metadata();
+    forwarded.set(name, value);
   }
-  return passport;
+  return forwarded;
 }
 
 /** Returns a key for the forwarded metadata. Only calls with equal keys may share a response. */
-export function forwardedMetadataKey(passport: ForwardedMetadata): string {
-  return forwardedNames.map((name) => passport?.get(name) ?? "").join("\n");
+export function forwardedMetadataKey(forwarded: ForwardedMetadata): string {
+  return forwardedNames.map((name) => forwarded?.get(name) ?? "").join("\n");
 }

@@ -71,8 +71,8 @@ export class WatchProxy {
 
   /** Returns the shared session for a stream's credentials, creating it if necessary. */
   join(stream: ClientStream): WatchSession {
-    const passport = forwardedMetadataOf(stream.call);
-    const key = forwardedMetadataKey(passport);
+    const forwarded = forwardedMetadataOf(stream.call);
+    const key = forwardedMetadataKey(forwarded);
     const known = this.#sessions.get(key);
     if (known !== undefined) {
       known.streams.add(stream);
@@ -81,7 +81,7 @@ export class WatchProxy {
     const streams = new Set([stream]);
     const session = new WatchSession({
       ...this.#dependencies,
-      passport,
+      forwarded,
       isDedicated: false,
       onFailed: (code, message) => {
         end();
@@ -104,7 +104,7 @@ export class WatchProxy {
   openDedicated(stream: ClientStream): WatchSession {
     return new WatchSession({
       ...this.#dependencies,
-      passport: forwardedMetadataOf(stream.call),
+      forwarded: forwardedMetadataOf(stream.call),
       isDedicated: true,
       onFailed: (code, message) => stream.end(code, message),
       onIdle: () => {},

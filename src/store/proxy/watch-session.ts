@@ -22,7 +22,7 @@ import { noWatchId, type WatchRange, type WatchReceiver } from "./watch-receiver
 
 export interface WatchSessionDependencies {
   readonly upstream: Upstream;
-  readonly passport: ForwardedMetadata;
+  readonly forwarded: ForwardedMetadata;
   readonly namespace: Namespace | undefined;
   /** Whether the session serves a single watch and forwards fragments as they arrive. */
   readonly isDedicated: boolean;
@@ -154,7 +154,7 @@ export class WatchSession {
   }
 
   #open(): void {
-    const { upstream, passport } = this.#dependencies;
+    const { upstream, forwarded } = this.#dependencies;
     const stream = upstream.stream(
       path,
       {
@@ -169,7 +169,7 @@ export class WatchSession {
           if (this.#stream === stream) this.#onStreamEnd(code, message);
         },
       },
-      passport,
+      forwarded,
     );
     this.#stream = stream;
     for (const group of this.#groups.values()) {

@@ -22,7 +22,7 @@ export class ClusterService implements Handlers {
   readonly memberAdd: Handlers["memberAdd"] = async (request, call) => {
     const urls = parseMemberUrls(request.peerURLs);
     if (typeof urls === "string") throw toStatusError(EtcdErrors.memberBadUrls);
-    this.#callers.admin(call);
+    this.#callers.requireRoot(call);
     const member = await this.#replica.reconfigurer.addMember(urls, request.isLearner);
     return { ...this.#reply(), member };
   };
@@ -48,7 +48,7 @@ export class ClusterService implements Handlers {
 
   readonly memberList: Handlers["memberList"] = async (request, call) => {
     if (request.linearizable) await this.#replica.readIndexAsync();
-    this.#callers.known(call);
+    this.#callers.requireUser(call);
     return this.#reply();
   };
 

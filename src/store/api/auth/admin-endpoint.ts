@@ -8,12 +8,15 @@ import type { CallerSource } from "./callers.ts";
  * Wraps an endpoint so that it answers 403 unless the `Authorization` header holds the token of a
  * root user.
  */
-export function adminEndpoint(callers: Pick<CallerSource, "admin">, endpoint: Endpoint): Endpoint {
+export function adminEndpoint(
+  callers: Pick<CallerSource, "requireRoot">,
+  endpoint: Endpoint,
+): Endpoint {
   return (request) => {
     const token = request.headers.authorization;
     const headers = token === undefined ? [] : ["authorization", token];
     try {
-      callers.admin({
+      callers.requireRoot({
         headers,
         peer: { address: "", secure: request.secure, certificate: undefined },
       });
@@ -26,7 +29,7 @@ export function adminEndpoint(callers: Pick<CallerSource, "admin">, endpoint: En
 }
 
 export function adminEndpoints(
-  callers: Pick<CallerSource, "admin">,
+  callers: Pick<CallerSource, "requireRoot">,
   endpoints: ReadonlyMap<string, Endpoint>,
 ): ReadonlyMap<string, Endpoint> {
   return new Map(

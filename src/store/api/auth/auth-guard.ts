@@ -65,14 +65,14 @@ export class AuthGuard implements ServerInterceptor {
   ): void {
     switch (rule) {
       case "user":
-        this.#callers.known(call);
+        this.#callers.requireUser(call);
         break;
       case "root":
-        this.#callers.admin(call);
+        this.#callers.requireRoot(call);
         break;
       case "alarm":
-        if (isAlarmQuery(message, start, end)) this.#callers.known(call);
-        else this.#callers.admin(call);
+        if (isAlarmQuery(message, start, end)) this.#callers.requireUser(call);
+        else this.#callers.requireRoot(call);
         break;
       default:
     }

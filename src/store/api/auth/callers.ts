@@ -39,9 +39,9 @@ export interface CallerSource {
    */
   of(call: Call): AuthInfo | undefined;
   /** Works like `of`, but also throws for an anonymous call. */
-  known(call: Call): AuthInfo | undefined;
+  requireUser(call: Call): AuthInfo | undefined;
   /** Works like `requireUser`, but also throws unless the user has the root role. */
-  admin(call: Call): AuthInfo | undefined;
+  requireRoot(call: Call): AuthInfo | undefined;
   /** Returns an object that checks the user of a long-lived stream repeatedly. */
   stream(call: Call): StreamCaller;
 }
@@ -52,7 +52,7 @@ export interface CallerSource {
  */
 export interface StreamCaller {
   /** Returns the stream's user, or throws like `CallerSource.requireUser`. */
-  known(): AuthInfo | undefined;
+  requireUser(): AuthInfo | undefined;
 }
 
 export interface CallersDependencies {
@@ -99,7 +99,7 @@ export class Callers implements CallerSource {
     return isByCertificate ? this.#ofCertificate(call.peer) : undefined;
   }
 
-  known(call: Call): AuthInfo | undefined {
+  requireUser(call: Call): AuthInfo | undefined {
     const info = this.of(call);
     if (info === undefined && this.#auth.enabled) {
       throw new CallerRefusedError(EtcdErrors.userEmpty);
@@ -107,7 +107,7 @@ export class Callers implements CallerSource {
     return info;
   }
 
-  admin(call: Call): AuthInfo | undefined {
+  requireRoot(call: Call): AuthInfo | undefined {
     const info = this.of(call);
     const refusal = this.#auth.checkAdmin(info);
     if (refusal) throw new CallerRefusedError(refusal);
@@ -116,15 +116,15 @@ export class Callers implements CallerSource {
 
   stream(call: Call): StreamCaller {
     let holder: TokenHolder | undefined;
-    const known = (): AuthInfo | undefined => {
+    const requireUser = (): AuthInfo | undefined => {
       if (!this.#auth.enabled) return undefined;
       const before = holder?.useExpired(this.#auth);
       if (before !== undefined) return before;
-      const info = this.known(call);
+      const info = this.requireUser(call);
       holder = this.#credentialsOf(call.headers).holder;
       return info;
     };
-    return { known };
+    return { requireUser };
   }
 
   /** Returns true if the call's token is not known to this member yet but may soon prove valid. */

@@ -41,9 +41,9 @@ export class PasswordWorkers {
   #closed = false;
 
   constructor() {
-    const atOnce = Math.min(maxWorkers, Math.max(1, availableParallelism() - 1));
+    const concurrency = Math.min(maxWorkers, Math.max(1, availableParallelism() - 1));
     this.#queue = new FairQueue({
-      concurrency: atOnce,
+      concurrency,
       maxWaitingPerSender,
       maxWaiting,
     });

@@ -50,7 +50,7 @@ export class SimpleTokenProvider implements TokenProvider {
   constructor(options: SimpleTokenOptions, dependencies: SimpleTokenDependencies) {
     this.#options = options;
     this.#dependencies = dependencies;
-    this.#tokens = new SimpleTokens({ ttlMs: options.ttlMs, tokensMax: maxTokens, manyPerUser });
+    this.#tokens = new SimpleTokens({ ttlMs: options.ttlMs, maxTokens, manyPerUser });
     const { auth, clock } = dependencies;
     auth.onTokenAssigned = (user, token) => this.#assign(user, token);
     auth.onChanged = (change) => this.#onChanged(change);

@@ -3,7 +3,7 @@ import { AuthStore } from "../../auth/auth-store.ts";
 import { SimpleTokens } from "./simple-tokens.ts";
 
 const store = new AuthStore({ stage: () => {} });
-const limits = { ttlMs: 1000, tokensMax: 10, manyPerUser: 3 };
+const limits = { ttlMs: 1000, maxTokens: 10, manyPerUser: 3 };
 
 test("using a token restarts its TTL, and an unused token expires", () => {
   const tokens = new SimpleTokens(limits);

@@ -52,7 +52,7 @@ export class SimpleToken implements TokenHolder {
 
 export interface SimpleTokensOptions {
   readonly ttlMs: number;
-  readonly tokensMax: number;
+  readonly maxTokens: number;
   /** At the size limit, a user with more tokens than this loses one of their own. */
   readonly manyPerUser: number;
 }
@@ -73,7 +73,7 @@ export class SimpleTokens {
 
   assign(text: string, user: string, passwordHash: string, nowMs: number): void {
     this.#drop(this.#tokens.get(text));
-    if (this.#tokens.size >= this.#options.tokensMax) this.#evictOne(user);
+    if (this.#tokens.size >= this.#options.maxTokens) this.#evictOne(user);
     const token = new SimpleToken(text, user, passwordHash, nowMs + this.#options.ttlMs);
     this.#tokens.set(text, token);
     const own = this.#byUser.get(user);

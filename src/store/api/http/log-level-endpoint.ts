@@ -9,7 +9,10 @@ import { type Endpoint, reply, textReply } from "./endpoint.ts";
 
 export const logLevelPath = "/config/local/log";
 
-export function logLevelEndpoint(log: Logger, callers: Pick<CallerSource, "admin">): Endpoint {
+export function logLevelEndpoint(
+  log: Logger,
+  callers: Pick<CallerSource, "requireRoot">,
+): Endpoint {
   return adminEndpoint(callers, ({ method, query }) => {
     const { threshold } = log;
     if (threshold === undefined) return textReply(404, "this logger has no adjustable level");

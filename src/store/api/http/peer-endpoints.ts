@@ -108,7 +108,10 @@ export class PeerEndpoints {
     }
     const { replica, callers } = this.#source;
     try {
-      callers.admin({ headers: token === undefined ? [] : ["token", token], peer: unknownPeer });
+      callers.requireRoot({
+        headers: token === undefined ? [] : ["token", token],
+        peer: unknownPeer,
+      });
       const members = (await replica.reconfigurer.promoteMember(id, { token })).map(memberJson);
       return json(`[${members.join(",")}]\n`, headers);
     } catch (error) {

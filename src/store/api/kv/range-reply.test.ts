@@ -158,7 +158,7 @@ test("rejects a compacted or future revision", async () => {
   await expect(ask(store, { ...all, revision: 3 })).rejects.toThrow("compacted");
 });
 
-const roomy = { perClientMax: 0, totalMax: 0, heldBytesMax: 1 << 30 };
+const roomy = { maxPerClient: 0, maxTotal: 0, maxHeldBytes: 1 << 30 };
 
 test("a response over the memory budget is measured, read again and identical", async () => {
   const store = storeWith(6000, 700);
@@ -167,7 +167,7 @@ test("a response over the memory budget is measured, read again and identical", 
   const revision = store.currentRevision;
   const kept = await send(store, all, new LongRanges(roomy)).whole;
   for (const maxHeldBytes of [0, 1 << 20, 3 << 20]) {
-    const long = new LongRanges({ ...roomy, heldBytesMax: maxHeldBytes });
+    const long = new LongRanges({ ...roomy, maxHeldBytes });
     const client = send(store, all, long);
     let mostHeld = 0;
     // The store changes between parts.
@@ -197,12 +197,12 @@ test("matches a plain read for any range, limit and memory budget", async () => 
       sortOrder: fc.nat(2),
       sortTarget: fc.nat(3),
       minModRevision: fc.constantFrom(0, 500),
-      heldBytesMax: fc.constantFrom(0, 70_000, 1 << 20, 4 << 20),
+      maxHeldBytes: fc.constantFrom(0, 70_000, 1 << 20, 4 << 20),
     }),
-    async ({ from, to, heldBytesMax: maxHeldBytes, ...others }) => {
+    async ({ from, to, maxHeldBytes, ...others }) => {
       const name = (i: number): Buffer => Buffer.from(`key-${String(i).padStart(6, "0")}`);
       const options = { key: name(from), rangeEnd: name(to), ...others };
-      const long = new LongRanges({ ...roomy, heldBytesMax: maxHeldBytes });
+      const long = new LongRanges({ ...roomy, maxHeldBytes });
       const { kvs, count, more } = RangeResponse.decode(await send(store, options, long).whole);
       const plain = store.range(options);
       if ("error" in plain) throw new Error(plain.error);
@@ -218,7 +218,7 @@ test("matches a plain read for any range, limit and memory budget", async () => 
 
 test("a compaction aborts a paced response, and a cancelled client releases its resources", async () => {
   const store = storeWith(5000, 700);
-  const long = new LongRanges({ ...roomy, heldBytesMax: 1 << 20 });
+  const long = new LongRanges({ ...roomy, maxHeldBytes: 1 << 20 });
   const overtaken = send(store, all, long);
   overtaken.onPart = () => {
     overtaken.onPart = undefined;
@@ -244,7 +244,7 @@ test("refuses an unpaced receiver when its response exceeds the memory budget", 
     sendRange(store, header, 7, all, new ReplyWriter(), client, long);
     return client;
   };
-  const long = new LongRanges({ ...roomy, heldBytesMax: 6 << 20 });
+  const long = new LongRanges({ ...roomy, maxHeldBytes: 6 << 20 });
   const outcomes = await Promise.allSettled([within(long).whole, within(long).whole]);
   const refusals = outcomes.filter((one) => one.status === "rejected");
   expect(refusals.map(({ reason }) => String(reason))).toEqual([
@@ -267,7 +267,7 @@ test("ranges that arrive together are spread over several turns", async () => {
 
 test("refuses long ranges over the per-client or total limit but serves short ones", async () => {
   const store = storeWith(3000, 500);
-  const few = new LongRanges({ ...roomy, perClientMax: 2 });
+  const few = new LongRanges({ ...roomy, maxPerClient: 2 });
   const running = [send(store, all, few), send(store, all, few)];
   await expect(send(store, all, few).whole).rejects.toThrow(
     "portal: limit reached: this client has 2 long ranges in flight (see --limit-client-ranges)",
@@ -275,7 +275,7 @@ test("refuses long ranges over the per-client or total limit but serves short on
   await send(store, { ...all, limit: 10 }, few).whole;
   await Promise.all(running.map(({ whole }) => whole));
   await send(store, all, few).whole;
-  const total = new LongRanges({ ...roomy, totalMax: 1 });
+  const total = new LongRanges({ ...roomy, maxTotal: 1 });
   const one = send(store, all, total);
   await expect(send(store, all, total).whole).rejects.toThrow("(see --limit-ranges)");
   await one.whole;
@@ -283,7 +283,7 @@ test("refuses long ranges over the per-client or total limit but serves short on
 
 test("only a sorted range without a limit needs memory for all its keys", async () => {
   const store = storeWith(12_000, 1);
-  const none = new LongRanges({ ...roomy, heldBytesMax: 0 });
+  const none = new LongRanges({ ...roomy, maxHeldBytes: 0 });
   await expect(send(store, { ...all, sortOrder: 2, sortTarget: 3 }, none).whole).rejects.toThrow(
     "sort a range that has no limit",
   );

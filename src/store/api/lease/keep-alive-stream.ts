@@ -139,7 +139,7 @@ export class KeepAliveStream implements RawStreamHandler {
   #checkPermitted(id: bigint): void {
     const { auth, lessor } = this.#replica;
     this.#caller ??= this.#callers.stream(this.#call);
-    const check = checkLease(auth, lessor, this.#caller.known(), id);
+    const check = checkLease(auth, lessor, this.#caller.requireUser(), id);
     const refusal = isUnfinished(check) ? runSteps(check) : check;
     if (refusal) throw toStatusError(refusal);
   }

@@ -77,7 +77,7 @@ export class LeaseService {
     addRawService(server, LeaseDefinition, {
       leaseGrant: (call, message, start, end) => this.#onGrant(call, message, start, end),
       leaseRevoke: (call, message, start, end) => {
-        const principal = callers.known(call);
+        const principal = callers.requireUser(call);
         this.#replica.propose(CommandField.leaseRevoke, call, message, start, end, principal);
       },
       leaseTimeToLive: (call, message, start, end) => this.#onTimeToLive(call, message, start, end),
@@ -104,7 +104,7 @@ export class LeaseService {
     while (reader.next()) {
       if (reader.field === grantIdField) hasId = reader.low !== 0 || reader.high !== 0;
     }
-    const principal = this.#callers.known(call);
+    const principal = this.#callers.requireUser(call);
     const named = hasId
       ? message.subarray(start, end)
       : withId(message, start, end, this.#ids.next());
@@ -136,7 +136,7 @@ export class LeaseService {
    */
   async #timeToLivePermitted(call: RawUnaryCall, request: LeaseTimeToLiveRequest): Promise<void> {
     const { auth, lessor, leaseCalls } = this.#replica;
-    const principal = this.#callers.known(call);
+    const principal = this.#callers.requireUser(call);
     const { revision } = auth;
     if (request.keys) await checkLeasesReadable(auth, lessor, principal, [request.ID]);
     const times = await leaseCalls.times(request.ID, request.keys);
@@ -170,7 +170,7 @@ export class LeaseService {
   }
 
   #onLeases(call: RawUnaryCall): void {
-    const principal = this.#callers.known(call);
+    const principal = this.#callers.requireUser(call);
     this.#listLeases(call, principal).catch((error: unknown) => failWith(call, error));
   }
 

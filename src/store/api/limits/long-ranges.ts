@@ -10,16 +10,16 @@ export interface LongRangeLimits {
    * Maximum number of concurrent long ranges for one client, or 0 for no limit. `maxTotal` is the
    * same for all clients together.
    */
-  readonly perClientMax: number;
-  readonly totalMax: number;
+  readonly maxPerClient: number;
+  readonly maxTotal: number;
   /** Maximum number of bytes that all responses may buffer together. */
-  readonly heldBytesMax: number;
+  readonly maxHeldBytes: number;
 }
 
 export const defaultLongRangeLimits: LongRangeLimits = {
-  perClientMax: 1000,
-  totalMax: 2000,
-  heldBytesMax: 256 << 20,
+  maxPerClient: 1000,
+  maxTotal: 2000,
+  maxHeldBytes: 256 << 20,
 };
 
 /** The read budget for one turn of the event loop, which is a few milliseconds of work. */
@@ -78,12 +78,12 @@ export class LongRanges {
    * reached.
    */
   enter(client: string): EtcdError | undefined {
-    const { perClientMax, totalMax } = this.#limits;
+    const { maxPerClient, maxTotal } = this.#limits;
     const own = this.#byClient.get(client) ?? 0;
-    if (perClientMax > 0 && own >= perClientMax) {
+    if (maxPerClient > 0 && own >= maxPerClient) {
       return limitReached(`this client has ${own} long ranges in flight`, "--limit-client-ranges");
     }
-    if (totalMax > 0 && this.#count >= totalMax) {
+    if (maxTotal > 0 && this.#count >= maxTotal) {
       return limitReached(`${this.#count} long ranges are in flight`, "--limit-ranges");
     }
     this.#byClient.set(client, own + 1);
@@ -100,7 +100,7 @@ export class LongRanges {
 
   /** Reserves memory from the budget. Returns false and reserves nothing if too little is left. */
   hold(bytes: number): boolean {
-    if (this.#heldBytes + bytes > this.#limits.heldBytesMax) return false;
+    if (this.#heldBytes + bytes > this.#limits.maxHeldBytes) return false;
     this.#heldBytes += bytes;
     return true;
   }

@@ -4,7 +4,7 @@ import type { CallerSource } from "../auth/callers.ts";
 
 export const anyCaller: CallerSource = {
   of: () => undefined,
-  known: () => undefined,
-  admin: () => undefined,
-  stream: () => ({ known: () => undefined }),
+  requireUser: () => undefined,
+  requireRoot: () => undefined,
+  stream: () => ({ requireUser: () => undefined }),
 };

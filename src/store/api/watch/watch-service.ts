@@ -146,7 +146,7 @@ export class WatchService {
    */
   refusal(caller: StreamCaller, key: Buffer, rangeEnd: Buffer): EtcdError | undefined {
     try {
-      return this.#dependencies.replica.auth.checkRange(caller.known(), key, rangeEnd);
+      return this.#dependencies.replica.auth.checkRange(caller.requireUser(), key, rangeEnd);
     } catch (error) {
       if (error instanceof CallerRefusedError) return error;
       throw error;

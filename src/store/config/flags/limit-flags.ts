@@ -33,17 +33,17 @@ export const inFlightFlags = {
 } satisfies FlagsFor<InFlightLimits>;
 
 export const longRangeFlags = {
-  totalMax: limit(
+  maxTotal: limit(
     "limit-ranges",
     2000,
     "Maximum number of concurrent long range requests. A range is long if it exceeds 1000 keys or 1 MiB.",
   ),
-  perClientMax: limit(
+  maxPerClient: limit(
     "limit-client-ranges",
     1000,
     "Maximum number of concurrent long range requests from one client address.",
   ),
-  heldBytesMax: number(
+  maxHeldBytes: number(
     "limit-range-bytes",
     256 * mebibyte,
     "Memory for buffering responses to long range requests, in bytes. A range that does not fit is read twice: once to measure it and once to send it.",

@@ -218,7 +218,7 @@ export class MemberSession implements NativeSession, KvSession {
     const caller = { headers: ["token", token], peer: this.caller.peer, cancelled: false };
     try {
       if (callers.isUndecided(caller)) await callers.whenDecided(caller);
-      callers.known(caller);
+      callers.requireUser(caller);
       this.#setToken(token);
       const reply = AuthenticateResponse.encode({ header: undefined, token }).finish();
       call.reply(reply, 0, reply.length);
