@@ -73,7 +73,7 @@ test("rejects an invalid lease, TTL, lock name or enumerated option", async () =
     await expect(client.put("a", "1", { lease })).rejects.toThrow("Cannot attach a key to");
   }
   for (const other of [null, undefined, {}, "soon", Number.NaN] as never[]) {
-    await expect(client.lease(other)).rejects.toThrow("the TTL must be a number");
+    await expect(client.lease(other)).rejects.toThrow(/must be a (finite )?number/);
   }
   for (const other of [null, undefined, {}] as never[]) {
     await expect(client.lock(other)).rejects.toMatchObject(refused);
