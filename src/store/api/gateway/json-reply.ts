@@ -5,7 +5,7 @@
 import { Status, type StatusCode } from "../../../base/status.ts";
 import { frameHeaderBytes, writeFrameHeader } from "../../../rpc/grpc/message-reader.ts";
 import type { HttpReply } from "../../../rpc/http2/http-handler.ts";
-import { FairTaskQueue } from "../limits/turns.ts";
+import { FairTaskQueue } from "../limits/fair-task-queue.ts";
 import { httpStatusOf, jsonHeaders, sendStatus, statusJson } from "./gateway-status.ts";
 import { chunkBytes, JsonStream } from "./json-stream.ts";
 import type { LocalCallListener } from "./local-call.ts";

@@ -19,7 +19,7 @@ import { rangeErrorOf, rangeOptionsOf } from "../../member/apply/range-options.t
 import type { Replica } from "../../member/replica-types.ts";
 import type { RangeScan } from "../../mvcc/range/range-scan.ts";
 import { type CallerSource, refuseStale } from "../auth/callers.ts";
-import type { FairTaskQueue } from "../limits/turns.ts";
+import type { FairTaskQueue } from "../limits/fair-task-queue.ts";
 import { checkRange } from "./txn-check.ts";
 
 const firstChunkKeys = 10;

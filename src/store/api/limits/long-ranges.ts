@@ -3,7 +3,7 @@
 // not refused. It is measured first and then read again while it is sent.
 
 import { type EtcdError, limitReached } from "../../../wire/errors.ts";
-import { FairTaskQueue } from "./turns.ts";
+import { FairTaskQueue } from "./fair-task-queue.ts";
 
 export interface LongRangeLimits {
   /**
