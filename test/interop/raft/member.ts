@@ -4,7 +4,12 @@
 
 import { Random } from "../../../src/base/random.ts";
 import { LogStorage } from "../../../src/store/raft/log-storage.ts";
-import { type ConfState, type Message, type Snapshot, emptyConfState } from "../../../src/store/raft/message.ts";
+import {
+  type ConfState,
+  type Message,
+  type Snapshot,
+  emptyConfState,
+} from "../../../src/store/raft/message.ts";
 import { type RaftConfig, RawNode } from "../../../src/store/raft/raw-node.ts";
 import { type Entry, EntryType, type HardState } from "../../../src/store/raft/types.ts";
 import { ConfChange, ConfChangeV2 } from "../../../src/wire/generated/raft.ts";
