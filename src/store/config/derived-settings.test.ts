@@ -46,9 +46,9 @@ test("log rotation requires exactly one file and valid JSON", () => {
       "log-rotation-config-json": json,
     }).config.log.rotation;
   expect(rotation("stderr,/tmp/x.log", '{"maxsize": 1, "MaxAge": 2, "compress": true}')).toEqual({
-    bytesMax: 1024 * 1024,
-    ageMaxDays: 2,
-    backupsMax: 0,
+    maxBytes: 1024 * 1024,
+    maxAgeDays: 2,
+    maxBackups: 0,
     isLocalTime: false,
     isCompressed: true,
   });
