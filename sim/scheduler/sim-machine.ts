@@ -53,7 +53,7 @@ const restartMs = 1_000;
 interface Running {
   readonly life: ProcessLife;
   readonly client: MemoryClient;
-  readonly duty: PlannerDuty;
+  readonly planner: PlannerDuty;
 }
 
 export class SimMachine {
@@ -101,7 +101,7 @@ export class SimMachine {
   }
 
   get isLeading(): boolean {
-    return this.#running?.duty.isLeading ?? false;
+    return this.#running?.planner.isLeading ?? false;
   }
 
   async start(): Promise<void> {
@@ -121,10 +121,10 @@ export class SimMachine {
       this.#world.onCommit(conditions, changes);
       return commit(conditions, changes);
     };
-    const duty = new PlannerDuty({ name: `agent ${this.name}` }, { store: client, clock });
-    this.#running = { life, client, duty };
-    const drawWord = () => `word of ${this.name}`;
-    const folder = await AgentFolder.open({ path: "/data" }, { disk: this.#disk, drawWord });
+    const planner = new PlannerDuty({ name: `agent ${this.name}` }, { store: client, clock });
+    this.#running = { life, client, planner };
+    const randomId = () => `word of ${this.name}`;
+    const folder = await AgentFolder.open({ path: "/data" }, { disk: this.#disk, randomId });
     const { name, labels, leaseTtlMs } = this.#options;
     const agent = new Agent(
       {
@@ -143,7 +143,7 @@ export class SimMachine {
         folder,
         log: silentLogger,
         guard: this.#guard,
-        leftovers: this.processes.leftovers,
+        orphans: this.processes.orphans,
         machine: { read: () => idleMachine },
         createInstance: throughLife(this.processes.creatorBy(clock), life),
         openChannel: async () => ({ path: "", send() {}, configure() {}, async close() {} }),
@@ -155,7 +155,7 @@ export class SimMachine {
       this.kill();
       queue.schedule(restartMs, () => void this.start());
     });
-    duty.start();
+    planner.start();
   }
 
   /** As by kill -9: the workers go on, and the guard watches over them. */

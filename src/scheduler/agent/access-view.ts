@@ -59,7 +59,7 @@ export class AccessView {
     const { agent, createRevision, certificate, leaseTtlMs } = this.#options;
     if (certificate === undefined || this.#user !== "") return;
     try {
-      if (await this.#store.letsInAnybody()) return;
+      if (await this.#store.allowsAnonymous()) return;
       const user = `certificate ${certificate}`;
       const isOurs = { key: keys.agent(agent), createRevision };
       const { committed } = await this.#store.commit(

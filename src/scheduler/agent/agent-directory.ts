@@ -36,7 +36,7 @@ export interface FoundLease extends SavedLease {
 export interface AgentFolderOptions {
   readonly path: string;
   /** Number of directories of finished instances that are kept for their logs. Default 100. */
-  readonly endedMax?: number;
+  readonly maxRetired?: number;
   /** Identifier of the machine's current boot. */
   readonly bootId?: string;
 }
@@ -44,7 +44,7 @@ export interface AgentFolderOptions {
 export interface AgentFolderDependencies {
   readonly disk: Disk;
   /** Returns a random, globally unique string. */
-  readonly drawWord: () => string;
+  readonly randomId: () => string;
 }
 
 export interface RemovedSlot {
@@ -76,7 +76,7 @@ export class AgentFolder {
     this.identity = drawn.identity;
     this.secret = drawn.secret;
     this.#disk = disk;
-    this.#maxEnded = options.endedMax ?? maxEnded;
+    this.#maxEnded = options.maxRetired ?? maxEnded;
     this.#bootId = options.bootId ?? "";
   }
 
@@ -85,10 +85,10 @@ export class AgentFolder {
    */
   static async open(
     options: AgentFolderOptions,
-    { disk, drawWord }: AgentFolderDependencies,
+    { disk, randomId }: AgentFolderDependencies,
   ): Promise<AgentFolder> {
     await disk.makeFolder(join(options.path, INSTANCES_FOLDER));
-    const folder = new AgentFolder(options, disk, await draw(options.path, disk, drawWord));
+    const folder = new AgentFolder(options, disk, await draw(options.path, disk, randomId));
     for (const path of await folder.#instanceFolders()) {
       folder.#ended.add(path);
       // If the disk is full, the next start retries.
@@ -200,11 +200,11 @@ interface Drawn {
 }
 
 /** Reads the directory's identity and secret, and generates them on first use. */
-async function draw(path: string, disk: Disk, drawWord: () => string): Promise<Drawn> {
+async function draw(path: string, disk: Disk, randomId: () => string): Promise<Drawn> {
   const file = join(path, "agent.json");
   const { identity, secret } = parse(await readTextFile(disk, file)) ?? {};
   if (typeof identity === "string" && typeof secret === "string") return { identity, secret };
-  const drawn = { identity: drawWord(), secret: drawWord() };
+  const drawn = { identity: randomId(), secret: randomId() };
   await writeTextFile(disk, file, `${JSON.stringify(drawn)}\n`, { durable: true });
   return drawn;
 }

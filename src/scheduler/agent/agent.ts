@@ -66,10 +66,10 @@ export interface AgentDependencies {
   readonly createInstance: CreateInstance;
   readonly openChannel: OpenChannel;
   /** Kills processes that an earlier agent left running in this data directory. */
-  readonly leftovers: Pick<Leftovers, "endUnguarded" | "endAllBut">;
+  readonly orphans: Pick<Leftovers, "killLeaseBound" | "killAllExcept">;
   readonly log: Logger;
   /** Campaigns to plan for the whole cluster. Undefined if planning is disabled on this agent. */
-  readonly duty?: Pick<PlannerDuty, "start" | "stop"> | undefined;
+  readonly planner?: Pick<PlannerDuty, "start" | "stop"> | undefined;
 }
 
 type Ending = "stop-workers" | "leave-workers";
@@ -131,7 +131,7 @@ export class Agent {
         tails: this.#tails,
         isSafe: () => this.safeForMs > 0,
         onChange: (assignment, before) => this.#onChange(assignment, before),
-        onOver: (assignment) => this.#onOver(assignment),
+        onFinished: (assignment) => this.#onOver(assignment),
       },
     );
     this.registered = new Promise((resolve) => {
@@ -186,7 +186,7 @@ export class Agent {
         this.#keyWatches.close(),
         this.#tails.close(),
         this.#usage.save(),
-        this.#dependencies.duty?.stop(),
+        this.#dependencies.planner?.stop(),
       ]);
     }
   }
@@ -204,9 +204,9 @@ export class Agent {
           ...this.#dependencies,
           signal: this.#abort.signal,
           record: () => this.#record(),
-          endLeftovers: async () => {
+          killOrphans: async () => {
             await this.#holdLostWork();
-            await this.#dependencies.leftovers.endUnguarded();
+            await this.#dependencies.orphans.killLeaseBound();
           },
         });
       } catch (error) {
@@ -262,7 +262,7 @@ export class Agent {
     lease.lost.addEventListener("abort", () => this.#wakeup.set(), { once: true });
     log.info(isResumed ? `registered again as ${name}` : `registered as ${name}`);
     this.#settleRegistered();
-    this.#dependencies.duty?.start();
+    this.#dependencies.planner?.start();
     // `ready` also resolves if the view is closed before it has loaded.
     void orders.ready.then(async () => {
       if (orders.revision > 0) await this.#settle(orders.under(prefix));
@@ -285,11 +285,11 @@ export class Agent {
    * directories.
    */
   async #settle(orders: ReadonlyMap<string, Entry>): Promise<void> {
-    const { leftovers, folder, log } = this.#dependencies;
+    const { orphans, folder, log } = this.#dependencies;
     if (this.#ending !== undefined) return;
     this.#assignments.reconcile(orders);
     try {
-      await leftovers.endAllBut((run) => {
+      await orphans.killAllExcept((run) => {
         const order = orders.get(keys.order(this.#options.name, run.worker, run.slot));
         return order?.createRevision === run.fencingToken;
       });
@@ -312,7 +312,7 @@ export class Agent {
         this.#assignments.hold(killAtMs, mustEnd);
       },
       onKill: () => this.#assignments.hold(clock.now(), mustEnd),
-      onBack: () => {
+      onRecovered: () => {
         if (this.#ending !== undefined) return;
         this.#log.info("the cluster is reachable again");
         this.#assignments.release();
@@ -366,7 +366,7 @@ export class Agent {
       store,
       clock,
       record: () => this.#record(),
-      onTime: (record) => {
+      beforeReport: (record) => {
         this.#usage.noteMachine({ ...record, cpus: record.cpus + this.#options.reserveCpu });
         void access.refresh();
         if (this.#isRefusalSaved && !this.#cutOff?.isLeftAlone) {
@@ -375,7 +375,7 @@ export class Agent {
         }
         void this.#assignments.sample().then((states) => this.#usage.noteInstances(states));
       },
-      onDisowned: () => {
+      onDeregistered: () => {
         this.#isDisowned = true;
         this.#wakeup.set();
       },
@@ -389,7 +389,7 @@ export class Agent {
 
   async #giveUp(lease: StoreLease): Promise<void> {
     // Stop planning before deregistering, so that the next leader reassigns this agent's work.
-    await Promise.all([this.#stopAll(), this.#dependencies.duty?.stop()]);
+    await Promise.all([this.#stopAll(), this.#dependencies.planner?.stop()]);
     const { store, folder, guard, log } = this.#dependencies;
     try {
       await store.commit([], [{ delete: keys.access(this.#options.name) }]);

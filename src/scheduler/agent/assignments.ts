@@ -26,7 +26,7 @@ interface Hold {
 
 export interface AssignmentsDependencies extends AssignmentDependencies {
   /** Called when an assignment has finished. */
-  readonly onOver: (assignment: Assignment) => void;
+  readonly onFinished: (assignment: Assignment) => void;
 }
 
 export class Assignments {
@@ -147,7 +147,7 @@ export class Assignments {
         this.#byKey.delete(entry.key);
         if (assignment.isFinished) this.#finished.set(entry.key, createRevision);
       }
-      this.#dependencies.onOver(assignment);
+      this.#dependencies.onFinished(assignment);
       this.#wakeup.set();
     });
   }

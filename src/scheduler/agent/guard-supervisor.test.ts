@@ -44,7 +44,7 @@ test("retries a failed update of the guard before anything may start, and report
       onCutOff: none,
       onKill: none,
       isLeftAlone: async () => false,
-      onBack: none,
+      onRecovered: none,
       onGuardFailure: (error) => complaints.push(error),
     },
   );

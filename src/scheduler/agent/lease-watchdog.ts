@@ -88,7 +88,7 @@ export interface CutOffDependencies {
    * Called when the deadline has been extended after `onCutOff` or `onKill`, so that workers may
    * run again.
    */
-  readonly onBack: () => void;
+  readonly onRecovered: () => void;
   /**
    * Called once for each series of failures to update the guard. The update is retried at least
    * every second.
@@ -172,7 +172,7 @@ export class CutOffWatch {
 
   #tick(): void {
     if (this.#isClosed) return;
-    const { clock, onCutOff, onKill, onBack } = this.#dependencies;
+    const { clock, onCutOff, onKill, onRecovered } = this.#dependencies;
     const { stopAtMs, killAtMs } = this.deadline;
     const now = clock.now();
     if (now >= this.#safeUntilMs - this.#lease.ttlMs * OVERDUE) void this.#askWhy();
@@ -184,7 +184,7 @@ export class CutOffWatch {
       this.#state = "stopping";
     } else if (this.#state !== "heard") {
       this.#state = "heard";
-      onBack();
+      onRecovered();
     }
     if (this.#safeUntilMs !== this.#guardedUntilMs) void this.#tellGuard();
     const next = [stopAtMs, killAtMs].find((atMs) => atMs > now) ?? now + 1_000;

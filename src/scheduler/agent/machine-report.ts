@@ -46,11 +46,11 @@ export interface MachineReportDependencies {
   readonly clock: Clock;
   readonly record: () => AgentRecord;
   /** Called before each report. */
-  readonly onTime: (record: AgentRecord) => void;
+  readonly beforeReport: (record: AgentRecord) => void;
   /**
    * Called if the agent's record was deleted or replaced. The agent then no longer owns its slots.
    */
-  readonly onDisowned: () => void;
+  readonly onDeregistered: () => void;
 }
 
 export class MachineReport {
@@ -77,15 +77,15 @@ export class MachineReport {
   }
 
   async #report(): Promise<void> {
-    const { store, record, onTime, onDisowned } = this.#dependencies;
+    const { store, record, beforeReport, onDeregistered } = this.#dependencies;
     const { lease, createRevision } = this.#registration;
     try {
       const value = record();
-      onTime(value);
+      beforeReport(value);
       const key = keys.agent(value.name);
       const change = { put: key, value: JSON.stringify(value), lease: lease.id };
       const { committed } = await store.commit([{ key, createRevision }], [change]);
-      if (!committed && !this.#isClosed) onDisowned();
+      if (!committed && !this.#isClosed) onDeregistered();
     } catch {
       // The next report supersedes this one. The lease watchdog handles a lasting loss of contact.
     }

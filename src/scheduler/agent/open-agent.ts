@@ -52,9 +52,9 @@ export async function openAgent(
   await disk.makeFolder(channels);
   const lock = await lockDirectory(dataFolder);
   try {
-    const drawWord = () => randomBytes(12).toString("hex");
+    const randomId = () => randomBytes(12).toString("hex");
     const bootId = await processes.bootId();
-    const folder = await AgentFolder.open({ path: dataFolder, bootId }, { disk, drawWord });
+    const folder = await AgentFolder.open({ path: dataFolder, bootId }, { disk, randomId });
     const openChannel = channelsIn(
       { folder: channels, secret: folder.secret },
       { network: systemNetwork, disk },
@@ -66,12 +66,12 @@ export async function openAgent(
       clock,
       disk,
       folder,
-      duty: options.plans
+      planner: options.plans
         ? new PlannerDuty({ name: `agent ${options.name}` }, { store, clock, log })
         : undefined,
       machine: systemMachine(dataFolder),
       guard: new GuardKeeper({ dataFolder }, common),
-      leftovers: new Leftovers(dataFolder, { ...common, log }),
+      orphans: new Leftovers(dataFolder, { ...common, log }),
       openChannel: async (channel) => {
         // Workers that run as other users must be able to traverse the directories above their
         // sockets.

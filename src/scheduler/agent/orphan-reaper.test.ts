@@ -21,11 +21,11 @@ function open() {
   };
   const pidIn = async (file: string) => parseRunRecord((await readTextFile(disk, file)) ?? "")?.pid;
   const world = { disk, processes, clock: systemClock, log: silentLogger };
-  return { processes, write, pidIn, leftovers: new Leftovers("/data", world) };
+  return { processes, write, pidIn, orphans: new Leftovers("/data", world) };
 }
 
 test("keeps the record of a run that starts while orphans are still being killed", async () => {
-  const { processes, write, pidIn, leftovers } = open();
+  const { processes, write, pidIn, orphans } = open();
   await write(files.first, "0", 5_000_010);
   await write(files.second, "1", 5_000_011);
   processes.add(5_000_011);
@@ -37,15 +37,15 @@ test("keeps the record of a run that starts while orphans are still being killed
     void written.then(() => signal(...given));
     return true;
   };
-  await leftovers.endAllBut((run) => run.fencingToken === 5_000_012);
+  await orphans.killAllExcept((run) => run.fencingToken === 5_000_012);
   expect(await pidIn(files.first)).toBe(5_000_012);
   expect(await pidIn(files.second)).toBeUndefined();
 });
 
 test("kills a process that left the process group", async () => {
-  const { processes, write, leftovers } = open();
+  const { processes, write, orphans } = open();
   await write(files.first, "0", 5_000_010);
   processes.add(5_000_077, { marks: ["/data/instances/web/0"] });
-  await leftovers.endUnguarded();
+  await orphans.killLeaseBound();
   expect(processes.rows.size).toBe(0);
 });

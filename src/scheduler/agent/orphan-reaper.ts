@@ -86,7 +86,7 @@ export class Leftovers {
   }
 
   /** Kills the runs that must not outlive the lease. Rejects if one of them does not die. */
-  async endUnguarded(): Promise<void> {
+  async killLeaseBound(): Promise<void> {
     await this.#end((run) => run.whenCutOff === "stop");
   }
 
@@ -94,7 +94,7 @@ export class Leftovers {
    * Kills the runs for which `isWanted` returns false. It is called only after the run records have
    * been read.
    */
-  async endAllBut(isWanted: (run: RunRecord) => boolean): Promise<void> {
+  async killAllExcept(isWanted: (run: RunRecord) => boolean): Promise<void> {
     await this.#end((run) => !isWanted(run));
   }
 

@@ -15,12 +15,12 @@ test("an agent with a new name kills the old processes before their slots can be
   await world.clock.advance(100);
   await left;
 
-  const { leftovers } = world.processes;
-  const { endUnguarded } = leftovers;
+  const { orphans } = world.processes;
+  const { killLeaseBound } = orphans;
   const hadItsName: boolean[] = [];
-  leftovers.endUnguarded = async () => {
+  orphans.killLeaseBound = async () => {
     hadItsName.push(world.json(keys.agent("one")) !== undefined);
-    return endUnguarded();
+    return killLeaseBound();
   };
   const second = await world.start({ name: "two" });
   await world.registered(second);

@@ -26,7 +26,7 @@ export interface RegistrationDependencies {
   readonly folder: AgentFolder;
   readonly record: () => AgentRecord;
   /** Kills the processes that must not outlive the lease, and resolves when they are dead. */
-  readonly endLeftovers: () => Promise<void>;
+  readonly killOrphans: () => Promise<void>;
   readonly signal: AbortSignal;
 }
 
@@ -67,7 +67,7 @@ export async function register(
 
 async function resume(
   { name, leaseTtlMs, user = "" }: RegistrationOptions,
-  { store, folder, record, endLeftovers }: RegistrationDependencies,
+  { store, folder, record, killOrphans }: RegistrationDependencies,
 ): Promise<Registration | undefined> {
   const saved = await folder.readLease();
   // No process survives a reboot, so there is nothing to keep. The directory may also be a copy,
@@ -92,7 +92,7 @@ async function resume(
     }
     // The record is gone, or the agent has a new name. Kill the old processes before the lease
     // ends, because their slots are then reassigned.
-    await endLeftovers();
+    await killOrphans();
   } catch (error) {
     lease.release();
     throw error;
@@ -108,11 +108,11 @@ async function registerAnew(
   { name, leaseTtlMs, user = "" }: RegistrationOptions,
   dependencies: RegistrationDependencies,
 ): Promise<Registration> {
-  const { store, folder, record, endLeftovers } = dependencies;
+  const { store, folder, record, killOrphans } = dependencies;
   const refusedAs = await refusedBefore(name, folder);
   // A rejected agent may have kept its claims. Its orders decide which processes stay, once it has
   // registered.
-  if (refusedAs === undefined) await endLeftovers();
+  if (refusedAs === undefined) await killOrphans();
   await untilFree(name, dependencies);
   const lease = await store.grantLease(leaseTtlMs);
   try {

@@ -22,8 +22,8 @@ async function worldWith(user?: string) {
   const token = world.order(service);
   await world.clock.until(() => world.processes.living.length === 1);
   const store = world.store.client({ user: "planner" });
-  const duty = new PlannerDuty({ name: "planner" }, { store, clock: world.clock });
-  duty.start();
+  const planner = new PlannerDuty({ name: "planner" }, { store, clock: world.clock });
+  planner.start();
   return { world, running, token, pid: world.processes.living[0]?.pid };
 }
 

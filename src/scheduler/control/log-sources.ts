@@ -24,7 +24,7 @@ export interface LogSource {
    * `listed` is a current instance or a result. `trouble` is a service instance that failed or was
    * lost within the last day. `past` is any other log.
    */
-  readonly standing: "listed" | "trouble" | "past";
+  readonly category: "listed" | "trouble" | "past";
   readonly isStderrApart: boolean;
   readonly tail: TailRecord | undefined;
 }
@@ -43,14 +43,14 @@ const troubleMs = 86_400_000;
 export async function readLogSources(store: Store, worker: string): Promise<LogSource[]> {
   const tailPrefix = `${prefixes.tails}${worker}/`;
   const { entries } = await store.read([...picturePrefixes, tailPrefix]);
-  const picture = pictureOf(entries);
-  const known = picture.workers.get(worker);
+  const cluster = pictureOf(entries);
+  const known = cluster.workers.get(worker);
   const spec = known?.written?.value.spec;
   const sources = new Map<string, LogSource>();
   const add = (
     slot: string,
     agent: string,
-    facts: Pick<LogSource, "isGone" | "standing">,
+    facts: Pick<LogSource, "isGone" | "category">,
     found?: TailRecord,
   ) => {
     const key = `${slot}/${agent}`;
@@ -63,7 +63,7 @@ export async function readLogSources(store: Store, worker: string): Promise<LogS
       agent,
       tail,
       ...facts,
-      isTailOnly: !picture.agents.has(agent),
+      isTailOnly: !cluster.agents.has(agent),
       isStderrApart: Boolean(isApart),
     });
   };
@@ -73,12 +73,12 @@ export async function readLogSources(store: Store, worker: string): Promise<LogS
   for (const tail of tails.flatMap((entry) => recordOf(tailRecordSchema, entry) ?? [])) {
     const isTrouble =
       spec?.kind === "service" && tail.end !== "well" && Date.now() - tail.at < troubleMs;
-    add(tail.slot, tail.agent, { isGone: true, standing: isTrouble ? "trouble" : "past" }, tail);
+    add(tail.slot, tail.agent, { isGone: true, category: isTrouble ? "trouble" : "past" }, tail);
   }
   for (const { slot, agent } of known?.results.values() ?? [])
-    add(slot, agent, { isGone: true, standing: "listed" });
-  for (const placed of known?.slots.values() ?? [])
-    add(placed.slot, agentOf(placed), { isGone: false, standing: "listed" });
+    add(slot, agent, { isGone: true, category: "listed" });
+  for (const allocation of known?.slots.values() ?? [])
+    add(allocation.slot, agentOf(allocation), { isGone: false, category: "listed" });
   if (!known && sources.size === 0) throw noSuchWorker(worker);
   return [...sources.values()].sort(bySlot);
 }
@@ -95,11 +95,11 @@ export async function findLogs(
   const asked = (await readLogSources(store, worker)).filter((source) =>
     isChosen(source, { slot, agent }),
   );
-  const hasListed = asked.some(({ standing }) => standing === "listed");
+  const hasListed = asked.some(({ category }) => category === "listed");
   const meant = asked.filter((source, at) => {
     const isLast = asked[at + 1]?.slot !== source.slot;
     return (
-      source.standing === "trouble" || (isLast && (source.standing === "listed" || !hasListed))
+      source.category === "trouble" || (isLast && (source.category === "listed" || !hasListed))
     );
   });
   const readable = meant.filter(({ isTailOnly, tail }) => !isTailOnly || tail);

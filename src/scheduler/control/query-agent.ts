@@ -14,9 +14,9 @@ export interface Question<Request extends AgentRequest> {
   readonly keyOf: (agent: string, id: string) => string;
   readonly request: Omit<Request, keyof AgentRequest>;
   /** Subject of the request for error messages, such as "demo/0". */
-  readonly about: string;
+  readonly subject: string;
   /** Longest wait for the next chunk. Undefined means no limit. */
-  readonly patienceMs: number | undefined;
+  readonly timeoutMs: number | undefined;
   readonly signal: AbortSignal;
 }
 
@@ -29,12 +29,12 @@ const maxOutputLength = 1024 * 1024;
  */
 export async function* askAgent<Request extends AgentRequest>(
   store: Store,
-  question: Question<Request>,
+  query: Question<Request>,
   clock: Clock = systemClock,
 ): AsyncGenerator<Uint8Array, void> {
-  const { agent, keyOf, request, about, patienceMs } = question;
+  const { agent, keyOf, request, subject, timeoutMs } = query;
   const stop = new AbortController();
-  const signal = AbortSignal.any([stop.signal, question.signal]);
+  const signal = AbortSignal.any([stop.signal, query.signal]);
   const lease = await store.grantLease(leaseMs);
   // Revoking the lease deletes any remaining chunks. If that fails, the lease expires in 30 s. The
   // revocation is tied to the signal, because the caller may abandon this generator, and the lease
@@ -47,7 +47,7 @@ export async function* askAgent<Request extends AgentRequest>(
     return;
   }
   const giveUp = () => stop.abort();
-  const wait = () => (patienceMs === undefined ? undefined : clock.setTimer(patienceMs, giveUp));
+  const wait = () => (timeoutMs === undefined ? undefined : clock.setTimer(timeoutMs, giveUp));
   let timer = wait();
   lease.lost.addEventListener("abort", giveUp, { once: true });
   try {
@@ -69,11 +69,11 @@ export async function* askAgent<Request extends AgentRequest>(
       }
       timer = wait();
     }
-    if (question.signal.aborted) return;
+    if (query.signal.aborted) return;
     const hint = `check its state with \`portal agents show ${agent}\``;
     throw new ControlError(
       "unavailable",
-      `Agent "${agent}" did not respond to the request for ${about}`,
+      `Agent "${agent}" did not respond to the request for ${subject}`,
       {
         hint,
       },

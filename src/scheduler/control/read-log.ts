@@ -39,11 +39,11 @@ export async function* readLog(
   const chunks = askAgent<LogRequest>(store, {
     agent,
     keyOf: keys.logRequest,
-    about: instanceId(worker, slot),
+    subject: instanceId(worker, slot),
     signal,
     request: { worker, slot, lines, follow, all, stderr, search },
     // An idle log that is being followed produces no chunks, so there is no timeout.
-    patienceMs: follow ? undefined : search ? searchMs : answerMs,
+    timeoutMs: follow ? undefined : search ? searchMs : answerMs,
   });
   let hasAnswered = false;
   try {

@@ -20,7 +20,7 @@ import { readLogSources } from "./log-sources.ts";
 import { askAgent } from "./query-agent.ts";
 
 /** Timeout for an agent's response. Agents of earlier releases never respond. */
-const patienceMs = 5_000;
+const timeoutMs = 5_000;
 const maxAnswerBytes = 256 * 1024;
 
 /**
@@ -92,17 +92,17 @@ async function ask(
   request: Pick<UsageRequest, "worker" | "span">,
 ): Promise<UsagePoints | undefined> {
   const { signal } = new AbortController();
-  const question = {
+  const query = {
     agent,
     keyOf: keys.usageRequest,
     request,
-    about: "usage history",
-    patienceMs,
+    subject: "usage history",
+    timeoutMs,
     signal,
   };
   let text = "";
   try {
-    for await (const chunk of askAgent<UsageRequest>(store, question)) {
+    for await (const chunk of askAgent<UsageRequest>(store, query)) {
       text += Buffer.from(chunk).toString();
       if (text.length > maxAnswerBytes) return undefined;
     }

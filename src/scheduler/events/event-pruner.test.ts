@@ -10,7 +10,7 @@ test("keeps the newest events and deletes the rest, across several transactions"
   const written = Array.from({ length: 250 }, (_, at) => keys.event(at, "x"));
   for (const put of written) store.commit([], [{ put, value: "{}" }]);
   const keeper = new EventKeeper(
-    { kept: 10, everyMs: 5 },
+    { kept: 10, intervalMs: 5 },
     { store: store.client(), clock: systemClock },
   );
   const left = () => store.read([prefixes.events]).entries.map(({ key }) => key);

@@ -10,7 +10,7 @@ export interface EventKeeperOptions {
   /** Number of newest events to keep. Default 5,000. */
   readonly kept?: number;
   /** Interval between passes. Default 30 s. */
-  readonly everyMs?: number;
+  readonly intervalMs?: number;
 }
 
 /** Deletes the oldest events periodically, from construction until `close`. */
@@ -24,7 +24,7 @@ export class EventKeeper {
   #isClosed = false;
 
   constructor(
-    { kept = 5_000, everyMs = 30_000 }: EventKeeperOptions,
+    { kept = 5_000, intervalMs = 30_000 }: EventKeeperOptions,
     dependencies: {
       readonly store: Pick<Store, "read" | "commit">;
       readonly clock: Clock;
@@ -32,7 +32,7 @@ export class EventKeeper {
     },
   ) {
     this.#kept = kept;
-    this.#everyMs = everyMs;
+    this.#everyMs = intervalMs;
     this.#store = dependencies.store;
     this.#clock = dependencies.clock;
     this.#log = dependencies.log ?? silentLogger;

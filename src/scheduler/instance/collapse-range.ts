@@ -46,7 +46,7 @@ export function systemCutFront(processes: Pick<Processes, "run">): CutFront {
  */
 export async function canCutFront(
   folder: string,
-  { disk, cutFront }: { readonly disk: Disk; readonly cutFront: CutFront },
+  { disk, collapseRange }: { readonly disk: Disk; readonly collapseRange: CutFront },
 ): Promise<boolean | undefined> {
   const path = join(folder, "log.trial");
   try {
@@ -54,7 +54,7 @@ export async function canCutFront(
     const file = await disk.open(path, "create-exclusive");
     try {
       await file.write(Buffer.alloc(blockBytes + 1), 0, blockBytes + 1, 0);
-      return (await cutFront(path, blockBytes)) && (await file.size()) === 1;
+      return (await collapseRange(path, blockBytes)) && (await file.size()) === 1;
     } finally {
       await file.close();
     }

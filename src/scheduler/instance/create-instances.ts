@@ -46,7 +46,7 @@ export function createInstances(
   const threadRunner = options.threadRunner ?? installation.commandOf("worker/run-threads");
   const controlGroups = dependencies.controlGroups ?? systemControlGroups();
   const random = dependencies.random ?? Math.random;
-  const cutFront = systemCutFront(dependencies.processes);
+  const collapseRange = systemCutFront(dependencies.processes);
   const rotations = new Map<string, Promise<unknown>>();
   return (instance, host) =>
     new ProcessInstance(instance, host, {
@@ -54,11 +54,11 @@ export function createInstances(
       controlGroups,
       random,
       threadRunner,
-      cutFront,
+      collapseRange,
       rotations,
       inherited: inherit(options.environment, instance.spec.user !== undefined),
       files: new RunFiles(instance.folder, dependencies.disk),
-      createProbes: (surroundings) => createProbes(surroundings, dependencies),
+      createProbes: (context) => createProbes(context, dependencies),
     });
 }
 

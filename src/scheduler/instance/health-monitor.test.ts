@@ -22,7 +22,7 @@ class Patient {
   constructor(checks: object, options: Partial<HealthOptions> = {}) {
     const listener = {
       onReady: (isReady: boolean, why: string) => void this.#hear(isReady ? "ready" : why),
-      onUnwell: (why: string) => void this.#hear(`restart: ${why}`),
+      onUnhealthy: (why: string) => void this.#hear(`restart: ${why}`),
     };
     const runProbe = async (probe: ActiveProbe): Promise<string | undefined> => {
       const kind = Object.keys(probe)[0] as string;

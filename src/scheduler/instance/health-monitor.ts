@@ -17,7 +17,7 @@ export interface HealthListener {
   /** Reports the run's readiness. `why` explains why it is not ready. */
   onReady(isReady: boolean, why: string): void;
   /** Reports that the run must be restarted. Called at most once. */
-  onUnwell(why: string): void;
+  onUnhealthy(why: string): void;
 }
 
 export interface HealthDependencies {
@@ -142,7 +142,7 @@ export class Health {
   #noteUnwell(why: string): void {
     if (this.#isOver) return;
     this.stop();
-    this.#listener.onUnwell(why);
+    this.#listener.onUnhealthy(why);
   }
 
   #repeat(

@@ -40,7 +40,7 @@ export class InstanceLogs {
   constructor(
     options: InstanceOptions,
     dependencies: LogKeeperDependencies,
-    onGivenUp: (bytes: number) => void,
+    onDiscarded: (bytes: number) => void,
   ) {
     const { folder, spec } = options;
     this.#options = options;
@@ -48,7 +48,7 @@ export class InstanceLogs {
     this.#hasSecrets = Object.keys(spec.secrets).length > 0;
     this.#folders = spec.logs.stderrApart ? [folder, errorFolderOf(folder)] : [folder];
     this.#keepers = this.#folders.map(
-      (folder) => new LogKeeper({ folder, rules: spec.logs }, dependencies, onGivenUp),
+      (folder) => new LogKeeper({ folder, rules: spec.logs }, dependencies, onDiscarded),
     );
   }
 

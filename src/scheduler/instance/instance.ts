@@ -30,7 +30,7 @@ import type {
 
 export interface InstanceDependencies extends LaunchDependencies, LogKeeperDependencies {
   /** Creates the probe runner. Command probes use the given environment, directory and user. */
-  readonly createProbes: (surroundings: Surroundings) => RunProbe;
+  readonly createProbes: (context: Surroundings) => RunProbe;
   /** Returns a random number in [0, 1). */
   readonly random: () => number;
   /** The part of the agent's environment that the worker inherits. */
@@ -45,7 +45,7 @@ interface Ending extends Verdict {
    * True if the machine lacked the resources to start the program, which is not the program's
    * fault.
    */
-  readonly isMachines?: boolean;
+  readonly lacksResources?: boolean;
 }
 
 const gone = { pid: undefined, ready: false, readySince: undefined, cpuUsed: 0, memoryBytes: 0 };
@@ -223,7 +223,8 @@ export class ProcessInstance implements Instance {
     const restartAt = Math.round(clock.wallNow() + delayMs);
     this.#set({ phase: "backoff", message, backoffCause: end.message, restartAt });
     await this.#pause.wait(delayMs);
-    if (this.#wants("run") && !end.isMachines) this.#set({ restarts: this.#facts.restarts + 1 });
+    if (this.#wants("run") && !end.lacksResources)
+      this.#set({ restarts: this.#facts.restarts + 1 });
   }
 
   /**
@@ -231,7 +232,7 @@ export class ProcessInstance implements Instance {
    */
   async #runOnce(found: RunRecord | undefined): Promise<Ending | undefined> {
     const { environment, spec, folder } = this.#options;
-    const surroundings: Surroundings = {
+    const context: Surroundings = {
       environment: {
         ...this.#dependencies.inherited,
         ...environment,
@@ -241,7 +242,7 @@ export class ProcessInstance implements Instance {
       directory: spec.directory,
       user: spec.user,
     };
-    if (found !== undefined) return this.#follow(found, surroundings);
+    if (found !== undefined) return this.#follow(found, context);
     this.#set({
       phase: "starting",
       progress: undefined,
@@ -252,16 +253,16 @@ export class ProcessInstance implements Instance {
       lacksResources: undefined,
     });
     const counted = { restarts: this.#facts.restarts, restartsAsked: this.#restartsAsked };
-    return launch(this.#options, surroundings, counted, {
+    return launch(this.#options, context, counted, {
       ...this.#dependencies,
       logs: this.#logs,
     }).then(
-      (launched) => this.#follow(launched.record, surroundings, launched),
+      (launched) => this.#follow(launched.record, context, launched),
       (error) => {
         const { code, message } = toStartError(error);
         return {
           message,
-          isMachines: code === Status.RESOURCE_EXHAUSTED,
+          lacksResources: code === Status.RESOURCE_EXHAUSTED,
           succeeded: false,
           ranMs: 0,
         };
@@ -272,7 +273,7 @@ export class ProcessInstance implements Instance {
   /** Supervises one run until it exits. The third argument is present for a new run, whose process is still held. */
   async #follow(
     record: RunRecord,
-    surroundings: Surroundings,
+    context: Surroundings,
     { held, warning }: Partial<Launched> = {},
   ): Promise<Ending | undefined> {
     const { pid, startedAt, readySince, restarts } = record;
@@ -291,7 +292,7 @@ export class ProcessInstance implements Instance {
       message: "",
     });
     const run = this.#own(record, held);
-    const world = { ...this.#dependencies, run, runProbe: this.#probesIn(surroundings) };
+    const world = { ...this.#dependencies, run, runProbe: this.#probesIn(context) };
     const vitals = new Vitals(
       { spec: this.#options.spec, record, isNew, warning },
       this.#listener,
@@ -323,13 +324,13 @@ export class ProcessInstance implements Instance {
     const { folder, spec } = this.#options;
     const { left } = this.#host;
     return new Run(
-      { record, folder, stop: spec.stop, founderEnded: held?.ended, left },
+      { record, folder, stop: spec.stop, leaderExited: held?.ended, left },
       this.#dependencies,
     );
   }
 
-  #probesIn(surroundings: Surroundings): RunProbe {
-    const probe = this.#dependencies.createProbes(surroundings);
+  #probesIn(context: Surroundings): RunProbe {
+    const probe = this.#dependencies.createProbes(context);
     return async (...question) => {
       const wrong = await probe(...question);
       return wrong && hideSecrets(wrong, this.#options);
@@ -347,7 +348,7 @@ export class ProcessInstance implements Instance {
         message,
       });
     },
-    onUnwell: (why) => this.#askToEnd(this.#options.spec.stop.timeoutMs, why),
+    onUnhealthy: (why) => this.#askToEnd(this.#options.spec.stop.timeoutMs, why),
   };
 
   /**
@@ -356,7 +357,7 @@ export class ProcessInstance implements Instance {
    */
   #delayAfter(end: Ending): number | undefined {
     const { spec } = this.#options;
-    if (end.isMachines) {
+    if (end.lacksResources) {
       const isOver = ++this.#machineRetries > maxMachineRetries && spec.kind === "service";
       return isOver ? undefined : machineRetryMs;
     }
@@ -372,7 +373,7 @@ export class ProcessInstance implements Instance {
     const { exitCode, signal, startedAt, lastLines } = this.#facts;
     const { attempts, windowMs } = this.#options.spec.restart;
     const mayRestart = restartPolicy(this.#options.spec) !== "never" && attempts > 0;
-    const isTooOften = !end.succeeded && mayRestart && !end.isMachines;
+    const isTooOften = !end.succeeded && mayRestart && !end.lacksResources;
     const limit = `reached the limit of ${attempts} restarts within ${describeMs(windowMs)}`;
     const outcome: InstanceOutcome = {
       succeeded: end.succeeded,
@@ -381,7 +382,7 @@ export class ProcessInstance implements Instance {
       startedAt,
       endedAt: clock.wallNow(),
       ...(lastLines && !end.succeeded && { lastLines }),
-      ...(end.isMachines && { lacksResources: true }),
+      ...(end.lacksResources && { lacksResources: true }),
       message: isTooOften ? `${end.message}; ${limit}` : end.message,
     };
     const order = { ...this.#options, restartsAsked: this.#restartsAsked };

@@ -37,7 +37,7 @@ export interface Launched {
  */
 export async function launch(
   options: InstanceOptions,
-  surroundings: Omit<CommandOptions, "command">,
+  context: Omit<CommandOptions, "command">,
   counted: { readonly restarts: number; readonly restartsAsked: number },
   dependencies: LaunchDependencies & { readonly logs: InstanceLogs },
 ): Promise<Launched> {
@@ -46,7 +46,7 @@ export async function launch(
   const { restarts, restartsAsked } = counted;
   const { logPositions, ...outputs } = await dependencies.logs.prepare();
   const held = await processes.spawn({
-    ...surroundings,
+    ...context,
     command: commandOf(spec, threadRunner),
     ...outputs,
     // Save the exit status if it decides about a restart, because the process may exit while no

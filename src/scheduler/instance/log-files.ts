@@ -12,7 +12,7 @@ import type { Disk, DiskFile } from "../../io/disk/disk.ts";
 
 export interface LogFolder {
   /** Numbers of the rotated files, in ascending order. */
-  readonly older: readonly number[];
+  readonly rotated: readonly number[];
   /** Number of the next rotated file. */
   readonly next: number;
   /** Number of blank bytes at the start of `log`. */
@@ -48,19 +48,19 @@ export function isSkipName(name: string): boolean {
 
 export async function listLogs(disk: Disk, folder: string): Promise<LogFolder> {
   const names = await disk.list(folder);
-  const older: number[] = [];
+  const rotated: number[] = [];
   let [skip, begin] = [0, 0];
   for (const name of names) {
     const number = Number(/^log\.(\d{1,15})$/.exec(name)?.[1] ?? 0);
-    if (number > 0) older.push(number);
+    if (number > 0) rotated.push(number);
     const [, bytes, at] = /^log\.skip-(\d{1,15})-(\d{1,15})$/.exec(name) ?? [];
     // A crash can leave two markers. The one with the higher position is newer.
     if (Number(at) >= begin) [skip, begin] = [Number(bytes), Number(at)];
   }
-  older.sort((a, b) => a - b);
-  const next = (older.at(-1) ?? 0) + 1;
+  rotated.sort((a, b) => a - b);
+  const next = (rotated.at(-1) ?? 0) + 1;
   const isRotating = names.includes(cutFileName) || names.includes(partFileName);
-  return { older, next, skip, begin, isRotating };
+  return { rotated, next, skip, begin, isRotating };
 }
 
 /** Opens a file, calls `use` and closes the file. Returns undefined if the file does not exist. */

@@ -98,9 +98,9 @@ export class LogReader implements AsyncIterable<Uint8Array> {
     at: number,
     length: number,
   ): Promise<{ count: number; next: number; isEnd: boolean }> {
-    const older = this.#older;
-    if (older && at >= older.begin && at < older.end) {
-      const count = await this.#readPart(older, at, length);
+    const rotated = this.#older;
+    if (rotated && at >= rotated.begin && at < rotated.end) {
+      const count = await this.#readPart(rotated, at, length);
       if (count === 0) this.#older = undefined; // The file has been removed.
       return { count, next: at + count, isEnd: false };
     }
@@ -187,8 +187,8 @@ export class LogReader implements AsyncIterable<Uint8Array> {
   }
 
   /** Yields the rotated files, newest first. */
-  async *#olderParts({ older, begin: end }: LogFolder): AsyncGenerator<Part, void> {
-    for (const number of older.toReversed()) {
+  async *#olderParts({ rotated, begin: end }: LogFolder): AsyncGenerator<Part, void> {
+    for (const number of rotated.toReversed()) {
       const name = olderName(number);
       const size = await this.#size(name);
       if (size === undefined) return; // This file was just removed, and so were all older ones.

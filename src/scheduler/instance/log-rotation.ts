@@ -68,12 +68,12 @@ export class LogRotation {
 
   constructor(
     options: { readonly folder: string; readonly rules: WorkerSpec["logs"] },
-    dependencies: { readonly disk: Disk; readonly cutFront: CutFront },
+    dependencies: { readonly disk: Disk; readonly collapseRange: CutFront },
   ) {
     this.#folder = options.folder;
     this.#rules = options.rules;
     this.#disk = dependencies.disk;
-    this.#cutFront = dependencies.cutFront;
+    this.#cutFront = dependencies.collapseRange;
   }
 
   /**
@@ -107,23 +107,23 @@ export class LogRotation {
 
   async #moveAway(log: DiskFile, size: number): Promise<void> {
     const { files } = this.#rules;
-    const { older, next, skip, begin } = await listLogs(this.#disk, this.#folder);
+    const { rotated, next, skip, begin } = await listLogs(this.#disk, this.#folder);
     if (files === 0) {
       await log.truncate(0);
       // Remove the files that remain from a time when `logs.files` was not 0.
-      for (const number of older) await this.#remove(olderName(number));
+      for (const number of rotated) await this.#remove(olderName(number));
       return this.#writeSkip({ skip: 0, begin });
     }
     this.#canCut ??= await canCutFront(this.#folder, {
       disk: this.#disk,
-      cutFront: this.#cutFront,
+      collapseRange: this.#cutFront,
     });
     const pieces = await this.#divide(log, { from: skip, size, number: next });
     const end = pieces.at(-1)?.to ?? skip;
     // Do not copy segments that the file limit would delete immediately.
     let wanted = pieces.slice(-files);
     const wantedBytes = bytesOf(wanted);
-    const kept = [...older];
+    const kept = [...rotated];
     while (kept.length > files - wanted.length) await this.#remove(olderName(kept.shift() ?? 0));
     while (wanted.length > 0 && !(await this.#copy(log, wanted))) {
       if (kept.length > 0) await this.#remove(olderName(kept.shift() ?? 0));

@@ -14,7 +14,7 @@ const lookMaxMs = 5_000;
 export interface LogKeeperDependencies {
   readonly disk: Disk;
   readonly clock: Clock;
-  readonly cutFront: CutFront;
+  readonly collapseRange: CutFront;
   /**
    * The latest rotation in each directory. An instance's successor uses the same directory, and
    * waits for that rotation to finish.
@@ -36,13 +36,13 @@ export class LogKeeper {
     options: { readonly folder: string; readonly rules: WorkerSpec["logs"] },
     dependencies: LogKeeperDependencies,
     /** Called with the number of log bytes that were discarded because the disk is full. */
-    onGivenUp: (bytes: number) => void,
+    onDiscarded: (bytes: number) => void,
   ) {
     this.#rotation = new LogRotation(options, dependencies);
     this.#folder = options.folder;
     this.#maxBytes = options.rules.maxBytes;
     this.#dependencies = dependencies;
-    this.#onGivenUp = onGivenUp;
+    this.#onGivenUp = onDiscarded;
   }
 
   start(): void {

@@ -33,15 +33,15 @@ beforeEach(() => {
 afterAll(() => rmSync(root, { recursive: true, force: true }));
 
 const append = (text: string): void => appendFileSync(join(folder, "log"), text);
-const cutFront = systemCutFront(systemProcesses());
-const canCut = await canCutFront(root, { disk: systemDisk, cutFront });
+const collapseRange = systemCutFront(systemProcesses());
+const canCut = await canCutFront(root, { disk: systemDisk, collapseRange });
 const rotation = (maxBytes: number, files: number) =>
-  new LogRotation({ folder, rules: { maxBytes, files } }, { disk: systemDisk, cutFront });
+  new LogRotation({ folder, rules: { maxBytes, files } }, { disk: systemDisk, collapseRange });
 /** Creates a rotation that truncates, as on file systems that cannot collapse ranges. */
 const emptying = (maxBytes: number, files: number, disk: Disk = systemDisk, at = folder) =>
   new LogRotation(
     { folder: at, rules: { maxBytes, files } },
-    { disk, cutFront: async () => false },
+    { disk, collapseRange: async () => false },
   );
 const numbered = (from: number, to: number): string =>
   Array.from({ length: to - from }, (_, at) => `line ${from + at}\n`).join("");
@@ -73,9 +73,9 @@ describe("rotation", () => {
       folder = mkdtempSync(join(root, "instance-"));
       append(numbered(0, 50_000));
       await make(20_000, 5).rotate();
-      const { older } = await listLogs(systemDisk, folder);
-      expect(older).toHaveLength(5);
-      const texts = older.map((number) => readFileSync(join(folder, `log.${number}`), "utf8"));
+      const { rotated } = await listLogs(systemDisk, folder);
+      expect(rotated).toHaveLength(5);
+      const texts = rotated.map((number) => readFileSync(join(folder, `log.${number}`), "utf8"));
       for (const text of texts) expect(text).toMatch(/^(line \d+\n)+$/);
       const kept = await read({ lines: 100_000 });
       expect(kept.length).toBeGreaterThan(100_000 - 100);
@@ -231,7 +231,7 @@ test.runIf(canCut)(
     let rotations = 0;
     for (; left > 0; rotations++) {
       // Use a new rotation each time, as a restarted agent would.
-      await new LogRotation({ folder, rules }, { disk: systemDisk, cutFront }).rotate();
+      await new LogRotation({ folder, rules }, { disk: systemDisk, collapseRange }).rotate();
     }
     expect(rotations).toBeGreaterThan(3);
     const next = { a: 0, b: 0 };
@@ -255,7 +255,7 @@ test("a crash at any step of a rotation loses and duplicates no lines", async ()
       const log = await disk.open("/i/log", "create-exclusive");
       await log.write(Buffer.from(text), 0, text.length, 0);
       // Emulates the kernel's atomic collapse of a range.
-      const cutFront = async (path: string, bytes: number): Promise<boolean> => {
+      const collapseRange = async (path: string, bytes: number): Promise<boolean> => {
         if (!canCut) return false;
         const file = await disk.open(path, "read-write");
         const rest = Buffer.alloc((await file.size()) - bytes);
@@ -265,12 +265,12 @@ test("a crash at any step of a rotation loses and duplicates no lines", async ()
         return true;
       };
       const options = { folder: "/i", rules: { maxBytes: 20_000, files: 9 } };
-      const mortal = dyingAfter(steps, { disk, cutFront });
+      const mortal = dyingAfter(steps, { disk, collapseRange });
       isKilled = await new LogRotation(options, mortal).rotate().then(
         () => false,
         () => true,
       );
-      await new LogRotation(options, { disk, cutFront }).rotate();
+      await new LogRotation(options, { disk, collapseRange }).rotate();
       const reader = new LogReader(
         { folder: "/i", lines: 100_000, follow: false },
         { disk, clock: systemClock },

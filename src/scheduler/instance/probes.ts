@@ -33,14 +33,14 @@ const USER_AGENT = "portal-agent";
 const maxStatusLine = 4_096;
 
 export function createProbes(
-  surroundings: Omit<CommandOptions, "command">,
+  context: Omit<CommandOptions, "command">,
   dependencies: ProbeDependencies,
 ): RunProbe {
   const { network, processes, clock } = dependencies;
   return async (probe, timeoutMs) => {
     try {
       if ("command" in probe) {
-        return await askCommand(processes, { ...surroundings, command: probe.command, timeoutMs });
+        return await askCommand(processes, { ...context, command: probe.command, timeoutMs });
       }
       return await withinTime(clock, timeoutMs, (signal) => {
         if ("http" in probe) return askHttp(probe.http, network, signal);

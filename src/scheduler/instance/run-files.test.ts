@@ -22,7 +22,7 @@ test("reads an old record that contains the environment, and rewrites it without
   const disk = new MemoryDisk(1);
   await disk.makeFolder("/i");
   const environment = { PASSWORD: "hidden" };
-  const more = { instance: { environment, spec: {} }, surroundings: { environment } };
+  const more = { instance: { environment, spec: {} }, context: { environment } };
   const old = JSON.stringify({ ...record, ...more });
   await writeTextFile(disk, "/i/run.json", old);
   const part = await disk.open("/i/run.json.part", "create-exclusive");

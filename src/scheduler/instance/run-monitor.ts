@@ -67,7 +67,7 @@ export class Vitals {
       { checks: spec.checks, isReady: record.readySince !== undefined },
       {
         onReady: (isReady, why) => this.#noteReady(isReady, why),
-        onUnwell: (why) => this.#noteUnwell(why),
+        onUnhealthy: (why) => this.#noteUnwell(why),
       },
       dependencies,
     );
@@ -102,7 +102,7 @@ export class Vitals {
       this.#whyUnwell || (end.isOutOfMemory && `was killed for using ${this.#overMemory()}`);
     if (fault) return { succeeded: false, ranMs, message: fault };
     const succeeded = end.exitCode === 0;
-    if (!succeeded || !end.hasLeftOthers) return { succeeded, ranMs, message: describeEnd(end) };
+    if (!succeeded || !end.leftOrphans) return { succeeded, ranMs, message: describeEnd(end) };
     const isDaemon = this.#spec.kind === "service" && ranMs < daemonStartMaxMs;
     const message = isDaemon
       ? BACKGROUND
@@ -113,7 +113,7 @@ export class Vitals {
   #noteUnwell(why: string): void {
     if (this.#whyUnwell !== "") return;
     this.#whyUnwell = why;
-    this.#listener.onUnwell(why);
+    this.#listener.onUnhealthy(why);
   }
 
   #noteReady(isReady: boolean, why: string): void {

@@ -21,7 +21,7 @@ export interface RunOptions {
    * Resolves when the leader exits, if it is a child of this process. An adopted leader is polled
    * every 500 ms instead.
    */
-  readonly founderEnded?: Promise<ExitStatus> | undefined;
+  readonly leaderExited?: Promise<ExitStatus> | undefined;
   /** Aborts when the agent detaches. See `InstanceHost`. */
   readonly left: AbortSignal;
 }
@@ -37,7 +37,7 @@ export interface RunEnd extends ExitStatus {
   /** Whether the kernel killed the processes for exceeding their control group's memory limit. */
   readonly isOutOfMemory: boolean;
   /** Whether the leader exited unprompted and left other processes running. */
-  readonly hasLeftOthers: boolean;
+  readonly leftOrphans: boolean;
 }
 
 const founderLookMs = 500;
@@ -58,13 +58,13 @@ export class Run {
   #isFounderGone = false;
 
   constructor(options: RunOptions, dependencies: RunDependencies) {
-    const { record, folder, stop, founderEnded, left } = options;
+    const { record, folder, stop, leaderExited, left } = options;
     this.#options = options;
     this.#dependencies = dependencies;
-    const isChild = founderEnded !== undefined;
+    const isChild = leaderExited !== undefined;
     this.#tree = new ProcessTree({ record: { stop, ...record }, folder, isChild }, dependencies);
     this.#wakeup = new AutoResetEvent(dependencies.clock, left);
-    void founderEnded?.then(() => {
+    void leaderExited?.then(() => {
       this.#isFounderGone = true;
       this.#wakeup.set();
     });
@@ -91,40 +91,40 @@ export class Run {
   }
 
   async #live(): Promise<RunEnd | undefined> {
-    const { founderEnded, left, stop } = this.#options;
+    const { leaderExited, left, stop } = this.#options;
     await this.#untilEnding();
     const isUnasked = this.#killAtMs === Number.POSITIVE_INFINITY;
     if (isUnasked) this.endWithin(stop.timeoutMs);
-    const hasLeftOthers = (await this.#endAll()) && isUnasked;
+    const leftOrphans = (await this.#endAll()) && isUnasked;
     if (left.aborted) return undefined;
-    const end = await (founderEnded ?? this.#dependencies.files.readStatus());
+    const end = await (leaderExited ?? this.#dependencies.files.readStatus());
     const { controlGroup } = this.#tree;
     const isOutOfMemory = ((await controlGroup?.outOfMemoryKills()) ?? 0) > 0;
     await controlGroup?.remove();
-    return { ...end, isOutOfMemory, hasLeftOthers };
+    return { ...end, isOutOfMemory, leftOrphans };
   }
 
   /** Waits until the leader exits, a stop is requested or the agent detaches. */
   async #untilEnding(): Promise<void> {
-    const { founderEnded, left, record } = this.#options;
+    const { leaderExited, left, record } = this.#options;
     // Reading the process table can fail, for example if file descriptors are exhausted. Here and
     // below, the next poll retries.
-    if (!founderEnded) await this.#tree.find().catch(() => undefined);
+    if (!leaderExited) await this.#tree.find().catch(() => undefined);
     while (!this.#isFounderGone && !left.aborted && this.#killAtMs === Number.POSITIVE_INFINITY) {
-      if (!founderEnded) {
+      if (!leaderExited) {
         const found = await this.#dependencies.processes
           .startTimeOf(record.pid)
           .catch(() => record.startTime);
         if (found !== record.startTime) return;
       }
-      await this.#wakeup.wait(founderEnded ? undefined : founderLookMs);
+      await this.#wakeup.wait(leaderExited ? undefined : founderLookMs);
     }
   }
 
   /** Stops all remaining processes. Returns false if there were none. */
   async #endAll(): Promise<boolean> {
     const { clock } = this.#dependencies;
-    const { left, founderEnded } = this.#options;
+    const { left, leaderExited } = this.#options;
     const looks = new Backoff(endingLooks);
     let before = 0;
     while (!left.aborted) {
@@ -132,7 +132,7 @@ export class Run {
       const living = await this.#tree.end(nowMs, this.#killAtMs).catch(() => undefined);
       // Keep polling until a child's exit event arrives. The child does not keep the event loop
       // alive, but the timer below does.
-      if (living === 0 && (!founderEnded || this.#isFounderGone)) break;
+      if (living === 0 && (!leaderExited || this.#isFounderGone)) break;
       if (living !== undefined && living < before) looks.reset();
       before = living ?? before;
       const dueMs = [this.#tree.lastCallAtMs(this.#killAtMs), this.#killAtMs].find(

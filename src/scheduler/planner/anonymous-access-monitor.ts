@@ -11,7 +11,7 @@ const lookMs = 1_000;
 const gapMaxMs = 2 * lookMs;
 
 export class OpenStore {
-  readonly #store: Pick<Store, "letsInAnybody">;
+  readonly #store: Pick<Store, "allowsAnonymous">;
   readonly #clock: Clock;
   #sinceMs: number | undefined;
   #seenMs = 0;
@@ -19,7 +19,7 @@ export class OpenStore {
   #askedMs = Number.NEGATIVE_INFINITY;
   #timer: Timer | undefined;
 
-  constructor(store: Pick<Store, "letsInAnybody">, clock: Clock) {
+  constructor(store: Pick<Store, "allowsAnonymous">, clock: Clock) {
     this.#store = store;
     this.#clock = clock;
   }
@@ -44,7 +44,7 @@ export class OpenStore {
   /** Polls the store once. Never rejects, and ignores a failed request. */
   async look(): Promise<void> {
     const askedMs = this.#clock.now();
-    const isOpen = await this.#store.letsInAnybody().catch(() => undefined);
+    const isOpen = await this.#store.allowsAnonymous().catch(() => undefined);
     if (isOpen === undefined || askedMs < this.#askedMs) return;
     this.#askedMs = askedMs;
     const now = this.#clock.now();

@@ -63,7 +63,7 @@ export interface Placed {
   claim?: Kept<{ readonly agent: string }> | undefined;
   order?: (Kept<OrderFacts> & { readonly agent: string }) | undefined;
   /** The entry under the order's key, if it cannot be parsed. */
-  brokenOrder?: Entry | undefined;
+  corruptOrder?: Entry | undefined;
   state?: (StateRecord & { readonly agent: string }) | undefined;
   /** Since when this process has seen the instance continuously ready. */
   readySeenMs?: number | undefined;
@@ -186,12 +186,12 @@ export class Picture {
 
 /** Builds a ClusterState from a single read, for callers that do not watch. */
 export function pictureOf(entries: readonly Entry[], nowMs = Date.now()): Picture {
-  const picture = new Picture();
-  picture.apply(
+  const cluster = new Picture();
+  cluster.apply(
     entries.map((entry) => ({ type: "put", entry })),
     nowMs,
   );
-  return picture;
+  return cluster;
 }
 
 /** Returns the name of the agent that owns the slot. */
@@ -219,92 +219,92 @@ interface Place {
  * Applies the change of one key, and returns whether it can affect a plan. `entry` is undefined for
  * a deletion.
  */
-type Applier = (picture: Picture, entry: Entry | undefined, place: Place) => boolean;
+type Applier = (cluster: Picture, entry: Entry | undefined, place: Place) => boolean;
 
 const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
   [
     prefixes.workers,
-    (picture, entry, { names: [name = ""], nowMs }) => {
-      picture.forgetRevisions(name);
+    (cluster, entry, { names: [name = ""], nowMs }) => {
+      cluster.forgetRevisions(name);
       const kept = keptOf(workerRecordSchema, entry, nowMs);
       const record = kept && isOf(name, kept) ? kept : undefined;
-      picture.worker(name).written = kept;
-      picture.worker(name).isUnreadable = entry !== undefined && record === undefined;
-      return keep(picture, name, "record", record);
+      cluster.worker(name).written = kept;
+      cluster.worker(name).isUnreadable = entry !== undefined && record === undefined;
+      return keep(cluster, name, "record", record);
     },
   ],
   [
     prefixes.deployments,
-    (picture, entry, { names: [name = ""], nowMs }) =>
-      keep(picture, name, "deployment", keptOf(deploymentRecordSchema, entry, nowMs)),
+    (cluster, entry, { names: [name = ""], nowMs }) =>
+      keep(cluster, name, "deployment", keptOf(deploymentRecordSchema, entry, nowMs)),
   ],
   [
     prefixes.schedules,
-    (picture, entry, { names: [name = ""], nowMs }) =>
-      keep(picture, name, "schedule", keptOf(scheduleRecordSchema, entry, nowMs)),
+    (cluster, entry, { names: [name = ""], nowMs }) =>
+      keep(cluster, name, "schedule", keptOf(scheduleRecordSchema, entry, nowMs)),
   ],
   [prefixes.agents, applyAgent],
   [
     prefixes.accesses,
-    (picture, entry, { names: [name = ""], nowMs }) => {
+    (cluster, entry, { names: [name = ""], nowMs }) => {
       const access = keptOf(accessRecordSchema, entry, nowMs);
-      if (access) picture.accesses.set(name, access);
-      else picture.accesses.delete(name);
+      if (access) cluster.accesses.set(name, access);
+      else cluster.accesses.delete(name);
       return true;
     },
   ],
   [
     prefixes.drains,
-    (picture, entry, { names: [name = ""] }) => {
+    (cluster, entry, { names: [name = ""] }) => {
       const drain = entry && parseRecord(drainRecordSchema, entry);
-      if (drain) picture.drains.set(name, drain);
-      else picture.drains.delete(name);
+      if (drain) cluster.drains.set(name, drain);
+      else cluster.drains.delete(name);
       return true;
     },
   ],
   [
     prefixes.claims,
-    (picture, entry, { names: [worker = "", slot = ""], nowMs }) => {
+    (cluster, entry, { names: [worker = "", slot = ""], nowMs }) => {
       const claim = keptOf(claimRecordSchema, entry, nowMs);
-      return keepPlaced(picture, worker, slot, (placed) => {
-        placed.claim = claim;
+      return keepPlaced(cluster, worker, slot, (allocation) => {
+        allocation.claim = claim;
       });
     },
   ],
   [
     prefixes.orders,
-    (picture, entry, { names: [agent = "", worker = "", slot = ""], nowMs }) => {
+    (cluster, entry, { names: [agent = "", worker = "", slot = ""], nowMs }) => {
       const order = keptOf(orderFactsSchema, entry, nowMs);
-      return keepPlaced(picture, worker, slot, (placed) => {
-        placed.brokenOrder = order ? undefined : entry;
-        if (order) placed.order = { ...order, agent };
-        else if (placed.order?.agent === agent) placed.order = undefined;
+      return keepPlaced(cluster, worker, slot, (allocation) => {
+        allocation.corruptOrder = order ? undefined : entry;
+        if (order) allocation.order = { ...order, agent };
+        else if (allocation.order?.agent === agent) allocation.order = undefined;
       });
     },
   ],
   [prefixes.states, applyState],
   [
     prefixes.results,
-    (picture, entry, { names: [name = ""], key }) => {
-      const worker = picture.worker(name);
+    (cluster, entry, { names: [name = ""], key }) => {
+      const worker = cluster.worker(name);
       const record = entry && parseRecord(resultRecordSchema, entry);
       if (entry && record) {
         worker.results.set(key, { ...record, key, createRevision: entry.createRevision });
       } else {
         worker.results.delete(key);
       }
-      forgetEmpty(picture, worker);
+      forgetEmpty(cluster, worker);
       return true;
     },
   ],
   [
     prefixes.setbacks,
-    (picture, entry, { names: [name = "", slot = ""], nowMs }) => {
-      const worker = picture.worker(name);
+    (cluster, entry, { names: [name = "", slot = ""], nowMs }) => {
+      const worker = cluster.worker(name);
       const setback = keptOf(setbackRecordSchema, entry, nowMs);
       if (setback) worker.setbacks.set(slot, setback);
       else worker.setbacks.delete(slot);
-      forgetEmpty(picture, worker);
+      forgetEmpty(cluster, worker);
       return true;
     },
   ],
@@ -314,29 +314,29 @@ function isOf(name: string, { value: { spec }, entry }: Kept<WorkerRecord>): boo
   return spec.name === name && describeExcess(entry.value.length, spec.count) === undefined;
 }
 
-function applyAgent(picture: Picture, entry: Entry | undefined, { names }: Place): boolean {
+function applyAgent(cluster: Picture, entry: Entry | undefined, { names }: Place): boolean {
   const [name = ""] = names;
-  const before = picture.agents.get(name);
-  if (!entry) return picture.agents.delete(name);
+  const before = cluster.agents.get(name);
+  if (!entry) return cluster.agents.delete(name);
   // An agent with an unreadable record is still alive and keeps its instances, but it gets no new
   // ones.
   const record = parseRecord(agentRecordSchema, entry);
   const { labels, cpus, memoryBytes } = record ?? unreadableAgent;
   const agent = { name, createRevision: entry.createRevision, labels, cpus, memoryBytes };
-  picture.agents.set(name, { ...agent, record });
+  cluster.agents.set(name, { ...agent, record });
   return JSON.stringify({ ...before, record: undefined }) !== JSON.stringify(agent);
 }
 
-function applyState(picture: Picture, entry: Entry | undefined, { names, nowMs }: Place): boolean {
+function applyState(cluster: Picture, entry: Entry | undefined, { names, nowMs }: Place): boolean {
   const [agent = "", worker = "", slot = ""] = names;
   const record = entry && parseRecord(stateRecordSchema, entry);
   let matters = false;
-  keepPlaced(picture, worker, slot, (placed) => {
-    const before = placed.state;
+  keepPlaced(cluster, worker, slot, (allocation) => {
+    const before = allocation.state;
     if (!record) {
       if (before?.agent !== agent) return;
-      placed.state = undefined;
-      placed.readySeenMs = undefined;
+      allocation.state = undefined;
+      allocation.readySeenMs = undefined;
       matters = true;
       return;
     }
@@ -348,9 +348,9 @@ function applyState(picture: Picture, entry: Entry | undefined, { names, nowMs }
       before.pid === pid &&
       before.readySince === readySince;
     matters = !isSame || before.phase !== phase || before.ready !== ready;
-    if (!ready) placed.readySeenMs = undefined;
-    else if (!isSame || placed.readySeenMs === undefined) placed.readySeenMs = nowMs;
-    placed.state = state;
+    if (!ready) allocation.readySeenMs = undefined;
+    else if (!isSame || allocation.readySeenMs === undefined) allocation.readySeenMs = nowMs;
+    allocation.state = state;
   });
   return matters;
 }
@@ -358,36 +358,36 @@ function applyState(picture: Picture, entry: Entry | undefined, { names, nowMs }
 const unreadableAgent = { labels: {}, cpus: -1, memoryBytes: -1 } as const;
 
 function keep<Field extends "record" | "deployment" | "schedule">(
-  picture: Picture,
+  cluster: Picture,
   name: string,
   field: Field,
   kept: WorkerPicture[Field],
 ): boolean {
-  const worker = picture.worker(name);
+  const worker = cluster.worker(name);
   worker[field] = kept;
-  forgetEmpty(picture, worker);
+  forgetEmpty(cluster, worker);
   return true;
 }
 
 function keepPlaced(
-  picture: Picture,
+  cluster: Picture,
   name: string,
   slot: string,
-  change: (placed: Placed) => void,
+  change: (allocation: Placed) => void,
 ): boolean {
-  const worker = picture.worker(name);
-  const placed = worker.slots.get(slot) ?? { worker: name, slot };
-  change(placed);
-  if (placed.claim || placed.order || placed.state) worker.slots.set(slot, placed);
+  const worker = cluster.worker(name);
+  const allocation = worker.slots.get(slot) ?? { worker: name, slot };
+  change(allocation);
+  if (allocation.claim || allocation.order || allocation.state) worker.slots.set(slot, allocation);
   else worker.slots.delete(slot);
-  forgetEmpty(picture, worker);
+  forgetEmpty(cluster, worker);
   return true;
 }
 
-function forgetEmpty(picture: Picture, worker: WorkerPicture): void {
+function forgetEmpty(cluster: Picture, worker: WorkerPicture): void {
   const isKept = worker.record || worker.isUnreadable || worker.deployment || worker.schedule;
   if (isKept || worker.slots.size + worker.setbacks.size + worker.results.size > 0) return;
-  picture.workers.delete(worker.name);
+  cluster.workers.delete(worker.name);
 }
 
 function keptOf<Schema extends z.ZodType>(

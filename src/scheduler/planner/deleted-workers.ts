@@ -6,11 +6,11 @@ import type { Placed, WorkerPicture } from "./cluster-state.ts";
 import type { Planning } from "./plan-builder.ts";
 
 export function clearLeftovers(
-  planning: Planning,
+  builder: Planning,
   worker: WorkerPicture,
   living: readonly Placed[],
 ): void {
-  for (const placed of living) planning.stop(placed, "the worker is deleted");
+  for (const allocation of living) builder.stop(allocation, "the worker is deleted");
   if (worker.slots.size > 0) return;
   const left = [
     ...[worker.deployment, worker.schedule, ...worker.setbacks.values()].map(
@@ -21,6 +21,6 @@ export function clearLeftovers(
   for (const key of left) {
     // Keep the records if a new worker has taken the name in the meantime.
     const conditions = [{ missing: keys.worker(worker.name) }];
-    if (key !== undefined) planning.act({ conditions, changes: [{ delete: key }] });
+    if (key !== undefined) builder.act({ conditions, changes: [{ delete: key }] });
   }
 }

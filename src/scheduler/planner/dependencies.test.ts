@@ -217,7 +217,7 @@ test("a schedule starts no run while its dependency is unmet, and then makes up 
   world.run(3, 60_000);
   expect(generations(world, "tick")).toEqual([]);
   expect(world.view("tick")?.status).toBe("degraded");
-  expect(world.plan().lookAgainMs).toBeGreaterThan(world.nowMs + 1_000);
+  expect(world.plan().replanAtMs).toBeGreaterThan(world.nowMs + 1_000);
   world.fates.set("release", "done");
   world.worker(release);
   world.settle();

@@ -29,23 +29,23 @@ const failed = (text: string): UnmetDependency => ({ text, hasFailed: true });
 const maxDependencies = 1_000;
 
 /** Whether the plan must not start or replace instances of the worker. If so, adds the reason to the plan. */
-export function waitsForDependency(planning: Planning, worker: WorkerPicture): boolean {
-  const unmet = blockingDependency(planning.picture, worker);
-  if (unmet) planning.say(worker.name, `Waiting: ${unmet.text}.`);
+export function waitsForDependency(builder: Planning, worker: WorkerPicture): boolean {
+  const unmet = blockingDependency(builder.cluster, worker);
+  if (unmet) builder.say(worker.name, `Waiting: ${unmet.text}.`);
   return unmet !== undefined;
 }
 
 /** Returns the dependency that keeps the worker from starting instances. A failed one is preferred to a pending one. */
 export function blockingDependency(
-  picture: Picture,
+  cluster: Picture,
   worker: WorkerPicture,
 ): UnmetDependency | undefined {
   const own = worker.record?.value;
   if (!own || !needsDependencies(worker)) return undefined;
-  if (isServing(worker, own)) return awaitedService(picture, worker, own.spec);
+  if (isServing(worker, own)) return awaitedService(cluster, worker, own.spec);
   let first: UnmetDependency | undefined;
-  for (const [name, dependent] of dependenciesOf(picture, worker.name)) {
-    const dependency = picture.workers.get(name);
+  for (const [name, dependent] of dependenciesOf(cluster, worker.name)) {
+    const dependency = cluster.workers.get(name);
     const record = dependency?.record?.value;
     const isDirect = dependent === worker.name;
     // A setup job may be deleted or stopped after its direct dependents have started.
@@ -57,7 +57,7 @@ export function blockingDependency(
         : pending("which does not exist");
     if (!unmet) continue;
     const isWaiting = dependency !== undefined && needsDependencies(dependency);
-    const cycle = isDirect && isWaiting ? cycleThrough(picture, worker.name, name) : undefined;
+    const cycle = isDirect && isWaiting ? cycleThrough(cluster, worker.name, name) : undefined;
     if (cycle) return failed(`${cycle.join(" needs ")}, which is a dependency cycle`);
     const text = `it depends${isDirect ? "" : `, through ${dependent},`} on ${name}, ${unmet.text}`;
     if (unmet.hasFailed) return failed(text);
@@ -71,13 +71,13 @@ export function blockingDependency(
  * generation count, because the dependency's own update may be blocked.
  */
 export function awaitedService(
-  picture: Picture,
+  cluster: Picture,
   worker: WorkerPicture,
   { dependsOn }: WorkerSpec,
 ): UnmetDependency | undefined {
   if ([...worker.slots.values()].some(({ order }) => order && !order.value.stop)) return undefined;
   for (const name of dependsOn) {
-    const dependency = picture.workers.get(name);
+    const dependency = cluster.workers.get(name);
     const spec = dependency?.record?.value.spec;
     if (!dependency || spec?.kind !== "service" || spec.schedule) continue;
     const finished = [...dependency.setbacks.values()].filter(
@@ -85,7 +85,7 @@ export function awaitedService(
     );
     const ready = [...dependency.slots.values()].filter(isReady).length + finished.length;
     // The services of a cycle have no order in which they could return.
-    if (ready >= spec.count || cycleThrough(picture, worker.name, name)) continue;
+    if (ready >= spec.count || cycleThrough(cluster, worker.name, name)) continue;
     const isStopped = dependency.record?.value.stopped;
     const state = isStopped
       ? "which is stopped"
@@ -110,11 +110,11 @@ function isServing(worker: WorkerPicture, record: WorkerRecord): boolean {
 
 /** Returns the generation of each dependency, for the deployment record. Undefined if there are none. */
 export function dependencyGenerations(
-  picture: Picture,
+  cluster: Picture,
   name: string,
 ): Record<string, number> | undefined {
-  const entries = [...dependenciesOf(picture, name).keys()].flatMap((dependency) => {
-    const record = picture.workers.get(dependency)?.record?.value;
+  const entries = [...dependenciesOf(cluster, name).keys()].flatMap((dependency) => {
+    const record = cluster.workers.get(dependency)?.record?.value;
     return record ? [[dependency, record.generation] as const] : [];
   });
   return entries.length > 0 ? Object.fromEntries(entries) : undefined;
@@ -137,12 +137,12 @@ function needsDependencies(worker: WorkerPicture): boolean {
 }
 
 /** Maps each direct and indirect dependency, nearest first, to the worker that lists it. */
-export function dependenciesOf(picture: Picture, name: string): Map<string, string> {
+export function dependenciesOf(cluster: Picture, name: string): Map<string, string> {
   const found = new Map([[name, name]]);
   // Iterating over a Map also visits the entries that are added meanwhile.
   for (const dependent of found.keys()) {
     if (found.size > maxDependencies) break;
-    for (const dependency of picture.workers.get(dependent)?.record?.value.spec.dependsOn ?? []) {
+    for (const dependency of cluster.workers.get(dependent)?.record?.value.spec.dependsOn ?? []) {
       if (!found.has(dependency)) found.set(dependency, dependent);
     }
   }
@@ -179,9 +179,9 @@ function unmetByService(worker: WorkerPicture, record: WorkerRecord): UnmetDepen
   const exits = exitsOf(worker, record);
   let ready = exits.filter(({ succeeded }) => succeeded).length;
   const hasFailedExit = ready < exits.length;
-  for (const placed of worker.slots.values()) {
-    const order = placed.order?.value;
-    if (order && !order.stop && isCurrent(record, order.generation) && isReady(placed)) ready++;
+  for (const allocation of worker.slots.values()) {
+    const order = allocation.order?.value;
+    if (order && !order.stop && isCurrent(record, order.generation) && isReady(allocation)) ready++;
   }
   const deployment = worker.deployment?.value;
   const state = deployment?.generation === generation ? deployment.state : "rolling";
@@ -218,8 +218,8 @@ function unmetBySchedule(worker: WorkerPicture, record: WorkerRecord): UnmetDepe
 }
 
 /** Returns a path of dependencies from `name` through `next` back to `name`, if there is one. */
-function cycleThrough(picture: Picture, name: string, next: string): string[] | undefined {
-  const dependents = dependenciesOf(picture, next);
+function cycleThrough(cluster: Picture, name: string, next: string): string[] | undefined {
+  const dependents = dependenciesOf(cluster, next);
   if (!dependents.has(name)) return undefined;
   const path = [name];
   for (let at = dependents.get(name); at !== undefined; at = dependents.get(at)) path.unshift(at);

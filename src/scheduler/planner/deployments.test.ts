@@ -15,7 +15,7 @@ function open(fate: Fate, spec: Partial<TestSpec> = {}) {
     world.settle();
     world.pass(ms);
     world.settle();
-    return workerView(world.picture, "web", world.nowMs);
+    return workerView(world.cluster, "web", world.nowMs);
   };
   after(0);
   return { world, after };

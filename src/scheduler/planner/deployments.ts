@@ -34,29 +34,29 @@ type Outcome = Pick<DeploymentRecord, "state" | "message" | "lastWords">;
  * Updates the service's deployment record. Call it after placement, because it uses the counts of
  * placed and unplaced slots.
  */
-export function reviewDeployment(planning: Planning, staff: Staff): void {
-  const { record, worker, fresh, stale, exits, spec } = staff;
+export function reviewDeployment(builder: Planning, replicaSet: Staff): void {
+  const { record, worker, fresh, stale, exits, spec } = replicaSet;
   const deployment = worker.deployment?.value;
-  if (deployment?.generation !== record.generation) return begin(planning, staff);
+  if (deployment?.generation !== record.generation) return begin(builder, replicaSet);
   const { state } = deployment;
-  if (needsServingUpdate(staff, deployment)) return write(planning, staff, deployment);
+  if (needsServingUpdate(replicaSet, deployment)) return write(builder, replicaSet, deployment);
   if (state === "succeeded" || state === "rolled-back") return;
-  const halted = whyHalted(staff);
+  const halted = whyHalted(replicaSet);
   if (state === "rolling" && halted !== deployment.halted) {
-    return write(planning, staff, { ...deployment, halted, healthy: 0 });
+    return write(builder, replicaSet, { ...deployment, halted, healthy: 0 });
   }
   if (halted !== undefined) return;
   const { healthyMs } = spec.update;
-  const [failedExit] = failedExits(staff);
-  const running = fresh.filter((placed) => isHealthy(planning, placed, healthyMs)).length;
+  const [failedExit] = failedExits(replicaSet);
+  const running = fresh.filter((allocation) => isHealthy(builder, allocation, healthyMs)).length;
   const healthy = running + exits.filter(({ succeeded }) => succeeded).length;
-  const isSettled = running === fresh.length && stale.length + staff.underWay === 0;
+  const isSettled = running === fresh.length && stale.length + replicaSet.pending === 0;
   const isComplete = healthy > 0 && isSettled && !failedExit;
   if (isComplete) {
     const message =
-      staff.unplaced > 0 ? `${staff.unplaced} of its instances could not be placed` : "";
+      replicaSet.unplaced > 0 ? `${replicaSet.unplaced} of its instances could not be placed` : "";
     const isTakenBack = deployment.takesBack !== undefined;
-    return write(planning, staff, {
+    return write(builder, replicaSet, {
       ...deployment,
       healthy,
       goodGeneration: record.generation,
@@ -66,48 +66,48 @@ export function reviewDeployment(planning: Planning, staff: Staff): void {
     });
   }
   if (state !== "rolling") return;
-  prefetchGoodRevision(planning, staff);
-  if (failedExit) return fail(planning, staff, describeExit(worker.name, failedExit));
-  const problem = staff.failure ?? crashing(staff) ?? late(planning, staff, healthy);
-  if (problem !== undefined) return fail(planning, staff, problem);
-  if (healthy > deployment.healthy) write(planning, staff, { ...deployment, healthy });
+  prefetchGoodRevision(builder, replicaSet);
+  if (failedExit) return fail(builder, replicaSet, describeExit(worker.name, failedExit));
+  const problem = replicaSet.failure ?? crashing(replicaSet) ?? late(builder, replicaSet, healthy);
+  if (problem !== undefined) return fail(builder, replicaSet, problem);
+  if (healthy > deployment.healthy) write(builder, replicaSet, { ...deployment, healthy });
 }
 
 /** Whether the record has to be written only to update its `serving` field. */
-function needsServingUpdate(staff: Staff, { state, serving }: DeploymentRecord): boolean {
-  const next = servingGeneration(staff);
+function needsServingUpdate(replicaSet: Staff, { state, serving }: DeploymentRecord): boolean {
+  const next = servingGeneration(replicaSet);
   // `--wait` takes any write of a failed deployment for a new failure, except while it waits for a stop.
   if (state === "failed" && next !== null) return false;
-  return next !== serving && staff.failure === undefined;
+  return next !== serving && replicaSet.failure === undefined;
 }
 
 /**
  * An instance that its agent has given up is visible to one plan only, because that plan stops it. The revision to
  * roll back to must already be known by then.
  */
-function prefetchGoodRevision(planning: Planning, staff: Staff): void {
-  const { name } = staff.worker;
-  const good = goodGenerationOf(staff);
-  if (good === undefined || planning.picture.revision(name, good) !== "unknown") return;
-  planning.needs.add(keys.revision(name, good));
+function prefetchGoodRevision(builder: Planning, replicaSet: Staff): void {
+  const { name } = replicaSet.worker;
+  const good = goodGenerationOf(replicaSet);
+  if (good === undefined || builder.cluster.revision(name, good) !== "unknown") return;
+  builder.needs.add(keys.revision(name, good));
 }
 
-function whyHalted(staff: Staff): DeploymentRecord["halted"] {
-  if (wantedCount(staff) === 0) return "stopped";
-  return staff.isWaiting ? "waiting" : undefined;
+function whyHalted(replicaSet: Staff): DeploymentRecord["halted"] {
+  if (wantedCount(replicaSet) === 0) return "stopped";
+  return replicaSet.isWaiting ? "waiting" : undefined;
 }
 
-function begin(planning: Planning, staff: Staff): void {
-  const { worker, record } = staff;
+function begin(builder: Planning, replicaSet: Staff): void {
+  const { worker, record } = replicaSet;
   const before = worker.deployment?.value;
-  const at = Math.floor(planning.now.wallMs);
-  write(planning, staff, {
+  const at = Math.floor(builder.now.wallMs);
+  write(builder, replicaSet, {
     generation: record.generation,
     state: "rolling",
     startedAt: at,
     progressAt: at,
-    ...(before && !wasDown(staff) && { goodGeneration: goodOf(before) }),
-    dependencies: dependencyGenerations(planning.picture, worker.name),
+    ...(before && !wasDown(replicaSet) && { goodGeneration: goodOf(before) }),
+    dependencies: dependencyGenerations(builder.cluster, worker.name),
     healthy: 0,
     message: "",
     history: before ? historyAfter(before, at) : [],
@@ -125,10 +125,10 @@ function wasDown({ worker, record, fresh, stale }: Staff): boolean {
 function crashing({ fresh, record, worker }: Staff): string | undefined {
   if (goodGenerationOf({ worker, record }) === undefined) return undefined;
   const crashed = fresh.find(
-    (placed) =>
-      placed.state?.generation === record.generation &&
-      placed.state.restarts >= maxCrashes &&
-      !isReady(placed),
+    (allocation) =>
+      allocation.state?.generation === record.generation &&
+      allocation.state.restarts >= maxCrashes &&
+      !isReady(allocation),
   );
   return crashed && `${describe(crashed)}, after ${crashed.state?.restarts} restarts`;
 }
@@ -137,38 +137,38 @@ function crashing({ fresh, record, worker }: Staff): string | undefined {
  * Describes the failure if the progress deadline has passed. The deadline runs from when this
  * planner last saw the record change.
  */
-function late(planning: Planning, staff: Staff, healthy: number): string | undefined {
-  const { deployment } = staff.worker;
+function late(builder: Planning, replicaSet: Staff, healthy: number): string | undefined {
+  const { deployment } = replicaSet.worker;
   if (!deployment) return undefined;
-  const { deadlineMs } = staff.spec.update;
+  const { deadlineMs } = replicaSet.spec.update;
   const endsMs = deployment.seenMs + deadlineMs;
-  if (endsMs > planning.now.ms) {
-    planning.wakeAt(endsMs);
+  if (endsMs > builder.now.ms) {
+    builder.wakeAt(endsMs);
     return undefined;
   }
-  const unready = staff.fresh.find((placed) => !isReady(placed));
-  const [reason] = planning.reasons.get(staff.worker.name) ?? [];
+  const unready = replicaSet.fresh.find((allocation) => !isReady(allocation));
+  const [reason] = builder.reasons.get(replicaSet.worker.name) ?? [];
   const why = unready ? describe(unready) : (reason ?? "");
-  const counts = `${healthy} of ${wantedCount(staff)} instances are healthy`;
+  const counts = `${healthy} of ${wantedCount(replicaSet)} instances are healthy`;
   return `no progress for ${Math.round(deadlineMs / 1000)} s, ${counts}${why && `; ${why}`}`;
 }
 
-function fail(planning: Planning, staff: Staff, problem: string): void {
-  const { worker, record, spec } = staff;
+function fail(builder: Planning, replicaSet: Staff, problem: string): void {
+  const { worker, record, spec } = replicaSet;
   if (!worker.deployment) return;
   const lastWords = lastWordsIn(worker, record.generation);
   const deployment = { ...worker.deployment.value, lastWords };
-  const good = goodGenerationOf(staff);
+  const good = goodGenerationOf(replicaSet);
   if (!spec.update.rollBack || good === undefined) {
-    return write(planning, staff, { ...deployment, state: "failed", message: problem });
+    return write(builder, replicaSet, { ...deployment, state: "failed", message: problem });
   }
-  const revision = planning.picture.revision(worker.name, good);
+  const revision = builder.cluster.revision(worker.name, good);
   if (revision === "unknown") return; // It has been requested, and another plan follows.
   if (revision === undefined) {
     const message = `${problem}; cannot roll back, because generation ${good} is no longer stored`;
-    return write(planning, staff, { ...deployment, state: "failed", message });
+    return write(builder, replicaSet, { ...deployment, state: "failed", message });
   }
-  rollBack(planning, staff, revision, {
+  rollBack(builder, replicaSet, revision, {
     state: "failed",
     lastWords,
     message: `generation ${record.generation} has failed: ${problem}`,
@@ -185,11 +185,11 @@ function goodGenerationOf({ worker, record }: Pick<Staff, "worker" | "record">) 
   return goodGeneration === record.generation ? undefined : goodGeneration;
 }
 
-function rollBack(planning: Planning, staff: Staff, good: RevisionRecord, why: Outcome): void {
-  const { worker, record } = staff;
+function rollBack(builder: Planning, replicaSet: Staff, good: RevisionRecord, why: Outcome): void {
+  const { worker, record } = replicaSet;
   const kept = worker.deployment;
   if (!kept || !worker.record) return;
-  const at = Math.floor(planning.now.wallMs);
+  const at = Math.floor(builder.now.wallMs);
   const generation = record.generation + 1;
   const spec = { ...good.spec, count: record.spec.count };
   const by = { changedAt: at, changedBy: "planner" };
@@ -205,14 +205,14 @@ function rollBack(planning: Planning, staff: Staff, good: RevisionRecord, why: O
     goodGeneration: good.generation,
     takesBack: record.generation,
     message: why.message,
-    serving: servingGeneration(staff),
+    serving: servingGeneration(replicaSet),
     lastWords: why.lastWords,
     history: historyAfter({ ...kept.value, ...why }, at),
   };
   const name = worker.name;
   const forgotten = generation - generationsKept;
-  planning.act({
-    conditions: [planning.unchanged(name), unchanged(staff)],
+  builder.act({
+    conditions: [builder.unchanged(name), unchanged(replicaSet)],
     changes: [
       { put: keys.worker(name), value: JSON.stringify(next) },
       { put: keys.revision(name, generation), value: JSON.stringify(revision) },
@@ -227,17 +227,17 @@ function rollBack(planning: Planning, staff: Staff, good: RevisionRecord, why: O
   });
 }
 
-function write(planning: Planning, staff: Staff, record: DeploymentRecord): void {
-  const { name } = staff.worker;
+function write(builder: Planning, replicaSet: Staff, record: DeploymentRecord): void {
+  const { name } = replicaSet.worker;
   const { generation, state, message } = record;
-  const progressAt = Math.floor(planning.now.wallMs);
-  const serving = servingGeneration(staff);
+  const progressAt = Math.floor(builder.now.wallMs);
+  const serving = servingGeneration(replicaSet);
   const value = JSON.stringify({ ...record, progressAt, serving } satisfies DeploymentRecord);
-  const isNews = state !== "rolling" && state !== staff.worker.deployment?.value.state;
+  const isNews = state !== "rolling" && state !== replicaSet.worker.deployment?.value.state;
   const text = `Generation ${generation} of ${name} has ${state === "failed" ? "failed" : "succeeded"}`;
-  planning.act({
+  builder.act({
     // The first condition prevents the record of a deleted worker from being recreated.
-    conditions: [planning.unchanged(name), unchanged(staff)],
+    conditions: [builder.unchanged(name), unchanged(replicaSet)],
     changes: [{ put: keys.deployment(name), value }],
     ...(isNews && {
       event: {

@@ -49,14 +49,14 @@ export function exitsOf(worker: WorkerPicture, record: WorkerRecord): Exit[] {
 }
 
 /** Whether the slot was given a new instance after the exit, for example by an earlier version of the planner. */
-function isReused(placed: Placed | undefined, generation: number): boolean {
-  if (!placed?.order) return false;
-  return placed.order.value.generation !== generation || placed.state?.pid !== undefined;
+function isReused(allocation: Placed | undefined, generation: number): boolean {
+  if (!allocation?.order) return false;
+  return allocation.order.value.generation !== generation || allocation.state?.pid !== undefined;
 }
 
 /** Stores the given exits, deletes the records of all others, and releases slots on drained agents. */
 export function recordExits(
-  planning: Planning,
+  builder: Planning,
   worker: WorkerPicture,
   exits: readonly Exit[],
 ): void {
@@ -64,16 +64,17 @@ export function recordExits(
   for (const [slot, { value, entry }] of worker.setbacks) {
     if (!value.final || slots.has(slot)) continue;
     const { key, modRevision } = entry;
-    planning.act({ conditions: [{ key, modRevision }], changes: [{ delete: key }] });
+    builder.act({ conditions: [{ key, modRevision }], changes: [{ delete: key }] });
   }
   for (const exit of exits) {
     const again = `\`portal worker restart ${worker.name}\` starts it again`;
-    planning.addSlotReason(worker.name, exit.slot, `${exitPredicate(exit)}; ${again}`);
-    const placed = worker.slots.get(exit.slot);
-    if (!placed) continue;
+    builder.addSlotReason(worker.name, exit.slot, `${exitPredicate(exit)}; ${again}`);
+    const allocation = worker.slots.get(exit.slot);
+    if (!allocation) continue;
     const stored = worker.setbacks.get(exit.slot)?.value;
-    if (!stored?.final || stored.generation !== exit.generation) store(planning, placed, exit);
-    else if (planning.machineOf(placed)?.isDrained) planning.stop(placed, "its agent is drained");
+    if (!stored?.final || stored.generation !== exit.generation) store(builder, allocation, exit);
+    else if (builder.machineOf(allocation)?.isDrained)
+      builder.stop(allocation, "its agent is drained");
   }
 }
 
@@ -87,19 +88,19 @@ function exitPredicate({ agent, message, succeeded }: Exit): string {
   return `${what} and stays down, as its restart policy requires`;
 }
 
-function store(planning: Planning, { worker, order }: Placed, exit: Exit): void {
+function store(builder: Planning, { worker, order }: Placed, exit: Exit): void {
   if (!order) return;
   const { slot, generation, agent, lastLines, succeeded, exitCode, signal } = exit;
   const record: SetbackRecord = {
     generation,
     count: 1,
     agent,
-    at: Math.floor(planning.now.wallMs),
+    at: Math.floor(builder.now.wallMs),
     message: exit.message.slice(0, 500),
     lastLines,
     final: { succeeded, exitCode, signal },
   };
-  planning.act({
+  builder.act({
     conditions: [{ key: order.entry.key, createRevision: order.entry.createRevision }],
     changes: [{ put: keys.setback(worker, slot), value: JSON.stringify(record) }],
     event: { kind: "exit", worker, agent, slot, message: describeExit(worker, exit) },

@@ -12,41 +12,41 @@ import { replace, slotNumber, wantedCount } from "./services.ts";
 /** Number of old results to keep, in addition to those that prevent a slot from running again. */
 export const resultsKept = 10;
 
-export function reviewJob(planning: Planning, staff: Staff): Vacancy[] {
-  const { worker, record, isWaiting } = staff;
-  const wanted = wantedCount(staff);
+export function reviewJob(builder: Planning, replicaSet: Staff): Vacancy[] {
+  const { worker, record, isWaiting } = replicaSet;
+  const wanted = wantedCount(replicaSet);
   const done = currentResults(worker, record);
-  forgetResults(planning, staff, (result) => done.get(result.slot) === result);
-  for (const placed of [...staff.fresh, ...staff.stale]) {
-    if (slotNumber(placed) >= wanted) {
-      planning.stop(
-        placed,
+  forgetResults(builder, replicaSet, (result) => done.get(result.slot) === result);
+  for (const allocation of [...replicaSet.fresh, ...replicaSet.stale]) {
+    if (slotNumber(allocation) >= wanted) {
+      builder.stop(
+        allocation,
         record.stopped ? "the worker is stopped" : "the worker was scaled down",
       );
-    } else if (!isWaiting && !isCurrent(record, placed.order?.value.generation)) {
-      if (replace(planning, staff, placed)) continue;
-      planning.stop(placed, `generation ${record.generation} replaces it`);
+    } else if (!isWaiting && !isCurrent(record, allocation.order?.value.generation)) {
+      if (replace(builder, replicaSet, allocation)) continue;
+      builder.stop(allocation, `generation ${record.generation} replaces it`);
     }
   }
-  const vacancies: Vacancy[] = [];
+  const placements: Vacancy[] = [];
   for (let number = 0; number < wanted; number++) {
     const slot = String(number);
     const result = done.get(slot);
     if (result && !result.succeeded) {
       const again = `\`portal worker restart ${worker.name}\` runs it again`;
-      planning.addSlotReason(worker.name, slot, `has failed; ${again}`);
+      builder.addSlotReason(worker.name, slot, `has failed; ${again}`);
     }
-    const placed = worker.slots.get(slot);
-    if (result || placed?.claim || placed?.order) continue;
+    const allocation = worker.slots.get(slot);
+    if (result || allocation?.claim || allocation?.order) continue;
     const resultKey = keys.result(worker.name, slot, record.generation);
-    vacancies.push({ staff, slot, resultKey });
+    placements.push({ replicaSet, slot, resultKey });
   }
-  return isWaiting ? [] : vacancies;
+  return isWaiting ? [] : placements;
 }
 
 /** Deletes the oldest results that are no longer needed. */
 export function forgetResults(
-  planning: Planning,
+  builder: Planning,
   { worker }: Pick<Staff, "worker">,
   isNeeded: (result: Result) => boolean,
 ): void {
@@ -54,6 +54,6 @@ export function forgetResults(
   const others = [...worker.results.values()].filter((result) => !isNeeded(result));
   others.sort((a, b) => b.createRevision - a.createRevision);
   for (const { key, createRevision } of others.slice(resultsKept)) {
-    planning.act({ conditions: [{ key, createRevision }], changes: [{ delete: key }] });
+    builder.act({ conditions: [{ key, createRevision }], changes: [{ delete: key }] });
   }
 }

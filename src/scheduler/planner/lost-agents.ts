@@ -17,25 +17,25 @@ const lookAgainMs = 2_000;
  * Whether a missing agent may be alive but rejected, so that its claims must be kept. An operator
  * overrides this by draining the agent.
  */
-export function mayBeRefused(planning: Planning, agent: string): boolean {
-  const { picture, now } = planning;
-  const access = picture.accesses.get(agent)?.value;
-  if (access === undefined || picture.drains.get(agent)?.isGone) return false;
+export function mayBeRefused(builder: Planning, agent: string): boolean {
+  const { cluster, now } = builder;
+  const access = cluster.accesses.get(agent)?.value;
+  if (access === undefined || cluster.drains.get(agent)?.isGone) return false;
   if (access.user !== "") {
     // Another agent with the same user has returned and reports that it was rejected.
-    return [...picture.agents.keys()].some(
-      (other) => picture.accesses.get(other)?.value.refusedAs === access.user,
+    return [...cluster.agents.keys()].some(
+      (other) => cluster.accesses.get(other)?.value.refusedAs === access.user,
     );
   }
-  planning.asksWhoIsLetIn = true;
-  if (now.openSinceMs === undefined) {
-    planning.wakeAt(now.ms + lookAgainMs);
+  builder.needsAuthStatus = true;
+  if (now.anonymousSinceMs === undefined) {
+    builder.wakeAt(now.ms + lookAgainMs);
     return true;
   }
   // The agent may have been rejected until anonymous access returned, and its workers may run for
   // one more TTL.
-  const endsMs = now.openSinceMs + (access.leaseTtlMs ?? 0) + marginMs;
-  planning.wakeAt(endsMs);
+  const endsMs = now.anonymousSinceMs + (access.leaseTtlMs ?? 0) + marginMs;
+  builder.wakeAt(endsMs);
   return now.ms < endsMs;
 }
 
@@ -43,31 +43,31 @@ export function mayBeRefused(planning: Planning, agent: string): boolean {
  * Deletes the access records of missing agents that have no claims. Clears `refusedAs` once all
  * agents with that user have returned.
  */
-export function reviewAccesses(planning: Planning): void {
-  const { picture } = planning;
+export function reviewAccesses(builder: Planning): void {
+  const { cluster } = builder;
   const working = new Set<string>();
-  for (const worker of picture.workers.values()) {
+  for (const worker of cluster.workers.values()) {
     for (const { claim, order } of worker.slots.values()) {
       if (claim) working.add(claim.value.agent);
       if (order) working.add(order.agent);
     }
   }
   const away = new Set<string>();
-  for (const [agent, { entry, value }] of picture.accesses) {
-    if (picture.agents.has(agent)) continue;
+  for (const [agent, { entry, value }] of cluster.accesses) {
+    if (cluster.agents.has(agent)) continue;
     away.add(value.user);
     if (working.has(agent)) continue;
     const { key, modRevision } = entry;
-    planning.act({
+    builder.act({
       conditions: [{ missing: keys.agent(agent) }, { key, modRevision }],
       changes: [{ delete: key }],
     });
   }
-  for (const { entry, value } of picture.accesses.values()) {
+  for (const { entry, value } of cluster.accesses.values()) {
     if (value.refusedAs === undefined || away.has(value.refusedAs)) continue;
     const { key, modRevision } = entry;
     const { refusedAs: _, ...rest } = jsonOf(entry);
-    planning.act({
+    builder.act({
       conditions: [{ key, modRevision }],
       changes: [{ put: key, value: JSON.stringify(rest) }],
     });

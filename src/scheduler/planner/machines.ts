@@ -18,15 +18,15 @@ export interface Wish extends Need {
 /** The resources that one instance holds on a machine. It is a candidate for preemption. */
 export interface Tenant extends Need {
   readonly slot: string;
-  readonly placed: Placed;
+  readonly allocation: Placed;
   /** Whether the instance has been ordered to stop. */
-  isEnding: boolean;
+  isStopping: boolean;
 }
 
 export class Machine {
   readonly agent: AgentPicture;
   readonly isDrained: boolean;
-  readonly tenants = new Set<Tenant>();
+  readonly reservations = new Set<Tenant>();
   cpu = 0;
   memoryBytes = 0;
   /** The part of the reserved CPU that stopping instances hold. */
@@ -54,10 +54,10 @@ export class Machine {
     for (const other of need.apartFrom) add(this.refused, other, sign);
   }
 
-  house(tenant: Tenant): void {
-    this.tenants.add(tenant);
-    this.reserve(tenant);
-    if (tenant.isEnding) this.noteEnding(tenant);
+  house(reservation: Tenant): void {
+    this.reservations.add(reservation);
+    this.reserve(reservation);
+    if (reservation.isStopping) this.noteEnding(reservation);
   }
 
   noteEnding({ cpu, memoryBytes }: Need): void {
@@ -118,47 +118,48 @@ export class Machines {
   }
 
   /** Returns the best eligible machine with enough capacity. It does not reserve anything. */
-  find(wish: Wish): Machine | undefined {
+  find(request: Wish): Machine | undefined {
     return (
-      this.#best(wish, (machine) => machine.agent.name !== wish.avoid) ??
-      (wish.avoid === undefined ? undefined : this.#best(wish, () => true))
+      this.#best(request, (machine) => machine.agent.name !== request.avoid) ??
+      (request.avoid === undefined ? undefined : this.#best(request, () => true))
     );
   }
 
   /** Whether the machine satisfies the request's constraints, regardless of free capacity. */
-  mayTake(machine: Machine, wish: Wish): boolean {
-    if (machine.isDrained || machine.agent.cpus < 0 || machine.agent.name === wish.except) {
+  mayTake(machine: Machine, request: Wish): boolean {
+    if (machine.isDrained || machine.agent.cpus < 0 || machine.agent.name === request.except) {
       return false;
     }
-    return machine.hasLabels(wish.labels) && machine.isPeaceful(wish);
+    return machine.hasLabels(request.labels) && machine.isPeaceful(request);
   }
 
   /** Explains why no machine can take the request. */
-  obstacle(wish: Wish): string {
+  obstacle(request: Wish): string {
     if (this.#machines.size === 0) return "no agent is registered";
-    const counts = { drained: 0, labels: 0, company: 0, room: 0 };
+    const counts = { drained: 0, labels: 0, antiAffinity: 0, capacity: 0 };
     for (const machine of this.#machines.values()) {
-      if (machine.isDrained || machine.agent.name === wish.except) counts.drained++;
-      else if (!machine.hasLabels(wish.labels)) counts.labels++;
-      else if (!machine.isPeaceful(wish)) counts.company++;
-      else counts.room++;
+      if (machine.isDrained || machine.agent.name === request.except) counts.drained++;
+      else if (!machine.hasLabels(request.labels)) counts.labels++;
+      else if (!machine.isPeaceful(request)) counts.antiAffinity++;
+      else counts.capacity++;
     }
-    const labels = Object.entries(wish.labels).map(([name, value]) => `${name}=${value}`);
+    const labels = Object.entries(request.labels).map(([name, value]) => `${name}=${value}`);
     const parts = [
       part(counts.labels, ["is", "are"], `not labelled ${labels.join(", ")}`),
-      part(counts.company, ["has", "have"], "a conflict with placement.apartFrom"),
-      part(counts.room, ["lacks", "lack"], `free capacity for ${describeNeed(wish)}`),
+      part(counts.antiAffinity, ["has", "have"], "a conflict with placement.apartFrom"),
+      part(counts.capacity, ["lacks", "lack"], `free capacity for ${describeNeed(request)}`),
       part(counts.drained, ["is", "are"], "drained"),
     ].filter((text) => text !== "");
     if (this.#machines.size === 1) return `the only agent ${parts.join().replace(/^1 /, "")}`;
     return `0 of ${this.#machines.size} agents are eligible: ${parts.join(", ")}`;
   }
 
-  #best(wish: Wish, filter: (machine: Machine) => boolean): Machine | undefined {
+  #best(request: Wish, filter: (machine: Machine) => boolean): Machine | undefined {
     let best: Machine | undefined;
     for (const machine of this.#machines.values()) {
-      if (!machine.hasRoom(wish) || !this.mayTake(machine, wish) || !filter(machine)) continue;
-      if (best === undefined || isBetter(machine, best, wish)) best = machine;
+      if (!machine.hasRoom(request) || !this.mayTake(machine, request) || !filter(machine))
+        continue;
+      if (best === undefined || isBetter(machine, best, request)) best = machine;
     }
     return best;
   }
@@ -170,12 +171,12 @@ const nothing = { cpu: 0, memoryBytes: 0 } as const;
  */
 const minFreeShare = 0.05;
 
-function isBetter(a: Machine, b: Machine, wish: Wish): boolean {
-  if (wish.strategy === "pack") {
+function isBetter(a: Machine, b: Machine, request: Wish): boolean {
+  if (request.strategy === "pack") {
     return (a.loadWith(nothing) - b.loadWith(nothing) || a.instances - b.instances) > 0;
   }
-  const ofWorker = (a.workers.get(wish.worker) ?? 0) - (b.workers.get(wish.worker) ?? 0);
-  return (ofWorker || crowding(a, wish) - crowding(b, wish)) < 0;
+  const ofWorker = (a.workers.get(request.worker) ?? 0) - (b.workers.get(request.worker) ?? 0);
+  return (ofWorker || crowding(a, request) - crowding(b, request)) < 0;
 }
 
 /**

@@ -11,7 +11,7 @@ import type { Planning } from "./plan-builder.ts";
 import type { Staff } from "./replica-set.ts";
 
 export interface Vacancy {
-  readonly staff: Staff;
+  readonly replicaSet: Staff;
   readonly slot: string;
   /** An agent on which this slot has failed. */
   readonly avoid?: string | undefined;
@@ -29,38 +29,43 @@ const maxPlaces = 1_000;
  */
 const maxPreemptions = 100;
 
-export function fillVacancies(planning: Planning, vacancies: Vacancy[]): void {
-  vacancies.sort((a, b) => b.staff.spec.priority - a.staff.spec.priority);
+export function fillVacancies(builder: Planning, placements: Vacancy[]): void {
+  placements.sort((a, b) => b.replicaSet.spec.priority - a.replicaSet.spec.priority);
   const specs = new Map<Staff, string>();
   let places = 0;
   let preemptions = 0;
-  for (const vacancy of vacancies) {
-    const { staff } = vacancy;
-    if (staff.unplaced > 0) {
-      staff.unplaced++; // An identical instance already failed to fit, so skip the search.
+  for (const placement of placements) {
+    const { replicaSet } = placement;
+    if (replicaSet.unplaced > 0) {
+      replicaSet.unplaced++; // An identical instance already failed to fit, so skip the search.
       continue;
     }
     if (places >= maxPlaces) {
-      staff.underWay++;
-      planning.lookAgainMs = planning.now.ms;
+      replicaSet.pending++;
+      builder.replanAtMs = builder.now.ms;
       continue;
     }
-    const wish = wishOf(staff, vacancy.avoid);
-    const machine = planning.machines.find(wish);
+    const request = wishOf(replicaSet, placement.avoid);
+    const machine = builder.machines.find(request);
     if (machine) {
-      machine.reserve(wish);
-      staff.underWay++;
+      machine.reserve(request);
+      replicaSet.pending++;
       places++;
-      const spec = specs.get(staff) ?? JSON.stringify(staff.spec);
-      specs.set(staff, spec);
-      place(planning, vacancy, machine, spec);
-    } else if (preemptions < maxPreemptions && makeRoom(planning, wish)) {
+      const spec = specs.get(replicaSet) ?? JSON.stringify(replicaSet.spec);
+      specs.set(replicaSet, spec);
+      place(builder, placement, machine, spec);
+    } else if (preemptions < maxPreemptions && makeRoom(builder, request)) {
       preemptions++;
-      staff.underWay++;
+      replicaSet.pending++;
     } else {
-      staff.unplaced++;
-      const why = planning.machines.obstacle(wish);
-      planning.addSlotReason(staff.worker.name, vacancy.slot, `cannot be placed: ${why}`, why);
+      replicaSet.unplaced++;
+      const why = builder.machines.obstacle(request);
+      builder.addSlotReason(
+        replicaSet.worker.name,
+        placement.slot,
+        `cannot be placed: ${why}`,
+        why,
+      );
     }
   }
 }
@@ -70,9 +75,9 @@ export function wishOf({ spec }: Staff, avoid?: string, except?: string): Wish {
   return { ...needOf(spec.name, spec), labels, strategy, avoid, except };
 }
 
-function place(planning: Planning, vacancy: Vacancy, machine: Machine, spec: string): void {
-  const { staff, slot, resultKey } = vacancy;
-  const { worker, record } = staff;
+function place(builder: Planning, placement: Vacancy, machine: Machine, spec: string): void {
+  const { replicaSet, slot, resultKey } = placement;
+  const { worker, record } = replicaSet;
   const agent = machine.agent.name;
   const claim = keys.claim(worker.name, slot);
   const conditions: Condition[] = [
@@ -87,7 +92,7 @@ function place(planning: Planning, vacancy: Vacancy, machine: Machine, spec: str
     stop: false,
     restarts: 0,
   });
-  planning.act({
+  builder.act({
     conditions,
     changes: [
       { put: claim, value: JSON.stringify({ agent }) },
@@ -108,23 +113,23 @@ function place(planning: Planning, vacancy: Vacancy, machine: Machine, spec: str
  * Reserves capacity that stopping instances will free, and preempts further instances if necessary.
  * Returns false if no machine can be freed.
  */
-function makeRoom(planning: Planning, wish: Wish): boolean {
+function makeRoom(builder: Planning, request: Wish): boolean {
   let best: { readonly machine: Machine; readonly victims: readonly Tenant[] } | undefined;
-  for (const machine of planning.machines.all) {
-    if (!planning.machines.mayTake(machine, wish)) continue;
-    const victims = victimsOn(machine, wish);
+  for (const machine of builder.machines.all) {
+    if (!builder.machines.mayTake(machine, request)) continue;
+    const victims = victimsOn(machine, request);
     if (victims && (best === undefined || costOf(victims) < costOf(best.victims))) {
       best = { machine, victims };
     }
   }
   if (!best) return false;
   const { machine, victims } = best;
-  for (const { placed } of victims) {
-    planning.stop(placed, `preempted by ${wish.worker}, which has a higher priority`);
+  for (const { allocation } of victims) {
+    builder.stop(allocation, `preempted by ${request.worker}, which has a higher priority`);
   }
-  machine.reserve(wish);
-  planning.say(
-    wish.worker,
+  machine.reserve(request);
+  builder.say(
+    request.worker,
     `Waiting for capacity on agent ${machine.agent.name}, where other instances are stopping.`,
   );
   return true;
@@ -134,20 +139,20 @@ function makeRoom(planning: Planning, wish: Wish): boolean {
  * Selects the instances to preempt, lowest priority first. Returns an empty list if those already
  * stopping free enough, and undefined if preemption cannot free enough.
  */
-function victimsOn(machine: Machine, wish: Wish): Tenant[] | undefined {
+function victimsOn(machine: Machine, request: Wish): Tenant[] | undefined {
   let { endingCpu, endingMemoryBytes } = machine;
-  if (machine.hasRoom(wish, endingCpu, endingMemoryBytes)) return [];
-  const weaker = [...machine.tenants]
-    .filter(({ priority, isEnding }) => !isEnding && priority < wish.priority)
+  if (machine.hasRoom(request, endingCpu, endingMemoryBytes)) return [];
+  const weaker = [...machine.reservations]
+    .filter(({ priority, isStopping }) => !isStopping && priority < request.priority)
     .sort((a, b) => a.priority - b.priority);
   const victims: Tenant[] = [];
-  for (const tenant of weaker) {
+  for (const reservation of weaker) {
     // Preempting an instance without reservations would free nothing.
-    if (tenant.cpu === 0 && tenant.memoryBytes === 0) continue;
-    victims.push(tenant);
-    endingCpu += tenant.cpu;
-    endingMemoryBytes += tenant.memoryBytes;
-    if (machine.hasRoom(wish, endingCpu, endingMemoryBytes)) return victims;
+    if (reservation.cpu === 0 && reservation.memoryBytes === 0) continue;
+    victims.push(reservation);
+    endingCpu += reservation.cpu;
+    endingMemoryBytes += reservation.memoryBytes;
+    if (machine.hasRoom(request, endingCpu, endingMemoryBytes)) return victims;
   }
   return undefined;
 }

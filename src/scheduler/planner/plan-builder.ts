@@ -19,7 +19,7 @@ export interface Now {
    * Since when the store has allowed anonymous access. Undefined if it requires authentication or
    * its state is unknown.
    */
-  readonly openSinceMs?: number | undefined;
+  readonly anonymousSinceMs?: number | undefined;
 }
 
 /** An atomic change. Its conditions make it idempotent. */
@@ -40,7 +40,7 @@ export interface SlotReason {
 const maxReasons = 20;
 
 export class Planning {
-  readonly picture: Picture;
+  readonly cluster: Picture;
   readonly now: Now;
   readonly machines: Machines;
   readonly actions: Action[] = [];
@@ -49,14 +49,14 @@ export class Planning {
   readonly reasons = new Map<string, string[]>();
   readonly slotReasons = new Map<string, SlotReason[]>();
   /** Whether a decision depends on `Now.anonymousSinceMs`. */
-  asksWhoIsLetIn = false;
-  lookAgainMs = Number.POSITIVE_INFINITY;
+  needsAuthStatus = false;
+  replanAtMs = Number.POSITIVE_INFINITY;
   readonly #tenants = new Map<Placed, Tenant>();
 
-  constructor(picture: Picture, now: Now) {
-    this.picture = picture;
+  constructor(cluster: Picture, now: Now) {
+    this.cluster = cluster;
     this.now = now;
-    this.machines = new Machines(picture.agents, picture.drains);
+    this.machines = new Machines(cluster.agents, cluster.drains);
   }
 
   act(action: Action): void {
@@ -83,33 +83,33 @@ export class Planning {
 
   /** Requests another plan at the given time, even if nothing changes. */
   wakeAt(ms: number): void {
-    if (ms > this.now.ms && ms < this.lookAgainMs) this.lookAgainMs = ms;
+    if (ms > this.now.ms && ms < this.replanAtMs) this.replanAtMs = ms;
   }
 
   /** Reserves the resources of an existing instance on its machine. */
-  house(machine: Machine, placed: Placed): void {
-    const { order, worker, slot } = placed;
+  house(machine: Machine, allocation: Placed): void {
+    const { order, worker, slot } = allocation;
     if (!order) return;
     const { spec, stop } = order.value;
-    const tenant = { ...needOf(worker, spec), slot, placed, isEnding: stop };
-    this.#tenants.set(placed, tenant);
-    machine.house(tenant);
+    const reservation = { ...needOf(worker, spec), slot, allocation, isStopping: stop };
+    this.#tenants.set(allocation, reservation);
+    machine.house(reservation);
   }
 
-  machineOf(placed: Placed): Machine | undefined {
-    return this.machines.get(placed.claim?.value.agent ?? placed.order?.agent ?? "");
+  machineOf(allocation: Placed): Machine | undefined {
+    return this.machines.get(allocation.claim?.value.agent ?? allocation.order?.agent ?? "");
   }
 
   /**
    * Orders the agent to stop an instance. The slot becomes free only after the agent confirms that
    * its processes have exited.
    */
-  stop(placed: Placed, why: string, more: readonly Change[] = []): void {
-    const { order, worker, slot } = placed;
-    const tenant = this.#tenants.get(placed);
-    if (!order || !tenant || tenant.isEnding) return;
-    tenant.isEnding = true;
-    this.machineOf(placed)?.noteEnding(tenant);
+  stop(allocation: Placed, why: string, more: readonly Change[] = []): void {
+    const { order, worker, slot } = allocation;
+    const reservation = this.#tenants.get(allocation);
+    if (!order || !reservation || reservation.isStopping) return;
+    reservation.isStopping = true;
+    this.machineOf(allocation)?.noteEnding(reservation);
     const { entry, agent } = order;
     const message = `${instanceId(worker, slot)} is stopping on agent ${agent}: ${why}`;
     this.act({
@@ -122,19 +122,19 @@ export class Planning {
     });
   }
 
-  isEnding(placed: Placed): boolean {
-    return this.#tenants.get(placed)?.isEnding ?? true;
+  isStopping(allocation: Placed): boolean {
+    return this.#tenants.get(allocation)?.isStopping ?? true;
   }
 
   /** Releases the instance's reservation if `sign` is -1, and restores it if `sign` is 1. */
-  lift(placed: Placed, sign: 1 | -1): void {
-    const tenant = this.#tenants.get(placed);
-    if (tenant) this.machineOf(placed)?.reserve(tenant, sign);
+  lift(allocation: Placed, sign: 1 | -1): void {
+    const reservation = this.#tenants.get(allocation);
+    if (reservation) this.machineOf(allocation)?.reserve(reservation, sign);
   }
 
   /** Returns a condition that holds as long as the worker's record is unmodified. */
   unchanged(worker: string): Condition {
-    const entry = this.picture.workers.get(worker)?.record?.entry;
+    const entry = this.cluster.workers.get(worker)?.record?.entry;
     const key = keys.worker(worker);
     return entry ? { key, modRevision: entry.modRevision } : { missing: key };
   }

@@ -138,7 +138,7 @@ test("replaces instances one at a time, each after the previous one is healthy",
   for (let replaced = 1; replaced <= 3; replaced++) {
     world.settle();
     expect(world.placed.filter((text) => text.endsWith(":2"))).toHaveLength(replaced);
-    expect(world.plan().lookAgainMs).toBe(world.nowMs + 5_000);
+    expect(world.plan().replanAtMs).toBe(world.nowMs + 5_000);
     world.pass(5_000);
   }
   world.settle();

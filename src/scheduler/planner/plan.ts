@@ -26,59 +26,59 @@ export interface Plan {
   /** The reasons that concern a single slot, by worker. */
   readonly slotReasons: ReadonlyMap<string, readonly SlotReason[]>;
   /** When to plan again even if nothing changes, on the clock of `Now.ms`. Infinity means never. */
-  readonly lookAgainMs: number;
+  readonly replanAtMs: number;
   /**
    * Keys that must be read and passed to `ClusterState.cacheRevisions` before planning can finish.
    */
   readonly needs: readonly string[];
   /** Whether a decision depends on `Now.anonymousSinceMs`. */
-  readonly asksWhoIsLetIn: boolean;
+  readonly needsAuthStatus: boolean;
 }
 
-export function plan(picture: Picture, now: Now): Plan {
-  const planning = new Planning(picture, now);
+export function plan(cluster: Picture, now: Now): Plan {
+  const builder = new Planning(cluster, now);
   // Register the reservations of all workers before placing anything.
-  const stock = [...picture.workers.values()].map((worker) => ({
+  const stock = [...cluster.workers.values()].map((worker) => ({
     worker,
-    living: takeStock(planning, worker),
+    living: takeStock(builder, worker),
   }));
-  const vacancies: Vacancy[] = [];
-  const services: { staff: Staff; planned: Staff }[] = [];
+  const placements: Vacancy[] = [];
+  const services: { replicaSet: Staff; planned: Staff }[] = [];
   for (const { worker, living } of stock) {
     const record = worker.record?.value;
     if (worker.isUnreadable) {
       const what =
         "The planner ignores this worker, because its specification is too large, names another worker, or is from a newer version of Portal";
-      planning.say(worker.name, `${what}.`);
+      builder.say(worker.name, `${what}.`);
     } else if (record === undefined) {
-      clearLeftovers(planning, worker, living);
+      clearLeftovers(builder, worker, living);
     } else {
-      const staff = staffOf(planning, worker, record, living);
-      staff.isWaiting = waitsForDependency(planning, worker);
-      const planned = isService(staff) ? staffToPlan(planning, staff) : staff;
+      const replicaSet = staffOf(builder, worker, record, living);
+      replicaSet.isWaiting = waitsForDependency(builder, worker);
+      const planned = isService(replicaSet) ? staffToPlan(builder, replicaSet) : replicaSet;
       if (!planned) continue;
-      for (const vacancy of review(planning, planned)) vacancies.push(vacancy);
-      if (isService(staff)) services.push({ staff, planned });
+      for (const placement of review(builder, planned)) placements.push(placement);
+      if (isService(replicaSet)) services.push({ replicaSet, planned });
     }
   }
-  fillVacancies(planning, vacancies);
-  for (const { staff, planned } of services) {
-    replaceStale(planning, planned);
-    reviewDeployment(planning, staff);
+  fillVacancies(builder, placements);
+  for (const { replicaSet, planned } of services) {
+    replaceStale(builder, planned);
+    reviewDeployment(builder, replicaSet);
   }
-  reviewAccesses(planning);
-  const { actions, reasons, slotReasons, lookAgainMs, needs, asksWhoIsLetIn } = planning;
-  return { actions, reasons, slotReasons, lookAgainMs, needs: [...needs], asksWhoIsLetIn };
+  reviewAccesses(builder);
+  const { actions, reasons, slotReasons, replanAtMs, needs, needsAuthStatus } = builder;
+  return { actions, reasons, slotReasons, replanAtMs, needs: [...needs], needsAuthStatus };
 }
 
 function isService({ spec }: Staff): boolean {
   return spec.kind === "service" && spec.schedule === undefined;
 }
 
-function review(planning: Planning, staff: Staff): Vacancy[] {
-  const { schedule, kind } = staff.spec;
-  if (schedule) return reviewSchedule(planning, staff, schedule);
-  return kind === "job" ? reviewJob(planning, staff) : reviewService(planning, staff);
+function review(builder: Planning, replicaSet: Staff): Vacancy[] {
+  const { schedule, kind } = replicaSet.spec;
+  if (schedule) return reviewSchedule(builder, replicaSet, schedule);
+  return kind === "job" ? reviewJob(builder, replicaSet) : reviewService(builder, replicaSet);
 }
 
 const maxLines = 20;
@@ -87,10 +87,10 @@ const maxLines = 20;
  * Returns sentences that explain why a worker is not in its desired state. The list is empty if the
  * worker is healthy or does not exist.
  */
-export function explain(picture: Picture, name: string, now: Now): string[] {
-  const worker = picture.workers.get(name);
+export function explain(cluster: Picture, name: string, now: Now): string[] {
+  const worker = cluster.workers.get(name);
   if (!worker) return [];
-  const lines = [...(plan(picture, now).reasons.get(name) ?? []), ...instanceProblems(worker)];
+  const lines = [...(plan(cluster, now).reasons.get(name) ?? []), ...instanceProblems(worker)];
   const { deployment } = worker;
   if (deployment?.value.state === "failed" || deployment?.value.state === "rolled-back") {
     const { generation, state, message, takesBack } = deployment.value;
@@ -105,13 +105,13 @@ function instanceProblems(worker: WorkerPicture): string[] {
   // The plan has already explained the instances that stay down.
   const exits = worker.record ? exitsOf(worker, worker.record.value) : [];
   const exited = new Set(exits.map(({ slot }) => slot));
-  for (const placed of worker.slots.values()) {
-    if (isReady(placed) || exited.has(placed.slot)) continue;
-    const { order, state, slot } = placed;
+  for (const allocation of worker.slots.values()) {
+    if (isReady(allocation) || exited.has(allocation.slot)) continue;
+    const { order, state, slot } = allocation;
     if (order?.value.stop) {
       lines.push(`${instanceId(worker.name, slot)} is stopping on agent ${order.agent}.`);
     } else if (state || order) {
-      lines.push(`${describe(placed)}.`);
+      lines.push(`${describe(allocation)}.`);
     }
   }
   return lines;

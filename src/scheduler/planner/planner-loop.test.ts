@@ -39,12 +39,12 @@ function agent(store: MemoryStore, name: string): void {
 test("the leader commits a large plan and writes events, and another takes over when it is cut off", async () => {
   const store = new MemoryStore(systemClock);
   const clients = [1, 2].map(() => store.client({ electionTtlMs: 1_000, timeoutMs: 3_000 }));
-  const duties = clients.map(
+  const planners = clients.map(
     (client, i) => new PlannerDuty({ name: `agent ${i}` }, { store: client }),
   );
   agent(store, "one");
   worker(store, "demo", 120);
-  for (const duty of duties) duty.start();
+  for (const planner of planners) planner.start();
   const orders = () => store.read([prefixes.orders]).entries.length;
   await vi.waitFor(() => expect(orders()).toBe(120), patience);
   const told = () =>
@@ -53,22 +53,22 @@ test("the leader commits a large plan and writes events, and another takes over 
       .entries.map(({ value }) => Buffer.from(value).toString())
       .join();
   await vi.waitFor(() => expect(told()).toContain("and 20 more events"), patience);
-  const leading = duties.findIndex((duty) => duty.isLeading);
+  const leading = planners.findIndex((planner) => planner.isLeading);
   clients[leading]?.cut();
   worker(store, "later");
   await vi.waitFor(() => expect(orders()).toBe(121), patience);
-  await vi.waitFor(() => expect(duties[leading]?.isLeading).toBe(false), patience);
+  await vi.waitFor(() => expect(planners[leading]?.isLeading).toBe(false), patience);
   clients[leading]?.heal();
   await vi.waitFor(() => expect(told()).toContain("later/0 is placed on agent one"), patience);
-  await Promise.all(duties.map((duty) => duty.stop()));
+  await Promise.all(planners.map((planner) => planner.stop()));
   expect(store.read(["scheduler/planner/"]).entries).toEqual([]);
 });
 
 test("steps down and campaigns again when its election key is deleted", async () => {
   const store = new MemoryStore(systemClock);
-  const duty = new PlannerDuty({ name: "agent" }, { store: store.client() });
-  duty.start();
-  await vi.waitFor(() => expect(duty.isLeading).toBe(true), patience);
+  const planner = new PlannerDuty({ name: "agent" }, { store: store.client() });
+  planner.start();
+  await vi.waitFor(() => expect(planner.isLeading).toBe(true), patience);
   const [leader] = store.read(["scheduler/planner/"]).entries;
   store.commit([], [{ delete: leader?.key ?? "" }]);
   agent(store, "one");
@@ -77,5 +77,5 @@ test("steps down and campaigns again when its election key is deleted", async ()
   expect(store.read(["scheduler/planner/"]).entries[0]?.createRevision).not.toBe(
     leader?.createRevision,
   );
-  await duty.stop();
+  await planner.stop();
 });

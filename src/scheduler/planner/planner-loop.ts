@@ -115,13 +115,13 @@ export class PlannerDuty {
     const { lost } = mandate;
     const ring = () => this.#ring();
     lost.addEventListener("abort", ring, { once: true });
-    const picture = new Picture();
+    const cluster = new Picture();
     const clock = this.#clock;
     const view = new LiveView(
       {
         prefixes: picturePrefixes,
         onChange: (changes) => {
-          if (picture.apply(changes, clock.now())) this.#ring();
+          if (cluster.apply(changes, clock.now())) this.#ring();
         },
       },
       { store: this.#store, clock, log: this.#log },
@@ -130,7 +130,7 @@ export class PlannerDuty {
     this.#isLeading = true;
     try {
       await this.#readyOrLost(view, lost);
-      await this.#planUntilOver({ mandate, picture, view });
+      await this.#planUntilOver({ mandate, cluster, view });
     } finally {
       this.#isLeading = false;
       events.close();
@@ -141,7 +141,7 @@ export class PlannerDuty {
   }
 
   async #planUntilOver(reign: Reign): Promise<void> {
-    const { mandate, picture, view } = reign;
+    const { mandate, cluster, view } = reign;
     const isOver = () => this.#abort.signal.aborted || mandate.lost.aborted;
     const events = new EventWriter(eventName(mandate), {
       store: this.#store,
@@ -149,19 +149,19 @@ export class PlannerDuty {
       log: this.#log,
     });
     let blindSinceMs: number | undefined;
-    let asksWhoIsLetIn = false;
+    let needsAuthStatus = false;
     while (!isOver()) {
       // Poll just before planning, because authentication may have been enabled since the last
       // plan.
-      if (asksWhoIsLetIn) await this.#openStore.look();
+      if (needsAuthStatus) await this.#openStore.look();
       const startedMs = this.#clock.now();
       this.#isRung = false;
       const wallMs = this.#clock.wallNow();
-      const openSinceMs = asksWhoIsLetIn ? this.#openStore.sinceMs : undefined;
-      const next = plan(picture, { ms: startedMs, wallMs, openSinceMs });
+      const anonymousSinceMs = needsAuthStatus ? this.#openStore.sinceMs : undefined;
+      const next = plan(cluster, { ms: startedMs, wallMs, anonymousSinceMs });
       const tookMs = this.#clock.now() - startedMs;
-      if (next.asksWhoIsLetIn && !asksWhoIsLetIn) this.#isRung = true;
-      asksWhoIsLetIn = next.asksWhoIsLetIn;
+      if (next.needsAuthStatus && !needsAuthStatus) this.#isRung = true;
+      needsAuthStatus = next.needsAuthStatus;
       try {
         if (!(await this.#carryOut(next, reign, events))) return;
       } catch (error) {
@@ -174,7 +174,7 @@ export class PlannerDuty {
         this.#log.warn("cannot watch the store, resigning as the planner");
         return;
       }
-      await this.#untilWorthIt(next.lookAgainMs, tookMs);
+      await this.#untilWorthIt(next.replanAtMs, tookMs);
     }
   }
 
@@ -183,10 +183,10 @@ export class PlannerDuty {
    * lost.
    */
   async #carryOut(next: Plan, reign: Reign, events: EventWriter): Promise<boolean> {
-    const { mandate, picture, view } = reign;
+    const { mandate, cluster, view } = reign;
     const { needs, actions } = next;
     if (needs.length > 0) {
-      picture.learn(needs, (await this.#store.read(needs)).entries);
+      cluster.learn(needs, (await this.#store.read(needs)).entries);
       this.#isRung = true;
     }
     if (actions.length === 0) return true;
@@ -213,10 +213,10 @@ export class PlannerDuty {
     );
   }
 
-  async #untilWorthIt(lookAgainMs: number, tookMs: number): Promise<void> {
+  async #untilWorthIt(replanAtMs: number, tookMs: number): Promise<void> {
     const { gatherMs = 20 } = this.#options;
     if (!this.#isRung) {
-      await this.#rest(Math.min(idleMaxMs, Math.max(0, lookAgainMs - this.#clock.now())));
+      await this.#rest(Math.min(idleMaxMs, Math.max(0, replanAtMs - this.#clock.now())));
     }
     if (this.#abort.signal.aborted) return;
     const pauseMs = Math.max(gatherMs, tookMs / share - tookMs);
@@ -256,7 +256,7 @@ export class PlannerDuty {
 
 interface Reign {
   readonly mandate: Mandate;
-  readonly picture: Picture;
+  readonly cluster: Picture;
   readonly view: LiveView;
 }
 

@@ -24,7 +24,7 @@ export interface Staff {
    * Number of desired slots that will have an instance soon, because this plan places them or they
    * only have to wait.
    */
-  underWay: number;
+  pending: number;
   /** Number of desired slots that no agent can take. */
   unplaced: number;
   /** Whether the worker is waiting for a dependency. */
@@ -37,25 +37,25 @@ export interface Staff {
  * Returns the worker's instances that are neither stopping nor lost. Also registers reservations
  * and releases the slots of lost agents.
  */
-export function takeStock(planning: Planning, worker: WorkerPicture): Placed[] {
+export function takeStock(builder: Planning, worker: WorkerPicture): Placed[] {
   const living: Placed[] = [];
-  for (const placed of worker.slots.values()) {
-    const machine = planning.machineOf(placed);
+  for (const allocation of worker.slots.values()) {
+    const machine = builder.machineOf(allocation);
     // Only a state key is left, and it expires with its lease.
-    if (!placed.claim && !placed.order) continue;
-    if (!machine) releaseLost(planning, worker, placed);
-    else if (!placed.order) endUnordered(planning, worker, placed);
+    if (!allocation.claim && !allocation.order) continue;
+    if (!machine) releaseLost(builder, worker, allocation);
+    else if (!allocation.order) endUnordered(builder, worker, allocation);
     else {
-      planning.house(machine, placed);
-      if (!placed.claim) planning.stop(placed, "its claim was deleted");
-      if (!planning.isEnding(placed)) living.push(placed);
+      builder.house(machine, allocation);
+      if (!allocation.claim) builder.stop(allocation, "its claim was deleted");
+      if (!builder.isStopping(allocation)) living.push(allocation);
     }
   }
   return living;
 }
 
 export function staffOf(
-  planning: Planning,
+  builder: Planning,
   worker: WorkerPicture,
   record: WorkerRecord,
   living: readonly Placed[],
@@ -64,15 +64,15 @@ export function staffOf(
   const stale: Placed[] = [];
   const exits = exitsOf(worker, record);
   const exited = new Set(exits.map(({ slot }) => slot));
-  for (const placed of living) {
-    if (exited.has(placed.slot)) continue;
-    const isWanted = isCurrent(record, placed.order?.value.generation);
-    const isDrained = planning.machineOf(placed)?.isDrained ?? false;
-    (isWanted && !isDrained ? fresh : stale).push(placed);
+  for (const allocation of living) {
+    if (exited.has(allocation.slot)) continue;
+    const isWanted = isCurrent(record, allocation.order?.value.generation);
+    const isDrained = builder.machineOf(allocation)?.isDrained ?? false;
+    (isWanted && !isDrained ? fresh : stale).push(allocation);
   }
   // A scheduled worker always runs as a job, so that each run produces a result.
   const spec: WorkerSpec = record.spec.schedule ? { ...record.spec, kind: "job" } : record.spec;
-  const none = { underWay: 0, unplaced: 0, isWaiting: false, failure: undefined };
+  const none = { pending: 0, unplaced: 0, isWaiting: false, failure: undefined };
   return { worker, record, spec, fresh, stale, exits, ...none };
 }
 
@@ -124,11 +124,11 @@ export function lastWordsIn(worker: WorkerPicture, generation: number): LastWord
  * Whether the instance has been ready for `healthyMs`. If it only needs more time, schedules
  * another plan for then.
  */
-export function isHealthy(planning: Planning, placed: Placed, healthyMs: number): boolean {
-  if (!isReady(placed) || placed.readySeenMs === undefined) return false;
-  const healthyAtMs = placed.readySeenMs + healthyMs;
-  if (healthyAtMs <= planning.now.ms) return true;
-  planning.wakeAt(healthyAtMs);
+export function isHealthy(builder: Planning, allocation: Placed, healthyMs: number): boolean {
+  if (!isReady(allocation) || allocation.readySeenMs === undefined) return false;
+  const healthyAtMs = allocation.readySeenMs + healthyMs;
+  if (healthyAtMs <= builder.now.ms) return true;
+  builder.wakeAt(healthyAtMs);
   return false;
 }
 
@@ -136,19 +136,19 @@ export function isHealthy(planning: Planning, placed: Placed, healthyMs: number)
  * Releases the slot of an agent whose key is gone. Its workers with `whenCutOff: stop` are dead by
  * then (see agent/lease-watchdog.ts). The transaction verifies that the key is still missing.
  */
-function releaseLost(planning: Planning, of: WorkerPicture, placed: Placed): void {
-  const { claim, order, worker, slot } = placed;
+function releaseLost(builder: Planning, of: WorkerPicture, allocation: Placed): void {
+  const { claim, order, worker, slot } = allocation;
   const agent = claim?.value.agent ?? order?.agent ?? "";
   const kept = claim ?? order;
   if (!kept) return;
-  const why = whyKept(planning, of, agent);
+  const why = whyKept(builder, of, agent);
   if (why !== undefined) {
-    planning.wakeAt(planning.now.ms + lookForLostMs);
-    planning.addSlotReason(worker, slot, `was on agent ${agent}, ${why}`);
+    builder.wakeAt(builder.now.ms + lookForLostMs);
+    builder.addSlotReason(worker, slot, `was on agent ${agent}, ${why}`);
     return;
   }
   const { key, createRevision } = kept.entry;
-  planning.act({
+  builder.act({
     conditions: [{ missing: keys.agent(agent) }, { key, createRevision }],
     changes: [
       { delete: key },
@@ -162,17 +162,17 @@ function releaseLost(planning: Planning, of: WorkerPicture, placed: Placed): voi
       message: `${instanceId(worker, slot)} was lost with agent ${agent} and will be rescheduled`,
     },
   });
-  planning.addSlotReason(worker, slot, `was on agent ${agent}, which is lost`);
+  builder.addSlotReason(worker, slot, `was on agent ${agent}, which is lost`);
 }
 
 const lookForLostMs = 2_000;
 
 /** Returns why a lost agent keeps its claims, or undefined if they can be released. */
-function whyKept(planning: Planning, { record }: WorkerPicture, agent: string) {
-  if (mayBeRefused(planning, agent)) {
+function whyKept(builder: Planning, { record }: WorkerPicture, agent: string) {
+  if (mayBeRefused(builder, agent)) {
     return `which the store appears to reject, so the instance may still be running: restart that agent with --user, or move its work with \`portal agents drain ${agent}\``;
   }
-  const { agents, accesses } = planning.picture;
+  const { agents, accesses } = builder.cluster;
   const isWanted = record !== undefined && !record.value.stopped;
   if (agents.size > 0 || !accesses.has(agent) || !isWanted) return undefined;
   return "which is offline; the instance resumes when that agent returns or another one joins";
@@ -182,8 +182,8 @@ function whyKept(planning: Planning, { record }: WorkerPicture, agent: string) {
  * Handles a claim whose order was deleted or corrupted by hand. It writes a stop order, so that the
  * agent kills any remaining process and then releases the claim.
  */
-function endUnordered(planning: Planning, worker: WorkerPicture, placed: Placed): void {
-  const { claim, slot } = placed;
+function endUnordered(builder: Planning, worker: WorkerPicture, allocation: Placed): void {
+  const { claim, slot } = allocation;
   if (!claim) return;
   const { agent } = claim.value;
   const { key, createRevision } = claim.entry;
@@ -191,11 +191,11 @@ function endUnordered(planning: Planning, worker: WorkerPicture, placed: Placed)
   const generation = worker.record?.value.generation ?? 1;
   const order = { worker: worker.name, slot, spec, generation, stop: true, restarts: 0 };
   const orderKey = keys.order(agent, worker.name, slot);
-  const broken = placed.brokenOrder?.key === orderKey ? placed.brokenOrder : undefined;
+  const broken = allocation.corruptOrder?.key === orderKey ? allocation.corruptOrder : undefined;
   const isStillBroken: Condition = broken
     ? { key: orderKey, modRevision: broken.modRevision }
     : { missing: orderKey };
-  planning.act({
+  builder.act({
     conditions: [{ key, createRevision }, isStillBroken],
     changes: [{ put: orderKey, value: JSON.stringify(order) }],
   });

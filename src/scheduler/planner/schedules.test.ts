@@ -28,7 +28,7 @@ test("starts each run once when it is due, even if a stale plan is committed", (
   const made = world();
   made.fates.set("tick", "done");
   expect(made.placed).toEqual([]); // Runs that were due before the worker existed are not started.
-  expect(made.plan().lookAgainMs).toBeLessThanOrEqual(made.nowMs + 10_000);
+  expect(made.plan().replanAtMs).toBeLessThanOrEqual(made.nowMs + 10_000);
   pass(made, 9);
   expect(runs(made)).toEqual([]);
   pass(made, 1);

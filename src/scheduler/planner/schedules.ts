@@ -30,14 +30,18 @@ interface Known {
 /** Cached times by schedule. A string is the error of an invalid schedule. */
 const known = new WeakMap<Schedule, Known | string>();
 
-export function reviewSchedule(planning: Planning, staff: Staff, schedule: Schedule): Vacancy[] {
-  const { worker, record } = staff;
+export function reviewSchedule(
+  builder: Planning,
+  replicaSet: Staff,
+  schedule: Schedule,
+): Vacancy[] {
+  const { worker, record } = replicaSet;
   const runs = new Set(worker.schedule?.value.runs);
   const isOfRun = ({ slot }: { readonly slot: string }) => runs.has(runOf(slot));
-  forgetResults(planning, staff, isOfRun);
-  for (const placed of [...staff.fresh, ...staff.stale]) {
-    if (record.stopped) planning.stop(placed, "the worker is stopped");
-    else if (!isOfRun(placed)) planning.stop(placed, "a later run replaces it");
+  forgetResults(builder, replicaSet, isOfRun);
+  for (const allocation of [...replicaSet.fresh, ...replicaSet.stale]) {
+    if (record.stopped) builder.stop(allocation, "the worker is stopped");
+    else if (!isOfRun(allocation)) builder.stop(allocation, "a later run replaces it");
   }
   if (record.stopped) {
     // Delete the record, so that runs that are due while the worker is stopped are not made up
@@ -45,12 +49,12 @@ export function reviewSchedule(planning: Planning, staff: Staff, schedule: Sched
     const entry = worker.schedule?.entry;
     if (entry) {
       const { key, modRevision } = entry;
-      planning.act({ conditions: [{ key, modRevision }], changes: [{ delete: key }] });
+      builder.act({ conditions: [{ key, modRevision }], changes: [{ delete: key }] });
     }
     return [];
   }
-  decide(planning, staff, schedule);
-  return staff.isWaiting ? [] : vacanciesOf(staff, runs);
+  decide(builder, replicaSet, schedule);
+  return replicaSet.isWaiting ? [] : vacanciesOf(replicaSet, runs);
 }
 
 function slotsOf({ spec }: Staff, run: number): string[] {
@@ -58,36 +62,36 @@ function slotsOf({ spec }: Staff, run: number): string[] {
 }
 
 /** Starts or skips the run that is due, and removes finished runs from the record. */
-function decide(planning: Planning, staff: Staff, schedule: Schedule): void {
-  const { worker, record } = staff;
-  const { wallMs, ms } = planning.now;
+function decide(builder: Planning, replicaSet: Staff, schedule: Schedule): void {
+  const { worker, record } = replicaSet;
+  const { wallMs, ms } = builder.now;
   const nowSeconds = Math.floor(wallMs / 1000);
   const kept = worker.schedule;
   const { generation } = record;
   const isNew = kept?.value.generation !== generation;
   if (!kept || isNew || kept.value.decidedUntil > nowSeconds + aheadMaxSeconds) {
     const runs = kept?.value.runs ?? [];
-    write(planning, staff, { generation, decidedUntil: nowSeconds, runs });
+    write(builder, replicaSet, { generation, decidedUntil: nowSeconds, runs });
     return;
   }
   const { decidedUntil } = kept.value;
   const times = timesOf(schedule, decidedUntil);
   if (typeof times === "string") {
-    planning.say(worker.name, `The schedule "${schedule.cron}" is invalid: ${times}.`);
+    builder.say(worker.name, `The schedule "${schedule.cron}" is invalid: ${times}.`);
     return;
   }
-  const runs = kept.value.runs.filter((run) => !isOver(staff, run));
+  const runs = kept.value.runs.filter((run) => !isOver(replicaSet, run));
   // Runs that are due while a dependency is unmet count as missed, so only the latest one is made up afterwards.
-  const nextMs = staff.isWaiting ? Number.POSITIVE_INFINITY : times.nextMs;
-  planning.wakeAt(ms + Math.min(lookMs, Math.max(1, nextMs - wallMs)));
+  const nextMs = replicaSet.isWaiting ? Number.POSITIVE_INFINITY : times.nextMs;
+  builder.wakeAt(ms + Math.min(lookMs, Math.max(1, nextMs - wallMs)));
   if (nextMs <= wallMs) {
     // Search backwards from the next second, to include a run that is due in the current second.
     const [last] = times.cron.previousRuns(1, new Date((nowSeconds + 1) * 1000));
     const due = Math.floor((last?.getTime() ?? times.nextMs) / 1000);
     const { next, message } = begin({ due, runs, nowSeconds, schedule });
-    write(planning, staff, { generation, decidedUntil: due, runs: next }, message);
+    write(builder, replicaSet, { generation, decidedUntil: due, runs: next }, message);
   } else if (runs.length < kept.value.runs.length) {
-    write(planning, staff, { generation, decidedUntil, runs });
+    write(builder, replicaSet, { generation, decidedUntil, runs });
   }
 }
 
@@ -118,32 +122,32 @@ function begin(now: {
   }
 }
 
-function isOver(staff: Staff, run: number): boolean {
-  const done = new Set([...staff.worker.results.values()].map(({ slot }) => slot));
-  return slotsOf(staff, run).every((slot) => done.has(slot));
+function isOver(replicaSet: Staff, run: number): boolean {
+  const done = new Set([...replicaSet.worker.results.values()].map(({ slot }) => slot));
+  return slotsOf(replicaSet, run).every((slot) => done.has(slot));
 }
 
-function vacanciesOf(staff: Staff, runs: ReadonlySet<number>): Vacancy[] {
-  const { worker, record, spec } = staff;
+function vacanciesOf(replicaSet: Staff, runs: ReadonlySet<number>): Vacancy[] {
+  const { worker, record, spec } = replicaSet;
   // With `overlap: replace`, the previous run must stop before the new one starts.
   const isReplacing = spec.schedule?.overlap === "replace";
   const others = [...worker.slots.values()].some(({ slot }) => !runs.has(runOf(slot)));
   if (isReplacing && others) return [];
   const done = new Set([...worker.results.values()].map(({ slot }) => slot));
-  const vacancies: Vacancy[] = [];
+  const placements: Vacancy[] = [];
   for (const run of runs) {
-    for (const slot of slotsOf(staff, run)) {
-      const placed = worker.slots.get(slot);
-      if (done.has(slot) || placed?.claim || placed?.order) continue;
+    for (const slot of slotsOf(replicaSet, run)) {
+      const allocation = worker.slots.get(slot);
+      if (done.has(slot) || allocation?.claim || allocation?.order) continue;
       const resultKey = keys.result(worker.name, slot, record.generation);
-      vacancies.push({ staff, slot, resultKey });
+      placements.push({ replicaSet, slot, resultKey });
     }
   }
-  return vacancies;
+  return placements;
 }
 
 function write(
-  planning: Planning,
+  builder: Planning,
   { worker }: Staff,
   record: Omit<ScheduleRecord, "runs"> & { readonly runs: readonly number[] },
   message?: string,
@@ -151,9 +155,9 @@ function write(
   const { name } = worker;
   const key = keys.schedule(name);
   const entry = worker.schedule?.entry;
-  planning.act({
+  builder.act({
     conditions: [
-      planning.unchanged(name),
+      builder.unchanged(name),
       entry ? { key, modRevision: entry.modRevision } : { missing: key },
     ],
     changes: [{ put: key, value: JSON.stringify(record) }],

@@ -31,15 +31,16 @@ export function wantedCount({ record, spec }: Staff): number {
 }
 
 /** Stops failed and surplus instances, and returns the slots that need placement. */
-export function reviewService(planning: Planning, staff: Staff): Vacancy[] {
-  endFailed(planning, staff);
-  endSurplus(planning, staff);
-  recordExits(planning, staff.worker, staff.exits);
-  if (staff.isWaiting) return [];
-  const { fresh, stale, exits, spec } = staff;
-  let missing = wantedCount(staff) - fresh.length - stale.length - exits.length;
-  if (spec.update.order === "start-first" && stale.length > 0) missing += extras(planning, staff);
-  return missing > 0 ? freeSlots(planning, staff, missing) : [];
+export function reviewService(builder: Planning, replicaSet: Staff): Vacancy[] {
+  endFailed(builder, replicaSet);
+  endSurplus(builder, replicaSet);
+  recordExits(builder, replicaSet.worker, replicaSet.exits);
+  if (replicaSet.isWaiting) return [];
+  const { fresh, stale, exits, spec } = replicaSet;
+  let missing = wantedCount(replicaSet) - fresh.length - stale.length - exits.length;
+  if (spec.update.order === "start-first" && stale.length > 0)
+    missing += extras(builder, replicaSet);
+  return missing > 0 ? freeSlots(builder, replicaSet, missing) : [];
 }
 
 /** Lists the instances of the newest generation that have failed and stay down. */
@@ -53,22 +54,24 @@ export function failedExits({ exits, record }: Staff): Exit[] {
  * Counts the new instances that are not healthy. One that has failed and stays down halts an update, but it does not
  * keep the other instances of its generation from leaving a drained agent.
  */
-function countUnproved(planning: Planning, staff: Staff): number {
-  const { fresh, stale, spec, record } = staff;
+function countUnproved(builder: Planning, replicaSet: Staff): number {
+  const { fresh, stale, spec, record } = replicaSet;
   const isUpdate = stale.some(({ order }) => !isCurrent(record, order?.value.generation));
-  const starting = fresh.filter((placed) => !isHealthy(planning, placed, spec.update.healthyMs));
-  return starting.length + (isUpdate ? failedExits(staff).length : 0);
+  const starting = fresh.filter(
+    (allocation) => !isHealthy(builder, allocation, spec.update.healthyMs),
+  );
+  return starting.length + (isUpdate ? failedExits(replicaSet).length : 0);
 }
 
 /**
  * Returns the lowest free slots. A slot that is still stopping or in backoff counts towards
  * `missing`, but is not returned.
  */
-function freeSlots(planning: Planning, staff: Staff, missing: number): Vacancy[] {
-  const { fresh, stale, exits, worker } = staff;
+function freeSlots(builder: Planning, replicaSet: Staff, missing: number): Vacancy[] {
+  const { fresh, stale, exits, worker } = replicaSet;
   const taken = new Set([...fresh, ...stale, ...exits].map(({ slot }) => slot));
-  const wanted = wantedCount(staff);
-  const vacancies: Vacancy[] = [];
+  const wanted = wantedCount(replicaSet);
+  const placements: Vacancy[] = [];
   for (let number = 0; missing > 0; number++) {
     const slot = String(number);
     if (taken.has(slot)) continue;
@@ -77,93 +80,94 @@ function freeSlots(planning: Planning, staff: Staff, missing: number): Vacancy[]
     // stopped.
     if (isOccupied && number >= wanted) continue;
     missing--;
-    const setback = setbackOf(staff, slot);
+    const setback = setbackOf(replicaSet, slot);
     const readyAtMs = setback ? setback.seenMs + delayAfter(setback.value) : 0;
     if (isOccupied) {
-      staff.underWay++;
-    } else if (setback && readyAtMs > planning.now.ms) {
-      staff.underWay++;
-      planning.wakeAt(readyAtMs);
-      const seconds = Math.ceil((readyAtMs - planning.now.ms) / 1000);
+      replicaSet.pending++;
+    } else if (setback && readyAtMs > builder.now.ms) {
+      replicaSet.pending++;
+      builder.wakeAt(readyAtMs);
+      const seconds = Math.ceil((readyAtMs - builder.now.ms) / 1000);
       const { agent, message } = setback.value;
       const why = `it failed on agent ${agent}${message && ` (${message})`}`;
-      planning.addSlotReason(worker.name, slot, `is rescheduled within ${seconds} s: ${why}`);
+      builder.addSlotReason(worker.name, slot, `is rescheduled within ${seconds} s: ${why}`);
     } else {
-      vacancies.push({ staff, slot, avoid: setback?.value.agent });
+      placements.push({ replicaSet, slot, avoid: setback?.value.agent });
     }
   }
-  return vacancies;
+  return placements;
 }
 
-function endSurplus(planning: Planning, staff: Staff): void {
-  const { fresh, exits, spec, worker } = staff;
-  const wanted = wantedCount(staff);
-  const why = staff.record.stopped ? "the worker is stopped" : "the worker was scaled down";
+function endSurplus(builder: Planning, replicaSet: Staff): void {
+  const { fresh, exits, spec, worker } = replicaSet;
+  const wanted = wantedCount(replicaSet);
+  const why = replicaSet.record.stopped ? "the worker is stopped" : "the worker was scaled down";
   const isOneMore = spec.update.order === "start-first";
   // With `start-first`, an old instance stays until its replacement is healthy.
-  const replaced = fresh.length + exits.length - (isOneMore ? countUnproved(planning, staff) : 0);
+  const replaced =
+    fresh.length + exits.length - (isOneMore ? countUnproved(builder, replicaSet) : 0);
   const staying = Math.max(0, wanted - replaced);
-  if (staff.stale.length > staying) {
-    const sorted = staff.stale.sort((a, b) => rank(a) - rank(b));
+  if (replicaSet.stale.length > staying) {
+    const sorted = replicaSet.stale.sort((a, b) => rank(a) - rank(b));
     const reason = wanted > 0 && isOneMore ? "its replacement is healthy" : why;
-    for (const placed of sorted.slice(staying)) planning.stop(placed, reason);
-    staff.stale = sorted.slice(0, staying);
+    for (const allocation of sorted.slice(staying)) builder.stop(allocation, reason);
+    replicaSet.stale = sorted.slice(0, staying);
   }
   if (fresh.length + exits.length <= wanted) return;
   const current = [...fresh, ...exits].sort((a, b) => slotNumber(a) - slotNumber(b));
   const surplus = new Set(current.slice(wanted).map(({ slot }) => slot));
   for (const slot of surplus) {
-    const placed = worker.slots.get(slot);
-    if (placed) planning.stop(placed, why);
+    const allocation = worker.slots.get(slot);
+    if (allocation) builder.stop(allocation, why);
   }
-  staff.fresh = fresh.filter(({ slot }) => !surplus.has(slot));
-  staff.exits = exits.filter(({ slot }) => !surplus.has(slot));
+  replicaSet.fresh = fresh.filter(({ slot }) => !surplus.has(slot));
+  replicaSet.exits = exits.filter(({ slot }) => !surplus.has(slot));
 }
 
 /** Ranks instances for keeping. Ready instances come first, then lower slots. */
-function rank(placed: Placed): number {
-  return (isReady(placed) ? 0 : 1_000_000) + slotNumber(placed);
+function rank(allocation: Placed): number {
+  return (isReady(allocation) ? 0 : 1_000_000) + slotNumber(allocation);
 }
 
 /** Returns how many replacements may start now beside the instances that they replace. */
-function extras(planning: Planning, staff: Staff): number {
-  const allowed = staff.spec.update.maxParallel - countUnproved(planning, staff);
-  return Math.max(0, Math.min(allowed, staff.stale.length));
+function extras(builder: Planning, replicaSet: Staff): number {
+  const allowed = replicaSet.spec.update.maxParallel - countUnproved(builder, replicaSet);
+  return Math.max(0, Math.min(allowed, replicaSet.stale.length));
 }
 
 /**
  * Stops the instances that their agents have given up, so that they are rescheduled. Also clears
  * the setbacks of recovered instances.
  */
-function endFailed(planning: Planning, staff: Staff): void {
-  const { worker, record } = staff;
-  for (const group of [staff.fresh, staff.stale]) {
-    for (const placed of [...group]) {
-      const { state, order, slot } = placed;
+function endFailed(builder: Planning, replicaSet: Staff): void {
+  const { worker, record } = replicaSet;
+  for (const group of [replicaSet.fresh, replicaSet.stale]) {
+    for (const allocation of [...group]) {
+      const { state, order, slot } = allocation;
       const setback = worker.setbacks.get(slot);
-      if (setback && !setback.value.final && isHealthy(planning, placed, recoveredMs)) {
+      if (setback && !setback.value.final && isHealthy(builder, allocation, recoveredMs)) {
         const { key, modRevision } = setback.entry;
-        planning.act({ conditions: [{ key, modRevision }], changes: [{ delete: key }] });
+        builder.act({ conditions: [{ key, modRevision }], changes: [{ delete: key }] });
       }
       if (state?.phase !== "failed" || state.generation !== order?.value.generation) continue;
       const next: SetbackRecord = {
         generation: record.generation,
-        count: (setbackOf(staff, slot)?.value.count ?? 0) + 1,
+        count: (setbackOf(replicaSet, slot)?.value.count ?? 0) + 1,
         agent: state.agent,
-        at: Math.floor(planning.now.wallMs),
+        at: Math.floor(builder.now.wallMs),
         message: state.message.slice(0, 500),
         lastLines: state.lastLines,
       };
-      if (state.generation === record.generation) staff.failure ??= describe(placed);
+      if (state.generation === record.generation) replicaSet.failure ??= describe(allocation);
       const put = { put: keys.setback(worker.name, slot), value: JSON.stringify(next) };
       // The failure of an older generation must not delay the start of the current one.
       const changes = isCurrent(record, state.generation) ? [put] : [];
-      planning.stop(
-        placed,
+      builder.stop(
+        allocation,
         `it has failed on that agent${state.message && `: ${state.message}`}`,
         changes,
       );
-      group.splice(group.indexOf(placed), 1);
+      group.splice(group.indexOf(allocation), 1);
     }
   }
 }
@@ -182,30 +186,30 @@ export function delayAfter({ count }: Pick<SetbackRecord, "count">): number {
  * unready ones. It replaces at most `maxParallel` at a time, and each only if its successor fits
  * somewhere. The next ones follow when these are healthy.
  */
-export function replaceStale(planning: Planning, staff: Staff): void {
-  const { stale, spec, worker } = staff;
-  if (stale.length === 0 || staff.isWaiting) return;
+export function replaceStale(builder: Planning, replicaSet: Staff): void {
+  const { stale, spec, worker } = replicaSet;
+  if (stale.length === 0 || replicaSet.isWaiting) return;
   if (spec.update.order === "start-first") {
     const why =
       "With update.order start-first, an update needs capacity for one extra instance; stop-first can reuse the old instance's capacity.";
-    if (staff.unplaced > 0) planning.say(worker.name, why);
+    if (replicaSet.unplaced > 0) builder.say(worker.name, why);
     return;
   }
   const { maxParallel } = spec.update;
-  let changing = countUnproved(planning, staff) + staff.underWay;
-  let down = changing + stale.filter((placed) => !isReady(placed)).length;
-  for (const placed of stale.sort((a, b) => rank(b) - rank(a))) {
-    if (planning.isEnding(placed)) continue; // It is being preempted.
-    if (changing >= maxParallel || (isReady(placed) && down >= maxParallel)) {
-      planning.say(
+  let changing = countUnproved(builder, replicaSet) + replicaSet.pending;
+  let down = changing + stale.filter((allocation) => !isReady(allocation)).length;
+  for (const allocation of stale.sort((a, b) => rank(b) - rank(a))) {
+    if (builder.isStopping(allocation)) continue; // It is being preempted.
+    if (changing >= maxParallel || (isReady(allocation) && down >= maxParallel)) {
+      builder.say(
         worker.name,
-        `${stale.length} of ${wantedCount(staff)} instances remain to be replaced, ${maxParallel} at a time.`,
+        `${stale.length} of ${wantedCount(replicaSet)} instances remain to be replaced, ${maxParallel} at a time.`,
       );
       return;
     }
-    if (!replace(planning, staff, placed)) return;
+    if (!replace(builder, replicaSet, allocation)) return;
     changing++;
-    if (isReady(placed)) down++;
+    if (isReady(allocation)) down++;
   }
 }
 
@@ -213,19 +217,19 @@ export function replaceStale(planning: Planning, staff: Staff): void {
  * Updates an instance in place if its agent is still eligible. Otherwise stops it, so that its slot
  * is placed elsewhere. Returns false if no agent can take it.
  */
-export function replace(planning: Planning, staff: Staff, placed: Placed): boolean {
-  const { worker, record, spec } = staff;
-  const { order, claim, slot } = placed;
-  const machine = planning.machineOf(placed);
+export function replace(builder: Planning, replicaSet: Staff, allocation: Placed): boolean {
+  const { worker, record, spec } = replicaSet;
+  const { order, claim, slot } = allocation;
+  const machine = builder.machineOf(allocation);
   if (!machine || !order || !claim) return false;
-  const wish = wishOf(staff);
-  planning.lift(placed, -1);
-  if (planning.machines.mayTake(machine, wish) && machine.hasRoom(wish)) {
+  const request = wishOf(replicaSet);
+  builder.lift(allocation, -1);
+  if (builder.machines.mayTake(machine, request) && machine.hasRoom(request)) {
     machine.reserve(needOf(worker.name, spec));
     const { key, modRevision } = order.entry;
     const next = { ...jsonOf(order.entry), spec, generation: record.generation };
     const id = instanceId(worker.name, slot);
-    planning.act({
+    builder.act({
       conditions: [
         { key, modRevision },
         { key: claim.entry.key, createRevision: claim.entry.createRevision },
@@ -241,18 +245,18 @@ export function replace(planning: Planning, staff: Staff, placed: Placed): boole
     });
     return true;
   }
-  planning.lift(placed, 1);
-  const elsewhere = planning.machines.find(wishOf(staff, undefined, machine.agent.name));
+  builder.lift(allocation, 1);
+  const elsewhere = builder.machines.find(wishOf(replicaSet, undefined, machine.agent.name));
   if (elsewhere) {
-    elsewhere.reserve(wish);
-    planning.stop(
-      placed,
+    elsewhere.reserve(request);
+    builder.stop(
+      allocation,
       machine.isDrained ? "its agent is drained" : "its replacement fits only on another agent",
     );
     return true;
   }
-  const why = planning.machines.obstacle(wish);
+  const why = builder.machines.obstacle(request);
   const what = machine.isDrained ? "leave its drained agent" : "be replaced";
-  planning.addSlotReason(worker.name, slot, `cannot ${what}: ${why}`);
+  builder.addSlotReason(worker.name, slot, `cannot ${what}: ${why}`);
   return false;
 }

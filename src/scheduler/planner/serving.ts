@@ -20,38 +20,38 @@ import { wantedCount } from "./services.ts";
  * Returns the instances to plan: `staff` itself, or the same instances under the serving generation if the update has
  * to wait. Returns undefined if that generation's revision must be read first.
  */
-export function staffToPlan(planning: Planning, staff: Staff): Staff | undefined {
-  const { worker, record } = staff;
-  const generation = staff.isWaiting ? servingGeneration(staff) : undefined;
-  if (!generation || isCurrent(record, generation)) return staff;
-  const revision = planning.picture.revision(worker.name, generation);
+export function staffToPlan(builder: Planning, replicaSet: Staff): Staff | undefined {
+  const { worker, record } = replicaSet;
+  const generation = replicaSet.isWaiting ? servingGeneration(replicaSet) : undefined;
+  if (!generation || isCurrent(record, generation)) return replicaSet;
+  const revision = builder.cluster.revision(worker.name, generation);
   if (revision === "unknown") {
-    planning.needs.add(keys.revision(worker.name, generation));
+    builder.needs.add(keys.revision(worker.name, generation));
     return undefined;
   }
-  if (revision?.spec.kind !== "service" || revision.spec.schedule) return staff;
-  const spec = { ...revision.spec, count: record.spec.count + surgeOf(staff) };
+  if (revision?.spec.kind !== "service" || revision.spec.schedule) return replicaSet;
+  const spec = { ...revision.spec, count: record.spec.count + surgeOf(replicaSet) };
   // With `sameAs`, the exits of an update that has paused halfway remain final as well.
   const old: WorkerRecord = { ...record, spec, generation, sameAs: record.generation };
-  const serving = staffOf(planning, worker, old, [...staff.fresh, ...staff.stale]);
+  const serving = staffOf(builder, worker, old, [...replicaSet.fresh, ...replicaSet.stale]);
   // Only a drain moves an instance during the wait, whatever its generation.
   const living = [...serving.fresh, ...serving.stale];
-  serving.fresh = living.filter((placed) => !planning.machineOf(placed)?.isDrained);
-  serving.stale = living.filter((placed) => planning.machineOf(placed)?.isDrained);
-  serving.isWaiting = awaitedService(planning.picture, worker, spec) !== undefined;
+  serving.fresh = living.filter((allocation) => !builder.machineOf(allocation)?.isDrained);
+  serving.stale = living.filter((allocation) => builder.machineOf(allocation)?.isDrained);
+  serving.isWaiting = awaitedService(builder.cluster, worker, spec) !== undefined;
   return serving;
 }
 
 /** Returns the value for the deployment record's `serving` field. Only services with dependencies need one. */
-export function servingGeneration(staff: Staff): DeploymentRecord["serving"] {
-  const { worker, record, fresh, stale } = staff;
+export function servingGeneration(replicaSet: Staff): DeploymentRecord["serving"] {
+  const { worker, record, fresh, stale } = replicaSet;
   if (record.spec.dependsOn.length === 0) return undefined;
-  if (wantedCount(staff) === 0) return null;
+  if (wantedCount(replicaSet) === 0) return null;
   const deployment = worker.deployment?.value;
   // An older record may date from before the worker was a job for a while.
   const isRecent = deployment !== undefined && deployment.generation >= record.generation - 1;
   const stored = isRecent ? deployment.serving : undefined;
-  if (stored && staff.isWaiting) return stored;
+  if (stored && replicaSet.isWaiting) return stored;
   const generations = [...fresh, ...stale].flatMap(({ order }) => order?.value.generation ?? []);
   return generations.length > 0 ? generations.reduce((a, b) => Math.min(a, b)) : stored;
 }

@@ -13,13 +13,16 @@ test("detects that authentication is enabled, and recognizes the resulting error
     const stores = [nobody, root].map((client) => new ClientStore(client));
     const lease = await (stores[0] as ClientStore).grantLease(60_000);
     await nobody.put("held", "", { lease: lease.id });
-    expect(await Promise.all(stores.map((store) => store.letsInAnybody()))).toEqual([true, true]);
+    expect(await Promise.all(stores.map((store) => store.allowsAnonymous()))).toEqual([true, true]);
     await lease.renew();
     await nobody.auth.userAdd("root", { password: "secret" });
     await nobody.auth.roleAdd("root");
     await nobody.auth.userGrantRole("root", "root");
     await nobody.auth.enable();
-    expect(await Promise.all(stores.map((store) => store.letsInAnybody()))).toEqual([false, false]);
+    expect(await Promise.all(stores.map((store) => store.allowsAnonymous()))).toEqual([
+      false,
+      false,
+    ]);
     const errors = [
       lease.renew(),
       stores[0]?.read(["held"]),

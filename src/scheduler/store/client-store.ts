@@ -88,7 +88,7 @@ export class ClientStore implements Store {
     }
   }
 
-  async letsInAnybody(): Promise<boolean> {
+  async allowsAnonymous(): Promise<boolean> {
     try {
       await this.#client.get(prefixes.agents, { token: "" });
       return true;

@@ -78,7 +78,7 @@ export interface Store extends KeySource {
   /** Resumes renewing the lease of an earlier process. Returns undefined if it has expired. */
   resumeLease(id: bigint): Promise<StoreLease | undefined>;
   /** Whether anonymous clients may read, which is the case while authentication is off. */
-  letsInAnybody(): Promise<boolean>;
+  allowsAnonymous(): Promise<boolean>;
   /** Waits until elected. Rejects when `signal` aborts. */
   campaign(name: string, value: string, signal: AbortSignal): Promise<Mandate>;
 }

@@ -106,11 +106,11 @@ class WatchFeed {
   }
 
   #snapshot(): string {
-    const picture = this.#picture;
+    const cluster = this.#picture;
     const events = [...this.#view.under(prefixes.events).values()];
     return message("snapshot", {
-      workers: workerViews(picture, this.#clock.wallNow()),
-      agents: agentViews(picture),
+      workers: workerViews(cluster, this.#clock.wallNow()),
+      agents: agentViews(cluster),
       events: events
         .slice(-eventsInSnapshot)
         .map(eventView)
@@ -143,17 +143,17 @@ class WatchFeed {
   #flush(): void {
     this.#flushTimer = undefined;
     const startedAt = this.#clock.now();
-    const picture = this.#picture;
-    if (this.#concernsAll) for (const name of picture.workers.keys()) this.#workers.add(name);
+    const cluster = this.#picture;
+    if (this.#concernsAll) for (const name of cluster.workers.keys()) this.#workers.add(name);
     this.#concernsAll = false;
     const texts = this.#events.map((event) => message("event", event));
-    const changed = workerViews(picture, this.#clock.wallNow(), this.#workers);
+    const changed = workerViews(cluster, this.#clock.wallNow(), this.#workers);
     const workers = new Map(changed.map((view) => [view.name, view]));
     for (const name of this.#workers) {
       const view = workers.get(name);
       texts.push(view ? message("worker", view) : message("worker-gone", { name }));
     }
-    const agents = new Map(agentViews(picture).map((view) => [view.name, view]));
+    const agents = new Map(agentViews(cluster).map((view) => [view.name, view]));
     for (const name of this.#agents) {
       const view = agents.get(name);
       texts.push(view ? message("agent", view) : message("agent-gone", { name }));

@@ -22,9 +22,9 @@ const succeeded = { state: "succeeded" } as const;
 const failed = { state: "failed" } as const;
 
 /** `picture` must include the change. `nowMs` is read from the clock with which the picture is kept. */
-export function outcomeOf(picture: Picture, change: AwaitedChange, nowMs: number): ChangeOutcome {
-  if ("deleted" in change) return deletionOutcome(picture, change.deleted);
-  const worker = picture.workers.get(change.record.spec.name);
+export function outcomeOf(cluster: Picture, change: AwaitedChange, nowMs: number): ChangeOutcome {
+  if ("deleted" in change) return deletionOutcome(cluster, change.deleted);
+  const worker = cluster.workers.get(change.record.spec.name);
   const written = worker?.written;
   if (!worker || !written || written.entry.createRevision > change.revision) {
     return { state: "superseded", reason: "the worker was deleted" };
@@ -34,7 +34,7 @@ export function outcomeOf(picture: Picture, change: AwaitedChange, nowMs: number
     return placedIn(worker).length > 0 ? pending : succeeded;
   const replaced = replacedOutcome(worker, record, change);
   if (replaced) return replaced;
-  const unmet = blockingDependency(picture, worker);
+  const unmet = blockingDependency(cluster, worker);
   if (unmet?.hasFailed) return { state: "blocked", reason: unmet.text };
   if (record.spec.schedule) return unmet ? pending : succeeded;
   if (record.spec.kind === "job") return jobOutcome(worker, record);
@@ -42,8 +42,8 @@ export function outcomeOf(picture: Picture, change: AwaitedChange, nowMs: number
 }
 
 /** A worker that is created again under the same name continues with higher generations. */
-function deletionOutcome(picture: Picture, { spec, generation }: WorkerRecord): ChangeOutcome {
-  const worker = picture.workers.get(spec.name);
+function deletionOutcome(cluster: Picture, { spec, generation }: WorkerRecord): ChangeOutcome {
+  const worker = cluster.workers.get(spec.name);
   const isLeft = ({ order }: Placed) => (order?.value.generation ?? 0) <= generation;
   return worker && placedIn(worker).some(isLeft) ? pending : succeeded;
 }
@@ -97,10 +97,10 @@ function serviceOutcome(
   const exited = new Set(exits.map(({ slot }) => slot));
   const others = placedIn(worker).filter(({ slot }) => !exited.has(slot));
   const total = exits.length + others.length;
-  const isHealthy = (placed: Placed) =>
-    isReady(placed) &&
-    isCurrent(record, placed.order?.value.generation) &&
-    (placed.readySeenMs ?? nowMs) + update.healthyMs <= nowMs;
+  const isHealthy = (allocation: Placed) =>
+    isReady(allocation) &&
+    isCurrent(record, allocation.order?.value.generation) &&
+    (allocation.readySeenMs ?? nowMs) + update.healthyMs <= nowMs;
   const { deployment } = worker;
   const state = deployment?.value.generation === record.generation && deployment.value.state;
   const isDeployed = state === "succeeded" || state === "rolled-back";

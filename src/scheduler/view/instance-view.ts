@@ -5,15 +5,15 @@ import { agentOf, type Picture, type Placed } from "../planner/cluster-state.ts"
 import type { Exit } from "../planner/exits.ts";
 import type { InstanceView } from "../transfer/api.ts";
 
-export function instanceView(picture: Picture, placed: Placed): InstanceView {
-  const { worker, slot, order, state } = placed;
-  const agent = agentOf(placed);
+export function instanceView(cluster: Picture, allocation: Placed): InstanceView {
+  const { worker, slot, order, state } = allocation;
+  const agent = agentOf(allocation);
   const base = { id: instanceId(worker, slot), worker, slot, agent };
-  const isLost = !picture.agents.has(agent);
+  const isLost = !cluster.agents.has(agent);
   // The state from a previous agent can linger briefly, so check that the report is from the slot's
   // owner.
   if (state?.agent === agent && !isLost) return { ...base, ...state, worker, slot };
-  const advice = isLost ? adviceForLost(picture, agent) : undefined;
+  const advice = isLost ? adviceForLost(cluster, agent) : undefined;
   return {
     ...base,
     ...(order && { generation: order.value.generation }),

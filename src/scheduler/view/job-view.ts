@@ -5,14 +5,14 @@ import type { JobView } from "../transfer/api.ts";
 import { runViews } from "./run-view.ts";
 import { workerViews } from "./worker-view.ts";
 
-export function jobViews(picture: Picture, now: number): JobView[] {
-  return workerViews(picture, now)
+export function jobViews(cluster: Picture, now: number): JobView[] {
+  return workerViews(cluster, now)
     .filter(({ spec }) => spec.kind === "job" || spec.schedule)
     .map(({ name, status, spec, nextRunAt, instances }) => ({
       name,
       status,
       ...(spec.schedule && { schedule: spec.schedule }),
       ...(nextRunAt !== undefined && { nextRunAt }),
-      runs: runViews(instances, picture.workers.get(name)?.results.values() ?? []),
+      runs: runViews(instances, cluster.workers.get(name)?.results.values() ?? []),
     }));
 }

@@ -18,14 +18,14 @@ export async function readWhy(
   now: number,
 ): Promise<WhyView | undefined> {
   const { entries } = await store.read([...picturePrefixes, prefixes.events]);
-  const picture = pictureOf(entries, now);
-  const view = workerView(picture, name, now);
+  const cluster = pictureOf(entries, now);
+  const view = workerView(cluster, name, now);
   if (!view) return undefined;
   const events = entries
     .filter(({ key }) => key.startsWith(prefixes.events))
     .map(eventView)
     .filter((event): event is EventView => event?.worker === name);
-  const reasons = whyReasons(picture, view, { ms: now, wallMs: now });
+  const reasons = whyReasons(cluster, view, { ms: now, wallMs: now });
   const { status, lastWords } = view;
   return {
     name,
@@ -37,9 +37,9 @@ export async function readWhy(
 }
 
 /** Explains the worker's state in whole sentences, the most important first. */
-export function whyReasons(picture: Picture, view: WorkerView, now: Now): string[] {
+export function whyReasons(cluster: Picture, view: WorkerView, now: Now): string[] {
   // Without agents, the only remedy is to start one, so skip the details of each instance.
-  const explained = picture.agents.size === 0 ? view.problems : explain(picture, view.name, now);
+  const explained = cluster.agents.size === 0 ? view.problems : explain(cluster, view.name, now);
   return explained.length > 0 ? explained : reasonsOf(view);
 }
 

@@ -27,39 +27,40 @@ const runsShown = 20;
 /**
  * Returns the worker's view, or undefined if neither the worker nor any of its instances exists.
  */
-export function workerView(picture: Picture, name: string, now: number): WorkerView | undefined {
-  return workerViews(picture, now, [name])[0];
+export function workerView(cluster: Picture, name: string, now: number): WorkerView | undefined {
+  return workerViews(cluster, now, [name])[0];
 }
 
 /**
  * Returns the views sorted by name, including deleted workers whose instances are still stopping.
  */
 export function workerViews(
-  picture: Picture,
+  cluster: Picture,
   now: number,
-  names: Iterable<string> = picture.workers.keys(),
+  names: Iterable<string> = cluster.workers.keys(),
 ): WorkerView[] {
   // Plan lazily and at most once, because the plan is only needed to explain unplaced instances.
   let planned: Plan | undefined;
   const getPlan = () => {
-    planned ??= plan(picture, { ms: now, wallMs: now });
+    planned ??= plan(cluster, { ms: now, wallMs: now });
     return planned;
   };
   return [...names].sort().flatMap((name) => {
-    const worker = picture.workers.get(name);
-    return (worker && viewOf(picture, worker, now, getPlan)) ?? [];
+    const worker = cluster.workers.get(name);
+    return (worker && viewOf(cluster, worker, now, getPlan)) ?? [];
   });
 }
 
 function viewOf(
-  picture: Picture,
+  cluster: Picture,
   worker: WorkerPicture,
   now: number,
   getPlan: () => Plan,
 ): WorkerView | undefined {
   const { name, written, slots } = worker;
   const bySlotName = new Map<string, InstanceView>();
-  for (const placed of slots.values()) bySlotName.set(placed.slot, instanceView(picture, placed));
+  for (const allocation of slots.values())
+    bySlotName.set(allocation.slot, instanceView(cluster, allocation));
   if (!written) return deletedView(worker, [...bySlotName.values()].sort(bySlot));
   const record = written.value;
   const { spec, generation, stopped, changedAt, changedBy } = record;
@@ -76,7 +77,7 @@ function viewOf(
     spec.kind === "job" ? empty : empty.slice(0, Math.max(0, wanted.length - instances.length));
   const stuck = new Set<string>();
   for (const slot of missing.slice(0, waitingShown)) {
-    const { message, isStuck } = whyWaiting(picture, name, slot, getPlan);
+    const { message, isStuck } = whyWaiting(cluster, name, slot, getPlan);
     const instance = waitingInstance(name, slot, message);
     if (isStuck) stuck.add(instance.id);
     instances.push(instance);
@@ -95,13 +96,13 @@ function viewOf(
     ready: instances.filter(({ ready }) => ready).length,
     ...(deployment && { deployment }),
     instances,
-    ...problemsOf(picture, worker, record, instances, stuck),
+    ...problemsOf(cluster, worker, record, instances, stuck),
     ...(spec.schedule && !stopped && { nextRunAt: dueAt(spec.schedule, now) }),
     ...((spec.kind === "job" || spec.schedule) && {
       runs: runViews(instances, worker.results.values()).slice(0, runsShown),
     }),
   };
-  const status = statusOf(picture, worker, record, view);
+  const status = statusOf(cluster, worker, record, view);
   const lastWords =
     lastWordsIn(worker, generation) ?? deployment?.lastWords ?? lastWordsOfRuns(view);
   // Add the rollback note after computing the status, because a completed rollback does not degrade
@@ -163,7 +164,7 @@ function wantedSlots(worker: WorkerPicture, record: WorkerRecord): string[] {
 }
 
 function statusOf(
-  picture: Picture,
+  cluster: Picture,
   worker: WorkerPicture,
   record: WorkerRecord,
   view: Omit<WorkerView, "status">,
@@ -173,7 +174,7 @@ function statusOf(
   const placed = instances.filter(({ phase }) => phase !== "waiting").length;
   if (isOff) return placed > 0 ? "stopping" : "stopped";
   if (spec.schedule && placed === 0) {
-    const unmet = blockingDependency(picture, worker);
+    const unmet = blockingDependency(cluster, worker);
     if (!unmet) return "scheduled";
     return unmet.hasFailed ? "degraded" : "starting";
   }
@@ -200,12 +201,12 @@ function statusOf(
  * false if the slot only awaits its turn.
  */
 function whyWaiting(
-  picture: Picture,
+  cluster: Picture,
   name: string,
   slot: string,
   getPlan: () => Plan,
 ): { readonly message: string; readonly isStuck: boolean } {
-  if (picture.agents.size === 0) return { message: "no agent is registered", isStuck: false };
+  if (cluster.agents.size === 0) return { message: "no agent is registered", isStuck: false };
   const { reasons, slotReasons } = getPlan();
   const ofSlots = slotReasons.get(name) ?? [];
   // If several slots wait for the same reason, the planner names only one of them.
@@ -216,14 +217,14 @@ function whyWaiting(
 
 /** Lists the worker's problems. Instances with the same message are combined into one entry. */
 function problemsOf(
-  picture: Picture,
+  cluster: Picture,
   worker: WorkerPicture,
   { generation }: WorkerRecord,
   instances: readonly InstanceView[],
   stuck: ReadonlySet<string>,
 ): Pick<WorkerView, "problems" | "backoffs"> {
   const problems: string[] = [];
-  const unmet = blockingDependency(picture, worker);
+  const unmet = blockingDependency(cluster, worker);
   if (unmet?.hasFailed) problems.push(`Generation ${generation} is blocked: ${unmet.text}`);
   const deployment = worker.deployment?.value;
   if (deployment?.state === "failed" && deployment.generation === generation) {
@@ -246,9 +247,9 @@ function problemsOf(
     problems.push(`${ids}: ${message}`);
   }
   const isWaiting = instances.some(({ phase }) => phase === "waiting");
-  if (isWaiting && picture.agents.size === 0) {
+  if (isWaiting && cluster.agents.size === 0) {
     problems.push("No agent is registered: start one with `portal agent`");
-  } else if (isWaiting && [...picture.agents.keys()].every((name) => picture.drains.has(name))) {
+  } else if (isWaiting && [...cluster.agents.keys()].every((name) => cluster.drains.has(name))) {
     problems.push(
       "All agents are drained: return one to service with `portal agents drain <name> --off`",
     );

@@ -59,10 +59,10 @@ export class AgentWorld {
       write: (line) => lines.push(JSON.parse(line).msg),
       now: () => clock.wallNow(),
     });
-    const drawWord = () => `identity of ${path}`;
+    const randomId = () => `identity of ${path}`;
     const folder = await AgentFolder.open(
       { path, bootId: this.bootId },
-      { disk: this.disk, drawWord },
+      { disk: this.disk, randomId },
     );
     const agent = new Agent(
       {
@@ -84,7 +84,7 @@ export class AgentWorld {
         guard: this.guard,
         machine: { read: () => idleMachine },
         createInstance: this.processes.createInstance,
-        leftovers: this.processes.leftovers,
+        orphans: this.processes.orphans,
         openChannel: async ({ name, isForOthers }) => {
           this.channels.push(isForOthers ? "anybody" : "owner");
           return { path: `/channels/${name}`, send() {}, configure() {}, async close() {} };

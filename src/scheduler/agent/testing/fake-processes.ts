@@ -59,9 +59,9 @@ export class FakeProcesses {
     };
   }
 
-  readonly leftovers = {
-    endUnguarded: async () => this.endWhere((run) => run.whenCutOff === "stop"),
-    endAllBut: async (isWanted: (run: RunRecord) => boolean) =>
+  readonly orphans = {
+    killLeaseBound: async () => this.endWhere((run) => run.whenCutOff === "stop"),
+    killAllExcept: async (isWanted: (run: RunRecord) => boolean) =>
       this.endWhere((run) => !isWanted(run)),
   };
 

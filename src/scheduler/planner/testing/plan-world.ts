@@ -51,7 +51,7 @@ export class PlanWorld {
     setTimer: () => ({ cancel: () => {} }),
   };
   readonly store: MemoryStore;
-  readonly picture = new Picture();
+  readonly cluster = new Picture();
   /**
    * Fates keyed by "worker", "worker/generation" or "worker/generation/slot". The default is
    * "ready".
@@ -134,7 +134,7 @@ export class PlanWorld {
 
   plan(): Plan {
     this.#look();
-    return plan(this.picture, this.now);
+    return plan(this.cluster, this.now);
   }
 
   get now() {
@@ -143,13 +143,13 @@ export class PlanWorld {
 
   explain(name: string): string {
     this.#look();
-    return explain(this.picture, name, this.now).join(" ");
+    return explain(this.cluster, name, this.now).join(" ");
   }
 
   /** Computes and commits one plan. Returns false if there was nothing to do. */
   step(): boolean {
     const { actions, needs } = this.plan();
-    if (needs.length > 0) this.picture.learn(needs, this.store.read(needs).entries);
+    if (needs.length > 0) this.cluster.learn(needs, this.store.read(needs).entries);
     for (const action of actions) this.carryOut(action);
     return actions.length + needs.length > 0;
   }
@@ -198,7 +198,7 @@ export class PlanWorld {
 
   view(name: string): WorkerView | undefined {
     this.#look();
-    return workerView(this.picture, name, this.wallMs);
+    return workerView(this.cluster, name, this.wallMs);
   }
 
   /** Lists the orders in the form "worker/slot@agent:generation". */
@@ -270,7 +270,7 @@ export class PlanWorld {
     const ours = events.filter(({ entry }) =>
       picturePrefixes.some((one) => entry.key.startsWith(one)),
     );
-    this.picture.apply(ours, this.nowMs);
+    this.cluster.apply(ours, this.nowMs);
   }
 }
 

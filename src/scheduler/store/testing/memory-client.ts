@@ -96,7 +96,7 @@ export class MemoryClient implements Store {
   }
 
   /** This call succeeds even if the store rejects the client's user. */
-  letsInAnybody(): Promise<boolean> {
+  allowsAnonymous(): Promise<boolean> {
     return this.#call(() => this.#store.users === undefined, true);
   }
 
