@@ -1,6 +1,6 @@
-# Connects to systemd's notification socket and then replaces itself with the command in its arguments. Node cannot open
-# a Unix datagram socket, so it inherits this one and finds the descriptor in PORTAL_NOTIFY_FD. If the connection fails,
-# the command runs without it.
+# Connects to systemd's notification socket and then replaces itself with the command in its
+# arguments. Node cannot open a Unix datagram socket, so it inherits this one and finds the
+# descriptor in PORTAL_NOTIFY_FD. If the connection fails, the command runs without it.
 
 use Socket;
 use Fcntl;

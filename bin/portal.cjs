@@ -1,6 +1,7 @@
 #!/usr/bin/env node
-// Runs the built form of src/main.ts. This file avoids new syntax so that an old Node can run it and report its version.
-// Package managers link to this file instead of bin/portal because Windows has no sh.
+// Runs the built form of src/main.ts. This file avoids new syntax so that an old Node can run it
+// and report its version. Package managers link to this file instead of bin/portal because Windows
+// has no sh.
 const launch = `${__dirname}/../dist/program/launch.cjs`;
 const [major, minor] = process.versions.node.split(".").map(Number);
 

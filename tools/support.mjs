@@ -125,5 +125,5 @@ export function packageCommand(name) {
   return join(root, "node_modules/.bin", name);
 }
 
-/** Node's options for a process that serves, as in bin/portal, which says why. */
+/** Node's options for a process that serves, as in bin/portal.sh, which says why. */
 export const servingFlags = ["--max-semi-space-size=32", "--initial-old-space-size=96"];

@@ -1,5 +1,5 @@
 // Detects whether the process is meant to outlive its terminal. nohup signals this by ignoring
-// SIGHUP, but Node resets that before any script runs. bin/portal therefore checks it before Node
+// SIGHUP, but Node resets that before any script runs. bin/portal.sh therefore checks it before Node
 // starts. A process that was started in another way infers it from nohup's redirections.
 
 import { closeSync, fstatSync } from "node:fs";

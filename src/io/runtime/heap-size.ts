@@ -4,7 +4,7 @@
 import { getHeapStatistics } from "node:v8";
 
 /**
- * V8's limit includes the young generation, which is three semi-spaces. `bin/portal` sets them to
+ * V8's limit includes the young generation, which is three semi-spaces. `bin/portal.sh` sets them to
  * 32 MiB each.
  */
 const youngBytes = 96 * 1024 * 1024;

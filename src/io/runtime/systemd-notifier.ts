@@ -1,5 +1,5 @@
 // Notifies systemd that the service is ready, alive or stopping (sd_notify(3)). The protocol needs
-// a Unix datagram socket, which Node cannot open, so bin/portal passes one in. The fallback is the
+// a Unix datagram socket, which Node cannot open, so bin/portal.sh passes one in. The fallback is the
 // systemd-notify program, which systemd trusts only for root or with NotifyAccess=all.
 
 import { writeSync } from "node:fs";

@@ -7,8 +7,9 @@ import type { FlagSettings } from "./flags/flag-table.ts";
 const hourMs = 3_600_000;
 
 /**
- * Returns the mode with the retention in milliseconds or revisions, or undefined if automatic compaction is disabled. A
- * number without a unit counts hours in periodic mode. Throws a ConfigError if the retention is invalid.
+ * Returns the mode with the retention in milliseconds or revisions, or undefined if automatic
+ * compaction is disabled. A number without a unit counts hours in periodic mode. Throws a
+ * ConfigError if the retention is invalid.
  */
 export function resolveAutoCompaction({ mode, retention: text }: FlagSettings["autoCompaction"]) {
   const count = /^\+?\d+$/.test(text) ? Number(text) : undefined;

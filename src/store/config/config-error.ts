@@ -5,7 +5,9 @@ export class ConfigError extends Error {
   override readonly name = "ConfigError";
   /** A suggested remedy, or "" if there is none beyond the message. */
   readonly hint: string;
-  /** The exit status that etcd uses: 2 for a flag that cannot be parsed, and 1 for other problems. */
+  /**
+   * The exit status that etcd uses: 2 for a flag that cannot be parsed, and 1 for other problems.
+   */
   readonly exitCode: 1 | 2;
 
   constructor(

@@ -7,7 +7,10 @@ export interface DiscoverySettings extends Omit<FlagSettings["discovery"], "user
   readonly user: { readonly name: string; readonly password: string } | undefined;
 }
 
-/** Returns undefined if discovery is not configured. Throws a ConfigError for incomplete credentials. */
+/**
+ * Returns undefined if discovery is not configured. Throws a ConfigError for incomplete
+ * credentials.
+ */
 export function resolveDiscovery({
   user,
   password,

@@ -17,10 +17,16 @@ import { resolveTracing } from "./tracing-settings.ts";
 /** The running command: `portal server`, or the drop-in replacement for the etcd binary. */
 export type Program = "portal" | "etcd";
 
-/** A member's validated settings. The type is derived from the flag table, whose help texts describe the settings. */
+/**
+ * A member's validated settings. The type is derived from the flag table, whose help texts describe
+ * the settings.
+ */
 export type ServerConfig = Readonly<ReturnType<typeof resolveSettings>>;
 
-/** Setting any of these flags switches `portal server` from human-readable output to a structured log. */
+/**
+ * Setting any of these flags switches `portal server` from human-readable output to a structured
+ * log.
+ */
 const structuredLogFlags: readonly FlagName[] = [
   "logger",
   "log-format",
@@ -52,7 +58,10 @@ export function resolveSettings(
     requiresNativeListener: texts.has("listen-native-urls"),
     /** If false, the peer URLs are the defaults, which a member without peers does not need. */
     requiresPeerListener: program === "etcd" || texts.has("listen-peer-urls"),
-    /** Source address of connections to other members. If undefined, the operating system chooses it. */
+    /**
+     * Source address of connections to other members. If undefined, the operating system chooses
+     * it.
+     */
     peerLocalAddress: features.has("SetMemberLocalAddr") ? localAddressFrom(peerUrls) : undefined,
     member: {
       ...member,
@@ -66,7 +75,8 @@ export function resolveSettings(
       autoCompaction: resolveAutoCompaction(autoCompaction),
       compactHashCheckMs: features.has("CompactHashCheck") ? maintenance.compactHashCheckMs : 0,
     },
-    // Peer TLS inherits the protocol versions, cipher suites and certificate validity, which have no peer flags.
+    // Peer TLS inherits the protocol versions, cipher suites and certificate validity, which have
+    // no peer flags.
     peerTls: { ...groups.tls, ...groups.peerTls },
     auth: {
       ...auth,
@@ -78,7 +88,9 @@ export function resolveSettings(
   };
 }
 
-/** The etcd replacement opens only etcd's ports, unless the native protocol is requested explicitly. */
+/**
+ * The etcd replacement opens only etcd's ports, unless the native protocol is requested explicitly.
+ */
 function resolveNativeUrls(
   program: Program,
   server: FlagSettings["server"],
@@ -89,8 +101,8 @@ function resolveNativeUrls(
 }
 
 /**
- * etcd requires --advertise-client-urls whenever --listen-client-urls is set. `portal server` advertises the listen URLs
- * instead, unless one of them is a wildcard address.
+ * etcd requires --advertise-client-urls whenever --listen-client-urls is set. `portal server`
+ * advertises the listen URLs instead, unless one of them is a wildcard address.
  */
 function resolveAdvertiseClientUrls(
   program: Program,

@@ -92,7 +92,10 @@ function checkShadowedVariables(
   warnings.push(`${names.join(", ")} ignored: the command line takes precedence`);
 }
 
-/** Builds the configuration from the texts of the flags that are set. Throws a ConfigError if they are inconsistent. */
+/**
+ * Builds the configuration from the texts of the flags that are set. Throws a ConfigError if they
+ * are inconsistent.
+ */
 export function buildServerConfig(
   program: Program,
   texts: FlagTexts,
@@ -112,7 +115,10 @@ export function buildServerConfig(
   return { config, warnings, loggableSettings: loggableSettings(texts) };
 }
 
-/** Returns warnings about deprecated flags, and about flags and feature gates that have no effect in Portal. */
+/**
+ * Returns warnings about deprecated flags, and about flags and feature gates that have no effect in
+ * Portal.
+ */
 function ignoredFlagWarnings({ featureGates }: ServerConfig, texts: FlagTexts): string[] {
   const warnings: string[] = [];
   const ignored: string[] = [];

@@ -7,7 +7,9 @@ export type TracingSettings = Omit<FlagSettings["tracing"], "isEnabled">;
 
 const maxPerMillion = 1_000_000;
 
-/** Returns undefined if tracing is disabled. Throws a ConfigError if the sampling rate is too high. */
+/**
+ * Returns undefined if tracing is disabled. Throws a ConfigError if the sampling rate is too high.
+ */
 export function resolveTracing({
   isEnabled,
   ...settings

@@ -1,4 +1,5 @@
-// The flags for v3 discovery, in which the members of a new cluster find each other through an existing cluster.
+// The flags for v3 discovery, in which the members of a new cluster find each other through an
+// existing cluster.
 
 import { boolean, converted, duration, list, text } from "./flag.ts";
 

@@ -2,7 +2,10 @@
 
 import { defineFlag, FlagValueError, parseList } from "./flag.ts";
 
-/** Stage and default of each gate. Unlike etcd, Portal enables CompactHashCheck by default because it is very cheap. */
+/**
+ * Stage and default of each gate. Unlike etcd, Portal enables CompactHashCheck by default because
+ * it is very cheap.
+ */
 const gates = {
   CompactHashCheck: ["alpha", true],
   FastLeaseKeepAlive: ["beta", true],

@@ -1,8 +1,10 @@
-// The table of all server flags. Names, types and defaults match etcd 3.7.3, except for flags marked "Portal only".
+// The table of all server flags. Names, types and defaults match etcd 3.7.3, except for flags
+// marked "Portal only".
 //
-// Flags are grouped by the component that consumes them, and keyed by the name under which that component reads the
-// setting. The command line, the environment, configuration files, the help and the type of the settings are all derived
-// from this table. CONTRIBUTING.md explains how to add a flag.
+// Flags are grouped by the component that consumes them, and keyed by the name under which that
+// component reads the setting. The command line, the environment, configuration files, the help and
+// the type of the settings are all derived from this table. CONTRIBUTING.md explains how to add a
+// flag.
 
 import { authFlags, httpFlags, kvFlags, watchFlags } from "./api-flags.ts";
 import { discoveryFlags } from "./discovery-flags.ts";
@@ -40,7 +42,10 @@ type NamesOf<Table extends FlagTable> = Table[keyof Table]["name"];
 /** The name of a flag of `portal server`, without the leading dashes, for example "data-dir". */
 export type FlagName = { [Group in keyof Groups]: NamesOf<Groups[Group]["flags"]> }[keyof Groups];
 
-/** The setting that each flag yields, by group, before settings that depend on each other are resolved. */
+/**
+ * The setting that each flag yields, by group, before settings that depend on each other are
+ * resolved.
+ */
 export type FlagSettings = {
   readonly [Group in keyof Groups]: SettingsOf<Groups[Group]["flags"]>;
 };

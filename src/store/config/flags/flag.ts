@@ -1,5 +1,6 @@
-// Constructors for flag declarations. A declaration holds everything that is known about a flag: its name, type,
-// default and help text, and the setting that it yields. The argument order is that of Go's flag package.
+// Constructors for flag declarations. A declaration holds everything that is known about a flag:
+// its name, type, default and help text, and the setting that it yields. The argument order is that
+// of Go's flag package.
 
 import { formatDuration, parseDuration } from "../../../base/text/durations.ts";
 import { ConfigError } from "../config-error.ts";
@@ -14,7 +15,10 @@ export interface Flag<Setting = unknown, Name extends string = string> {
   /** The default, as it would be written on the command line. */
   readonly defaultText: string;
   readonly help: string;
-  /** Parses the flag's text into a plain value. Throws a FlagValueError that describes the valid values. */
+  /**
+   * Parses the flag's text into a plain value. Throws a FlagValueError that describes the valid
+   * values.
+   */
   readonly parse: (text: string) => unknown;
   /** Parses the flag's text and converts the value to the setting that the consumer reads. */
   readonly read: (text: string) => Setting;
@@ -29,8 +33,8 @@ export type SettingsOf<Table extends FlagTable> = {
 };
 
 /**
- * A table whose settings are passed whole to a consumer that takes `Options`. A table that `satisfies` this type cannot
- * declare a setting that the consumer lacks, or one of the wrong type.
+ * A table whose settings are passed whole to a consumer that takes `Options`. A table that
+ * `satisfies` this type cannot declare a setting that the consumer lacks, or one of the wrong type.
  */
 export type FlagsFor<Options> = { readonly [Key in keyof Options]?: Flag<Options[Key]> };
 
@@ -38,7 +42,10 @@ export class FlagValueError extends Error {
   override readonly name = "FlagValueError";
 }
 
-/** Reads a table's settings from `texts`, which is keyed by flag name. A flag that is absent takes its default. */
+/**
+ * Reads a table's settings from `texts`, which is keyed by flag name. A flag that is absent takes
+ * its default.
+ */
 export function readSettings<Table extends FlagTable>(
   table: Table,
   texts: ReadonlyMap<string, string>,
@@ -91,7 +98,9 @@ export function urls<Name extends string>(name: Name, defaultText: string, help:
   return defineFlag(name, "urls", defaultText, help, (value) => readUrls(value, parseListenUrls));
 }
 
-/** Declares a list of URLs that others connect to. Unlike a listen URL, each one must have a host. */
+/**
+ * Declares a list of URLs that others connect to. Unlike a listen URL, each one must have a host.
+ */
 export function advertisedUrls<Name extends string>(name: Name, defaultText: string, help: string) {
   return converted(urls(name, defaultText, help), (parsed): readonly string[] => {
     const hostless = parsed.find(({ target }) => target.kind === "tcp" && target.host === "");
@@ -104,7 +113,10 @@ export function advertisedUrls<Name extends string>(name: Name, defaultText: str
   });
 }
 
-/** Declares a list of addresses for the native protocol: "host:port" or tcp:// without TLS, and tls:// with it. */
+/**
+ * Declares a list of addresses for the native protocol: "host:port" or tcp:// without TLS, and
+ * tls:// with it.
+ */
 export function nativeUrls<Name extends string>(name: Name, help: string) {
   return defineFlag(name, "urls", "", help, (value) => readUrls(value, parseNativeUrls));
 }
@@ -114,7 +126,10 @@ export function list<Name extends string>(name: Name, defaultText: string, help:
   return defineFlag(name, "list", defaultText, help, parseList);
 }
 
-/** Declares a flag that takes one of `choices`, in upper or lower case. The first choice is the default. */
+/**
+ * Declares a flag that takes one of `choices`, in upper or lower case. The first choice is the
+ * default.
+ */
 export function choice<Name extends string, const Choice extends string>(
   name: Name,
   choices: readonly [Choice, ...Choice[]],
@@ -139,7 +154,10 @@ export function converted<Value, Name extends string, Setting>(
   return { ...flag, read: (value) => convert(flag.read(value)) };
 }
 
-/** Returns a flag for which 0 stands for `fallback`, as it does for many of etcd's flags. The help text says so. */
+/**
+ * Returns a flag for which 0 stands for `fallback`, as it does for many of etcd's flags. The help
+ * text says so.
+ */
 export function zeroMeans<Name extends string>(
   fallback: number,
   flag: Flag<number, Name>,

@@ -1,4 +1,5 @@
-// etcd flags that have no effect in Portal. They are accepted so that scripts written for etcd run unchanged.
+// etcd flags that have no effect in Portal. They are accepted so that scripts written for etcd run
+// unchanged.
 
 import { boolean, choice, duration, type Flag, number, text } from "./flag.ts";
 
@@ -48,7 +49,10 @@ export function isIgnoredFlag(flag: Flag): boolean {
   return Object.values<Flag>(ignoredFlags).includes(flag);
 }
 
-/** Flags of etcd 2 that etcd itself still accepts and ignores. They take no value, and the help omits them. */
+/**
+ * Flags of etcd 2 that etcd itself still accepts and ignores. They take no value, and the help
+ * omits them.
+ */
 export const obsoleteFlags: ReadonlySet<string> = new Set([
   "cluster-active-size",
   "cluster-remove-delay",

@@ -1,6 +1,6 @@
-// Flags of etcd 3.3 to 3.6 that etcd 3.7 rejects, but that kubeadm, Helm charts and old systemd units still pass. Each
-// one is translated to its successor or ignored with a warning, whether it comes from the command line, the environment
-// or a file.
+// Flags of etcd 3.3 to 3.6 that etcd 3.7 rejects, but that kubeadm, Helm charts and old systemd
+// units still pass. Each one is translated to its successor or ignored with a warning, whether it
+// comes from the command line, the environment or a file.
 
 import type { FeatureGate } from "./feature-gates.ts";
 import { boolean, type Flag, text } from "./flag.ts";
@@ -12,7 +12,10 @@ export type FlagSyntax = Pick<Flag, "kind" | "parse">;
 export interface LegacyFlag extends FlagSyntax {
   /** Returns the equivalent current flag and its value. Absent if there is no equivalent. */
   readonly successor?: (value: string) => readonly [FlagName, string];
-  /** Returns migration advice if ignoring this value would start a server that differs from the one requested. */
+  /**
+   * Returns migration advice if ignoring this value would start a server that differs from the one
+   * requested.
+   */
   readonly migrationHint?: (value: string) => string | undefined;
 }
 
@@ -60,8 +63,8 @@ export function anyFlag(name: string): FlagSyntax | undefined {
 }
 
 /**
- * Replaces legacy flags with their successors, and appends a warning for each. If both are set, the current flag wins.
- * The caller must have checked the values.
+ * Replaces legacy flags with their successors, and appends a warning for each. If both are set, the
+ * current flag wins. The caller must have checked the values.
  */
 export function translateLegacyFlags(
   raw: ReadonlyMap<string, string>,

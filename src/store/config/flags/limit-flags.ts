@@ -1,5 +1,5 @@
-// The flags of Portal's overload protection, which etcd does not have. All connections from one address count as one
-// client.
+// The flags of Portal's overload protection, which etcd does not have. All connections from one
+// address count as one client.
 
 import type { InFlightLimits } from "../../api/limits/in-flight.ts";
 import type { LongRangeLimits } from "../../api/limits/long-ranges.ts";

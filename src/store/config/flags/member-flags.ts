@@ -1,4 +1,5 @@
-// The flags that configure src/store/member: cluster membership, Raft, storage and periodic maintenance.
+// The flags that configure src/store/member: cluster membership, Raft, storage and periodic
+// maintenance.
 
 import { formatDuration } from "../../../base/text/durations.ts";
 import type { PeriodicMaintenanceOptions } from "../../member/maintenance/periodic-maintenance.ts";

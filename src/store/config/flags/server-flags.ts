@@ -1,4 +1,5 @@
-// The flags that src/store/server reads itself. Their settings are at the top level of ServerConfig.
+// The flags that src/store/server reads itself. Their settings are at the top level of
+// ServerConfig.
 
 import { featureGates } from "./feature-gates.ts";
 import {

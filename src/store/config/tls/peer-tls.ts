@@ -135,7 +135,8 @@ async function matchesAddress(
       .filter((name) => !name.startsWith("*."))
       .map((name) => async () => (await lookup.addressesOf(name)).includes(address)),
   ];
-  // Members often share a certificate that lists all their names. A dead member's name must not delay the others.
+  // Members often share a certificate that lists all their names. A dead member's name must not
+  // delay the others.
   return (await firstMatch(checks, (check) => check())) !== undefined;
 }
 

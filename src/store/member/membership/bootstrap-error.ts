@@ -2,7 +2,10 @@
 
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
 
-/** The message is etcd's, because scripts match on it. Portal's advice is therefore kept in a separate field. */
+/**
+ * The message is etcd's, because scripts match on it. Portal's advice is therefore kept in a
+ * separate field.
+ */
 export class BootstrapError extends StatusError {
   /** A suggested remedy, or "" if there is none. */
   readonly hint: string;
