@@ -51,7 +51,7 @@ export class LsmDatabaseFiles implements DatabaseFiles {
   async open(path: string, { isDurable = true }: OpenDatabaseOptions = {}): Promise<LsmBackend> {
     const found = await this.#read(path);
     // A killed process may have renamed the manifest without syncing the directory. Sync it now,
-    // because the WAL is about to be truncated on the assumption that this manifest is durable.
+    // because the WAL may soon be truncated on the assumption that this manifest is durable.
     if (found !== "none") await this.#disk.syncFolder(dirname(path));
     const isStored = typeof found === "object";
     const manifest = isStored

@@ -21,11 +21,11 @@
 // files stay. The new files must stay too, until a later manifest is durable (`#inDoubt`). Removing
 // them with the other debris of a failed change could leave a manifest that lists missing files.
 //
-// Each of the three syncs is required. Without the one in step 4, for example, the member could
+// Every one of these syncs is required. Without the one in step 4, for example, the member could
 // truncate its WAL after a flush that a power failure then undoes. sim/planted/storage-bugs.ts
-// checks that the simulator detects an omitted sync.
+// checks that the simulator detects an omitted sync in step 3 or 4.
 //
-// Nothing is written before the first change, so opening a database does not modify it.
+// A VersionSet writes and removes nothing before its first change.
 
 import { dirname, join } from "node:path";
 import { SerialQueue } from "../../../base/async/serial-queue.ts";

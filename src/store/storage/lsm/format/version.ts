@@ -27,6 +27,7 @@ export interface SSTable {
 
 /** A sorted run: one or more SSTables in key order that do not overlap. */
 export interface SortedRun {
+  /** The run's SSTables, under the name that the manifest uses for them. */
   readonly segments: readonly SSTable[];
   /**
    * Whether this is an L0 run: written by a commit and not yet compacted. L0 runs are a table's
