@@ -378,8 +378,8 @@ test("reads a Bloom filter ahead once after many lookups, but not after a single
   expect(backend.get("history", key(7))).toEqual(Buffer.of(7));
   expect(ahead).not.toHaveBeenCalled();
   for (let at = 0; at < 5000; at++) backend.get("history", key(at));
-  const segment = backend.versions.current.history[0]?.segments[0] as SSTable;
-  const start = segment.rootOffset + segment.rootBytes;
+  const sstable = backend.versions.current.history[0]?.segments[0] as SSTable;
+  const start = sstable.rootOffset + sstable.rootBytes;
   const pieces = ahead.mock.calls.map(([offset, length]) => [offset - start, length] as const);
   expect(pieces.sort(([a], [b]) => a - b)).toEqual([
     [0, 64 * 4104],
@@ -397,7 +397,7 @@ test("the compaction thread stays alive between the L0 compactions of a slow wri
     await rm(folder, { recursive: true });
   });
   const job = { folder, number: 1, inputs: [], tuning: defaultTuning };
-  for (let sweep = 0; sweep < 2; sweep++) {
+  for (let round = 0; round < 2; round++) {
     await worker.run(job, new AbortController().signal);
     // Simulate one flush per second.
     vi.advanceTimersByTime(defaultTuning.l0CompactionFiles * 1000 + 2000);

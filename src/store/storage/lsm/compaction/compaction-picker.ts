@@ -141,7 +141,7 @@ export function applyCompaction(
   output: readonly SSTable[],
 ): Version {
   const { table, runs, isOldest } = compaction;
-  const segments = output.map((segment) => sstableOf(segment, segment.fileBytes));
+  const segments = output.map((sstable) => sstableOf(sstable, sstable.fileBytes));
   const freed = sumOf(runs, "bytes") - sumOf([{ segments }], "bytes");
   const left = runs.reduce((sum, run) => sum + run.garbageBytes, 0) - Math.max(0, freed);
   const garbageBytes = isOldest

@@ -34,12 +34,16 @@ async function run(job: MergeJob): Promise<JobResult> {
   const abort = new AbortController();
   running.set(job.number, abort);
   try {
-    const rest = (bytes: number) => {
+    const pause = (bytes: number) => {
       yieldCpu();
       return throttle.wait(bytes, abort.signal);
     };
     return {
-      outputs: await mergeRuns(job, { disk: blockingDisk, throttle: rest, freeBytes: freeBytesIn }),
+      outputs: await mergeRuns(job, {
+        disk: blockingDisk,
+        throttle: pause,
+        freeBytes: freeBytesIn,
+      }),
     };
   } catch (error) {
     if (error instanceof DatabaseDamagedError)

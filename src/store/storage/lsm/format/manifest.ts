@@ -88,9 +88,9 @@ export function decodeManifest(bytes: Buffer, path: string): Manifest {
   }
 }
 
-function storedOf(segment: SSTable): StoredSSTable {
+function storedOf(sstable: SSTable): StoredSSTable {
   const text = (key: Uint8Array) => asBuffer(key).toString("base64");
-  return { ...segment, firstKey: text(segment.firstKey), lastKey: text(segment.lastKey) };
+  return { ...sstable, firstKey: text(sstable.firstKey), lastKey: text(sstable.lastKey) };
 }
 
 function readRun({

@@ -92,7 +92,7 @@ export function sumOf(
   field: "bytes" | "rows" | "tombstones",
 ): number {
   let sum = 0;
-  for (const run of runs) for (const segment of run.segments) sum += segment[field];
+  for (const run of runs) for (const sstable of run.segments) sum += sstable[field];
   return sum;
 }
 
