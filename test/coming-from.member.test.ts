@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { runCommandLine } from "../src/cli/cli.ts";
-import { testIo } from "../src/cli/test-io.ts";
+import { testIo } from "../src/cli/testing/test-io.ts";
 import { Portal } from "../src/portal.ts";
 
 test("each file, with the command below it, prints what the page says", async () => {

@@ -1,7 +1,7 @@
 import { type AddressInfo, createServer } from "node:net";
 import { expect, test } from "vitest";
 import { runCommandLine } from "./cli.ts";
-import { testIo } from "./test-io.ts";
+import { testIo } from "./testing/test-io.ts";
 
 async function run(argv: readonly string[], options: Parameters<typeof testIo>[0] = {}) {
   const { io, out, err } = testIo(options);

@@ -19,157 +19,161 @@ const COMMANDS: readonly Entry[] = [
   {
     names: ["agent"],
     register: async (cli, program) =>
-      (await import("./commands/agent-command.ts")).agentCommand(cli, program),
+      (await import("./commands/scheduler/agent-command.ts")).agentCommand(cli, program),
   },
   {
     names: ["transfer"],
     register: async (cli, program) =>
-      (await import("./commands/transfer-command.ts")).transferCommand(cli, program),
+      (await import("./commands/migration/transfer-command.ts")).transferCommand(cli, program),
   },
   {
     names: ["worker"],
     register: async (cli, program) =>
-      (await import("./commands/worker-command.ts")).workerCommand(cli, program),
+      (await import("./commands/scheduler/worker-command.ts")).workerCommand(cli, program),
   },
   {
     names: ["agents"],
     register: async (cli, program) =>
-      (await import("./commands/agents-command.ts")).agentsCommand(cli, program),
+      (await import("./commands/scheduler/agents-command.ts")).agentsCommand(cli, program),
   },
   {
     names: ["services"],
     register: async (cli, program) =>
-      (await import("./commands/services-command.ts")).servicesCommand(cli, program),
+      (await import("./services/services-command.ts")).servicesCommand(cli, program),
   },
   {
     names: ["get"],
     register: async (cli, program) =>
-      (await import("./commands/get-command.ts")).getCommand(cli, program),
+      (await import("./commands/kv/get-command.ts")).getCommand(cli, program),
   },
   {
     names: ["put"],
     register: async (cli, program) =>
-      (await import("./commands/put-command.ts")).putCommand(cli, program),
+      (await import("./commands/kv/put-command.ts")).putCommand(cli, program),
   },
   {
     names: ["del", "delete"],
     register: async (cli, program) =>
-      (await import("./commands/del-command.ts")).delCommand(cli, program),
+      (await import("./commands/kv/del-command.ts")).delCommand(cli, program),
   },
   {
     names: ["txn"],
     register: async (cli, program) =>
-      (await import("./commands/txn-command.ts")).txnCommand(cli, program),
+      (await import("./commands/kv/txn-command.ts")).txnCommand(cli, program),
   },
   {
     names: ["watch"],
     register: async (cli, program) =>
-      (await import("./commands/watch-command.ts")).watchCommand(cli, program),
+      (await import("./commands/kv/watch-command.ts")).watchCommand(cli, program),
   },
   {
     names: ["lease"],
     register: async (cli, program) =>
-      (await import("./commands/lease-command.ts")).leaseCommand(cli, program),
+      (await import("./commands/kv/lease-command.ts")).leaseCommand(cli, program),
   },
   {
     names: ["compact", "compaction"],
     register: async (cli, program) =>
-      (await import("./commands/compact-command.ts")).compactCommand(cli, program),
+      (await import("./commands/kv/compact-command.ts")).compactCommand(cli, program),
   },
   {
     names: ["endpoint"],
     register: async (cli, program) =>
-      (await import("./commands/endpoint-command.ts")).endpointCommand(cli, program),
+      (await import("./commands/cluster/endpoint-command.ts")).endpointCommand(cli, program),
   },
   {
     names: ["cluster"],
     register: async (cli, program) =>
-      (await import("./commands/cluster-command.ts")).clusterCommand(cli, program),
+      (await import("./commands/cluster/cluster-command.ts")).clusterCommand(cli, program),
   },
   {
     names: ["member"],
     register: async (cli, program) =>
-      (await import("./commands/member-command.ts")).memberCommand(cli, program),
+      (await import("./commands/cluster/member-command.ts")).memberCommand(cli, program),
   },
   {
     names: ["move-leader"],
     register: async (cli, program) =>
-      (await import("./commands/move-leader-command.ts")).moveLeaderCommand(cli, program),
+      (await import("./commands/cluster/move-leader-command.ts")).moveLeaderCommand(cli, program),
   },
   {
     names: ["alarm"],
     register: async (cli, program) =>
-      (await import("./commands/alarm-command.ts")).alarmCommand(cli, program),
+      (await import("./commands/cluster/alarm-command.ts")).alarmCommand(cli, program),
   },
   {
     names: ["defrag"],
     register: async (cli, program) =>
-      (await import("./commands/defrag-command.ts")).defragCommand(cli, program),
+      (await import("./commands/cluster/defrag-command.ts")).defragCommand(cli, program),
   },
   {
     names: ["downgrade"],
     register: async (cli, program) =>
-      (await import("./commands/downgrade-command.ts")).downgradeCommand(cli, program),
+      (await import("./commands/cluster/downgrade-command.ts")).downgradeCommand(cli, program),
   },
   {
     names: ["auth"],
     register: async (cli, program) =>
-      (await import("./commands/auth-command.ts")).authCommand(cli, program),
+      (await import("./commands/auth/auth-command.ts")).authCommand(cli, program),
   },
   {
     names: ["user"],
     register: async (cli, program) =>
-      (await import("./commands/user-command.ts")).userCommand(cli, program),
+      (await import("./commands/auth/user-command.ts")).userCommand(cli, program),
   },
   {
     names: ["role"],
     register: async (cli, program) =>
-      (await import("./commands/role-command.ts")).roleCommand(cli, program),
+      (await import("./commands/auth/role-command.ts")).roleCommand(cli, program),
   },
   {
     names: ["lock"],
     register: async (cli, program) =>
-      (await import("./commands/lock-command.ts")).lockCommand(cli, program),
+      (await import("./commands/kv/lock-command.ts")).lockCommand(cli, program),
   },
   {
     names: ["elect"],
     register: async (cli, program) =>
-      (await import("./commands/elect-command.ts")).electCommand(cli, program),
+      (await import("./commands/kv/elect-command.ts")).electCommand(cli, program),
   },
   {
     names: ["snapshot"],
     register: async (cli, program) =>
-      (await import("./commands/snapshot-command.ts")).snapshotCommand(cli, program),
+      (await import("./commands/snapshot/snapshot-command.ts")).snapshotCommand(cli, program),
   },
   {
     names: ["backup"],
     register: async (cli, program) =>
-      (await import("./commands/backup-command.ts")).backupCommand(cli, program),
+      (await import("./commands/snapshot/backup-command.ts")).backupCommand(cli, program),
   },
   {
     names: ["restore"],
     register: async (cli, program) =>
-      (await import("./commands/restore-command.ts")).restoreCommand(cli, program),
+      (await import("./commands/snapshot/restore-command.ts")).restoreCommand(cli, program),
   },
   {
     names: ["migrate"],
     register: async (cli, program) =>
-      (await import("./commands/migrate-command.ts")).migrateCommand(cli, program),
+      (await import("./commands/migration/migrate-command.ts")).migrateCommand(cli, program),
   },
   {
     names: ["make-mirror"],
     register: async (cli, program) =>
-      (await import("./commands/make-mirror-command.ts")).makeMirrorCommand(cli, program),
+      (await import("./commands/migration/make-mirror-command.ts")).makeMirrorCommand(cli, program),
   },
   {
     names: ["check"],
     register: async (cli, program) =>
-      (await import("./commands/check-command.ts")).checkCommand(cli, program),
+      (await import("./commands/cluster/check-command.ts")).checkCommand(cli, program),
   },
   {
     names: ["perf"],
     register: async (cli, program) =>
-      (await import("./commands/check-command.ts")).perfCommand(cli, program, "portal perf"),
+      (await import("./commands/cluster/check-command.ts")).perfCommand(
+        cli,
+        program,
+        "portal perf",
+      ),
   },
   {
     // Not found by its name below: it needs all the others.

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { runCommandLine } from "./cli.ts";
-import { testIo } from "./test-io.ts";
+import { testIo } from "./testing/test-io.ts";
 import { spellCommands, spellQuotedCommands, toolName } from "./tool-name.ts";
 
 const top = realpathSync(mkdtempSync(join(tmpdir(), "portal-name-")));

@@ -6,7 +6,7 @@ import { op } from "../../client/kv/operation.ts";
 import { systemDisk } from "../../io/disk/disk.ts";
 import { Portal } from "../../portal.ts";
 import { runCommandLine } from "../cli.ts";
-import { testIo } from "../test-io.ts";
+import { testIo } from "../testing/test-io.ts";
 import { lastChanges, readFullBackup } from "./full-backup.ts";
 
 test("a server is recognised by what was written, although the last changes are deletions", async () => {

@@ -4,7 +4,11 @@
 import { join } from "node:path";
 import { systemDisk } from "../../io/disk/disk.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { type RestoreFlags, restoreFile, restoreOptions } from "../commands/snapshot-restore.ts";
+import {
+  type RestoreFlags,
+  restoreFile,
+  restoreOptions,
+} from "../commands/snapshot/snapshot-restore.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { goJson } from "../output/go-json.ts";
 import { ProgressBar } from "../progress-bar.ts";

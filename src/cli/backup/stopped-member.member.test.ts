@@ -15,7 +15,7 @@ import { Wal } from "../../store/wal/wal.ts";
 import { ConfChangeKind, encodeConfChange } from "../../wire/conf-change.ts";
 import { memberJson } from "../../wire/member-json.ts";
 import { runCommandLine } from "../cli.ts";
-import { testIo } from "../test-io.ts";
+import { testIo } from "../testing/test-io.ts";
 
 const folder = await mkdtemp(join(tmpdir(), "portal-stopped-"));
 afterAll(() => rm(folder, { recursive: true }));

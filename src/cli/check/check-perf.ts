@@ -5,11 +5,11 @@ import type { Client } from "../../client/client.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { parseDurationMs } from "../duration.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { goJson } from "../output/go-json.ts";
 import { ProgressBar } from "../progress-bar.ts";
+import { parseDurationMs } from "../text/duration.ts";
 import {
   CallTimes,
   type CheckFlags,

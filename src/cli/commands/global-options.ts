@@ -2,8 +2,8 @@
 // variables behind them: a flag wins over PORTAL_X, which wins over ETCDCTL_X.
 
 import { type Command, Option } from "commander";
-import { parseDurationMs } from "../duration.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
+import { parseDurationMs } from "../text/duration.ts";
 
 export const OUTPUT_FORMATS = ["simple", "json", "fields", "table"] as const;
 export type OutputFormat = (typeof OUTPUT_FORMATS)[number];

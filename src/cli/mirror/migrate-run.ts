@@ -7,7 +7,7 @@ import { delay } from "../../io/time/delay.ts";
 import { readLines } from "../cli-io.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { globalFlagNames } from "../commands/global-options.ts";
-import { towardsSecond } from "../commands/second-cluster.ts";
+import { towardsSecond } from "../commands/migration/second-cluster.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { differences, digestOf, pairsOf } from "./compare-stores.ts";

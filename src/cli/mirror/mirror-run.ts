@@ -4,7 +4,7 @@ import { concatBytes } from "../../client/bytes.ts";
 import type { Client } from "../../client/client.ts";
 import type { KeyRange } from "../../client/kv/key-range.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { towardsSecond } from "../commands/second-cluster.ts";
+import { towardsSecond } from "../commands/migration/second-cluster.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { type Change, ChangeBatch, changeOf, defaultLimits } from "./change-batch.ts";

@@ -5,8 +5,8 @@ import {
   type HealthCheck,
   lagOf,
   leaderOf,
-} from "../commands/cluster-report.ts";
-import { humanBytes } from "../human-bytes.ts";
+} from "../commands/cluster/cluster-report.ts";
+import { humanBytes } from "../text/human-bytes.ts";
 import type { Colors } from "./colors.ts";
 import type { GoJson } from "./go-json.ts";
 

@@ -13,8 +13,8 @@ import type {
 import type { LeaseRenewal, LeaseTimeToLive } from "../../client/lease/lease.ts";
 import type { LeaseList } from "../../client/lease/leases.ts";
 import type { WatchBatch } from "../../client/watch/watch-event.ts";
-import type { ClusterReport, HealthCheck } from "../commands/cluster-report.ts";
-import { goQuote } from "../go-quote.ts";
+import type { ClusterReport, HealthCheck } from "../commands/cluster/cluster-report.ts";
+import { goQuote } from "../text/go-quote.ts";
 import { CLUSTER_COLUMNS, clusterRows } from "./cluster-rows.ts";
 import type { PrinterOptions } from "./printer.ts";
 import {

@@ -14,7 +14,7 @@ import type { LeaseRenewal, LeaseTimeToLive } from "../../client/lease/lease.ts"
 import type { LeaseList } from "../../client/lease/leases.ts";
 import type { AlarmName } from "../../client/maintenance.ts";
 import type { WatchBatch, WatchEvent } from "../../client/watch/watch-event.ts";
-import type { ClusterReport, HealthCheck } from "../commands/cluster-report.ts";
+import type { ClusterReport, HealthCheck } from "../commands/cluster/cluster-report.ts";
 import { clusterStatusJson } from "./cluster-rows.ts";
 import { type GoJson, goJson, nonEmpty } from "./go-json.ts";
 import type {

@@ -12,7 +12,7 @@ import type { LeaseRenewal, LeaseTimeToLive } from "../../client/lease/lease.ts"
 import type { LeaseList } from "../../client/lease/leases.ts";
 import type { Alarm, KvHash, MemberStatus } from "../../client/maintenance.ts";
 import type { WatchBatch } from "../../client/watch/watch-event.ts";
-import type { ClusterReport, HealthCheck } from "../commands/cluster-report.ts";
+import type { ClusterReport, HealthCheck } from "../commands/cluster/cluster-report.ts";
 import type { OutputFormat } from "../commands/global-options.ts";
 import type { Colors } from "./colors.ts";
 

@@ -2,7 +2,7 @@
 
 import { formatDuration } from "../../base/text/durations.ts";
 import type { Member } from "../../client/cluster.ts";
-import { humanBytes } from "../human-bytes.ts";
+import { humanBytes } from "../text/human-bytes.ts";
 import {
   type EndpointHash,
   type EndpointHealth,

@@ -14,8 +14,8 @@ import type {
 import type { LeaseRenewal, LeaseTimeToLive } from "../../client/lease/lease.ts";
 import type { LeaseList } from "../../client/lease/leases.ts";
 import type { WatchBatch } from "../../client/watch/watch-event.ts";
-import type { ClusterReport, HealthCheck } from "../commands/cluster-report.ts";
-import { goQuote } from "../go-quote.ts";
+import type { ClusterReport, HealthCheck } from "../commands/cluster/cluster-report.ts";
+import { goQuote } from "../text/go-quote.ts";
 import { ByteLines } from "./byte-lines.ts";
 import { clusterHealthText, clusterStatusText } from "./cluster-rows.ts";
 import { permissionLines } from "./permissions.ts";

@@ -13,7 +13,7 @@ import type {
 import type { LeaseRenewal, LeaseTimeToLive } from "../../client/lease/lease.ts";
 import type { LeaseList } from "../../client/lease/leases.ts";
 import type { WatchBatch } from "../../client/watch/watch-event.ts";
-import type { ClusterReport, HealthCheck } from "../commands/cluster-report.ts";
+import type { ClusterReport, HealthCheck } from "../commands/cluster/cluster-report.ts";
 import {
   CLUSTER_COLUMNS,
   CLUSTER_FIRST_NUMBER,

@@ -9,7 +9,7 @@ import { Service } from "../../micro/service/service.ts";
 import { TcpTransport } from "../../micro/transport/tcp-transport.ts";
 import { Portal } from "../../portal.ts";
 import { runCommandLine } from "../cli.ts";
-import { testIo } from "../test-io.ts";
+import { testIo } from "../testing/test-io.ts";
 
 const greeter = defineService("greeter", {
   hello: { request: z.string(), response: z.string() },

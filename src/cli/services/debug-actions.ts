@@ -11,9 +11,9 @@ import type { ServiceNode } from "../../micro/registry/registry.ts";
 import { standardTransports } from "../../micro/transport/standard-transports.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { CommandError, ExitCode } from "../exit-code.ts";
-import { humanBytes } from "../human-bytes.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { plainTable } from "../output/plain-table.ts";
+import { humanBytes } from "../text/human-bytes.ts";
 import { parseHeaders, screenOf, withRegistry } from "./service-actions.ts";
 
 export interface DebugFlags {

@@ -6,7 +6,7 @@ import { PortalRegistry } from "../../micro/registry/portal-registry.ts";
 import { Service } from "../../micro/service/service.ts";
 import { Portal } from "../../portal.ts";
 import { runCommandLine } from "../cli.ts";
-import { testIo } from "../test-io.ts";
+import { testIo } from "../testing/test-io.ts";
 
 const greeter = defineService("greeter", {
   hello: { request: z.object({ name: z.string() }), response: z.object({ text: z.string() }) },

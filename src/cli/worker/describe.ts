@@ -9,9 +9,9 @@ import type {
   WorkerStatus,
   WorkerView,
 } from "../../scheduler/transfer/api.ts";
-import { humanBytes } from "../human-bytes.ts";
 import type { Colors } from "../output/colors.ts";
 import { plainTable } from "../output/plain-table.ts";
+import { humanBytes } from "../text/human-bytes.ts";
 
 export interface Screen {
   readonly colors: Colors;

@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
 import { nextRunAt } from "../../scheduler/view/next-run.ts";
 import { runCommandLine } from "../cli.ts";
-import { testIo } from "../test-io.ts";
+import { testIo } from "../testing/test-io.ts";
 import { parseCalendar } from "./import/systemd-unit.ts";
 
 const root = mkdtempSync(join(tmpdir(), "portal-import-"));

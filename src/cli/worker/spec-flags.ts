@@ -5,9 +5,9 @@ import { resolve } from "node:path";
 import { type Command, Option } from "commander";
 import type { WorkerSpec } from "../../scheduler/model/worker-spec.ts";
 import type { CreateRequest } from "../../scheduler/transfer/api.ts";
-import { parseDurationMs } from "../duration.ts";
 import { badArguments } from "../exit-code.ts";
-import { parseSize } from "../size.ts";
+import { parseDurationMs } from "../text/duration.ts";
+import { parseSize } from "../text/size.ts";
 
 type Pairs = Readonly<Record<string, string>>;
 

@@ -2,8 +2,8 @@
 
 import type { UsageSpan } from "../../scheduler/model/usage.ts";
 import type { UsageView } from "../../scheduler/transfer/api.ts";
-import { humanBytes } from "../human-bytes.ts";
 import { plainTable } from "../output/plain-table.ts";
+import { humanBytes } from "../text/human-bytes.ts";
 import type { Screen } from "./describe.ts";
 
 const BARS = "▁▂▃▄▅▆▇█";

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Portal } from "../../portal.ts";
 import { runCommandLine } from "../cli.ts";
-import { testIo } from "../test-io.ts";
+import { testIo } from "../testing/test-io.ts";
 
 let portal: Portal;
 beforeAll(async () => {

@@ -1,0 +1,72 @@
+// What the commands for users, roles and authentication share: a change of one of them, and the name it is about.
+
+import type { Auth } from "../../../client/auth.ts";
+import type { Client } from "../../../client/client.ts";
+import { isDeadlineExceeded, isUnavailable } from "../../../client/errors.ts";
+import type { ResponseHeader } from "../../../client/kv/results.ts";
+import { readLines } from "../../cli-io.ts";
+import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
+import type { Withdrawal } from "../cluster/who-is-cut-off.ts";
+import type { CommandRun } from "../command-run.ts";
+
+export interface YesFlags {
+  readonly yes?: boolean | undefined;
+}
+
+/** For `command.option`, of all that `withdraw`. */
+export const yesOption = [
+  "-y, --yes",
+  "do not ask when it cuts off agents, Transfers or services",
+] as const;
+
+/** Makes the change, then says the sentence in the chosen format. */
+export async function changeAuth(
+  run: CommandRun,
+  call: (auth: Auth, client: Client) => Promise<ResponseHeader>,
+  sentence: string,
+): Promise<void> {
+  const printer = await run.printer();
+  const header = await run.withClient((client) => call(client.auth, client));
+  await run.cli.print(printer.done(header, sentence));
+}
+
+/** The same for a change that may cut somebody off: says whom before, and on a terminal asks. Scripts go on, as with etcdctl. */
+export function withdraw(
+  run: CommandRun,
+  what: Withdrawal & YesFlags,
+  call: (auth: Auth) => Promise<ResponseHeader>,
+  sentence: string,
+): Promise<void> {
+  const change = async (auth: Auth, client: Client) => {
+    const { whoIsCutOff } = await import("../cluster/who-is-cut-off.ts");
+    const lines = await whoIsCutOff(client, what).catch((error) => {
+      if (isUnavailable(error) || isDeadlineExceeded(error)) throw error;
+      return []; // Who may not read that hears from the change itself what is wrong.
+    });
+    for (const line of lines) run.cli.note(line);
+    if (lines.length > 0 && !what.yes) await confirm(run);
+    return call(auth);
+  };
+  return changeAuth(run, change, sentence);
+}
+
+async function confirm({ cli }: CommandRun): Promise<void> {
+  const { stdin, stderr } = cli.io;
+  if (!stdin.isTTY || !stderr.isTTY) return;
+  stderr.write("Go on? [y/N] ");
+  for await (const answer of readLines(stdin)) {
+    if (/^y(es)?$/i.test(answer.trim())) return;
+    break;
+  }
+  throw new CommandError(ExitCode.error, "nothing was changed", "--yes goes on without asking");
+}
+
+/** The only word of e.g. `portal role delete`. */
+export function oneName(kind: "role" | "user", command: string, words: readonly string[]): string {
+  const [name] = words;
+  if (name !== undefined && words.length === 1) return name;
+  throw badArguments(
+    `${kind} ${command} command requires ${kind} name as its argument`,
+    `\`portal ${kind} list\` shows them`,
+  );
+}

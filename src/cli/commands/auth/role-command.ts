@@ -1,0 +1,155 @@
+// portal role add, delete, get, list, grant-permission, revoke-permission
+
+import type { Command } from "commander";
+import type { PermissionType } from "../../../client/auth.ts";
+import { isOpenEnded, prefixEnd, type WireRange } from "../../../client/kv/key-range.ts";
+import { badArguments } from "../../exit-code.ts";
+import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
+import { changeAuth, oneName, withdraw, type YesFlags, yesOption } from "./auth-change.ts";
+
+interface RangeFlags extends YesFlags {
+  readonly prefix?: boolean;
+  readonly fromKey?: boolean;
+}
+
+const TYPES: readonly PermissionType[] = ["read", "write", "readwrite"];
+const ZERO = Buffer.of(0);
+const NOTHING = Buffer.alloc(0);
+
+export function roleCommand(cli: Cli, program: Command): Command {
+  const group = commandGroup(cli, program, {
+    name: "role",
+    summary: "What users may do",
+    examples: [
+      "portal role add reports",
+      "portal role grant-permission reports readwrite reports/ --prefix",
+      "portal role get reports",
+    ],
+  });
+  const add = <Flags>(
+    usage: string,
+    summary: string,
+    examples: readonly string[],
+    action: (run: CommandRun, words: string[], flags: Flags) => Promise<void>,
+    aliases: readonly string[] = [],
+  ) => clientCommand<Flags>(cli, group, { usage, summary, examples, aliases }, action);
+  add("add <role>", "Add a role", ["portal role add reports"], (run, words) => {
+    const name = oneName("role", "add", words);
+    return changeAuth(run, (auth) => auth.roleAdd(name, run.callOptions), `Role ${name} created`);
+  });
+  add(
+    "delete <role>",
+    "Delete a role",
+    ["portal role delete reports"],
+    (run, words, flags: YesFlags) => {
+      const name = oneName("role", "delete", words);
+      return withdraw(
+        run,
+        { kind: "role", role: name, yes: flags.yes },
+        (auth) => auth.roleDelete(name, run.callOptions),
+        `Role ${name} deleted`,
+      );
+    },
+  ).option(...yesOption);
+  add("get <role>", "Show what a role may do", ["portal role get reports"], getRole);
+  add("list", "List the roles", ["portal role list"], listRoles, ["ls"]);
+  const withRange = (command: Command) =>
+    command
+      .option("--prefix", "all keys that begin with the key")
+      .option("--from-key", "all keys from the key on");
+  withRange(
+    add<RangeFlags>(
+      "grant-permission <role> <read|write|readwrite> <key> [endkey]",
+      "Let a role read or write a key or a range",
+      [
+        "portal role grant-permission reports read config",
+        "portal role grant-permission reports readwrite reports/ --prefix",
+        "portal role grant-permission audit read '' --prefix",
+      ],
+      grant,
+    ),
+  );
+  withRange(
+    add<RangeFlags>(
+      "revoke-permission <role> <key> [endkey]",
+      "Take back what was granted for exactly this key or range",
+      ["portal role revoke-permission reports reports/ --prefix"],
+      revoke,
+    ),
+  ).option(...yesOption);
+  return group;
+}
+
+async function getRole(run: CommandRun, words: string[]): Promise<void> {
+  const name = oneName("role", "get", words);
+  const printer = await run.printer();
+  const result = await run.withClient(({ auth }) => auth.roleGet(name, run.callOptions));
+  await run.cli.print(printer.rolePermissions(name, result));
+}
+
+async function listRoles(run: CommandRun, words: string[]): Promise<void> {
+  if (words.length > 0) throw badArguments("role list command requires no arguments");
+  const printer = await run.printer();
+  const { header, roles } = await run.withClient(({ auth }) => auth.roleList(run.callOptions));
+  await run.cli.print(printer.nameList({ header, kind: "roles", names: roles }));
+}
+
+async function grant(run: CommandRun, words: string[], flags: RangeFlags): Promise<void> {
+  const [role, text, ...keys] = words;
+  if (role === undefined || text === undefined || keys.length === 0) {
+    throw badArguments(
+      "role grant command requires role name, permission type, and key [endkey] as its argument",
+      "e.g. portal role grant-permission reports readwrite reports/ --prefix",
+    );
+  }
+  const type = TYPES.find((name) => name === text.toLowerCase());
+  if (type === undefined) throw badArguments("invalid permission type", TYPES.join(", "));
+  const range = permissionRange(keys, flags);
+  await changeAuth(
+    run,
+    (auth) => auth.roleGrantPermission(role, type, range, run.callOptions),
+    `Role ${role} updated`,
+  );
+}
+
+async function revoke(run: CommandRun, words: string[], flags: RangeFlags): Promise<void> {
+  const [role, ...keys] = words;
+  const [key] = keys;
+  if (role === undefined || key === undefined) {
+    throw badArguments(
+      "role revoke-permission command requires role name and key [endkey] as its argument",
+      "`portal role get <role>` shows what was granted",
+    );
+  }
+  const range = permissionRange(keys, flags);
+  const end = Buffer.from(range.rangeEnd).toString();
+  const what =
+    end === ""
+      ? `key ${key}`
+      : `range [${key}, ${isOpenEnded(range.rangeEnd) ? "<open ended>" : `${end})`}`;
+  await withdraw(
+    run,
+    { kind: "role", role, range, yes: flags.yes },
+    (auth) => auth.roleRevokePermission(role, range, run.callOptions),
+    `Permission of ${what} is revoked from role ${role}`,
+  );
+}
+
+/** As etcdctl reads it: an empty key stands for the first one, and with a flag for all of them. */
+function permissionRange(words: readonly string[], flags: RangeFlags): WireRange {
+  const [word = "", end, ...rest] = words;
+  if (rest.length > 0) throw badArguments("too many arguments: a key and an optional endkey");
+  if (flags.prefix && flags.fromKey) {
+    throw badArguments("--from-key and --prefix flags are mutually exclusive");
+  }
+  if (word === "") {
+    return { key: ZERO, rangeEnd: flags.prefix || flags.fromKey ? ZERO : NOTHING };
+  }
+  const key = Buffer.from(word);
+  if (end === undefined) {
+    return { key, rangeEnd: flags.prefix ? prefixEnd(key) : flags.fromKey ? ZERO : NOTHING };
+  }
+  if (flags.prefix) throw badArguments("unexpected endkey argument with --prefix flag");
+  if (flags.fromKey) throw badArguments("unexpected endkey argument with --from-key flag");
+  return { key, rangeEnd: Buffer.from(end) };
+}

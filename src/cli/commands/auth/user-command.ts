@@ -1,0 +1,198 @@
+// portal user add, delete, get, list, passwd, grant-role, revoke-role
+
+import type { Command } from "commander";
+import type { NewUser } from "../../../client/auth.ts";
+import { askNewPassword } from "../../ask-password.ts";
+import { readLines } from "../../cli-io.ts";
+import { badArguments } from "../../exit-code.ts";
+import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
+import { changeAuth, oneName, withdraw, type YesFlags, yesOption } from "./auth-change.ts";
+
+interface PasswordFlags extends YesFlags {
+  readonly interactive: boolean;
+}
+
+interface AddFlags extends PasswordFlags {
+  readonly newUserPassword?: string;
+  /** False with --no-password; text with the --password of all commands. */
+  readonly password?: string | boolean;
+}
+
+const INTERACTIVE = "read the password from standard input (--interactive=false)";
+
+export function userCommand(cli: Cli, program: Command): Command {
+  const group = commandGroup(cli, program, {
+    name: "user",
+    summary: "Who may use the store",
+    examples: ["portal user add ann", "portal user grant-role ann reports", "portal user list"],
+  });
+  const add = <Flags>(
+    usage: string,
+    summary: string,
+    examples: readonly string[],
+    action: (run: CommandRun, words: string[], flags: Flags) => Promise<void>,
+    aliases: readonly string[] = [],
+    details?: string,
+  ) =>
+    clientCommand<Flags>(
+      cli,
+      group,
+      { usage, summary, examples, aliases, ...(details && { details }) },
+      action,
+    );
+  add<AddFlags>(
+    "add <name[:password]>",
+    "Add a user",
+    ["portal user add ann", "pwgen | portal user add ann --interactive=false"],
+    addUser,
+    [],
+    "Asks for the password twice. A password on the command line can be seen by others on the same machine.",
+  )
+    .option("--interactive", "ask for the password on the terminal", true)
+    .option("--no-interactive", INTERACTIVE)
+    .option("--new-user-password <password>", "the password")
+    .option("--no-password", "none: the user is known by its client certificate's name only");
+  add(
+    "delete <name>",
+    "Delete a user",
+    ["portal user delete ann"],
+    (run, words, flags: YesFlags) => {
+      const name = oneName("user", "delete", words);
+      return withdraw(
+        run,
+        { kind: "user", user: name, yes: flags.yes },
+        (auth) => auth.userDelete(name, run.callOptions),
+        `User ${name} deleted`,
+      );
+    },
+  ).option(...yesOption);
+  add<{ readonly detail?: boolean }>(
+    "get <name>",
+    "Show a user's roles",
+    ["portal user get ann", "portal user get ann --detail"],
+    getUser,
+  ).option("--detail", "also what the roles may do");
+  add("list", "List the users", ["portal user list"], listUsers, ["ls"]);
+  add<PasswordFlags>(
+    "passwd <name>",
+    "Change a user's password",
+    ["portal user passwd ann"],
+    changePassword,
+  )
+    .option(...yesOption)
+    .option("--interactive", "ask for the password on the terminal", true)
+    .option("--no-interactive", INTERACTIVE);
+  add(
+    "grant-role <user> <role>",
+    "Let a user do what a role may",
+    ["portal user grant-role ann reports"],
+    (run, words) => {
+      const [user, role] = userAndRole("grant", words);
+      return changeAuth(
+        run,
+        (auth) => auth.userGrantRole(user, role, run.callOptions),
+        `Role ${role} is granted to user ${user}`,
+      );
+    },
+  );
+  add(
+    "revoke-role <user> <role>",
+    "Take a role from a user",
+    ["portal user revoke-role ann reports"],
+    (run, words, flags: YesFlags) => {
+      const [user, role] = userAndRole("revoke-role", words);
+      return withdraw(
+        run,
+        { kind: "role", role, user, yes: flags.yes },
+        (auth) => auth.userRevokeRole(user, role, run.callOptions),
+        `Role ${role} is revoked from user ${user}`,
+      );
+    },
+  ).option(...yesOption);
+  return group;
+}
+
+async function addUser(run: CommandRun, words: string[], flags: AddFlags): Promise<void> {
+  const [word] = words;
+  if (word === undefined || words.length > 1) {
+    throw badArguments("user add command requires user name as its argument");
+  }
+  const [name, user] = await newUser(run, word, flags);
+  await changeAuth(
+    run,
+    (auth) => auth.userAdd(name, user, run.callOptions),
+    `User ${name} created`,
+  );
+}
+
+async function newUser(
+  run: CommandRun,
+  word: string,
+  flags: AddFlags,
+): Promise<[name: string, user: NewUser]> {
+  if (flags.password === false) return [word, { noPassword: true }];
+  if (flags.newUserPassword) return [word, { password: flags.newUserPassword }];
+  const colon = word.indexOf(":");
+  if (colon === 0) throw badArguments("empty user name is not allowed");
+  if (colon > 0) return [word.slice(0, colon), { password: word.slice(colon + 1) }];
+  return [word, { password: await newPassword(run, word, flags) }];
+}
+
+async function newPassword(run: CommandRun, name: string, flags: PasswordFlags): Promise<string> {
+  if (flags.interactive) return askNewPassword(run.cli.io, name);
+  for await (const line of readLines(run.cli.io.stdin)) {
+    const [password] = line.trim().split(/\s+/);
+    if (password) return password;
+  }
+  return "";
+}
+
+async function getUser(
+  run: CommandRun,
+  words: string[],
+  flags: { readonly detail?: boolean },
+): Promise<void> {
+  const name = oneName("user", "get", words);
+  const printer = await run.printer();
+  await run.withClient(async ({ auth }) => {
+    const user = await auth.userGet(name, run.callOptions);
+    if (!flags.detail) return run.cli.print(printer.userRoles(name, user));
+    await run.cli.print(`User: ${name}\n`);
+    for (const role of user.roles) {
+      const result = await auth.roleGet(role, run.callOptions);
+      await run.cli.print("\n");
+      await run.cli.print(printer.rolePermissions(role, result));
+    }
+  });
+}
+
+async function listUsers(run: CommandRun, words: string[]): Promise<void> {
+  if (words.length > 0) throw badArguments("user list command requires no arguments");
+  const printer = await run.printer();
+  const { header, users } = await run.withClient(({ auth }) => auth.userList(run.callOptions));
+  await run.cli.print(printer.nameList({ header, kind: "users", names: users }));
+}
+
+async function changePassword(
+  run: CommandRun,
+  words: string[],
+  flags: PasswordFlags,
+): Promise<void> {
+  const name = oneName("user", "passwd", words);
+  const password = await newPassword(run, name, flags);
+  await withdraw(
+    run,
+    { kind: "password", user: name, yes: flags.yes },
+    (auth) => auth.userChangePassword(name, password, run.callOptions),
+    "Password updated",
+  );
+}
+
+function userAndRole(command: string, words: readonly string[]): [user: string, role: string] {
+  const [user, role] = words;
+  if (user !== undefined && role !== undefined && words.length === 2) return [user, role];
+  throw badArguments(
+    `user ${command} command requires user name and role name as its argument`,
+    "`portal user list` and `portal role list` show them",
+  );
+}

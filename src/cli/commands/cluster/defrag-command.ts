@@ -1,0 +1,74 @@
+// portal defrag
+
+import { type Command, Option } from "commander";
+import { formatDuration } from "../../../base/text/durations.ts";
+import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
+import { goJson } from "../../output/go-json.ts";
+import { withSpinner } from "../../progress-bar.ts";
+import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
+import { chosenEndpoints } from "./chosen-endpoints.ts";
+
+interface DefragFlags {
+  readonly cluster?: boolean;
+  readonly dataDir?: string;
+}
+
+export function defragCommand(cli: Cli, program: Command): Command {
+  return clientCommand<DefragFlags>(
+    cli,
+    program,
+    {
+      usage: "defrag",
+      summary: "Give unused space of members' databases back to their disks",
+      details: [
+        "One member after the other. A Portal member serves on meanwhile; an etcd member stops answering until it is done,",
+        "so the leader comes last if you name the endpoints in that order.",
+      ].join(" "),
+      examples: ["portal defrag", "portal defrag --cluster", "portal defrag --command-timeout=1m"],
+    },
+    defrag,
+  )
+    .option("--cluster", "all members of the cluster")
+    .addOption(new Option("--data-dir <folder>").hideHelp());
+}
+
+async function defrag(run: CommandRun, words: string[], flags: DefragFlags): Promise<void> {
+  if (words.length > 0) throw badArguments("defrag takes no arguments", "see --endpoints");
+  if (flags.dataDir !== undefined) {
+    throw badArguments(
+      "defrag asks running members: --data-dir is of `etcdutl defrag`, for etcd's files alone",
+      "start the member and run `portal defrag --endpoints=...`",
+    );
+  }
+  const isJson = run.globals.writeOut === "json";
+  const results = [];
+  for (const endpoint of await chosenEndpoints(run, flags)) {
+    const startedMs = performance.now();
+    const failure = await defragOne(run, endpoint);
+    const took = formatDuration(performance.now() - startedMs);
+    results.push({ endpoint, took, ...(failure && { error: failure }) });
+    if (isJson) continue;
+    if (failure === undefined) {
+      await run.cli.print(`Finished defragmenting etcd member[${endpoint}]. took ${took}\n`);
+    } else {
+      run.cli.note(`Failed to defragment etcd member[${endpoint}]. took ${took}. (${failure})`);
+    }
+  }
+  if (isJson) await run.cli.print(`${goJson(results)}\n`);
+  if (results.some(({ error }) => error)) throw new CommandError(ExitCode.error, "");
+}
+
+/** Returns why it failed; undefined when it is done. */
+async function defragOne(run: CommandRun, endpoint: string): Promise<string | undefined> {
+  try {
+    await run.withClient(
+      ({ maintenance }) =>
+        withSpinner(run.cli, `defragmenting ${endpoint}`, maintenance.defragment(run.callOptions)),
+      [endpoint],
+    );
+    return undefined;
+  } catch (error) {
+    const { message, hint } = error as CommandError;
+    return hint ? `${message}: ${hint}` : message;
+  }
+}

@@ -1,0 +1,42 @@
+// portal downgrade validate, enable, cancel
+
+import type { Command } from "commander";
+import { badArguments } from "../../exit-code.ts";
+import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
+
+type Action = "validate" | "enable" | "cancel";
+
+export function downgradeCommand(cli: Cli, program: Command): Command {
+  const group = commandGroup(cli, program, {
+    name: "downgrade",
+    summary: "Prepare the cluster for members of the version before",
+    examples: ["portal downgrade validate 3.6", "portal downgrade enable 3.6"],
+  });
+  const add = (action: Action, usage: string, summary: string, examples: string[]) =>
+    clientCommand(cli, group, { usage, summary, examples }, (run, words) =>
+      downgrade(run, words, action),
+    );
+  add("validate", "validate <version>", "Say whether the cluster can go back to a version", [
+    "portal downgrade validate 3.6",
+  ]);
+  add("enable", "enable <version>", "Begin; then members are exchanged one by one", [
+    "portal downgrade enable 3.6",
+  ]);
+  add("cancel", "cancel", "Stay at the version that is", ["portal downgrade cancel"]);
+  return group;
+}
+
+async function downgrade(run: CommandRun, words: readonly string[], action: Action): Promise<void> {
+  const [version = ""] = words;
+  if (action !== "cancel") {
+    if (words.length === 0) throw badArguments("TARGET_VERSION not provided", "e.g. 3.6");
+    if (words.length > 1) throw badArguments("too many arguments");
+    if (version === "") throw badArguments("target version not provided", "e.g. 3.6");
+  }
+  const target = action === "cancel" ? "" : version;
+  const printer = await run.printer();
+  await run.withClient(async ({ maintenance }) => {
+    const result = await maintenance.downgrade(action, target, run.callOptions);
+    await run.cli.print(printer.downgrade(action, result));
+  });
+}

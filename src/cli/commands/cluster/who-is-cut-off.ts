@@ -1,0 +1,172 @@
+// Whom the store will refuse after a change of users or roles, as far as its keys tell. Agents and Transfers write down as
+// whom they come; of services and proxies only their registrations are known, and of other clients nothing.
+
+import type { Auth, Permission } from "../../../client/auth.ts";
+import type { Client } from "../../../client/client.ts";
+import { hasReason } from "../../../client/errors.ts";
+import { isOpenEnded, type WireRange } from "../../../client/kv/key-range.ts";
+import { ClientKeySource } from "../../../client/watch/key-source.ts";
+import { plannerElection, prefixes } from "../../../scheduler/model/keys.ts";
+import { accessRecordSchema } from "../../../scheduler/model/records.ts";
+import { recordOf, textOf } from "../../../scheduler/store/record.ts";
+
+/** What is taken away: the way in without a user, a user, a password, or a role (of one user; one range of it). */
+export type Withdrawal =
+  | { readonly kind: "anybody" }
+  | { readonly kind: "user" | "password"; readonly user: string }
+  | {
+      readonly kind: "role";
+      readonly role: string;
+      readonly user?: string;
+      readonly range?: WireRange;
+    };
+
+interface Caller {
+  readonly name: string;
+  /** As in AccessRecord. */
+  readonly access: string;
+  readonly fate: string;
+}
+
+const maxNames = 20;
+/** Each costs a call. */
+const maxLeases = 200;
+const REGISTRY = "/micro/registry/";
+
+/** Lines for people; none when nobody is. */
+export async function whoIsCutOff(client: Client, withdrawal: Withdrawal): Promise<string[]> {
+  const isTurnedOn = withdrawal.kind === "anybody";
+  if ((await client.auth.status()).enabled === isTurnedOn) return [];
+  const callers = await readCallers(client);
+  const refused = new Set<string>();
+  for (const access of new Set(callers.map(({ access }) => access))) {
+    if (await isRefused(client.auth, access, withdrawal)) refused.add(access);
+  }
+  return [
+    ...paragraph(
+      "Warning: the store will refuse these:",
+      callers
+        .filter(({ access }) => refused.has(access))
+        .map(({ name, fate }) => `${name}: ${fate}`),
+      "Start them again with --user NAME: a user with a role that may read and write the prefix `scheduler`.",
+    ),
+    ...paragraph(
+      "Warning: these lose their registration, unless they were given a user:",
+      isTurnedOn ? await readRegistered(client) : [],
+      "All other clients need a user from then on as well.",
+    ),
+  ];
+}
+
+async function readCallers(client: Client): Promise<Caller[]> {
+  const planners = `${plannerElection}/`;
+  const { entries } = await new ClientKeySource(client).read([
+    prefixes.agents,
+    prefixes.accesses,
+    planners,
+  ]);
+  const under = (prefix: string) =>
+    entries
+      .filter(({ key }) => key.startsWith(prefix))
+      .map((entry) => ({ name: entry.key.slice(prefix.length), entry }));
+  const accesses = new Map(
+    under(prefixes.accesses).map(({ name, entry }) => [
+      name,
+      recordOf(accessRecordSchema, entry)?.user,
+    ]),
+  );
+  const areAllAlike = new Set(accesses.values()).size === 1;
+  const agents = under(prefixes.agents).map(({ name }) => {
+    const access = accesses.get(name);
+    return {
+      name: `agent ${name}`,
+      access: access ?? "",
+      fate: fateOfWorkers(access, areAllAlike),
+    };
+  });
+  const transfers = under(planners)
+    .map(({ entry }) => textOf(entry))
+    .filter((name) => name.startsWith("transfer "))
+    .map((name) => ({
+      name,
+      access: / as (.*)$/.exec(name)?.[1] ?? "",
+      fate: "does not plan any more",
+    }));
+  return [...agents, ...transfers];
+}
+
+/** By the rules in scheduler/agent/lease-watchdog.ts. An agent that does not say as whom it comes does not know them. */
+function fateOfWorkers(access: string | undefined, areAllAlike: boolean): string {
+  if (access === undefined)
+    return "its workers end within seconds, since it is older than this command";
+  if (access === "" || areAllAlike) return "its workers run on, but nobody can change them";
+  return "its workers end within seconds, and go to agents that are let in";
+}
+
+async function isRefused(auth: Auth, access: string, withdrawal: Withdrawal): Promise<boolean> {
+  const [, by, user] = /^(user|certificate) (.*)$/s.exec(access) ?? [];
+  // Whose a token is can not be told.
+  if (user === undefined) return access === "" && withdrawal.kind === "anybody";
+  if (withdrawal.kind === "anybody") return user !== "root" && !(await maySchedule(auth, user));
+  if ((withdrawal.user ?? user) !== user) return false;
+  if (withdrawal.kind === "role") return !(await maySchedule(auth, user, withdrawal));
+  return withdrawal.kind === "user" || by === "user";
+}
+
+async function maySchedule(
+  auth: Auth,
+  user: string,
+  without?: Extract<Withdrawal, { kind: "role" }>,
+): Promise<boolean> {
+  const { roles } = await auth.userGet(user).catch((error) => {
+    if (hasReason(error, "userNotFound")) return { roles: [] };
+    throw error;
+  });
+  const kept: Permission[] = [];
+  for (const role of roles) {
+    const taken = role === without?.role ? without : undefined;
+    if (taken && !taken.range) continue;
+    if (role === "root") return true;
+    const { permissions } = await auth.roleGet(role);
+    kept.push(...permissions.filter((one) => !taken?.range || !isSameRange(one, taken.range)));
+  }
+  const types = kept.filter(hasAgents).map(({ type }) => type);
+  return ["read", "write"].every((needed) => types.some((type) => type.includes(needed)));
+}
+
+function isSameRange(a: WireRange, b: WireRange): boolean {
+  return Buffer.compare(a.key, b.key) === 0 && Buffer.compare(a.rangeEnd, b.rangeEnd) === 0;
+}
+
+function hasAgents({ key, rangeEnd }: WireRange): boolean {
+  const agents = Buffer.from(prefixes.agents);
+  return agents.compare(key) >= 0 && (isOpenEnded(rangeEnd) || agents.compare(rangeEnd) < 0);
+}
+
+/** Proxies and gRPC servers register under a prefix of their choice: a key on a lease that ends in their address. */
+async function readRegistered(client: Client): Promise<string[]> {
+  const [{ entries }, { ids }] = await Promise.all([
+    new ClientKeySource(client).read([REGISTRY]),
+    client.leases.list(),
+  ]);
+  const leases = await Promise.all(
+    ids.slice(0, maxLeases).map((id) => client.leases.timeToLive(id, { keys: true })),
+  );
+  const servers = leases
+    .flatMap(({ keys }) => keys.map((key) => Buffer.from(key).toString()))
+    .filter((key) => !key.startsWith(REGISTRY) && /\/[^/]+:\d{2,5}$/.test(key));
+  return [
+    ...new Set(entries.map(({ key }) => `service ${key.slice(REGISTRY.length).split("/", 1)[0]}`)),
+    ...servers.map((key) => `proxy or server ${key}`),
+  ];
+}
+
+function paragraph(head: string, names: readonly string[], advice: string): string[] {
+  if (names.length === 0) return [];
+  const more = names.length > maxNames ? [`and ${names.length - maxNames} more`] : [];
+  // Anybody may have written these keys.
+  const shown = [...names.slice(0, maxNames), ...more].map(
+    (name) => `  ${name.replace(/\p{Cc}/gu, "?")}`,
+  );
+  return [head, ...shown, advice];
+}

@@ -1,0 +1,93 @@
+// portal elect: stand in an election, or watch one
+
+import type { Command } from "commander";
+import type { Client } from "../../../client/client.ts";
+import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
+import { aborted, onInterrupt } from "../../interrupt.ts";
+import { PLAIN_RANGE } from "../../output/printer.ts";
+import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
+
+interface ElectFlags {
+  readonly listen?: boolean;
+}
+
+export function electCommand(cli: Cli, program: Command): Command {
+  return clientCommand<ElectFlags>(
+    cli,
+    program,
+    {
+      usage: "elect <election> [proposal]",
+      summary: "Stand in an election, or watch who leads",
+      details: [
+        "With a proposal: waits until elected, prints the key and the proposal, and leads until interrupted.",
+        "With --listen: prints the leader now and whenever another leads or the leader says something new.",
+      ].join(" "),
+      examples: ["portal elect primary host-a", "portal elect primary --listen"],
+    },
+    elect,
+  ).option("-l, --listen", "watch only");
+}
+
+async function elect(run: CommandRun, words: string[], flags: ElectFlags): Promise<void> {
+  const [name, proposal, ...rest] = words;
+  if (name === undefined || rest.length > 0) {
+    throw badArguments("elect takes one election name argument and an optional proposal argument");
+  }
+  if (proposal === undefined && !flags.listen) {
+    throw badArguments(
+      "no proposal argument but -l not set",
+      "say something to lead with, or watch with --listen",
+    );
+  }
+  if (proposal !== undefined && flags.listen) throw badArguments("proposal given but -l is set");
+  await run.withClient((client) =>
+    proposal === undefined ? observe(run, client, name) : campaign(run, client, name, proposal),
+  );
+}
+
+async function observe(run: CommandRun, client: Client, name: string): Promise<void> {
+  using interruption = onInterrupt();
+  const { signal } = interruption;
+  const printer = await run.printer();
+  try {
+    for await (const leader of client.election(name).observe({ signal })) {
+      const header = { clusterId: 0n, memberId: 0n, revision: leader.modRevision, raftTerm: 0 };
+      const result = { header, revision: leader.modRevision, kvs: [leader], count: 0, more: false };
+      await run.cli.print(printer.range(result, PLAIN_RANGE));
+    }
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  }
+}
+
+async function campaign(
+  run: CommandRun,
+  client: Client,
+  name: string,
+  proposal: string,
+): Promise<void> {
+  using interruption = onInterrupt();
+  const { signal } = interruption;
+  const printer = await run.printer();
+  const leadership = await client
+    .election(name)
+    .campaign(proposal, { signal })
+    .catch((error) => {
+      if (signal.aborted) throw new CommandError(ExitCode.error, "interrupted: not elected");
+      throw error;
+    });
+  try {
+    const result = await client.getAll(leadership.key, run.callOptions);
+    await run.cli.print(printer.range(result, PLAIN_RANGE));
+    await Promise.race([aborted(signal), leadership.lease.lost]);
+    if (!leadership.held) {
+      throw new CommandError(
+        ExitCode.error,
+        "elect: session expired",
+        "the servers were out of reach for too long: another one may lead now",
+      );
+    }
+  } finally {
+    await leadership.resign();
+  }
+}

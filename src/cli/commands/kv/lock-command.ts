@@ -1,0 +1,121 @@
+// portal lock: a lock held until interrupted, or as long as a command runs
+
+import { spawn } from "node:child_process";
+import { type Command, Option } from "commander";
+import type { Client } from "../../../client/client.ts";
+import type { Lock } from "../../../client/recipes/lock.ts";
+import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
+import { aborted, onInterrupt } from "../../interrupt.ts";
+import { PLAIN_RANGE } from "../../output/printer.ts";
+import { integerOption } from "../../text/parse-number.ts";
+import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
+
+interface LockFlags {
+  readonly ttl: number;
+}
+
+export function lockCommand(cli: Cli, program: Command): Command {
+  return clientCommand<LockFlags>(
+    cli,
+    program,
+    {
+      usage: "lock <name> [-- command...]",
+      summary: "Hold a lock that one in the cluster has at a time",
+      details: [
+        "Waits for it, then prints its key and holds it until interrupted; or runs the command while holding it,",
+        "and ends with the command's exit code. The command finds the key and its revision in PORTAL_LOCK_KEY and",
+        "PORTAL_LOCK_REV (and ETCD_LOCK_*). It gets SIGTERM when the lock is lost, because another one may have it then.",
+      ].join(" "),
+      examples: ["portal lock nightly -- ./report.sh", "portal lock nightly --ttl 30"],
+    },
+    lock,
+  ).addOption(
+    new Option("--ttl <seconds>", "how long it is held after this process is gone")
+      .argParser(integerOption("ttl"))
+      .default(10),
+  );
+}
+
+async function lock(run: CommandRun, words: string[], flags: LockFlags): Promise<void> {
+  const [name, ...command] = words;
+  if (name === undefined) {
+    throw badArguments(
+      "lock takes a lock name argument and an optional command to execute",
+      "e.g. portal lock nightly -- ./report.sh",
+    );
+  }
+  await run.withClient(async (client) => {
+    using interruption = onInterrupt();
+    const { signal } = interruption;
+    const held = await client.lock(name, { ttlMs: flags.ttl * 1000, signal }).catch((error) => {
+      if (signal.aborted)
+        throw new CommandError(ExitCode.error, "interrupted: the lock is not held");
+      throw error;
+    });
+    try {
+      if (command.length > 0) await runHolding(run, held, command, signal);
+      else await holdUntil(run, client, held, signal);
+    } finally {
+      await held.unlock();
+    }
+  });
+}
+
+async function holdUntil(
+  run: CommandRun,
+  client: Client,
+  held: Lock,
+  interrupted: AbortSignal,
+): Promise<void> {
+  const printer = await run.printer();
+  const result = await client.getAll(held.key, run.callOptions);
+  if (result.kvs.length === 0) throw new CommandError(ExitCode.error, "lock lost on init");
+  await run.cli.print(printer.range(result, PLAIN_RANGE));
+  await Promise.race([aborted(interrupted), held.lease.lost]);
+  if (!held.held) {
+    throw new CommandError(
+      ExitCode.error,
+      "session expired",
+      "the servers were out of reach for longer than --ttl: another one may hold the lock now",
+    );
+  }
+}
+
+/** Throws a CommandError with the command's exit code when that is not 0. */
+async function runHolding(
+  run: CommandRun,
+  held: Lock,
+  [file = "", ...args]: readonly string[],
+  interrupted: AbortSignal,
+): Promise<void> {
+  const child = spawn(file, args, {
+    stdio: ["inherit", "inherit", "inherit"],
+    env: {
+      ...run.cli.io.env,
+      PORTAL_LOCK_KEY: held.key,
+      PORTAL_LOCK_REV: String(held.revision),
+      ETCD_LOCK_KEY: held.key,
+      ETCD_LOCK_REV: String(held.header.revision),
+    },
+  });
+  const stop = () => child.kill("SIGTERM");
+  // Ctrl-C has reached the command by itself: it is in the same group of processes.
+  const onInterrupted = () => {
+    if (interrupted.reason === "SIGTERM") stop();
+  };
+  interrupted.addEventListener("abort", onInterrupted);
+  held.signal.addEventListener("abort", stop);
+  const ended = await new Promise<number | Error>((resolve) => {
+    child.on("error", resolve);
+    child.on("exit", (code) => resolve(code ?? 255));
+  });
+  interrupted.removeEventListener("abort", onInterrupted);
+  if (ended instanceof Error) {
+    throw new CommandError(ExitCode.error, `can not run ${file}: ${ended.message}`);
+  }
+  if (held.signal.aborted) {
+    const message = `the lock was lost while the command ran, which was stopped (exit code ${ended})`;
+    throw new CommandError(ExitCode.error, message, "a longer --ttl bears longer failures");
+  }
+  if (ended !== 0) throw new CommandError(ended, `exit status ${ended}`);
+}

@@ -1,0 +1,54 @@
+// The flags that say how to get into a second cluster: `--from-user`, `--dest-cacert` and the like.
+
+import type { Command } from "commander";
+import { badArguments } from "../../exit-code.ts";
+import type { CommandRun } from "../command-run.ts";
+import { splitUser } from "../global-options.ts";
+
+/** `prefix`: "from" or "dest". */
+export function addAccessFlags(command: Command, prefix: string, what: string): Command {
+  return command
+    .option(`--${prefix}-user <name[:password]>`, `who to be at the ${what}`)
+    .option(
+      `--${prefix}-password <password>`,
+      `the password; better in the variable ${variableOf(prefix)}`,
+    )
+    .option(`--${prefix}-cacert <file>`, `CA certificates of the ${what}`)
+    .option(`--${prefix}-cert <file>`, `client certificate for the ${what}`)
+    .option(`--${prefix}-key <file>`, "key of that certificate");
+}
+
+/** A run towards the second cluster, by the flags of `addAccessFlags`. */
+export function towardsSecond(
+  run: CommandRun,
+  endpoint: string,
+  prefix: string,
+  flags: Readonly<Record<string, unknown>>,
+): CommandRun {
+  const text = (name: string) => {
+    const value = flags[`${prefix}${name}`];
+    return typeof value === "string" ? value : undefined;
+  };
+  const endpoints = endpoint.split(",").filter((part) => part !== "");
+  if (endpoints.length === 0) throw badArguments(`the address of the ${prefix} side is empty`);
+  const variable = run.cli.io.env[variableOf(prefix)];
+  const [user, password] = splitUser(text("User"), text("Password") ?? (variable || undefined));
+  return run.towards(endpoints, {
+    user,
+    password,
+    token: undefined,
+    caFile: text("Cacert"),
+    certFile: text("Cert"),
+    keyFile: text("Key"),
+    insecureSkipTlsVerify: false,
+    flagNames: {
+      endpoints: prefix === "from" ? "--from" : "the destination's address",
+      user: `--${prefix}-user`,
+      tls: [`--${prefix}-cacert`, `--${prefix}-cert`, `--${prefix}-key`],
+    },
+  });
+}
+
+function variableOf(prefix: string): string {
+  return `PORTAL_${prefix.toUpperCase()}_PASSWORD`;
+}

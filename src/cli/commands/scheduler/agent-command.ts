@@ -1,0 +1,206 @@
+// portal agent: runs workers on this machine, until a signal comes
+
+import { hostname } from "node:os";
+import { type Command, Option } from "commander";
+import { createLogger, type Logger } from "../../../base/log/logger.ts";
+import { StatusError } from "../../../base/status.ts";
+import type { Client } from "../../../client/client.ts";
+import { SystemdNotifier } from "../../../io/runtime/systemd-notifier.ts";
+import { preciseWallClock } from "../../../io/time/clock.ts";
+import { suspendAwareClock } from "../../../io/time/suspend-aware-clock.ts";
+import type { Agent } from "../../../scheduler/agent/agent.ts";
+import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
+import { aborted, onInterrupt } from "../../interrupt.ts";
+import { parseDurationMs } from "../../text/duration.ts";
+import { parseSize } from "../../text/size.ts";
+import { PORTAL_VERSION } from "../../versions.ts";
+import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
+
+interface AgentFlags {
+  readonly name?: string;
+  readonly labels: Readonly<Record<string, string>>;
+  readonly dataDir: string;
+  readonly leaseTtl: number;
+  /** Undefined: with Ctrl-C, and not with SIGTERM. */
+  readonly stopWorkers?: boolean;
+  readonly reserveCpu: number;
+  readonly reserveMemory: number;
+  readonly workersAs?: string;
+  readonly plan: boolean;
+  readonly logFormat: "short" | "json";
+}
+
+const LEASE_TTL = { leastMs: 3_000, mostMs: 3_600_000 } as const;
+
+export function agentCommand(cli: Cli, program: Command): Command {
+  const command = clientCommand<AgentFlags>(
+    cli,
+    program,
+    {
+      usage: "agent",
+      summary: "Run workers on this machine",
+      details: [
+        "Registers this machine, starts and stops the workers that the scheduler places on it, and reports how they",
+        "fare. Ctrl-C stops the workers. After SIGTERM or a crash they run on for --lease-ttl: start the agent again",
+        "within that time, with the same --data-dir, and it takes them up; otherwise they end, and others take over.",
+      ].join(" "),
+      examples: [
+        "portal agent",
+        "portal agent --name node-1 --labels zone=a,disk=ssd --data-dir /var/lib/portal-agent",
+        "portal agent --endpoints 10.0.0.1:2379,10.0.0.2:2379 --reserve-cpu 0.5 --reserve-memory 512MiB",
+      ],
+    },
+    runAgent,
+  );
+  for (const option of options()) command.addOption(option);
+  return command;
+}
+
+function options(): Option[] {
+  return [
+    new Option("--name <name>", "what this machine is called (default: its host name)"),
+    new Option("--labels <list>", "what workers can ask for, as name=value,...")
+      .argParser(parseLabels)
+      .default({}, "none"),
+    new Option("--data-dir <folder>", "where it keeps who it is, and its workers' logs").default(
+      "./portal-agent",
+    ),
+    new Option(
+      "--lease-ttl <duration>",
+      "how long the cluster waits for it before others take over",
+    )
+      .argParser(parseLeaseTtl)
+      .default(20_000, "20s"),
+    new Option("--stop-workers", "stop the workers however the agent is asked to end"),
+    new Option("--no-stop-workers", "let them run on, also after Ctrl-C"),
+    new Option("--reserve-cpu <cores>", "keep so many cores free of workers")
+      .argParser(parseCores)
+      .default(0),
+    new Option("--reserve-memory <size>", "keep so much memory free of workers, e.g. 512MiB")
+      .argParser(parseMemory)
+      .default(0),
+    new Option("--workers-as <user>", "run all workers as this user, whatever they ask for"),
+    new Option("--no-plan", "leave it to others to decide what runs where"),
+    new Option("--log-format <format>", "of the lines that say what happens")
+      .choices(["short", "json"])
+      .default("short"),
+  ];
+}
+
+async function runAgent(run: CommandRun, words: string[], flags: AgentFlags): Promise<void> {
+  if (words.length > 0) throw badArguments(`agent takes no arguments: ${words.join(" ")}`);
+  run.cli.io.treatOutputAsLog?.();
+  const log = createLogger(
+    {
+      level: run.globals.debug ? "debug" : "info",
+      format: flags.logFormat,
+      write: (line) => run.cli.io.stdout.write(line),
+      now: preciseWallClock(),
+    },
+    "scheduler/agent",
+  );
+  const { nameSchema } = await import("../../../scheduler/model/names.ts");
+  const name = flags.name ?? hostname();
+  if (!nameSchema.safeParse(name).success) {
+    const rule =
+      "use 1 to 63 letters, digits, '.', '-' and '_', with a letter or digit at both ends";
+    throw badArguments(`"${name}" can not be an agent's name`, `--name: ${rule}`);
+  }
+  using interruption = onInterrupt();
+  const notices = new SystemdNotifier(run.cli.io.env, log);
+  const clock = suspendAwareClock();
+  const serve = async (client: Client): Promise<void> => {
+    const [{ ClientStore }, { openAgent }, { accessOf }] = await Promise.all([
+      import("../../../scheduler/store/client-store.ts"),
+      import("../../../scheduler/agent/open-agent.ts"),
+      import("../../worker/agent-access.ts"),
+    ]);
+    await checkUser(flags.workersAs, log).catch(explainStart);
+    const endpoints = run.globals.endpoints.join(",");
+    log.info(`${name}: looking for the cluster at ${endpoints}`);
+    const agent = await openAgent(
+      {
+        name,
+        endpoints,
+        version: PORTAL_VERSION,
+        labels: flags.labels,
+        dataFolder: flags.dataDir,
+        leaseTtlMs: flags.leaseTtl,
+        environment: run.cli.io.env,
+        plans: flags.plan,
+        workersAs: flags.workersAs,
+        ...(await accessOf(run.globals)),
+        reserveCpu: flags.reserveCpu,
+        reserveMemoryBytes: flags.reserveMemory,
+      },
+      { store: new ClientStore(client), log, clock },
+    ).catch(explainStart);
+    notices.ready();
+    await Promise.race([aborted(interruption.signal), agent.ended]).catch(explainStart);
+    await notices.stopping();
+    await end(agent, flags.stopWorkers ?? interruption.signal.reason === "SIGINT", log);
+  };
+  await run.withClient(serve, run.globals.endpoints, { clock });
+}
+
+async function checkUser(workersAs: string | undefined, log: Logger): Promise<void> {
+  if (workersAs !== undefined) {
+    const { findUser } = await import("../../../io/process/run-as.ts");
+    await findUser(workersAs);
+  } else if (process.getuid?.() === 0) {
+    log.warn(
+      "runs as root, and so do workers that name no user: --workers-as has them run as somebody else",
+    );
+  }
+}
+
+async function end(agent: Agent, stopsWorkers: boolean, log: Logger): Promise<void> {
+  const count = agent.workerCount;
+  const workers = count === 1 ? "1 worker" : `${count} workers`;
+  if (stopsWorkers && count > 0) log.info(`stopping ${workers}; once more ends at once`);
+  await agent.end(stopsWorkers ? "stop-workers" : "leave-workers");
+  if (stopsWorkers || count === 0) return log.info("ended");
+  const seconds = Math.floor(agent.safeForMs / 1_000);
+  log.info(
+    `ended; ${workers} left running: start the agent again within ${seconds} s to keep them`,
+  );
+}
+
+/** What the machine or another agent stands in the way of. */
+function explainStart(error: unknown): never {
+  const isExpected =
+    error instanceof Error && ["NameTakenError", "StatusError"].includes(error.name);
+  const isSystems = typeof (error as NodeJS.ErrnoException).code === "string";
+  if (!isExpected && !(isSystems && !(error instanceof StatusError))) throw error;
+  throw new CommandError(ExitCode.error, (error as Error).message);
+}
+
+function parseLabels(text: string): Readonly<Record<string, string>> {
+  const labels: Record<string, string> = {};
+  for (const pair of text.split(",").filter((part) => part.trim() !== "")) {
+    const match = /^\s*([^=\s]{1,63})=(.{0,255}?)\s*$/.exec(pair);
+    if (match === null) {
+      throw badArguments(`--labels: "${pair}" is not name=value`, "e.g. --labels zone=a,disk=ssd");
+    }
+    labels[match[1] as string] = match[2] as string;
+  }
+  return labels;
+}
+
+function parseLeaseTtl(text: string): number {
+  const ms = parseDurationMs(text);
+  if (ms !== undefined && ms >= LEASE_TTL.leastMs && ms <= LEASE_TTL.mostMs) return ms;
+  throw badArguments(`--lease-ttl: "${text}" is not between 3s and 1h`, "write it like 20s or 1m");
+}
+
+function parseCores(text: string): number {
+  const cores = Number(text);
+  if (text.trim() !== "" && cores >= 0 && cores <= 4096) return cores;
+  throw badArguments(`--reserve-cpu: "${text}" is not a number of cores`, "e.g. 0.5");
+}
+
+function parseMemory(text: string): number {
+  const bytes = parseSize(text);
+  if (bytes !== undefined) return bytes;
+  throw badArguments(`--reserve-memory: "${text}" is not a size`, "e.g. 512MiB or 2GiB");
+}

@@ -1,0 +1,185 @@
+// portal snapshot save: one member's database, streamed to a file that has its name only once it is whole, checked
+// and durable.
+
+import { createHash } from "node:crypto";
+import { mkdir } from "node:fs/promises";
+import { dirname } from "node:path";
+import { errorText } from "../../../base/error-text.ts";
+import type { Client } from "../../../client/client.ts";
+import type { SnapshotPart } from "../../../client/maintenance.ts";
+import { type DiskFile, systemDisk } from "../../../io/disk/disk.ts";
+import { isArchive } from "../../../store/storage/lsm/archive.ts";
+import {
+  type DirectoryFlags,
+  snapshotDirectory,
+  stoppedMemberAt,
+} from "../../backup/directory-source.ts";
+import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
+import { ProgressBar, withSpinner } from "../../progress-bar.ts";
+import { humanBytes } from "../../text/human-bytes.ts";
+import type { CommandRun } from "../command-run.ts";
+
+const hashBytes = 32;
+/** The file is a multiple of it, so the rest tells whether a hash follows. */
+const sectorBytes = 512;
+
+export interface SaveFlags {
+  readonly archive?: boolean;
+}
+
+export interface SaveCommandFlags extends SaveFlags, DirectoryFlags {
+  readonly dataDir?: string;
+}
+
+export async function saveSnapshot(
+  run: CommandRun,
+  words: readonly string[],
+  flags: SaveCommandFlags,
+): Promise<void> {
+  const [path] = words;
+  if (path === undefined || words.length > 1) {
+    throw badArguments("snapshot save expects one argument <filename>");
+  }
+  const { archive = false, dataDir } = flags;
+  if (dataDir !== undefined) {
+    await withSpinner(run.cli, "saving", saveDirectory(run, dataDir, path, flags));
+    return run.cli.print(`Snapshot saved at ${path}\n`);
+  }
+  if (flags.walDir !== undefined || flags.skipWal) {
+    throw badArguments("--wal-dir and --skip-wal require --data-dir");
+  }
+  const { endpoints } = run.globals;
+  if (endpoints.length !== 1) {
+    throw new CommandError(
+      ExitCode.interrupted,
+      `snapshot must be requested to one selected node, not multiple [${endpoints.join(" ")}]`,
+      "members may differ by their last changes: choose one with --endpoints",
+    );
+  }
+  const version = await run.withClient((client) => fetchSnapshot(run, client, path, { archive }));
+  await run.cli.print(`Snapshot saved at ${path}\n`);
+  if (version !== "") await run.cli.print(`Server version ${version}\n`);
+  if (archive && !(await isArchive(systemDisk, path))) {
+    await run.cli.print("This server has no archive to give: the file is in etcd's format\n");
+  }
+}
+
+async function saveDirectory(
+  run: CommandRun,
+  dataDir: string,
+  path: string,
+  flags: SaveCommandFlags,
+): Promise<void> {
+  const member = await stoppedMemberAt(dataDir, flags);
+  if (member === undefined) throw badArguments(`--data-dir: ${dataDir} is not a directory`);
+  const partPath = `${path}.part`;
+  await onDisk(path, async () => {
+    await systemDisk.remove(partPath);
+    await mkdir(partPath, { mode: 0o700 });
+    try {
+      const format = flags.archive ? "archive" : "etcd";
+      await systemDisk.rename(await snapshotDirectory(run, member, format, partPath), path);
+      await systemDisk.syncFolder(dirname(path));
+    } finally {
+      await systemDisk.remove(partPath);
+    }
+  });
+}
+
+/** Saves one member's database to `path`. Returns the storage version that the server says. */
+export async function fetchSnapshot(
+  run: CommandRun,
+  client: Client,
+  path: string,
+  flags: SaveFlags = {},
+): Promise<string> {
+  const partPath = `${path}.part`;
+  await onDisk(path, () => systemDisk.remove(partPath));
+  const file = await onDisk(path, () => systemDisk.open(partPath, "create-exclusive"));
+  try {
+    const download = new Download(file);
+    try {
+      using bar = new ProgressBar(run.cli, "snapshot", {
+        sharesTerminal: false,
+        format: humanBytes,
+      });
+      for await (const part of client.maintenance.snapshot({ ...run.longCallOptions, ...flags })) {
+        await onDisk(path, () => download.add(part));
+        bar.update(download.receivedBytes, download.receivedBytes + part.remainingBytes);
+      }
+      await onDisk(path, () => download.finish());
+    } finally {
+      await download.settled();
+      await file.close();
+    }
+    await onDisk(path, async () => {
+      await systemDisk.rename(partPath, path);
+      await systemDisk.syncFolder(dirname(path));
+    });
+    return download.version;
+  } catch (error) {
+    await systemDisk.remove(partPath);
+    throw error;
+  }
+}
+
+/** Hashes and writes; the next part is awaited while the last one is written. */
+export class Download {
+  readonly #file: DiskFile;
+  readonly #hash = createHash("sha256");
+  /** The last bytes so far: they may be the hash. */
+  #tail = Buffer.alloc(0);
+  #writing: Promise<void> = Promise.resolve();
+  receivedBytes = 0;
+  version = "";
+
+  constructor(file: DiskFile) {
+    this.#file = file;
+  }
+
+  async add(part: SnapshotPart): Promise<void> {
+    const { bytes } = part;
+    if (part.version !== "") this.version = part.version;
+    const position = this.receivedBytes;
+    this.receivedBytes += bytes.length;
+    const before = this.#writing;
+    this.#writing = before.then(() => this.#file.write(bytes, 0, bytes.length, position));
+    this.#writing.catch(() => undefined); // told where it is waited for
+    const joined = Buffer.concat([this.#tail, bytes]);
+    const settled = Math.max(0, joined.length - hashBytes);
+    this.#hash.update(joined.subarray(0, settled));
+    this.#tail = Buffer.from(joined.subarray(settled));
+    await before;
+  }
+
+  async finish(): Promise<void> {
+    if (this.receivedBytes % sectorBytes !== hashBytes) {
+      throw refused(`sha256 checksum not found [bytes: ${this.receivedBytes}]`);
+    }
+    if (!this.#hash.digest().equals(this.#tail)) {
+      throw refused("the snapshot's SHA-256 does not match its content");
+    }
+    await this.#writing;
+    await this.#file.datasync();
+  }
+
+  /** Resolves when no write is under way, however they ended. */
+  async settled(): Promise<void> {
+    await this.#writing.catch(() => undefined);
+  }
+}
+
+function refused(message: string): CommandError {
+  return new CommandError(ExitCode.interrupted, message, "it was damaged on its way: try again");
+}
+
+/** What the disk refuses is told in a sentence. */
+async function onDisk<Result>(path: string, act: () => Promise<Result>): Promise<Result> {
+  try {
+    return await act();
+  } catch (error) {
+    if (error instanceof CommandError) throw error;
+    const reason = errorText(error);
+    throw new CommandError(ExitCode.interrupted, `can not save to ${path}: ${reason}`);
+  }
+}

@@ -1,0 +1,94 @@
+// portal snapshot verify: a database file or an archive checked from end to end, and what was checked.
+
+import { systemDisk } from "../../../io/disk/disk.ts";
+import { isArchive } from "../../../store/storage/lsm/archive.ts";
+import { tellBackupErrors } from "../../backup/backup-run.ts";
+import { checkArchive } from "../../backup/check-archive.ts";
+import {
+  checkDatabase,
+  type DatabaseReport,
+  type SnapshotContents,
+} from "../../backup/check-database.ts";
+import {
+  type DirectoryFlags,
+  stoppedMemberAt,
+  withDirectorySnapshot,
+} from "../../backup/directory-source.ts";
+import { readFullBackup } from "../../backup/full-backup.ts";
+import { isIncrement } from "../../backup/increment-reader.ts";
+import { badArguments } from "../../exit-code.ts";
+import { goJson } from "../../output/go-json.ts";
+import { withSpinner } from "../../progress-bar.ts";
+import { humanBytes } from "../../text/human-bytes.ts";
+import type { CommandRun } from "../command-run.ts";
+
+/** A data directory has no SHA-256. */
+type Report = (SnapshotContents | DatabaseReport) & { readonly sha256?: string };
+
+export async function verifySnapshot(
+  run: CommandRun,
+  words: readonly string[],
+  flags: DirectoryFlags,
+): Promise<void> {
+  const [path] = words;
+  if (path === undefined || words.length > 1) {
+    throw badArguments("snapshot verify needs the file to check");
+  }
+  const member = await stoppedMemberAt(path, flags);
+  await tellBackupErrors(async () => {
+    if (member) {
+      // An archive includes every block of the database, so every checksum is verified.
+      const checking = withDirectorySnapshot(run, member, "archive", check);
+      const { sha256: _, ...report } = await withSpinner(run.cli, "checking", checking);
+      return say(run, path, report);
+    }
+    if (await isIncrement(systemDisk, path)) {
+      throw badArguments(
+        `${path} is an increment, not a snapshot`,
+        `\`portal backup verify ${path}\` checks it`,
+      );
+    }
+    await say(run, path, await withSpinner(run.cli, "checking", check(path)));
+  });
+}
+
+async function check(path: string): Promise<Report> {
+  if (await isArchive(systemDisk, path)) return checkArchive(systemDisk, path);
+  const { sha256 } = await readFullBackup(systemDisk, path, { verify: true });
+  return { sha256, ...(await checkDatabase(systemDisk, path)) };
+}
+
+async function say(run: CommandRun, path: string, report: Report): Promise<void> {
+  if (run.globals.writeOut === "json") {
+    return run.cli.print(`${goJson({ file: path, sound: true, ...report })}\n`);
+  }
+  const { green, yellow } = run.cli.colors(run.cli.io.stdout);
+  const lines = findingsOf(report).map((finding) => `${green("ok")}  ${finding}`);
+  if ("pages" in report && report.keysWithoutTheirLease > 0) {
+    lines.push(
+      `${yellow("note")} ${report.keysWithoutTheirLease} keys hang on leases that have ended: they stay until they are deleted`,
+    );
+  }
+  lines.push(`${path} is sound`);
+  await run.cli.print(lines.map((line) => `${line}\n`).join(""));
+}
+
+function findingsOf(report: Report): string[] {
+  const { revision, compactRevision } = report;
+  const size = humanBytes(report.sizeBytes);
+  const span = `up to ${revision}${compactRevision > 0 ? `, compacted up to ${compactRevision}` : ""}`;
+  const ofFormat =
+    "pages" in report
+      ? [
+          `pages      ${report.pages}, of which ${report.freePages} are free, ${size}`,
+          `rows       ${report.records}`,
+          `revisions  ${report.changes} changes ${span}`,
+        ]
+      : [`blocks     ${size}`, `revisions  ${span}`];
+  return [
+    ...(report.sha256 === undefined ? [] : [`hash       SHA-256 ${report.sha256}`]),
+    ...ofFormat,
+    `keys       ${report.liveKeys}`,
+    `others     ${report.leases} leases, ${report.users} users, ${report.roles} roles`,
+  ];
+}
