@@ -13,8 +13,8 @@
 //
 // One command can delete millions of keys, which would block the event loop for seconds. The member
 // therefore runs a long transaction in steps, and calls `pause` and `resume` around each turn of
-// the event loop (see member/apply). Reads are served during the pauses, but no other command is
-// applied.
+// the event loop (see member/loop/applier.ts). Reads are served during the pauses, but no other
+// command is applied.
 //
 // Invariant: during a pause, every read of the keys sees exactly the state before the transaction,
 // and `end` reveals all of its changes at once. The position of the pauses does not affect the
