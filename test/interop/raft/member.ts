@@ -6,9 +6,9 @@ import { Random } from "../../../src/base/random.ts";
 import { LogStorage } from "../../../src/store/raft/log-storage.ts";
 import {
   type ConfState,
+  emptyConfState,
   type Message,
   type Snapshot,
-  emptyConfState,
 } from "../../../src/store/raft/message.ts";
 import { type RaftConfig, RawNode } from "../../../src/store/raft/raw-node.ts";
 import { type Entry, EntryType, type HardState } from "../../../src/store/raft/types.ts";
