@@ -57,7 +57,7 @@ async function start(spec: Omit<WorkerSpecInput, "name">) {
   const instance = createInstance(
     { ...order, spec: complete, folder: own, environment },
     {
-      left: new AbortController().signal,
+      detached: new AbortController().signal,
       changed: () => undefined,
       warn: () => undefined,
       mayBegin: () => true,

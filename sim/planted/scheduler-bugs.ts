@@ -1,7 +1,7 @@
 // Bugs planted in the scheduler: in what the planner decides, what the store and the agent promise each other, and what
 // they do with late news. Each must be found within a stated number of seeds.
 
-import { Planning } from "../../src/scheduler/planner/plan-builder.ts";
+import { PlanBuilder } from "../../src/scheduler/planner/plan-builder.ts";
 import type { Condition } from "../../src/scheduler/store/store.ts";
 import { MemoryClient } from "../../src/scheduler/store/testing/memory-client.ts";
 import { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
@@ -74,6 +74,6 @@ export const plantedSchedulerBugs: readonly PlantedSchedulerBug[] = [
   {
     name: "stopping is forgotten",
     seedsMax: 10,
-    plant: () => replaceMethod(Planning, "stop", () => () => {}),
+    plant: () => replaceMethod(PlanBuilder, "stop", () => () => {}),
   },
 ];

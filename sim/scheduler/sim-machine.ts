@@ -1,5 +1,5 @@
 // One simulated machine: what outlives a process (disk, workers, the guard, the clock) and the process that comes and
-// goes: a real Agent and a real PlannerDuty on a client of the model store. Everything that reaches the process comes
+// goes: a real Agent and a real PlannerLoop on a client of the model store. Everything that reaches the process comes
 // through its life, so that it can stand still or end at any moment.
 
 import { silentLogger } from "../../src/base/log/logger.ts";
@@ -7,14 +7,14 @@ import type { Random } from "../../src/base/random.ts";
 import { MemoryDisk } from "../../src/io/testing/memory-disk.ts";
 import type { Timer } from "../../src/io/time/clock.ts";
 import { Agent } from "../../src/scheduler/agent/agent.ts";
-import { AgentFolder } from "../../src/scheduler/agent/agent-directory.ts";
+import { AgentDirectory } from "../../src/scheduler/agent/agent-directory.ts";
 import type { Guard } from "../../src/scheduler/agent/lease-watchdog.ts";
 import {
   type FakeProcess,
   FakeProcesses,
 } from "../../src/scheduler/agent/testing/fake-processes.ts";
 import type { CreateInstance, InstanceOptions } from "../../src/scheduler/instance/types.ts";
-import { PlannerDuty } from "../../src/scheduler/planner/planner-loop.ts";
+import { PlannerLoop } from "../../src/scheduler/planner/planner-loop.ts";
 import type { Change, Condition } from "../../src/scheduler/store/store.ts";
 import type { MemoryClient } from "../../src/scheduler/store/testing/memory-client.ts";
 import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
@@ -53,7 +53,7 @@ const restartMs = 1_000;
 interface Running {
   readonly life: ProcessLife;
   readonly client: MemoryClient;
-  readonly planner: PlannerDuty;
+  readonly planner: PlannerLoop;
 }
 
 export class SimMachine {
@@ -121,10 +121,10 @@ export class SimMachine {
       this.#world.onCommit(conditions, changes);
       return commit(conditions, changes);
     };
-    const planner = new PlannerDuty({ name: `agent ${this.name}` }, { store: client, clock });
+    const planner = new PlannerLoop({ name: `agent ${this.name}` }, { store: client, clock });
     this.#running = { life, client, planner };
     const randomId = () => `word of ${this.name}`;
-    const folder = await AgentFolder.open({ path: "/data" }, { disk: this.#disk, randomId });
+    const folder = await AgentDirectory.open({ path: "/data" }, { disk: this.#disk, randomId });
     const { name, labels, leaseTtlMs } = this.#options;
     const agent = new Agent(
       {

@@ -2,7 +2,7 @@
 // Regular expressions are not supported, because a slow one could block the agent until its lease
 // expires.
 
-const LINE_FEED = 10;
+const lineFeed = 10;
 /** Longer lines are split. */
 const maxLineBytes = 1024 * 1024;
 
@@ -23,7 +23,7 @@ export class LineFinder {
   /** Consumes a chunk and returns the matching lines that end in it, each with its line feed. */
   take(chunk: Uint8Array): string[] {
     const bytes = Buffer.concat([this.#rest, chunk]);
-    const end = bytes.lastIndexOf(LINE_FEED) + 1;
+    const end = bytes.lastIndexOf(lineFeed) + 1;
     this.#rest = bytes.subarray(end);
     if (end > 0) return this.#find(bytes.toString("utf8", 0, end - 1));
     return bytes.length > maxLineBytes ? this.finish() : [];

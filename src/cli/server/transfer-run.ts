@@ -10,7 +10,7 @@ import { SystemdNotifier } from "../../io/runtime/systemd-notifier.ts";
 import { type Clock, preciseWallClock } from "../../io/time/clock.ts";
 import { suspendAwareClock } from "../../io/time/suspend-aware-clock.ts";
 import { openAgent } from "../../scheduler/agent/open-agent.ts";
-import { PlannerDuty } from "../../scheduler/planner/planner-loop.ts";
+import { PlannerLoop } from "../../scheduler/planner/planner-loop.ts";
 import { ClientStore } from "../../scheduler/store/client-store.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
@@ -106,7 +106,7 @@ async function startPlanning(
 ): Promise<Component> {
   const { user } = await accessOf(run.globals);
   const name = `transfer ${hostname()}:${port}${user && ` as ${user}`}`;
-  const duty = new PlannerDuty({ name }, { store: new ClientStore(client), log });
+  const duty = new PlannerLoop({ name }, { store: new ClientStore(client), log });
   duty.start();
   return { stop: () => duty.stop() };
 }

@@ -2,7 +2,7 @@
 
 import { drainAgent, noSuchAgent } from "../../scheduler/control/drain-agent.ts";
 import { agentView, agentViews } from "../../scheduler/view/agent-view.ts";
-import { readPicture } from "../../scheduler/view/read-cluster-state.ts";
+import { readClusterState } from "../../scheduler/view/read-cluster-state.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { agentTable, instanceTable } from "./describe.ts";
 import { onlyName, withAuthor } from "./scheduler-run.ts";
@@ -15,7 +15,9 @@ export interface DrainFlags {
 }
 
 export async function list(run: CommandRun): Promise<void> {
-  const agents = await withAuthor(run, async ({ store }) => agentViews(await readPicture(store)));
+  const agents = await withAuthor(run, async ({ store }) =>
+    agentViews(await readClusterState(store)),
+  );
   if (isJson(run)) return printJson(run, { agents });
   if (agents.length > 0) return run.cli.print(agentTable(agents, screenOf(run)));
   run.cli.note(run.cli.spell("There are no agents yet: `portal agent` makes this machine one"));
@@ -24,7 +26,7 @@ export async function list(run: CommandRun): Promise<void> {
 export async function show(run: CommandRun, words: string[]): Promise<void> {
   const name = onlyName(words, "agent", "portal agents show node-2");
   const agent = await withAuthor(run, async ({ store }) => {
-    const view = agentView(await readPicture(store), name);
+    const view = agentView(await readClusterState(store), name);
     if (view) return view;
     throw noSuchAgent(name);
   });
@@ -42,7 +44,7 @@ export async function drain(run: CommandRun, words: string[], flags: DrainFlags)
   const { off = false, reason = "" } = flags;
   const agent = await withAuthor(run, async (author) => {
     await drainAgent(author, name, off ? undefined : reason);
-    return agentView(await readPicture(author.store), name);
+    return agentView(await readClusterState(author.store), name);
   });
   if (isJson(run)) return printJson(run, agent ?? { name });
   const count = agent?.instances.length ?? 0;

@@ -20,7 +20,7 @@ import {
 import { readWorkerLogs } from "../../scheduler/control/worker-logs.ts";
 import { inherit } from "../../scheduler/instance/create-instances.ts";
 import { type WorkerSpec, workerSpecSchema } from "../../scheduler/model/worker-spec.ts";
-import { readPicture } from "../../scheduler/view/read-cluster-state.ts";
+import { readClusterState } from "../../scheduler/view/read-cluster-state.ts";
 import { workerView } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
@@ -126,7 +126,7 @@ async function runAsJob(
 ): Promise<number> {
   const { store } = author;
   const { name } = job;
-  if ((await readPicture(store)).agents.size === 0) {
+  if ((await readClusterState(store)).agents.size === 0) {
     throw new CommandError(
       ExitCode.error,
       "there is no agent to run it",
@@ -140,7 +140,7 @@ async function runAsJob(
     const failure = await waitForChanges(store, [created], { say, timeoutMs }).catch(
       (error: Error) => error,
     );
-    const picture = await readPicture(store);
+    const picture = await readClusterState(store);
     const [last] = workerView(picture, name, Date.now())?.runs ?? [];
     if (last?.startedAt !== undefined) {
       const options = { follow: false, lines: 100_000, signal: AbortSignal.timeout(timeoutMs) };

@@ -3,7 +3,7 @@
 import type { Applied } from "../../scheduler/control/apply-workers.ts";
 import type { Author, Changed } from "../../scheduler/control/worker-changes.ts";
 import type { AwaitedChange } from "../../scheduler/view/change-outcome.ts";
-import { readPicture } from "../../scheduler/view/read-cluster-state.ts";
+import { readClusterState } from "../../scheduler/view/read-cluster-state.ts";
 import { workerView } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { spellQuotedCommands } from "../tool-name.ts";
@@ -32,7 +32,7 @@ export async function tell(
     flags,
   );
   if (!isJson(run)) return;
-  const picture = await readPicture(author.store);
+  const picture = await readClusterState(author.store);
   for (const [{ record }] of changes) {
     await printJson(run, workerView(picture, record.spec.name, Date.now()));
   }

@@ -4,7 +4,7 @@ import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { isCurrent, type WorkerRecord } from "../../scheduler/model/records.ts";
-import { Picture, picturePrefixes } from "../../scheduler/planner/cluster-state.ts";
+import { ClusterState, clusterStatePrefixes } from "../../scheduler/planner/cluster-state.ts";
 import { dependenciesOf } from "../../scheduler/planner/dependencies.ts";
 import type { KeyChange, Store } from "../../scheduler/store/store.ts";
 import type { InstanceView, WorkerView } from "../../scheduler/transfer/api.ts";
@@ -44,7 +44,7 @@ export async function waitForChanges(
 ): Promise<void> {
   using interruption = onInterrupt();
   const wakeup = new AutoResetEvent(clock, interruption.signal);
-  const picture = new Picture();
+  const picture = new ClusterState();
   const onChange = (keyChanges: readonly KeyChange[]) => {
     picture.apply(keyChanges, clock.now());
     wakeup.set();
@@ -53,7 +53,7 @@ export async function waitForChanges(
     changes.map((change) => new ChangeWait(change, picture, { say, timeoutMs, clock })),
   );
   const failures: CommandError[] = [];
-  await using view = new LiveView({ prefixes: picturePrefixes, onChange }, { store, clock });
+  await using view = new LiveView({ prefixes: clusterStatePrefixes, onChange }, { store, clock });
   await view.ready;
   backdateReadiness(picture, clock);
   for (;;) {
@@ -87,7 +87,7 @@ export async function waitForChanges(
 }
 
 /** Credits instances with the time for which they were already ready, so that an unchanged worker succeeds at once. */
-function backdateReadiness(picture: Picture, clock: Clock): void {
+function backdateReadiness(picture: ClusterState, clock: Clock): void {
   for (const worker of picture.workers.values()) {
     for (const placed of worker.slots.values()) {
       const readySince = placed.state?.readySince;
@@ -102,7 +102,7 @@ class ChangeWait {
   readonly name: string;
   readonly #change: AwaitedChange;
   readonly #record: WorkerRecord;
-  readonly #picture: Picture;
+  readonly #picture: ClusterState;
   readonly #options: WaitOptions & { readonly clock: Clock };
   readonly #startedMs: number;
   /** The state that was last printed for each instance. */
@@ -115,7 +115,7 @@ class ChangeWait {
 
   constructor(
     change: AwaitedChange,
-    picture: Picture,
+    picture: ClusterState,
     options: WaitOptions & { readonly clock: Clock },
   ) {
     this.#change = change;

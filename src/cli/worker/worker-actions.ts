@@ -18,7 +18,7 @@ import { jsonSchemaOf, recordSchemas } from "../../scheduler/model/schemas.ts";
 import { createRequestSchema } from "../../scheduler/transfer/api.ts";
 import { readHistory } from "../../scheduler/view/history-view.ts";
 import { jobViews } from "../../scheduler/view/job-view.ts";
-import { readPicture } from "../../scheduler/view/read-cluster-state.ts";
+import { readClusterState } from "../../scheduler/view/read-cluster-state.ts";
 import { readWhy } from "../../scheduler/view/why-view.ts";
 import { workerView, workerViews } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
@@ -146,7 +146,7 @@ export async function remove(run: CommandRun, words: string[], flags: WaitFlags)
 
 export async function list(run: CommandRun): Promise<void> {
   const workers = await withAuthor(run, async ({ store }) =>
-    workerViews(await readPicture(store), Date.now()),
+    workerViews(await readClusterState(store), Date.now()),
   );
   if (isJson(run)) return printJson(run, { workers });
   if (workers.length > 0) return run.cli.print(workerTable(workers, screenOf(run)));
@@ -158,7 +158,7 @@ export async function list(run: CommandRun): Promise<void> {
 export async function show(run: CommandRun, words: string[]): Promise<void> {
   const name = onlyName(words, "worker", "portal worker show demo");
   await withAuthor(run, async ({ store }) => {
-    const worker = workerView(await readPicture(store), name, Date.now());
+    const worker = workerView(await readClusterState(store), name, Date.now());
     if (!worker) throw noSuchWorker(name);
     if (isJson(run)) return printJson(run, worker);
     const isWell = ["running", "done", "scheduled", "stopped"].includes(worker.status);
@@ -189,7 +189,7 @@ export async function history(run: CommandRun, words: string[]): Promise<void> {
 
 export async function jobs(run: CommandRun): Promise<void> {
   const found = await withAuthor(run, async ({ store }) =>
-    jobViews(await readPicture(store), Date.now()),
+    jobViews(await readClusterState(store), Date.now()),
   );
   await (isJson(run)
     ? printJson(run, { jobs: found })

@@ -6,7 +6,7 @@ import type { FastifyInstance, FastifyRequest } from "fastify";
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import type { Client } from "../../client/index.ts";
 import { HostGuard } from "../../scheduler/transfer/host-guard.ts";
-import { RequestTokens, refuseForeignChange } from "../../scheduler/transfer/session.ts";
+import { RequestTokens, rejectCrossSiteChange } from "../../scheduler/transfer/session.ts";
 import { ClusterMonitor } from "./cluster-monitor.ts";
 import { clusterRoutes } from "./cluster-routes.ts";
 import { fetchText } from "./fetch-text.ts";
@@ -90,6 +90,6 @@ async function refuse(request: FastifyRequest, hostGuard: HostGuard): Promise<vo
   // The page itself holds nothing, and signing in needs a password: both are open under any name.
   const isOpen = !url.startsWith("/api/") || url === "/api/session";
   const refusal =
-    refuseForeignChange(request) ?? (isOpen ? undefined : await hostGuard.refuse(request));
+    rejectCrossSiteChange(request) ?? (isOpen ? undefined : await hostGuard.refuse(request));
   if (refusal) throw new RequestError(refusal.status, refusal);
 }

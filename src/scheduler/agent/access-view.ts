@@ -73,7 +73,7 @@ export class AccessView {
   }
 
   /** Whether this agent keeps its claims when the store rejects it. See lease-watchdog.ts. */
-  get isLeftAlone(): boolean {
+  get keepsClaims(): boolean {
     // The planner can detect that the store rejects anonymous clients.
     if (this.#user === "") return true;
     if (this.#view.revision === 0) return false;

@@ -13,9 +13,9 @@ import { basename, dirname, join } from "node:path";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
-import { forgetEnvironment } from "../instance/run-files.ts";
-import { RUN_FILE } from "../instance/run-record.ts";
-import { INSTANCES_FOLDER } from "./orphan-reaper.ts";
+import { scrubRunRecord } from "../instance/run-files.ts";
+import { runFileName } from "../instance/run-record.ts";
+import { instancesFolderName } from "./orphan-reaper.ts";
 
 export interface SavedLease {
   /** Name under which the agent was registered. */
@@ -33,7 +33,7 @@ export interface FoundLease extends SavedLease {
   readonly isOfThisBoot: boolean;
 }
 
-export interface AgentFolderOptions {
+export interface AgentDirectoryOptions {
   readonly path: string;
   /** Number of directories of finished instances that are kept for their logs. Default 100. */
   readonly maxRetired?: number;
@@ -41,7 +41,7 @@ export interface AgentFolderOptions {
   readonly bootId?: string;
 }
 
-export interface AgentFolderDependencies {
+export interface AgentDirectoryDependencies {
   readonly disk: Disk;
   /** Returns a random, globally unique string. */
   readonly randomId: () => string;
@@ -52,31 +52,31 @@ export interface RemovedSlot {
   readonly slot: string;
 }
 
-const maxEnded = 100;
+const defaultMaxRetired = 100;
 
-export class AgentFolder {
+export class AgentDirectory {
   readonly path: string;
   /** Public identifier that distinguishes two agents with the same name. */
   readonly identity: string;
   /** Random value from which socket names are derived. It never leaves the machine. */
   readonly secret: string;
   readonly #disk: Disk;
-  readonly #maxEnded: number;
+  readonly #maxRetired: number;
   readonly #bootId: string;
   /** Directories of instances that are no longer in use, oldest first. */
-  readonly #ended = new Set<string>();
+  readonly #retired = new Set<string>();
   /**
    * Serializes creation and removal, so that a directory is never handed out while it or its parent
    * is being removed.
    */
-  readonly #turns = new SerialQueue();
+  readonly #queue = new SerialQueue();
 
-  private constructor(options: AgentFolderOptions, disk: Disk, drawn: Drawn) {
+  private constructor(options: AgentDirectoryOptions, disk: Disk, generated: Identity) {
     this.path = options.path;
-    this.identity = drawn.identity;
-    this.secret = drawn.secret;
+    this.identity = generated.identity;
+    this.secret = generated.secret;
     this.#disk = disk;
-    this.#maxEnded = options.maxRetired ?? maxEnded;
+    this.#maxRetired = options.maxRetired ?? defaultMaxRetired;
     this.#bootId = options.bootId ?? "";
   }
 
@@ -84,15 +84,19 @@ export class AgentFolder {
    * Opens the directory and creates any missing parts. The caller must hold the directory's lock.
    */
   static async open(
-    options: AgentFolderOptions,
-    { disk, randomId }: AgentFolderDependencies,
-  ): Promise<AgentFolder> {
-    await disk.makeFolder(join(options.path, INSTANCES_FOLDER));
-    const folder = new AgentFolder(options, disk, await draw(options.path, disk, randomId));
+    options: AgentDirectoryOptions,
+    { disk, randomId }: AgentDirectoryDependencies,
+  ): Promise<AgentDirectory> {
+    await disk.makeFolder(join(options.path, instancesFolderName));
+    const folder = new AgentDirectory(
+      options,
+      disk,
+      await loadIdentity(options.path, disk, randomId),
+    );
     for (const path of await folder.#instanceFolders()) {
-      folder.#ended.add(path);
+      folder.#retired.add(path);
       // If the disk is full, the next start retries.
-      await forgetEnvironment(path, disk).catch(() => undefined);
+      await scrubRunRecord(path, disk).catch(() => undefined);
     }
     return folder;
   }
@@ -120,34 +124,34 @@ export class AgentFolder {
   }
 
   /** Creates the instance's directory if necessary, marks it as in use and returns its path. */
-  take(worker: string, slot: string): Promise<string> {
+  acquire(worker: string, slot: string): Promise<string> {
     const folder = this.instanceFolder(worker, slot);
-    this.#ended.delete(folder);
-    return this.#turns.run(async () => {
+    this.#retired.delete(folder);
+    return this.#queue.run(async () => {
       await this.#disk.makeFolder(folder);
       return folder;
     });
   }
 
   instanceFolder(worker: string, slot: string): string {
-    return join(this.path, INSTANCES_FOLDER, worker, slot);
+    return join(this.path, instancesFolderName, worker, slot);
   }
 
   /** Marks the instance's directory as unused, and prunes the unused directories. */
   retire(worker: string, slot: string): Promise<RemovedSlot[]> {
     const folder = this.instanceFolder(worker, slot);
-    this.#ended.delete(folder);
-    this.#ended.add(folder);
-    return this.tidy();
+    this.#retired.delete(folder);
+    this.#retired.add(folder);
+    return this.prune();
   }
 
   /** Removes the unused directories beyond the limit, and returns their slots. */
-  tidy(): Promise<RemovedSlot[]> {
-    return this.#turns.run(async () => {
+  prune(): Promise<RemovedSlot[]> {
+    return this.#queue.run(async () => {
       const removed: RemovedSlot[] = [];
-      for (const folder of this.#ended.size > this.#maxEnded ? this.#leastMissed() : []) {
-        if (this.#ended.size <= this.#maxEnded) break;
-        if (await this.#removeEnded(folder))
+      for (const folder of this.#retired.size > this.#maxRetired ? this.#evictionOrder() : []) {
+        if (this.#retired.size <= this.#maxRetired) break;
+        if (await this.#removeRetired(folder))
           removed.push({ worker: basename(dirname(folder)), slot: basename(folder) });
       }
       return removed;
@@ -158,9 +162,9 @@ export class AgentFolder {
    * Orders the unused directories for removal, starting with those whose worker has the most newer
    * ones. A job that runs every minute therefore does not evict the log of a stopped service.
    */
-  #leastMissed(): string[] {
+  #evictionOrder(): string[] {
     const counts = new Map<string, number>();
-    const ranked = [...this.#ended].reverse().map((folder) => {
+    const ranked = [...this.#retired].reverse().map((folder) => {
       const later = counts.get(dirname(folder)) ?? 0;
       counts.set(dirname(folder), later + 1);
       return { folder, later };
@@ -171,19 +175,19 @@ export class AgentFolder {
       .map(({ folder }) => folder);
   }
 
-  async #removeEnded(folder: string): Promise<boolean> {
+  async #removeRetired(folder: string): Promise<boolean> {
     // A remaining run.json may name a process that could not be killed.
-    if (await this.#disk.exists(join(folder, RUN_FILE))) return false;
+    if (await this.#disk.exists(join(folder, runFileName))) return false;
     // The directory has come back into use in the meantime.
-    if (!this.#ended.delete(folder)) return false;
+    if (!this.#retired.delete(folder)) return false;
     await this.#disk.remove(folder);
-    const above = dirname(folder);
-    if ((await this.#disk.list(above)).length === 0) await this.#disk.remove(above);
+    const parent = dirname(folder);
+    if ((await this.#disk.list(parent)).length === 0) await this.#disk.remove(parent);
     return true;
   }
 
   async #instanceFolders(): Promise<string[]> {
-    const root = join(this.path, INSTANCES_FOLDER);
+    const root = join(this.path, instancesFolderName);
     const folders: string[] = [];
     for (const worker of await this.#disk.list(root)) {
       for (const slot of await this.#disk.list(join(root, worker))) {
@@ -194,19 +198,19 @@ export class AgentFolder {
   }
 }
 
-interface Drawn {
+interface Identity {
   readonly identity: string;
   readonly secret: string;
 }
 
 /** Reads the directory's identity and secret, and generates them on first use. */
-async function draw(path: string, disk: Disk, randomId: () => string): Promise<Drawn> {
+async function loadIdentity(path: string, disk: Disk, randomId: () => string): Promise<Identity> {
   const file = join(path, "agent.json");
   const { identity, secret } = parse(await readTextFile(disk, file)) ?? {};
   if (typeof identity === "string" && typeof secret === "string") return { identity, secret };
-  const drawn = { identity: randomId(), secret: randomId() };
-  await writeTextFile(disk, file, `${JSON.stringify(drawn)}\n`, { durable: true });
-  return drawn;
+  const generated = { identity: randomId(), secret: randomId() };
+  await writeTextFile(disk, file, `${JSON.stringify(generated)}\n`, { durable: true });
+  return generated;
 }
 
 function parse(text: string | undefined): Record<string, unknown> | undefined {

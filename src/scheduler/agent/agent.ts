@@ -19,21 +19,21 @@ import { EventWriter } from "../events/event-writer.ts";
 import type { CreateInstance, InstanceFacts } from "../instance/types.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import type { AgentRecord } from "../model/records.ts";
-import type { PlannerDuty } from "../planner/planner-loop.ts";
-import { adviceFor, isRefusal, Reminder } from "../store/auth-errors.ts";
+import type { PlannerLoop } from "../planner/planner-loop.ts";
+import { isAuthError, Reminder, remedyFor } from "../store/auth-errors.ts";
 import type { Entry, KeyChange, Store, StoreLease } from "../store/store.ts";
 import { AccessView } from "./access-view.ts";
-import type { AgentFolder } from "./agent-directory.ts";
+import type { AgentDirectory } from "./agent-directory.ts";
 import type { Assignment } from "./assignment.ts";
 import { Assignments } from "./assignments.ts";
 import { describeChange } from "./describe-change.ts";
 import { KeyWatches } from "./key-watches.ts";
-import { CutOffWatch, type Guard } from "./lease-watchdog.ts";
+import { type Guard, LeaseWatchdog } from "./lease-watchdog.ts";
 import { LogTails } from "./log-tails.ts";
 import { agentRecord, type MachineOptions, MachineReport } from "./machine-report.ts";
-import type { Leftovers } from "./orphan-reaper.ts";
+import type { OrphanReaper } from "./orphan-reaper.ts";
 import { NameTakenError, type Registration, register } from "./registration.ts";
-import { answerRequests } from "./serve-requests.ts";
+import { serveRequests } from "./serve-requests.ts";
 import { StateReporter } from "./state-reporter.ts";
 import { UsageHistory } from "./usage-history.ts";
 import type { OpenChannel } from "./worker-channel.ts";
@@ -60,21 +60,21 @@ export interface AgentDependencies {
   readonly store: Store;
   readonly clock: Clock;
   readonly disk: Disk;
-  readonly folder: AgentFolder;
+  readonly folder: AgentDirectory;
   readonly machine: Machine;
   readonly guard: Guard;
   readonly createInstance: CreateInstance;
   readonly openChannel: OpenChannel;
   /** Kills processes that an earlier agent left running in this data directory. */
-  readonly orphans: Pick<Leftovers, "killLeaseBound" | "killAllExcept">;
+  readonly orphans: Pick<OrphanReaper, "killLeaseBound" | "killAllExcept">;
   readonly log: Logger;
   /** Campaigns to plan for the whole cluster. Undefined if planning is disabled on this agent. */
-  readonly planner?: Pick<PlannerDuty, "start" | "stop"> | undefined;
+  readonly planner?: Pick<PlannerLoop, "start" | "stop"> | undefined;
 }
 
-type Ending = "stop-workers" | "leave-workers";
+type ShutdownMode = "stop-workers" | "leave-workers";
 
-const REGISTER_AGAIN = { initialMs: 500, maxMs: 5_000 } as const;
+const registerBackoff = { initialMs: 500, maxMs: 5_000 } as const;
 
 export class Agent {
   /**
@@ -97,18 +97,18 @@ export class Agent {
   readonly #wakeup: AutoResetEvent;
   #reporter: StateReporter | undefined;
   #registration: Registration | undefined;
-  #cutOff: CutOffWatch | undefined;
-  #isRefused = false;
-  #isRefusalSaved = false;
+  #watchdog: LeaseWatchdog | undefined;
+  #isRejected = false;
+  #isRejectionSaved = false;
   /**
    * Whether the agent keeps its claims while rejected, judged from the access records that it last
    * saw.
    */
-  #isLeftAlone = false;
+  #keepsClaims = false;
   readonly #refusals: Reminder;
-  #ending: Ending | undefined;
-  #isDisowned = false;
-  #settleRegistered!: () => void;
+  #shutdownMode: ShutdownMode | undefined;
+  #isDeregistered = false;
+  #resolveRegistered!: () => void;
 
   constructor(options: AgentOptions, dependencies: AgentDependencies) {
     this.#options = options;
@@ -121,7 +121,7 @@ export class Agent {
     this.#tails = new LogTails(options.name, dependencies);
     this.#usage = new UsageHistory(dependencies.folder.path, dependencies);
     const events = new EventWriter(options.name, dependencies);
-    this.#events = new EventQueue((news) => events.write(news), dependencies.clock);
+    this.#events = new EventQueue((batch) => events.write(batch), dependencies.clock);
     const { name, endpoints, workersAs } = options;
     this.#assignments = new Assignments(
       { agent: name, endpoints, workersAs },
@@ -131,11 +131,11 @@ export class Agent {
         tails: this.#tails,
         isSafe: () => this.safeForMs > 0,
         onChange: (assignment, before) => this.#onChange(assignment, before),
-        onFinished: (assignment) => this.#onOver(assignment),
+        onFinished: (assignment) => this.#onFinished(assignment),
       },
     );
     this.registered = new Promise((resolve) => {
-      this.#settleRegistered = resolve;
+      this.#resolveRegistered = resolve;
     });
     this.ended = this.#run();
   }
@@ -145,8 +145,8 @@ export class Agent {
    * lets them run until the lease expires, so that an agent restarted on the same directory can
    * adopt them.
    */
-  async end(ending: Ending): Promise<void> {
-    this.#ending ??= ending;
+  async end(mode: ShutdownMode): Promise<void> {
+    this.#shutdownMode ??= mode;
     this.#abort.abort();
     this.#wakeup.set();
     await this.ended;
@@ -154,29 +154,29 @@ export class Agent {
 
   /** Time for which the workers may keep running without another lease renewal. */
   get safeForMs(): number {
-    const stopAtMs = this.#cutOff?.deadline.stopAtMs ?? 0;
+    const stopAtMs = this.#watchdog?.deadline.stopAtMs ?? 0;
     return Math.max(0, stopAtMs - this.#dependencies.clock.now());
   }
 
   get workerCount(): number {
-    return this.#assignments.all.filter(({ isQuiet }) => !isQuiet).length;
+    return this.#assignments.all.filter(({ isStopped: isQuiet }) => !isQuiet).length;
   }
 
   async #run(): Promise<void> {
     try {
-      while (this.#ending === undefined) {
+      while (this.#shutdownMode === undefined) {
         const registration = await this.#register();
         if (registration === undefined) break;
         this.#registration = registration;
-        this.#isRefusalSaved = false;
+        this.#isRejectionSaved = false;
         this.#refusals.forget();
-        this.#isDisowned = false;
+        this.#isDeregistered = false;
         // Instances that kept running while the agent was rejected may have been reassigned since.
         // Suspend them before the new lease counts as safe, or they could restart.
-        if (this.#cutOff?.isLeftAlone === false) await this.#holdLostWork();
+        if (this.#watchdog?.isExtended === false) await this.#killLeaseBoundWorkers();
         await this.#serve(registration);
       }
-      await this.#endUnregistered();
+      await this.#shutDownUnregistered();
     } catch (error) {
       await this.#stopAll();
       throw error;
@@ -194,10 +194,10 @@ export class Agent {
   /** Retries until the agent is registered. Returns undefined if it is shut down first. */
   async #register(): Promise<Registration | undefined> {
     // Each rejected attempt extends the workers' deadline, so retry well within the TTL.
-    const maxMs = Math.min(REGISTER_AGAIN.maxMs, this.#options.leaseTtlMs / 8);
-    const pauses = new Backoff({ ...REGISTER_AGAIN, maxMs });
-    let told = "";
-    while (this.#ending === undefined) {
+    const maxMs = Math.min(registerBackoff.maxMs, this.#options.leaseTtlMs / 8);
+    const backoff = new Backoff({ ...registerBackoff, maxMs });
+    let lastReason = "";
+    while (this.#shutdownMode === undefined) {
       const askedAtMs = this.#dependencies.clock.now();
       try {
         return await register(this.#options, {
@@ -205,23 +205,23 @@ export class Agent {
           signal: this.#abort.signal,
           record: () => this.#record(),
           killOrphans: async () => {
-            await this.#holdLostWork();
+            await this.#killLeaseBoundWorkers();
             await this.#dependencies.orphans.killLeaseBound();
           },
         });
       } catch (error) {
         const isNew = this.#registration === undefined;
         // A rejection at startup means that the credentials are wrong, so retrying would not help.
-        if (error instanceof NameTakenError || (isNew && isRefusal(error))) throw error;
-        if (isRefusal(error)) {
-          this.#tellRefusal(error, "retrying");
-          if (this.#isLeftAlone) this.#cutOff?.noteLeftAlone(askedAtMs);
+        if (error instanceof NameTakenError || (isNew && isAuthError(error))) throw error;
+        if (isAuthError(error)) {
+          this.#logRejection(error, "retrying");
+          if (this.#keepsClaims) this.#watchdog?.extendAfterRejection(askedAtMs);
         }
         const reason = errorText(error);
-        if (reason !== told && !isRefusal(error))
+        if (reason !== lastReason && !isAuthError(error))
           this.#log.warn(`cannot register, retrying: ${reason}`);
-        told = reason;
-        await this.#wakeup.wait(pauses.nextDelayMs());
+        lastReason = reason;
+        await this.#wakeup.wait(backoff.nextDelayMs());
       }
     }
     return undefined;
@@ -242,39 +242,39 @@ export class Agent {
       { store, clock, log },
     );
     // A view that has not loaded yet is empty. Reconciling against it would drop every order.
-    const cutOff = this.#watchLease(lease, access, () => {
+    const watchdog = this.#watchLease(lease, access, () => {
       if (orders.revision > 0) this.#assignments.reconcile(orders.under(prefix));
     });
-    this.#cutOff?.close();
-    this.#cutOff = cutOff;
-    await cutOff.begin(AbortSignal.any([this.#abort.signal, lease.lost]));
+    this.#watchdog?.close();
+    this.#watchdog = watchdog;
+    await watchdog.start(AbortSignal.any([this.#abort.signal, lease.lost]));
     this.#assignments.release();
     const reporter = new StateReporter({ agent: name, lease: lease.id }, { store, clock, log });
     this.#reporter = reporter;
     // Report surviving instances again, because their state keys were deleted with the previous
     // lease.
-    for (const assignment of this.#assignments.all) reporter.note(assignment);
+    for (const assignment of this.#assignments.all) reporter.enqueue(assignment);
     const onChange = (changes: readonly KeyChange[]) => this.#assignments.apply(changes);
     const orders = new LiveView({ prefixes: [prefix], onChange }, { store, clock, log });
-    const requests = answerRequests(name, { ...this.#dependencies, usage: this.#usage });
+    const requests = serveRequests(name, { ...this.#dependencies, usage: this.#usage });
     void access.refresh();
     const machine = this.#reportMachine(registration, access);
     lease.lost.addEventListener("abort", () => this.#wakeup.set(), { once: true });
     log.info(isResumed ? `registered again as ${name}` : `registered as ${name}`);
-    this.#settleRegistered();
+    this.#resolveRegistered();
     this.#dependencies.planner?.start();
     // `ready` also resolves if the view is closed before it has loaded.
     void orders.ready.then(async () => {
-      if (orders.revision > 0) await this.#settle(orders.under(prefix));
+      if (orders.revision > 0) await this.#onOrdersLoaded(orders.under(prefix));
     });
-    while (this.#ending === undefined && !lease.lost.aborted && !this.#isDisowned) {
+    while (this.#shutdownMode === undefined && !lease.lost.aborted && !this.#isDeregistered) {
       await this.#wakeup.wait();
     }
-    if (this.#ending === "leave-workers") this.#leaveAll(lease);
-    else if (this.#ending === "stop-workers") await this.#giveUp(lease);
-    else if (cutOff.isLeftAlone) lease.release();
-    else await this.#endLostWork(lease);
-    if (this.#ending !== undefined) cutOff.close();
+    if (this.#shutdownMode === "leave-workers") this.#detachAll(lease);
+    else if (this.#shutdownMode === "stop-workers") await this.#deregister(lease);
+    else if (watchdog.isExtended) lease.release();
+    else await this.#onLeaseLost(lease);
+    if (this.#shutdownMode !== undefined) watchdog.close();
     machine.close();
     reporter.close();
     await Promise.all([orders.close(), requests.close(), access.close()]);
@@ -284,66 +284,68 @@ export class Agent {
    * Runs once all orders are loaded. Kills processes that have no order, and prunes old
    * directories.
    */
-  async #settle(orders: ReadonlyMap<string, Entry>): Promise<void> {
+  async #onOrdersLoaded(orders: ReadonlyMap<string, Entry>): Promise<void> {
     const { orphans, folder, log } = this.#dependencies;
-    if (this.#ending !== undefined) return;
+    if (this.#shutdownMode !== undefined) return;
     this.#assignments.reconcile(orders);
     try {
       await orphans.killAllExcept((run) => {
         const order = orders.get(keys.order(this.#options.name, run.worker, run.slot));
         return order?.createRevision === run.fencingToken;
       });
-      for (const removed of await folder.tidy()) this.#tails.forget(removed);
+      for (const removed of await folder.prune()) this.#tails.forget(removed);
     } catch (error) {
       log.warn("cannot clean up the data directory", { error });
     }
   }
 
-  #watchLease(lease: StoreLease, access: AccessView, goOn: () => void): CutOffWatch {
+  #watchLease(lease: StoreLease, access: AccessView, resume: () => void): LeaseWatchdog {
     const { clock, guard } = this.#dependencies;
-    const mustEnd = (assignment: Assignment) => assignment.endsWhenCutOff;
-    return new CutOffWatch(lease, {
+    const mustStop = (assignment: Assignment) => assignment.stopsWhenCutOff;
+    return new LeaseWatchdog(lease, {
       clock,
       guard,
-      isLeftAlone: () => this.#askWhetherLeftAlone(lease, access),
+      probeRejection: () => this.#probeRejection(lease, access),
       onCutOff: (killAtMs) => {
-        const why = this.#isRefused ? "the store rejects this agent" : "the cluster is unreachable";
+        const why = this.#isRejected
+          ? "the store rejects this agent"
+          : "the cluster is unreachable";
         this.#log.warn(`${why}: stopping workers before they are reassigned`);
-        this.#assignments.hold(killAtMs, mustEnd);
+        this.#assignments.hold(killAtMs, mustStop);
       },
-      onKill: () => this.#assignments.hold(clock.now(), mustEnd),
+      onKill: () => this.#assignments.hold(clock.now(), mustStop),
       onRecovered: () => {
-        if (this.#ending !== undefined) return;
+        if (this.#shutdownMode !== undefined) return;
         this.#log.info("the cluster is reachable again");
         this.#assignments.release();
-        goOn();
+        resume();
       },
       onGuardFailure: (error) => this.#log.warn("cannot update the guard's deadline", { error }),
     });
   }
 
   /** Attempts a renewal. Returns true if the store rejects it and the agent keeps its claims. */
-  async #askWhetherLeftAlone(lease: StoreLease, access: AccessView): Promise<boolean> {
+  async #probeRejection(lease: StoreLease, access: AccessView): Promise<boolean> {
     if (lease.lost.aborted) return false; // The registration loop detects a rejection in this case.
-    this.#isRefused = false;
+    this.#isRejected = false;
     try {
       await lease.renew();
       return false;
     } catch (error) {
-      if (!isRefusal(error)) return false;
-      this.#isRefused = true;
-      const { isLeftAlone } = access;
-      this.#isLeftAlone = isLeftAlone;
+      if (!isAuthError(error)) return false;
+      this.#isRejected = true;
+      const { keepsClaims } = access;
+      this.#keepsClaims = keepsClaims;
       const [end, runOn] = ["stop before they are reassigned", "keep running while it retries"];
-      this.#tellRefusal(error, `its workers ${isLeftAlone ? runOn : end}`);
-      if (isLeftAlone && !this.#isRefusalSaved) await this.#saveLease(lease, access.user);
-      return isLeftAlone;
+      this.#logRejection(error, `its workers ${keepsClaims ? runOn : end}`);
+      if (keepsClaims && !this.#isRejectionSaved) await this.#saveLease(lease, access.user);
+      return keepsClaims;
     }
   }
 
-  #tellRefusal(error: PortalError, consequence: string): void {
+  #logRejection(error: PortalError, consequence: string): void {
     if (!this.#refusals.isDue(error.message)) return;
-    const advice = adviceFor(error, "portal agent");
+    const advice = remedyFor(error, "portal agent");
     this.#log.warn(
       `the store rejects this agent (${error.message}): ${consequence}. To fix this, ${advice}`,
     );
@@ -352,7 +354,7 @@ export class Agent {
   /** Saves the lease and the rejected user for the next agent that uses this directory. */
   async #saveLease({ id }: StoreLease, refusedAs: string | undefined): Promise<void> {
     const { folder, log } = this.#dependencies;
-    this.#isRefusalSaved = refusedAs !== undefined;
+    this.#isRejectionSaved = refusedAs !== undefined;
     try {
       await folder.writeLease({ agent: this.#options.name, id, refusedAs });
     } catch (error) {
@@ -367,27 +369,27 @@ export class Agent {
       clock,
       record: () => this.#record(),
       beforeReport: (record) => {
-        this.#usage.noteMachine({ ...record, cpus: record.cpus + this.#options.reserveCpu });
+        this.#usage.recordMachine({ ...record, cpus: record.cpus + this.#options.reserveCpu });
         void access.refresh();
-        if (this.#isRefusalSaved && !this.#cutOff?.isLeftAlone) {
+        if (this.#isRejectionSaved && !this.#watchdog?.isExtended) {
           this.#refusals.forget();
           void this.#saveLease(registration.lease, undefined);
         }
-        void this.#assignments.sample().then((states) => this.#usage.noteInstances(states));
+        void this.#assignments.sample().then((states) => this.#usage.recordInstances(states));
       },
       onDeregistered: () => {
-        this.#isDisowned = true;
+        this.#isDeregistered = true;
         this.#wakeup.set();
       },
     });
   }
 
-  #leaveAll(lease: StoreLease): void {
-    for (const assignment of this.#assignments.all) assignment.leave();
+  #detachAll(lease: StoreLease): void {
+    for (const assignment of this.#assignments.all) assignment.detach();
     lease.release();
   }
 
-  async #giveUp(lease: StoreLease): Promise<void> {
+  async #deregister(lease: StoreLease): Promise<void> {
     // Stop planning before deregistering, so that the next leader reassigns this agent's work.
     await Promise.all([this.#stopAll(), this.#dependencies.planner?.stop()]);
     const { store, folder, guard, log } = this.#dependencies;
@@ -404,26 +406,26 @@ export class Agent {
   /**
    * Shuts down while unregistered. There is no lease to revoke, but workers may still be running.
    */
-  async #endUnregistered(): Promise<void> {
-    if (this.#ending === "stop-workers") await this.#stopAll();
-    for (const assignment of this.#assignments.all) assignment.leave();
-    this.#cutOff?.close();
+  async #shutDownUnregistered(): Promise<void> {
+    if (this.#shutdownMode === "stop-workers") await this.#stopAll();
+    for (const assignment of this.#assignments.all) assignment.detach();
+    this.#watchdog?.close();
   }
 
   async #stopAll(): Promise<void> {
     this.#assignments.hold(Number.POSITIVE_INFINITY);
-    await this.#assignments.untilQuiet();
-    for (const assignment of this.#assignments.all) assignment.leave();
+    await this.#assignments.untilStopped();
+    for (const assignment of this.#assignments.all) assignment.detach();
   }
 
   /**
    * Kills the workers that depend on the lease, because other agents may now be given their slots.
    */
-  async #endLostWork(lease: StoreLease): Promise<void> {
+  async #onLeaseLost(lease: StoreLease): Promise<void> {
     this.#log.warn(
       "the lease is lost: stopping the workers that depend on it, then registering again",
     );
-    await this.#holdLostWork();
+    await this.#killLeaseBoundWorkers();
     // If the agent's record was deleted by hand, the lease may still be alive. Stop renewing it.
     lease.release();
   }
@@ -432,10 +434,10 @@ export class Agent {
    * Kills the workers that depend on the lease, and waits until they are dead. Each restarts after
    * the next registration if its order still exists.
    */
-  async #holdLostWork(): Promise<void> {
-    const mustEnd = (assignment: Assignment) => assignment.endsWhenCutOff;
-    this.#assignments.hold(this.#dependencies.clock.now(), mustEnd);
-    await this.#assignments.untilQuiet(mustEnd);
+  async #killLeaseBoundWorkers(): Promise<void> {
+    const mustStop = (assignment: Assignment) => assignment.stopsWhenCutOff;
+    this.#assignments.hold(this.#dependencies.clock.now(), mustStop);
+    await this.#assignments.untilStopped(mustStop);
   }
 
   #record(): AgentRecord {
@@ -448,7 +450,7 @@ export class Agent {
   }
 
   #onChange(assignment: Assignment, before: InstanceFacts | undefined): void {
-    this.#reporter?.note(assignment);
+    this.#reporter?.enqueue(assignment);
     const { state, id } = assignment;
     const change = describeChange(id, before, state);
     if (change === undefined) return;
@@ -456,10 +458,10 @@ export class Agent {
     const { kind, level, text: message } = change;
     this.#log[level](message, { kind, worker, slot, generation });
     if (kind === "stopping") return;
-    this.#events.note({ kind, message, worker, slot, agent: this.#options.name });
+    this.#events.add({ kind, message, worker, slot, agent: this.#options.name });
   }
 
-  #onOver(assignment: Assignment): void {
+  #onFinished(assignment: Assignment): void {
     this.#reporter?.forget(assignment);
     if (assignment.order.stop) this.#log.info(`stopped ${assignment.id}`);
   }

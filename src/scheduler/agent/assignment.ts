@@ -18,7 +18,7 @@ import { type OrderRecord, type StateRecord, setbackRecordSchema } from "../mode
 import { restartPolicy } from "../model/worker-spec.ts";
 import { recordOf } from "../store/record.ts";
 import type { Store } from "../store/store.ts";
-import type { AgentFolder } from "./agent-directory.ts";
+import type { AgentDirectory } from "./agent-directory.ts";
 import { EnvironmentError, resolveEnvironment } from "./environment.ts";
 import { finishOrder } from "./finish-order.ts";
 import type { KeyWatches } from "./key-watches.ts";
@@ -39,7 +39,7 @@ export interface AssignmentOptions {
 export interface AssignmentDependencies {
   readonly clock: Clock;
   readonly store: Store;
-  readonly folder: AgentFolder;
+  readonly folder: AgentDirectory;
   readonly createInstance: CreateInstance;
   readonly openChannel: OpenChannel;
   readonly tails: LogTails;
@@ -60,31 +60,31 @@ export interface AssignmentDependencies {
  * - `stop`: the planner has asked the instance to stop.
  * - `gone`: the order was deleted, so another agent may already own the slot.
  */
-type Wanted = "run" | "hold" | "stop" | "gone";
+type DesiredState = "run" | "hold" | "stop" | "gone";
 
 /**
  * Delay before a failed step is retried. A missing key may be written, or a full disk cleared, in
  * the meantime.
  */
-const tryAgainMs = 2_000;
+const retryMs = 2_000;
 
 export class Assignment {
   readonly id: string;
   readonly createRevision: number;
   /** Resolves when the assignment has finished, or when the agent has detached from it. */
-  readonly over: Promise<void>;
+  readonly finished: Promise<void>;
   readonly #options: AssignmentOptions;
   readonly #dependencies: AssignmentDependencies;
   readonly #wakeup: AutoResetEvent;
   #order: OrderRecord;
-  #wanted: Wanted = "run";
+  #desired: DesiredState = "run";
   #instance: Instance | undefined;
   #generation = 0;
   #facts: InstanceFacts | undefined;
   #outcome: InstanceOutcome | undefined;
   /** False once it is certain that no process of this slot is alive on this machine. */
-  #mayLive = true;
-  #isEnding = false;
+  #mayHaveProcesses = true;
+  #isStopping = false;
   /** Deadline by which the processes of a held assignment must be dead. */
   #killAtMs = Number.POSITIVE_INFINITY;
   #channel: WorkerChannel | undefined;
@@ -92,20 +92,20 @@ export class Assignment {
   #unwatch: (() => void) | undefined;
   /** Explains why the instance has not been started. */
   #message = "";
-  readonly #left = new AbortController();
+  readonly #detached = new AbortController();
   #isFinished = false;
   /** True if the instance was adopted and that has not been logged yet. */
-  #isFound = false;
+  #isAdoptionUnlogged = false;
 
   constructor(options: AssignmentOptions, dependencies: AssignmentDependencies) {
     this.#options = options;
     this.#dependencies = dependencies;
-    this.#wakeup = new AutoResetEvent(dependencies.clock, this.#left.signal);
+    this.#wakeup = new AutoResetEvent(dependencies.clock, this.#detached.signal);
     this.#order = options.order;
     this.createRevision = options.createRevision;
     this.id = instanceId(options.order.worker, options.order.slot);
-    if (options.order.stop) this.#wanted = "stop";
-    this.over = this.#live();
+    if (options.order.stop) this.#desired = "stop";
+    this.finished = this.#run();
   }
 
   get order(): OrderRecord {
@@ -117,23 +117,23 @@ export class Assignment {
    * order is then stale.
    */
   get isFinished(): boolean {
-    return this.#isFinished && this.#wanted !== "gone";
+    return this.#isFinished && this.#desired !== "gone";
   }
 
   /** Whether no process of this assignment is alive. */
-  get isQuiet(): boolean {
-    return !this.#mayLive || this.#outcome !== undefined;
+  get isStopped(): boolean {
+    return !this.#mayHaveProcesses || this.#outcome !== undefined;
   }
 
   /** Whether the instance must be dead before another agent can take over its slot. */
-  get endsWhenCutOff(): boolean {
+  get stopsWhenCutOff(): boolean {
     return this.#order.spec.whenCutOff === "stop";
   }
 
   get state(): StateRecord {
     const { worker, slot, generation } = this.#order;
     const none = {
-      phase: this.#wanted === "run" ? ("starting" as const) : ("stopping" as const),
+      phase: this.#desired === "run" ? ("starting" as const) : ("stopping" as const),
       ready: false,
       restarts: 0,
       message: this.#message,
@@ -150,8 +150,8 @@ export class Assignment {
   follow(order: OrderRecord): void {
     const { restarts } = this.#order;
     this.#order = order;
-    if (this.#wanted === "gone" || this.#wanted === "stop") return;
-    this.#wanted = order.stop ? "stop" : "run";
+    if (this.#desired === "gone" || this.#desired === "stop") return;
+    this.#desired = order.stop ? "stop" : "run";
     this.#killAtMs = Number.POSITIVE_INFINITY;
     if (!order.stop && order.restarts > restarts) this.#restart(order.restarts);
     this.#wakeup.set();
@@ -162,40 +162,40 @@ export class Assignment {
    * called.
    */
   hold(killAtMs: number): void {
-    if (this.#wanted === "run") this.#wanted = "hold";
+    if (this.#desired === "run") this.#desired = "hold";
     this.#killAtMs = killAtMs;
     // Shorten the grace period of a stop that is already in progress.
-    if (this.#isEnding) void this.#instance?.stop(this.#graceMs());
+    if (this.#isStopping) void this.#instance?.stop(this.#graceMs());
     this.#wakeup.set();
   }
 
   /** Kills the instance immediately, because its order was deleted. */
   drop(): void {
-    this.#wanted = "gone";
+    this.#desired = "gone";
     this.hold(this.#dependencies.clock.now());
   }
 
   /** Detaches from the processes and leaves them running. */
-  leave(): void {
-    this.#left.abort();
+  detach(): void {
+    this.#detached.abort();
   }
 
-  get #isLeft(): boolean {
-    return this.#left.signal.aborted;
+  get #isDetached(): boolean {
+    return this.#detached.signal.aborted;
   }
 
   async sample(): Promise<void> {
     await this.#instance?.sample();
   }
 
-  async #live(): Promise<void> {
+  async #run(): Promise<void> {
     await this.#options.after;
-    while (!this.#isLeft) {
+    while (!this.#isDetached) {
       try {
         if (await this.#step()) break;
       } catch (error) {
-        this.#say(`Retrying after an error: ${errorText(error)}`);
-        await this.#wakeup.wait(tryAgainMs);
+        this.#setMessage(`Retrying after an error: ${errorText(error)}`);
+        await this.#wakeup.wait(retryMs);
       }
     }
     this.#unwatch?.();
@@ -203,7 +203,7 @@ export class Assignment {
     // block it.
     await this.#channel?.close().catch(() => undefined);
     const { worker, slot } = this.#order;
-    if (this.#isLeft) return;
+    if (this.#isDetached) return;
     const { folder, tails } = this.#dependencies;
     for (const removed of await folder.retire(worker, slot).catch(() => [])) tails.forget(removed);
   }
@@ -213,49 +213,49 @@ export class Assignment {
     const isDone = this.#outcome !== undefined && this.#order.spec.kind === "job";
     // The outcome of an earlier generation does not count for the current one.
     const isCurrent = this.#generation === this.#order.generation;
-    if (isDone && isCurrent && this.#wanted !== "gone") return this.#finish();
-    if (this.#wanted === "run") {
-      if (this.#instance === undefined) await this.#begin();
-      else if (this.#generation !== this.#order.generation) await this.#end();
+    if (isDone && isCurrent && this.#desired !== "gone") return this.#finish();
+    if (this.#desired === "run") {
+      if (this.#instance === undefined) await this.#start();
+      else if (this.#generation !== this.#order.generation) await this.#stop();
       else await this.#wakeup.wait();
       return false;
     }
-    if (this.#mayLive) {
-      await this.#end();
+    if (this.#mayHaveProcesses) {
+      await this.#stop();
       return false;
     }
-    if (this.#wanted === "stop") return this.#finish();
-    if (this.#wanted === "hold") await this.#wakeup.wait();
-    return this.#wanted === "gone";
+    if (this.#desired === "stop") return this.#finish();
+    if (this.#desired === "hold") await this.#wakeup.wait();
+    return this.#desired === "gone";
   }
 
   /** Adopts the process that an earlier agent left running, or starts a new one. */
-  async #begin(): Promise<void> {
+  async #start(): Promise<void> {
     const order = this.#order;
     let environment: Record<string, string>;
     try {
       environment = await this.#environment(order);
     } catch (error) {
       if (!(error instanceof EnvironmentError)) throw error;
-      this.#say(error.message);
-      return this.#wakeup.wait(tryAgainMs);
+      this.#setMessage(error.message);
+      return this.#wakeup.wait(retryMs);
     }
-    if (this.#wanted !== "run" || this.#isLeft) return;
+    if (this.#desired !== "run" || this.#isDetached) return;
     const instance = await this.#create(order, environment);
-    this.#mayLive = true;
+    this.#mayHaveProcesses = true;
     const isAdopted = await instance.adopt();
     if (!isAdopted && (await this.#hasExitedBefore(order))) {
       // Release the order. The planner's record of the exit keeps the slot empty.
       return this.follow({ ...this.#order, stop: true });
     }
-    if (this.#isLeft) return;
+    if (this.#isDetached) return;
     this.#instance = instance;
     this.#generation = order.generation;
     this.#message = "";
     this.#followConfiguration(instance, order, environment);
     this.#dependencies.tails.follow(order, instance);
-    this.#isFound = isAdopted;
-    if (this.#wanted === "run") {
+    this.#isAdoptionUnlogged = isAdopted;
+    if (this.#desired === "run") {
       if (!isAdopted) instance.start();
       else if (this.#order.restarts > order.restarts) instance.restart(this.#order.restarts);
     }
@@ -312,16 +312,16 @@ export class Assignment {
   async #create(order: OrderRecord, environment: Record<string, string>): Promise<Instance> {
     const { worker, slot, generation, spec, restarts: restartsAsked } = order;
     const { folder, createInstance } = this.#dependencies;
-    const place = { folder: await folder.take(worker, slot), fencingToken: this.createRevision };
+    const place = { folder: await folder.acquire(worker, slot), fencingToken: this.createRevision };
     const instance = createInstance(
       { worker, slot, generation, spec, environment, restartsAsked, ...place },
       {
-        left: this.#left.signal,
+        detached: this.#detached.signal,
         changed: () => {
           if (this.#instance === instance) this.#changed();
         },
         warn: (message) => this.#dependencies.log.warn(`${this.id}: ${message}`),
-        mayBegin: () => !this.endsWhenCutOff || this.#dependencies.isSafe(),
+        mayBegin: () => !this.stopsWhenCutOff || this.#dependencies.isSafe(),
         send: (message) => this.#channel?.send(message),
       },
     );
@@ -347,7 +347,7 @@ export class Assignment {
   }
 
   #restart(restartsAsked: number): void {
-    if (this.#isEnding) return;
+    if (this.#isStopping) return;
     if (this.#outcome === undefined) {
       this.#instance?.restart(restartsAsked);
       return;
@@ -358,7 +358,7 @@ export class Assignment {
   }
 
   /** Stops the instance, and resolves when no process of this slot is left on this machine. */
-  async #end(): Promise<void> {
+  async #stop(): Promise<void> {
     let instance = this.#instance;
     if (instance === undefined) {
       // An earlier agent may have left a process that has not been adopted yet.
@@ -366,9 +366,9 @@ export class Assignment {
       this.#generation = this.#order.generation;
       if (await instance.adopt()) this.#instance = instance;
     }
-    if (this.#isLeft) return;
+    if (this.#isDetached) return;
     if (this.#instance !== undefined) {
-      this.#isEnding = true;
+      this.#isStopping = true;
       const { ready, lastLines } = instance.facts;
       await instance.stop(this.#graceMs());
       await this.#dependencies.tails.finish(
@@ -376,17 +376,17 @@ export class Assignment {
         instance,
         ready && !lastLines ? "well" : "unwell",
       );
-      this.#isEnding = false;
-      if (this.#isLeft) return;
+      this.#isStopping = false;
+      if (this.#isDetached) return;
     }
     this.#instance = undefined;
     this.#outcome = undefined;
-    this.#mayLive = false;
+    this.#mayHaveProcesses = false;
     this.#changed();
   }
 
   #graceMs(): number {
-    if (this.#wanted === "gone") return 0;
+    if (this.#desired === "gone") return 0;
     const leftMs = Math.max(0, this.#killAtMs - this.#dependencies.clock.now());
     return Math.min(this.#order.spec.stop.timeoutMs, leftMs);
   }
@@ -414,16 +414,16 @@ export class Assignment {
       store,
       clock,
       log,
-      isNeeded: () => !this.#isLeft && this.#wanted !== "gone",
+      isNeeded: () => !this.#isDetached && this.#desired !== "gone",
     });
-    this.#isFinished = !this.#isLeft && this.#wanted !== "gone";
+    this.#isFinished = !this.#isDetached && this.#desired !== "gone";
     return true;
   }
 
   #changed(): void {
     const facts = this.#instance?.facts;
-    if (this.#isFound && facts?.pid !== undefined) {
-      this.#isFound = false;
+    if (this.#isAdoptionUnlogged && facts?.pid !== undefined) {
+      this.#isAdoptionUnlogged = false;
       // Prevents the adopted process from being reported as newly started.
       this.#facts = facts;
       this.#dependencies.log.info(`found ${this.id} running (pid ${facts.pid})`);
@@ -433,7 +433,7 @@ export class Assignment {
     this.#dependencies.onChange(this, before);
   }
 
-  #say(message: string): void {
+  #setMessage(message: string): void {
     if (this.#message === message) return;
     this.#message = message;
     this.#dependencies.log.warn(`${this.id}: ${message}`);

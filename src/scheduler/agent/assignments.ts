@@ -14,14 +14,14 @@ export interface AssignmentsOptions extends Pick<AssignmentOptions, "agent" | "e
 }
 
 /** Interval between warnings that list the instances that have not stopped yet. */
-const tellAfterMs = 30_000;
+const warnIntervalMs = 30_000;
 
-type Which = (assignment: Assignment) => boolean;
+type Selector = (assignment: Assignment) => boolean;
 
 /** Selects the assignments that are held, and the deadline by which they must be dead. */
 interface Hold {
   readonly killAtMs: number;
-  readonly which: Which;
+  readonly selects: Selector;
 }
 
 export interface AssignmentsDependencies extends AssignmentDependencies {
@@ -84,9 +84,9 @@ export class Assignments {
    * Stops the selected assignments by `killAtMs`. Matching orders that arrive later are held too,
    * until `release` is called.
    */
-  hold(killAtMs: number, which: Which = () => true): void {
-    this.#hold = { killAtMs, which };
-    for (const assignment of this.all) if (which(assignment)) assignment.hold(killAtMs);
+  hold(killAtMs: number, selects: Selector = () => true): void {
+    this.#hold = { killAtMs, selects };
+    for (const assignment of this.all) if (selects(assignment)) assignment.hold(killAtMs);
   }
 
   /** Ends the hold. New orders run immediately, and held orders resume at the next `reconcile`. */
@@ -95,18 +95,18 @@ export class Assignments {
   }
 
   /** Resolves when none of the selected assignments has a live process. */
-  async untilQuiet(which: Which = () => true): Promise<void> {
+  async untilStopped(selects: Selector = () => true): Promise<void> {
     const { clock } = this.#dependencies;
-    let tellAtMs = clock.now() + tellAfterMs;
+    let warnAtMs = clock.now() + warnIntervalMs;
     for (;;) {
-      const left = this.all.filter((assignment) => which(assignment) && !assignment.isQuiet);
-      if (left.length === 0) return;
-      if (clock.now() >= tellAtMs) {
-        const some = left.slice(0, 5).map(({ id }) => id);
+      const running = this.all.filter((assignment) => selects(assignment) && !assignment.isStopped);
+      if (running.length === 0) return;
+      if (clock.now() >= warnAtMs) {
+        const some = running.slice(0, 5).map(({ id }) => id);
         this.#log.warn(
-          `still waiting for ${left.length} of the instances to stop: ${some.join(", ")}`,
+          `still waiting for ${running.length} of the instances to stop: ${some.join(", ")}`,
         );
-        tellAtMs = clock.now() + tellAfterMs;
+        warnAtMs = clock.now() + warnIntervalMs;
       }
       await this.#wakeup.wait(1_000);
     }
@@ -132,17 +132,17 @@ export class Assignments {
     const before = this.#byKey.get(entry.key);
     if (before?.createRevision === entry.createRevision) {
       before.follow(order);
-      return this.#holdBack(before);
+      return this.#applyHold(before);
     }
     before?.drop();
     const { createRevision } = entry;
     const assignment = new Assignment(
-      { agent, endpoints, order, createRevision, after: before?.over },
+      { agent, endpoints, order, createRevision, after: before?.finished },
       this.#dependencies,
     );
     this.#byKey.set(entry.key, assignment);
-    this.#holdBack(assignment);
-    void assignment.over.then(() => {
+    this.#applyHold(assignment);
+    void assignment.finished.then(() => {
       if (this.#byKey.get(entry.key) === assignment) {
         this.#byKey.delete(entry.key);
         if (assignment.isFinished) this.#finished.set(entry.key, createRevision);
@@ -152,8 +152,8 @@ export class Assignments {
     });
   }
 
-  #holdBack(assignment: Assignment): void {
-    if (this.#hold?.which(assignment)) assignment.hold(this.#hold.killAtMs);
+  #applyHold(assignment: Assignment): void {
+    if (this.#hold?.selects(assignment)) assignment.hold(this.#hold.killAtMs);
   }
 }
 

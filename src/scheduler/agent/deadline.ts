@@ -16,19 +16,19 @@ export interface Deadline {
   readonly agent: { readonly pid: number; readonly startTime: string };
 }
 
-export const DEADLINE_FILE = "deadline.json";
+export const deadlineFileName = "deadline.json";
 
 export function parseDeadline(text: string | undefined): Deadline | undefined {
   if (text === undefined) return undefined;
   try {
     const { bootId, stopAtMs, killAtMs, agent } = JSON.parse(text);
-    const isWhole =
+    const isValid =
       typeof bootId === "string" &&
       Number.isFinite(stopAtMs) &&
       Number.isFinite(killAtMs) &&
       Number.isInteger(agent?.pid) &&
       typeof agent?.startTime === "string";
-    return isWhole ? { bootId, stopAtMs, killAtMs, agent } : undefined;
+    return isValid ? { bootId, stopAtMs, killAtMs, agent } : undefined;
   } catch {
     return undefined;
   }

@@ -18,7 +18,7 @@ export interface EnvironmentOptions {
 /** Linux limits one "NAME=value" string to 128 KiB. This leaves room for the name. */
 const maxValueBytes = 131_072 - 256;
 
-const KEYS_PER_READ = 100;
+const keysPerRead = 100;
 
 /**
  * A key that the worker needs is missing, or its value cannot be used in a variable. The message
@@ -61,7 +61,7 @@ export async function resolveVariables(
 }
 
 /** Returns why `value` cannot be used in an environment variable, or undefined if it can. */
-export function refuseValue(value: Uint8Array): string | undefined {
+export function whyInvalidValue(value: Uint8Array): string | undefined {
   if (value.length > maxValueBytes)
     return `has ${value.length} bytes, but the limit is ${maxValueBytes}`;
   if (value.includes(0)) return "contains a zero byte (was it saved as UTF-16?)";
@@ -76,10 +76,10 @@ function toText(variable: string, key: string, value: Uint8Array | undefined): s
       `Waiting for the key ${key}, which provides the variable ${variable}. ${hint}`,
     );
   }
-  const refusal = refuseValue(value);
-  if (refusal !== undefined) {
+  const problem = whyInvalidValue(value);
+  if (problem !== undefined) {
     throw new EnvironmentError(
-      `Cannot use the key ${key} for the variable ${variable}: its value ${refusal}. Store a different value`,
+      `Cannot use the key ${key} for the variable ${variable}: its value ${problem}. Store a different value`,
     );
   }
   return Buffer.from(value).toString("utf8");
@@ -91,8 +91,8 @@ async function readKeys(
 ): Promise<ReadonlyMap<string, Uint8Array>> {
   const wanted = [...new Set(keys)];
   const values = new Map<string, Uint8Array>();
-  for (let from = 0; from < wanted.length; from += KEYS_PER_READ) {
-    const { entries } = await store.readKeys(wanted.slice(from, from + KEYS_PER_READ));
+  for (let from = 0; from < wanted.length; from += keysPerRead) {
+    const { entries } = await store.readKeys(wanted.slice(from, from + keysPerRead));
     for (const { key, value } of entries) values.set(key, value);
   }
   return values;

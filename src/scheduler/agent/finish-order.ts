@@ -21,7 +21,7 @@ export interface FinishedOrder {
   readonly outcome: InstanceOutcome | undefined;
 }
 
-const RETRY = { initialMs: 250, maxMs: 10_000 } as const;
+const retryBackoff = { initialMs: 250, maxMs: 10_000 } as const;
 
 /**
  * Deletes the order, claim and state in one transaction, which also stores the result, if any.
@@ -49,16 +49,16 @@ export async function finishOrder(
     const result: ResultRecord = { worker, slot, generation, agent, ...outcome };
     changes.push({ put: keys.result(worker, slot, generation), value: JSON.stringify(result) });
   }
-  const pauses = new Backoff(RETRY);
+  const backoff = new Backoff(retryBackoff);
   while (dependencies.isNeeded()) {
     try {
       await dependencies.store.commit([{ key: orderKey, createRevision }], changes);
       return;
     } catch (error) {
-      if (pauses.failures === 0) {
+      if (backoff.failures === 0) {
         dependencies.log.warn(`cannot release the slot ${worker}/${slot}, retrying`, { error });
       }
-      await delay(dependencies.clock, pauses.nextDelayMs());
+      await delay(dependencies.clock, backoff.nextDelayMs());
     }
   }
 }

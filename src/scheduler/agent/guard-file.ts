@@ -3,13 +3,13 @@
 
 import type { ProcessIdentity } from "../../io/process/processes.ts";
 
-export const GUARD_FILE = "guard.json";
+export const guardFileName = "guard.json";
 
 export function parseGuard(text: string | undefined): ProcessIdentity | undefined {
   try {
     const { pid, startTime } = JSON.parse(text ?? "");
-    const isWhole = Number.isInteger(pid) && typeof startTime === "string";
-    return isWhole ? { pid, startTime } : undefined;
+    const isValid = Number.isInteger(pid) && typeof startTime === "string";
+    return isValid ? { pid, startTime } : undefined;
   } catch {
     return undefined;
   }

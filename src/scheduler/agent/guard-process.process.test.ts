@@ -6,10 +6,10 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { directoryVariable } from "../../io/process/marks.ts";
 import { systemProcesses } from "../../io/process/processes.ts";
-import { RUN_FILE } from "../instance/run-record.ts";
-import { DEADLINE_FILE } from "./deadline.ts";
+import { runFileName } from "../instance/run-record.ts";
+import { deadlineFileName } from "./deadline.ts";
 import { guard } from "./guard.ts";
-import { GUARD_FILE } from "./guard-file.ts";
+import { guardFileName } from "./guard-file.ts";
 
 test.runIf(process.platform === "linux")(
   "the guard survives read errors and kills a process that left the group",
@@ -28,7 +28,7 @@ test.runIf(process.platform === "linux")(
       await once(stray, "spawn");
       const bootId = await systemProcesses().bootId();
       const gone = { pid: 2 ** 30, startTime: "1" };
-      write(join("instances/web/0", RUN_FILE), {
+      write(join("instances/web/0", runFileName), {
         worker: "web",
         slot: "0",
         generation: 1,
@@ -40,15 +40,15 @@ test.runIf(process.platform === "linux")(
         restarts: 0,
         restartsAsked: 0,
       });
-      write(GUARD_FILE, { pid: process.pid, startTime: "1" });
+      write(guardFileName, { pid: process.pid, startTime: "1" });
       // A directory in place of the file can be opened but not read.
-      mkdirSync(join(dataFolder, DEADLINE_FILE));
+      mkdirSync(join(dataFolder, deadlineFileName));
       const guarding = guard(dataFolder);
       const soon = new Promise((resolve) => setTimeout(resolve, 100, "still there"));
       expect(await Promise.race([guarding, soon])).toBe("still there");
       const ended = once(stray, "exit");
-      rmdirSync(join(dataFolder, DEADLINE_FILE));
-      write(DEADLINE_FILE, { bootId, stopAtMs: 1, killAtMs: 2, agent: gone });
+      rmdirSync(join(dataFolder, deadlineFileName));
+      write(deadlineFileName, { bootId, stopAtMs: 1, killAtMs: 2, agent: gone });
       expect(await ended).toEqual([null, "SIGKILL"]);
       await guarding;
     } finally {

@@ -3,18 +3,18 @@ import { readTextFile } from "../../io/disk/text-file.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import { MemoryProcesses } from "../../io/testing/memory-processes.ts";
-import { DEADLINE_FILE, parseDeadline } from "./deadline.ts";
-import { GuardKeeper } from "./guard-supervisor.ts";
-import { CutOffWatch, type WorkDeadline } from "./lease-watchdog.ts";
+import { deadlineFileName, parseDeadline } from "./deadline.ts";
+import { GuardSupervisor } from "./guard-supervisor.ts";
+import { LeaseWatchdog, type WorkDeadline } from "./lease-watchdog.ts";
 
 test("updates the guard's deadline on a full disk", async () => {
   const clock = new ManualClock();
   const disk = new MemoryDisk(1);
   const processes = new MemoryProcesses({ clock, disk });
   await disk.makeFolder("/data");
-  const keeper = new GuardKeeper({ dataFolder: "/data" }, { clock, disk, processes });
+  const keeper = new GuardSupervisor({ dataFolder: "/data" }, { clock, disk, processes });
   const killAtMs = async () =>
-    parseDeadline(await readTextFile(disk, `/data/${DEADLINE_FILE}`))?.killAtMs ?? 0;
+    parseDeadline(await readTextFile(disk, `/data/${deadlineFileName}`))?.killAtMs ?? 0;
   await keeper.watch({ stopAtMs: 10_000, killAtMs: 20_000 });
   const before = await killAtMs();
   disk.capacityBytes = 0;
@@ -36,19 +36,19 @@ test("retries a failed update of the guard before anything may start, and report
   const lease = { id: 1n, ttlMs: 20_000, safeUntilMs: 20_000, lost: new AbortController().signal };
   const complaints: unknown[] = [];
   const none = () => undefined;
-  const watch = new CutOffWatch(
+  const watch = new LeaseWatchdog(
     { ...lease, renew: async () => undefined, release: none, revoke: async () => undefined },
     {
       clock,
       guard,
       onCutOff: none,
       onKill: none,
-      isLeftAlone: async () => false,
+      probeRejection: async () => false,
       onRecovered: none,
       onGuardFailure: (error) => complaints.push(error),
     },
   );
-  const isGuarded = watch.begin(new AbortController().signal);
+  const isGuarded = watch.start(new AbortController().signal);
   for (let second = 0; second < 3; second++) {
     await new Promise((resolve) => setImmediate(resolve));
     clock.advance(1_000);

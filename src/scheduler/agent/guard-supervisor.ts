@@ -9,43 +9,43 @@ import { installation } from "../../io/installation.ts";
 import type { Processes, ProcessIdentity } from "../../io/process/processes.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { uptimeMs } from "../../io/time/suspend-aware-clock.ts";
-import { DEADLINE_FILE, type Deadline } from "./deadline.ts";
-import { GUARD_FILE, parseGuard } from "./guard-file.ts";
+import { type Deadline, deadlineFileName } from "./deadline.ts";
+import { guardFileName, parseGuard } from "./guard-file.ts";
 import type { Guard, WorkDeadline } from "./lease-watchdog.ts";
 
-export interface GuardKeeperOptions {
+export interface GuardSupervisorOptions {
   readonly dataFolder: string;
 }
 
-export interface GuardKeeperDependencies {
+export interface GuardSupervisorDependencies {
   readonly processes: Processes;
   readonly disk: Disk;
   readonly clock: Clock;
 }
 
 /** The guard allocates very little, so its heap is kept small. */
-const NODE_FLAGS = ["--max-old-space-size=32", "--max-semi-space-size=1"];
+const nodeFlags = ["--max-old-space-size=32", "--max-semi-space-size=1"];
 
-export class GuardKeeper implements Guard {
-  readonly #options: GuardKeeperOptions;
-  readonly #dependencies: GuardKeeperDependencies;
+export class GuardSupervisor implements Guard {
+  readonly #options: GuardSupervisorOptions;
+  readonly #dependencies: GuardSupervisorDependencies;
   /** Serializes updates, so that the most recent deadline is written last. */
-  readonly #turns = new SerialQueue();
+  readonly #queue = new SerialQueue();
 
-  constructor(options: GuardKeeperOptions, dependencies: GuardKeeperDependencies) {
+  constructor(options: GuardSupervisorOptions, dependencies: GuardSupervisorDependencies) {
     this.#options = options;
     this.#dependencies = dependencies;
   }
 
   watch(deadline: WorkDeadline): Promise<void> {
-    return this.#turns.run(async () => {
+    return this.#queue.run(async () => {
       await this.#write(deadline);
       await this.#ensureGuard();
     });
   }
 
   release(): Promise<void> {
-    return this.#turns.run(() => this.#dependencies.disk.remove(this.#path(DEADLINE_FILE)));
+    return this.#queue.run(() => this.#dependencies.disk.remove(this.#path(deadlineFileName)));
   }
 
   async #write({ stopAtMs, killAtMs }: WorkDeadline): Promise<void> {
@@ -57,7 +57,7 @@ export class GuardKeeper implements Guard {
       killAtMs: killAtMs + toMachineMs,
       agent: { pid: process.pid, startTime: (await processes.startTimeOf(process.pid)) ?? "" },
     };
-    const path = this.#path(DEADLINE_FILE);
+    const path = this.#path(deadlineFileName);
     const text = `${JSON.stringify(deadline)}\n`;
     try {
       await writeTextFile(disk, path, text);
@@ -71,16 +71,16 @@ export class GuardKeeper implements Guard {
   async #ensureGuard(): Promise<void> {
     const { processes, disk } = this.#dependencies;
     const { dataFolder } = this.#options;
-    const current = parseGuard(await readTextFile(disk, this.#path(GUARD_FILE)));
+    const current = parseGuard(await readTextFile(disk, this.#path(guardFileName)));
     if (current && (await processes.startTimeOf(current.pid)) === current.startTime) return;
     const guard = await processes.spawn({
-      command: [...installation.commandOf("agent/guard-process", NODE_FLAGS), dataFolder],
+      command: [...installation.commandOf("agent/guard-process", nodeFlags), dataFolder],
       // Do not pass on the agent's environment, which may contain passwords.
       environment: { PATH: process.env.PATH ?? "" },
       outputPath: this.#path("guard.log"),
     });
     const { pid, startTime }: ProcessIdentity = guard;
-    await writeTextFile(disk, this.#path(GUARD_FILE), `${JSON.stringify({ pid, startTime })}\n`);
+    await writeTextFile(disk, this.#path(guardFileName), `${JSON.stringify({ pid, startTime })}\n`);
     guard.release();
   }
 

@@ -11,14 +11,14 @@ import { systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { uptimeMs } from "../../io/time/suspend-aware-clock.ts";
 import type { ProcessTree } from "../instance/process-tree.ts";
-import { DEADLINE_FILE, type Deadline, parseDeadline } from "./deadline.ts";
-import { GUARD_FILE, parseGuard } from "./guard-file.ts";
+import { type Deadline, deadlineFileName, parseDeadline } from "./deadline.ts";
+import { guardFileName, parseGuard } from "./guard-file.ts";
 import { killAll, readRuns, treeOf } from "./orphan-reaper.ts";
 
 /** Poll interval while no deadline is due. It bounds how long an unneeded guard lingers. */
-const lookMs = 2_000;
+const pollMs = 2_000;
 /** Poll interval once the stop deadline has passed, or after an error. */
-const lookCloselyMs = 250;
+const fastPollMs = 250;
 
 const processes = systemProcesses();
 const machine = { disk: systemDisk, processes };
@@ -29,11 +29,11 @@ export async function guard(dataFolder: string): Promise<void> {
   for (;;) {
     let waitMs: number | undefined;
     try {
-      waitMs = await look(dataFolder, trees);
+      waitMs = await enforceDeadline(dataFolder, trees);
     } catch {
       // File descriptors may be exhausted, the disk may fail, or the file may be half written.
       // Workers may still be alive, so retry.
-      waitMs = lookCloselyMs;
+      waitMs = fastPollMs;
     }
     if (waitMs === undefined) return;
     await delay(systemClock, waitMs);
@@ -50,7 +50,7 @@ type Trees = Map<string, ProcessTree>;
  * Enforces the deadline once. Returns the delay until the next poll, or undefined if nothing is
  * left to guard.
  */
-async function look(dataFolder: string, trees: Trees): Promise<number | undefined> {
+async function enforceDeadline(dataFolder: string, trees: Trees): Promise<number | undefined> {
   const deadline = await readDeadline(dataFolder);
   if (deadline === undefined || (await isReplaced(dataFolder))) return undefined;
   const { agent, stopAtMs, killAtMs } = deadline;
@@ -58,33 +58,33 @@ async function look(dataFolder: string, trees: Trees): Promise<number | undefine
   const now = uptimeMs();
   if (isAgentAlive && now < killAtMs) {
     trees.clear();
-    return Math.min(lookMs, killAtMs - now);
+    return Math.min(pollMs, killAtMs - now);
   }
   const living = await findLiving(dataFolder, trees);
   if (!isAgentAlive && living.length === 0) return undefined;
-  const mustEnd = living.filter(({ whenCutOff }) => whenCutOff === "stop").map(({ tree }) => tree);
+  const mustStop = living.filter(({ whenCutOff }) => whenCutOff === "stop").map(({ tree }) => tree);
   if (now >= killAtMs) {
-    const isDone = await killAll(mustEnd, systemClock);
+    const isDone = await killAll(mustStop, systemClock);
     // Any remaining workers have `whenCutOff: run-on` and need no guard.
     if (isDone && !isAgentAlive) return undefined;
   } else if (now >= stopAtMs) {
-    await Promise.all(mustEnd.map((tree) => tree.end(now, killAtMs)));
+    await Promise.all(mustStop.map((tree) => tree.end(now, killAtMs)));
   }
   const nextMs = [stopAtMs, killAtMs].find((atMs) => atMs > now) ?? Number.POSITIVE_INFINITY;
-  return Math.min(now < stopAtMs ? lookMs : lookCloselyMs, nextMs - now);
+  return Math.min(now < stopAtMs ? pollMs : fastPollMs, nextMs - now);
 }
 
 async function findLiving(dataFolder: string, trees: Trees) {
   const runs = (await readRuns(systemDisk, dataFolder)).map((run) => {
-    const founder = `${run.pid} ${run.startTime}`;
+    const leader = `${run.pid} ${run.startTime}`;
     return {
-      founder,
+      founder: leader,
       whenCutOff: run.whenCutOff,
-      tree: trees.get(founder) ?? treeOf(run, machine),
+      tree: trees.get(leader) ?? treeOf(run, machine),
     };
   });
   trees.clear();
-  for (const { founder, tree } of runs) trees.set(founder, tree);
+  for (const { founder: leader, tree } of runs) trees.set(leader, tree);
   const living = await Promise.all(runs.map(({ tree }) => tree.find()));
   return runs.filter((_, at) => living[at]?.length);
 }
@@ -94,7 +94,7 @@ async function findLiving(dataFolder: string, trees: Trees) {
  * rebooted.
  */
 async function readDeadline(dataFolder: string): Promise<Deadline | undefined> {
-  const text = await readTextFile(systemDisk, join(dataFolder, DEADLINE_FILE));
+  const text = await readTextFile(systemDisk, join(dataFolder, deadlineFileName));
   if (text === undefined) return undefined;
   const deadline = parseDeadline(text);
   if (deadline === undefined) throw new Error("The deadline file is incomplete or invalid");
@@ -102,6 +102,6 @@ async function readDeadline(dataFolder: string): Promise<Deadline | undefined> {
 }
 
 async function isReplaced(dataFolder: string): Promise<boolean> {
-  const current = parseGuard(await readTextFile(systemDisk, join(dataFolder, GUARD_FILE)));
+  const current = parseGuard(await readTextFile(systemDisk, join(dataFolder, guardFileName)));
   return current?.pid !== process.pid;
 }

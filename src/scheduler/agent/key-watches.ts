@@ -5,7 +5,7 @@ import type { Logger } from "../../base/log/logger.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import type { Store } from "../store/store.ts";
-import { refuseValue } from "./environment.ts";
+import { whyInvalidValue } from "./environment.ts";
 
 interface Watched {
   readonly view: LiveView;
@@ -44,7 +44,7 @@ export class KeyWatches {
   ): () => void {
     const wanted = Object.entries(variables);
     let known: Values = Object.fromEntries(wanted.map(([name]) => [name, current[name] ?? ""]));
-    const look = (): void => {
+    const refresh = (): void => {
       const next: Record<string, string> = { ...known };
       for (const [name, key] of wanted) next[name] = this.#valueOf(key) ?? next[name] ?? "";
       if (wanted.every(([name]) => next[name] === known[name])) return;
@@ -52,9 +52,9 @@ export class KeyWatches {
       onChange(next);
     };
     const distinct = new Set(Object.values(variables));
-    for (const key of distinct) this.#watch(key, look);
+    for (const key of distinct) this.#watch(key, refresh);
     return () => {
-      for (const key of distinct) this.#unwatch(key, look);
+      for (const key of distinct) this.#unwatch(key, refresh);
       distinct.clear();
     };
   }
@@ -67,7 +67,7 @@ export class KeyWatches {
 
   #valueOf(key: string): string | undefined {
     const value = this.#watched.get(key)?.view.get(key)?.value;
-    if (value === undefined || refuseValue(value) !== undefined) return undefined;
+    if (value === undefined || whyInvalidValue(value) !== undefined) return undefined;
     return Buffer.from(value).toString("utf8");
   }
 
@@ -79,7 +79,7 @@ export class KeyWatches {
     }
     const listeners = new Set([listener]);
     const onChange = (): void => {
-      for (const tell of [...listeners]) tell();
+      for (const notify of [...listeners]) notify();
     };
     const view = new LiveView(
       { prefixes: [key], bytesMax: maxBytes, onChange },

@@ -73,7 +73,7 @@ export interface Guard {
   release(): Promise<void>;
 }
 
-export interface CutOffDependencies {
+export interface LeaseWatchdogDependencies {
   readonly clock: Clock;
   readonly guard: Guard;
   /** Called when renewals have failed for too long. The workers must be dead by `killAtMs`. */
@@ -83,7 +83,7 @@ export interface CutOffDependencies {
    * Called when a renewal is overdue. Resolves to true if the store rejects the agent but the agent
    * keeps its claims.
    */
-  readonly isLeftAlone: () => Promise<boolean>;
+  readonly probeRejection: () => Promise<boolean>;
   /**
    * Called when the deadline has been extended after `onCutOff` or `onKill`, so that workers may
    * run again.
@@ -96,12 +96,12 @@ export interface CutOffDependencies {
   readonly onGuardFailure: (error: unknown) => void;
 }
 
-const guardAgainMs = 1_000;
+const guardRetryMs = 1_000;
 /**
  * A renewal is overdue when only this fraction of the TTL remains. Renewals are sent when two
  * thirds remain.
  */
-const OVERDUE = 0.55;
+const overdueFraction = 0.55;
 
 type State = "heard" | "stopping" | "killed";
 
@@ -117,19 +117,19 @@ export function workDeadline({
   return { killAtMs, stopAtMs: killAtMs - Math.min(30_000, ttlMs * 0.3) };
 }
 
-export class CutOffWatch {
+export class LeaseWatchdog {
   readonly #lease: StoreLease;
-  readonly #dependencies: CutOffDependencies;
+  readonly #dependencies: LeaseWatchdogDependencies;
   #state: State = "heard";
   /** When the lease would expire if the last rejected request had renewed it. */
-  #leftAloneUntilMs = 0;
+  #extendedUntilMs = 0;
   #guardedUntilMs = 0;
   #isGuardFailing = false;
-  #isAsking = false;
+  #isProbing = false;
   #timer: Timer | undefined;
   #isClosed = false;
 
-  constructor(lease: StoreLease, dependencies: CutOffDependencies) {
+  constructor(lease: StoreLease, dependencies: LeaseWatchdogDependencies) {
     this.#lease = lease;
     this.#dependencies = dependencies;
   }
@@ -138,9 +138,9 @@ export class CutOffWatch {
    * Starts the watchdog. Resolves when the guard has the first deadline, or when `signal` aborts.
    * No worker may start before that.
    */
-  async begin(signal: AbortSignal): Promise<void> {
-    while (!(await this.#tellGuard()) && !signal.aborted) {
-      await delay(this.#dependencies.clock, guardAgainMs);
+  async start(signal: AbortSignal): Promise<void> {
+    while (!(await this.#updateGuard()) && !signal.aborted) {
+      await delay(this.#dependencies.clock, guardRetryMs);
     }
     this.#tick();
   }
@@ -150,8 +150,8 @@ export class CutOffWatch {
   }
 
   /** Whether a rejection currently allows the workers to outlive the lease. */
-  get isLeftAlone(): boolean {
-    const isLonger = this.#leftAloneUntilMs > this.#lease.safeUntilMs;
+  get isExtended(): boolean {
+    const isLonger = this.#extendedUntilMs > this.#lease.safeUntilMs;
     return isLonger && this.#dependencies.clock.now() < this.deadline.stopAtMs;
   }
 
@@ -160,9 +160,9 @@ export class CutOffWatch {
    * the request was sent. A deadline that has already passed is not extended, because the slots may
    * have been reassigned.
    */
-  noteLeftAlone(askedAtMs: number): void {
+  extendAfterRejection(askedAtMs: number): void {
     if (this.#dependencies.clock.now() >= this.#safeUntilMs) return;
-    this.#leftAloneUntilMs = askedAtMs + this.#lease.ttlMs;
+    this.#extendedUntilMs = askedAtMs + this.#lease.ttlMs;
   }
 
   close(): void {
@@ -175,7 +175,7 @@ export class CutOffWatch {
     const { clock, onCutOff, onKill, onRecovered } = this.#dependencies;
     const { stopAtMs, killAtMs } = this.deadline;
     const now = clock.now();
-    if (now >= this.#safeUntilMs - this.#lease.ttlMs * OVERDUE) void this.#askWhy();
+    if (now >= this.#safeUntilMs - this.#lease.ttlMs * overdueFraction) void this.#probe();
     if (now >= killAtMs) {
       if (this.#state !== "killed") onKill();
       this.#state = "killed";
@@ -186,30 +186,30 @@ export class CutOffWatch {
       this.#state = "heard";
       onRecovered();
     }
-    if (this.#safeUntilMs !== this.#guardedUntilMs) void this.#tellGuard();
+    if (this.#safeUntilMs !== this.#guardedUntilMs) void this.#updateGuard();
     const next = [stopAtMs, killAtMs].find((atMs) => atMs > now) ?? now + 1_000;
     // The lease does not announce renewals, so poll for them.
     const delayMs = Math.min(next - now, 1_000, this.#lease.ttlMs / 12);
     this.#timer = clock.setTimer(Math.max(1, delayMs), () => this.#tick());
   }
 
-  async #askWhy(): Promise<void> {
-    if (this.#isAsking) return;
-    this.#isAsking = true;
+  async #probe(): Promise<void> {
+    if (this.#isProbing) return;
+    this.#isProbing = true;
     const askedAtMs = this.#dependencies.clock.now();
-    if (await this.#dependencies.isLeftAlone()) this.noteLeftAlone(askedAtMs);
-    this.#isAsking = false;
+    if (await this.#dependencies.probeRejection()) this.extendAfterRejection(askedAtMs);
+    this.#isProbing = false;
   }
 
   get #safeUntilMs(): number {
-    return Math.max(this.#lease.safeUntilMs, this.#leftAloneUntilMs);
+    return Math.max(this.#lease.safeUntilMs, this.#extendedUntilMs);
   }
 
   /**
    * Sends the current deadline to the guard. Returns false on failure. The guard then keeps the old
    * deadline, at which it would kill healthy workers.
    */
-  async #tellGuard(): Promise<boolean> {
+  async #updateGuard(): Promise<boolean> {
     const { guard, onGuardFailure } = this.#dependencies;
     this.#guardedUntilMs = this.#safeUntilMs;
     try {

@@ -26,18 +26,18 @@ export interface LogTailsDependencies {
 type Slot = Pick<TailRecord, "worker" | "slot">;
 type Source = Pick<Instance, "readTail">;
 
-const lookMs = 2_000;
+const pollMs = 2_000;
 /** Number of logs read in one poll. The logs take turns. */
-const LOGS_PER_LOOK = 10;
+const logsPerPoll = 10;
 const leaseMs = 7 * 86_400_000;
 const renewMs = 3_600_000;
 /** Longest time that stopping an instance or the agent waits for the store. */
-const patienceMs = 2_000;
-const TAILS_PER_COMMIT = 25;
+const flushTimeoutMs = 2_000;
+const tailsPerCommit = 25;
 /** Maximum number of tails queued while writes fail. Further tails are dropped. */
 const maxUnwritten = 2_000;
 /** Token bucket that allows 8.6 MB a day. Running and finished instances each have their own. */
-const budget = { bytesPerMs: 0.1, bytesMax: 512 * 1024 } as const;
+const budget = { bytesPerMs: 0.1, maxBytes: 512 * 1024 } as const;
 
 export class LogTails {
   readonly #agent: string;
@@ -49,7 +49,7 @@ export class LogTails {
   >();
   /** Pending writes by key. An undefined value is a deletion. */
   readonly #unwritten = new Map<string, string | undefined>();
-  readonly #bytesLeft = { running: budget.bytesMax, ended: budget.bytesMax };
+  readonly #bytesLeft = { running: budget.maxBytes, ended: budget.maxBytes };
   #lease: bigint | undefined;
   #renewAtMs = 0;
   #writing: Promise<void> = Promise.resolve();
@@ -77,13 +77,13 @@ export class LogTails {
 
   /** Deletes the tail record of a log whose files have been removed. */
   forget(slot: Slot): void {
-    this.#note(this.#keyOf(slot), undefined);
+    this.#enqueue(this.#keyOf(slot), undefined);
   }
 
   /** Writes the pending tails, waiting at most `flushTimeoutMs`. Never rejects. */
   async flush(): Promise<void> {
     if (this.#isFailing || this.#unwritten.size === 0) return;
-    await waitAtMost(this.#dependencies.clock, patienceMs, this.#writeInTurn());
+    await waitAtMost(this.#dependencies.clock, flushTimeoutMs, this.#writeSerially());
   }
 
   close(): Promise<void> {
@@ -95,19 +95,19 @@ export class LogTails {
   #schedule(): void {
     if (this.#isClosed) return;
     this.#timer = this.#dependencies.clock.setTimer(
-      lookMs,
-      () => void this.#look().then(() => this.#schedule()),
+      pollMs,
+      () => void this.#poll().then(() => this.#schedule()),
     );
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     for (const kind of ["running", "ended"] as const) {
       this.#bytesLeft[kind] = Math.min(
-        budget.bytesMax,
-        this.#bytesLeft[kind] + lookMs * budget.bytesPerMs,
+        budget.maxBytes,
+        this.#bytesLeft[kind] + pollMs * budget.bytesPerMs,
       );
     }
-    for (const [key, followed] of [...this.#followed].slice(0, LOGS_PER_LOOK)) {
+    for (const [key, followed] of [...this.#followed].slice(0, logsPerPoll)) {
       if (this.#bytesLeft.running <= 0) break;
       const tail = await followed.source.readTail();
       if (this.#followed.get(key) !== followed) continue;
@@ -118,7 +118,7 @@ export class LogTails {
       followed.copied = text;
       this.#bytesLeft.running -= this.#put(followed.slot, tail);
     }
-    await this.#writeInTurn();
+    await this.#writeSerially();
   }
 
   /** Queues a tail record and returns its size in bytes. */
@@ -132,16 +132,16 @@ export class LogTails {
       ...tail,
       end,
     } satisfies TailRecord);
-    this.#note(this.#keyOf({ worker, slot }), value);
+    this.#enqueue(this.#keyOf({ worker, slot }), value);
     return Buffer.byteLength(value);
   }
 
-  #note(key: string, value: string | undefined): void {
+  #enqueue(key: string, value: string | undefined): void {
     if (this.#unwritten.size < maxUnwritten || this.#unwritten.has(key))
       this.#unwritten.set(key, value);
   }
 
-  #writeInTurn(): Promise<void> {
+  #writeSerially(): Promise<void> {
     this.#writing = this.#writing
       .then(() => this.#write())
       .catch((error) => {
@@ -158,7 +158,7 @@ export class LogTails {
     if (clock.now() >= this.#renewAtMs) await this.#renewLease();
     while (this.#unwritten.size > 0) {
       const lease = this.#lease ?? (await this.#grantLease());
-      const batch = [...this.#unwritten].slice(0, TAILS_PER_COMMIT);
+      const batch = [...this.#unwritten].slice(0, tailsPerCommit);
       await store.commit(
         [],
         batch.map(([key, value]) =>

@@ -12,12 +12,12 @@ import { systemProcesses } from "../../io/process/processes.ts";
 import { systemMachine } from "../../io/runtime/machine-stats.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { createInstances } from "../instance/create-instances.ts";
-import { PlannerDuty } from "../planner/planner-loop.ts";
+import { PlannerLoop } from "../planner/planner-loop.ts";
 import type { Store } from "../store/store.ts";
 import { Agent, type AgentOptions } from "./agent.ts";
-import { AgentFolder } from "./agent-directory.ts";
-import { GuardKeeper } from "./guard-supervisor.ts";
-import { Leftovers } from "./orphan-reaper.ts";
+import { AgentDirectory } from "./agent-directory.ts";
+import { GuardSupervisor } from "./guard-supervisor.ts";
+import { OrphanReaper } from "./orphan-reaper.ts";
 import { channelsIn } from "./worker-channel.ts";
 
 export interface OpenAgentOptions extends AgentOptions {
@@ -54,7 +54,7 @@ export async function openAgent(
   try {
     const randomId = () => randomBytes(12).toString("hex");
     const bootId = await processes.bootId();
-    const folder = await AgentFolder.open({ path: dataFolder, bootId }, { disk, randomId });
+    const folder = await AgentDirectory.open({ path: dataFolder, bootId }, { disk, randomId });
     const openChannel = channelsIn(
       { folder: channels, secret: folder.secret },
       { network: systemNetwork, disk },
@@ -67,11 +67,11 @@ export async function openAgent(
       disk,
       folder,
       planner: options.plans
-        ? new PlannerDuty({ name: `agent ${options.name}` }, { store, clock, log })
+        ? new PlannerLoop({ name: `agent ${options.name}` }, { store, clock, log })
         : undefined,
       machine: systemMachine(dataFolder),
-      guard: new GuardKeeper({ dataFolder }, common),
-      orphans: new Leftovers(dataFolder, { ...common, log }),
+      guard: new GuardSupervisor({ dataFolder }, common),
+      orphans: new OrphanReaper(dataFolder, { ...common, log }),
       openChannel: async (channel) => {
         // Workers that run as other users must be able to traverse the directories above their
         // sockets.

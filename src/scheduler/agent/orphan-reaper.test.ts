@@ -5,7 +5,7 @@ import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { parseRunRecord } from "../instance/run-record.ts";
 import { TableMachine } from "../instance/testing/table-machine.ts";
-import { Leftovers } from "./orphan-reaper.ts";
+import { OrphanReaper } from "./orphan-reaper.ts";
 
 const files = { first: "/data/instances/web/0/run.json", second: "/data/instances/web/1/run.json" };
 
@@ -21,7 +21,7 @@ function open() {
   };
   const pidIn = async (file: string) => parseRunRecord((await readTextFile(disk, file)) ?? "")?.pid;
   const world = { disk, processes, clock: systemClock, log: silentLogger };
-  return { processes, write, pidIn, orphans: new Leftovers("/data", world) };
+  return { processes, write, pidIn, orphans: new OrphanReaper("/data", world) };
 }
 
 test("keeps the record of a run that starts while orphans are still being killed", async () => {

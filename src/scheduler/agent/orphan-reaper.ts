@@ -9,12 +9,12 @@ import { systemControlGroups } from "../../io/process/control-groups.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
 import { ProcessTree, type ProcessTreeDependencies } from "../instance/process-tree.ts";
-import { parseRunRecord, RUN_FILE, type RunRecord } from "../instance/run-record.ts";
+import { parseRunRecord, type RunRecord, runFileName } from "../instance/run-record.ts";
 
-export const INSTANCES_FOLDER = "instances";
+export const instancesFolderName = "instances";
 
-const lookAgainMs = 20;
-const patienceMs = 10_000;
+const pollMs = 20;
+const killTimeoutMs = 10_000;
 const controlGroups = systemControlGroups();
 
 /** The contents of a run.json, and the instance directory that contains it. */
@@ -25,7 +25,7 @@ export interface FoundRun extends RunRecord {
 /** Reads all run.json files in a data directory, including those of dead processes. */
 export async function readRuns(disk: Disk, dataFolder: string): Promise<FoundRun[]> {
   const runs: FoundRun[] = [];
-  const root = join(dataFolder, INSTANCES_FOLDER);
+  const root = join(dataFolder, instancesFolderName);
   for (const worker of await disk.list(root)) {
     for (const slot of await disk.list(join(root, worker))) {
       const folder = join(root, worker, slot);
@@ -37,12 +37,12 @@ export async function readRuns(disk: Disk, dataFolder: string): Promise<FoundRun
 }
 
 async function readRun(disk: Disk, folder: string): Promise<RunRecord | undefined> {
-  const text = await readTextFile(disk, join(folder, RUN_FILE));
+  const text = await readTextFile(disk, join(folder, runFileName));
   return text === undefined ? undefined : parseRunRecord(text);
 }
 
 /** Whether the directory's run.json still names this run. */
-async function hasFolder({ folder, pid, startTime }: FoundRun, disk: Disk): Promise<boolean> {
+async function isStillRecorded({ folder, pid, startTime }: FoundRun, disk: Disk): Promise<boolean> {
   const current = await readRun(disk, folder);
   return current?.pid === pid && current.startTime === startTime;
 }
@@ -62,32 +62,32 @@ export function treeOf(run: FoundRun, { processes }: RunsDependencies): ProcessT
  */
 export async function killAll(trees: readonly ProcessTree[], clock: Clock): Promise<boolean> {
   const killAtMs = clock.now();
-  while (clock.now() < killAtMs + patienceMs) {
+  while (clock.now() < killAtMs + killTimeoutMs) {
     const living = await Promise.all(trees.map((tree) => tree.end(clock.now(), killAtMs)));
     if (living.every((count) => count === 0)) return true;
-    await delay(clock, lookAgainMs);
+    await delay(clock, pollMs);
   }
   return false;
 }
 
-export interface LeftoversDependencies extends RunsDependencies {
+export interface OrphanReaperDependencies extends RunsDependencies {
   readonly clock: Clock;
   readonly log: Logger;
 }
 
 /** Kills the processes that an earlier agent left running in a data directory. */
-export class Leftovers {
+export class OrphanReaper {
   readonly #dataFolder: string;
-  readonly #dependencies: LeftoversDependencies;
+  readonly #dependencies: OrphanReaperDependencies;
 
-  constructor(dataFolder: string, dependencies: LeftoversDependencies) {
+  constructor(dataFolder: string, dependencies: OrphanReaperDependencies) {
     this.#dataFolder = dataFolder;
     this.#dependencies = dependencies;
   }
 
   /** Kills the runs that must not outlive the lease. Rejects if one of them does not die. */
   async killLeaseBound(): Promise<void> {
-    await this.#end((run) => run.whenCutOff === "stop");
+    await this.#kill((run) => run.whenCutOff === "stop");
   }
 
   /**
@@ -95,12 +95,12 @@ export class Leftovers {
    * been read.
    */
   async killAllExcept(isWanted: (run: RunRecord) => boolean): Promise<void> {
-    await this.#end((run) => !isWanted(run));
+    await this.#kill((run) => !isWanted(run));
   }
 
-  async #end(isOver: (run: RunRecord) => boolean): Promise<void> {
+  async #kill(shouldKill: (run: RunRecord) => boolean): Promise<void> {
     const { disk, log, clock } = this.#dependencies;
-    const runs = (await readRuns(disk, this.#dataFolder)).filter(isOver);
+    const runs = (await readRuns(disk, this.#dataFolder)).filter(shouldKill);
     const trees = await Promise.all(
       runs.map(async (run) => {
         const tree = treeOf(run, this.#dependencies);
@@ -117,7 +117,7 @@ export class Leftovers {
     for (const { controlGroup } of trees) await controlGroup?.remove();
     for (const run of runs) {
       // A new run may have started in this directory while the other processes were dying.
-      if (await hasFolder(run, disk)) await disk.remove(join(run.folder, RUN_FILE));
+      if (await isStillRecorded(run, disk)) await disk.remove(join(run.folder, runFileName));
     }
   }
 }

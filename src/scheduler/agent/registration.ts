@@ -10,7 +10,7 @@ import { type AgentRecord, agentRecordSchema } from "../model/records.ts";
 import { recordOf } from "../store/record.ts";
 import type { Entry, Store, StoreLease } from "../store/store.ts";
 import { accessChange } from "./access-view.ts";
-import type { AgentFolder } from "./agent-directory.ts";
+import type { AgentDirectory } from "./agent-directory.ts";
 
 export interface RegistrationOptions {
   readonly name: string;
@@ -23,7 +23,7 @@ export interface RegistrationDependencies {
   readonly store: Store;
   readonly clock: Clock;
   readonly log: Logger;
-  readonly folder: AgentFolder;
+  readonly folder: AgentDirectory;
   readonly record: () => AgentRecord;
   /** Kills the processes that must not outlive the lease, and resolves when they are dead. */
   readonly killOrphans: () => Promise<void>;
@@ -47,12 +47,12 @@ export class NameTakenError extends Error {
   override readonly name = "NameTakenError";
 }
 
-const lookAgainMs = 500;
+const pollMs = 500;
 /**
  * A record that is unchanged for this long belongs to a dead agent. A live agent rewrites it every
  * 10 s (see machine-report.ts).
  */
-const silentMs = 25_000;
+const staleRecordMs = 25_000;
 
 /**
  * Registers the agent. Rejects with a NameTakenError, or with the store's error, after which the
@@ -62,7 +62,9 @@ export async function register(
   options: RegistrationOptions,
   dependencies: RegistrationDependencies,
 ): Promise<Registration> {
-  return (await resume(options, dependencies)) ?? (await registerAnew(options, dependencies));
+  return (
+    (await resume(options, dependencies)) ?? (await registerWithNewLease(options, dependencies))
+  );
 }
 
 async function resume(
@@ -104,7 +106,7 @@ async function resume(
   return undefined;
 }
 
-async function registerAnew(
+async function registerWithNewLease(
   { name, leaseTtlMs, user = "" }: RegistrationOptions,
   dependencies: RegistrationDependencies,
 ): Promise<Registration> {
@@ -113,7 +115,7 @@ async function registerAnew(
   // A rejected agent may have kept its claims. Its orders decide which processes stay, once it has
   // registered.
   if (refusedAs === undefined) await killOrphans();
-  await untilFree(name, dependencies);
+  await untilNameIsFree(name, dependencies);
   const lease = await store.grantLease(leaseTtlMs);
   try {
     // Save the lease before registering, so that the next agent finds it after a crash.
@@ -134,14 +136,14 @@ async function registerAnew(
     throw error;
   }
   await lease.revoke();
-  throw new NameTakenError(takenText(name, await readAgent(name, store)));
+  throw new NameTakenError(nameTakenMessage(name, await readAgent(name, store)));
 }
 
 /**
  * Returns the user as which this directory's previous agent was rejected, if its processes may
  * still be alive.
  */
-async function refusedBefore(name: string, folder: AgentFolder): Promise<string | undefined> {
+async function refusedBefore(name: string, folder: AgentDirectory): Promise<string | undefined> {
   const saved = await folder.readLease();
   return saved?.agent === name && saved.isOfThisBoot ? saved.refusedAs : undefined;
 }
@@ -151,7 +153,10 @@ async function refusedBefore(name: string, folder: AgentFolder): Promise<string 
  * has not expired yet. A record written from this directory since boot is deleted immediately,
  * because no other process can own it.
  */
-async function untilFree(name: string, dependencies: RegistrationDependencies): Promise<void> {
+async function untilNameIsFree(
+  name: string,
+  dependencies: RegistrationDependencies,
+): Promise<void> {
   const { store, clock, log, folder, signal } = dependencies;
   const first = await readAgent(name, store);
   if (first === undefined) return;
@@ -163,21 +168,23 @@ async function untilFree(name: string, dependencies: RegistrationDependencies): 
     return;
   }
   const host = recordOf(agentRecordSchema, first)?.host ?? "an unknown host";
-  const who = isOurs ? "this agent" : "another agent";
-  log.warn(`${who} is still registered as ${name} on ${host}: waiting to see whether it is alive`);
-  const giveUpAtMs = clock.now() + silentMs;
+  const owner = isOurs ? "this agent" : "another agent";
+  log.warn(
+    `${owner} is still registered as ${name} on ${host}: waiting to see whether it is alive`,
+  );
+  const giveUpAtMs = clock.now() + staleRecordMs;
   while (!signal.aborted) {
-    await delay(clock, lookAgainMs);
+    await delay(clock, pollMs);
     const entry = await readAgent(name, store);
     if (entry === undefined) return;
-    const isSilent = entry.modRevision === modRevision;
-    if (isSilent && clock.now() <= giveUpAtMs) continue;
-    if (isSilent && isOurs) {
+    const isUnchanged = entry.modRevision === modRevision;
+    if (isUnchanged && clock.now() <= giveUpAtMs) continue;
+    if (isUnchanged && isOurs) {
       await remove();
       return;
     }
     const copy = isOurs ? ". This data directory is a copy of that agent's: remove the copy" : "";
-    throw new NameTakenError(takenText(name, entry) + copy);
+    throw new NameTakenError(nameTakenMessage(name, entry) + copy);
   }
 }
 
@@ -189,7 +196,7 @@ function identityOf(entry: Entry): string | undefined {
   return recordOf(agentRecordSchema, entry)?.identity;
 }
 
-function takenText(name: string, entry: Entry | undefined): string {
+function nameTakenMessage(name: string, entry: Entry | undefined): string {
   const record = entry && recordOf(agentRecordSchema, entry);
   const where = record
     ? ` on ${record.host}, since ${new Date(record.startedAt).toISOString()}`

@@ -6,7 +6,7 @@ import { drainAgent } from "../control/drain-agent.ts";
 import type { Author } from "../control/worker-changes.ts";
 import { keys } from "../model/keys.ts";
 import { workerSpecSchema } from "../model/worker-spec.ts";
-import { PlannerDuty } from "../planner/planner-loop.ts";
+import { PlannerLoop } from "../planner/planner-loop.ts";
 import { AgentWorld, type RunningAgent } from "./testing/agent-world.ts";
 
 const service = { name: "demo", run: { command: ["demo"] } };
@@ -22,7 +22,7 @@ async function worldWith(user?: string) {
   const token = world.order(service);
   await world.clock.until(() => world.processes.living.length === 1);
   const store = world.store.client({ user: "planner" });
-  const planner = new PlannerDuty({ name: "planner" }, { store, clock: world.clock });
+  const planner = new PlannerLoop({ name: "planner" }, { store, clock: world.clock });
   planner.start();
   return { world, running, token, pid: world.processes.living[0]?.pid };
 }

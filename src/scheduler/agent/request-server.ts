@@ -12,7 +12,7 @@ import type { AgentRequest } from "../model/records.ts";
 import { recordOf } from "../store/record.ts";
 import type { Change, Entry, KeyChange, Store } from "../store/store.ts";
 
-export interface Piece {
+export interface Chunk {
   /** Between 1 byte and 64 KiB. */
   readonly bytes: Uint8Array;
   /**
@@ -22,16 +22,16 @@ export interface Piece {
   readonly position?: number | undefined;
 }
 
-type Pieces = AsyncIterable<Piece> | Iterable<Piece>;
+type Chunks = AsyncIterable<Chunk> | Iterable<Chunk>;
 
-export interface RequestsOptions<Request> {
+export interface RequestServerOptions<Request> {
   readonly prefix: string;
   readonly schema: z.ZodType<Request>;
   /** Produces the response. `signal` aborts when the reader has gone. */
-  readonly answer: (request: Request, signal: AbortSignal) => Pieces;
+  readonly respond: (request: Request, signal: AbortSignal) => Chunks;
 }
 
-export interface RequestsDependencies {
+export interface RequestServerDependencies {
   readonly store: Store;
   readonly clock: Clock;
   readonly log: Logger;
@@ -41,9 +41,9 @@ const maxUnread = 4;
 const maxReaders = 64;
 const minGzipBytes = 512;
 
-export class Requests<Request extends AgentRequest> {
-  readonly #options: RequestsOptions<Request>;
-  readonly #dependencies: RequestsDependencies;
+export class RequestServer<Request extends AgentRequest> {
+  readonly #options: RequestServerOptions<Request>;
+  readonly #dependencies: RequestServerDependencies;
   readonly #view: LiveView;
   readonly #readers = new Map<string, AbortController>();
   /**
@@ -52,13 +52,13 @@ export class Requests<Request extends AgentRequest> {
    */
   readonly #seen = new Set<string>();
 
-  constructor(options: RequestsOptions<Request>, dependencies: RequestsDependencies) {
+  constructor(options: RequestServerOptions<Request>, dependencies: RequestServerDependencies) {
     this.#options = options;
     this.#dependencies = dependencies;
     const onChange = (changes: readonly KeyChange[]): void => {
       for (const { type, entry } of changes) {
         if (type === "put") {
-          if (!this.#seen.has(entry.key)) void this.#answer(entry);
+          if (!this.#seen.has(entry.key)) void this.#serve(entry);
           this.#seen.add(entry.key);
         } else {
           this.#readers.get(entry.key)?.abort();
@@ -74,7 +74,7 @@ export class Requests<Request extends AgentRequest> {
     await this.#view.close();
   }
 
-  async #answer(entry: Entry): Promise<void> {
+  async #serve(entry: Entry): Promise<void> {
     const request = recordOf(this.#options.schema, entry);
     if (request === undefined || !/^[0-9a-f]{1,16}$/i.test(request.lease)) return;
     const abort = new AbortController();
@@ -82,7 +82,7 @@ export class Requests<Request extends AgentRequest> {
     const isTooMany = this.#readers.size >= maxReaders;
     this.#readers.set(key, abort);
     try {
-      const pieces = isTooMany
+      const chunks = isTooMany
         ? [
             {
               bytes: Buffer.from(
@@ -90,8 +90,8 @@ export class Requests<Request extends AgentRequest> {
               ),
             },
           ]
-        : this.#options.answer(request, abort.signal);
-      await write(entry, request, pieces, abort.signal, this.#dependencies);
+        : this.#options.respond(request, abort.signal);
+      await write(entry, request, chunks, abort.signal, this.#dependencies);
     } catch (error) {
       // Usually the reader has gone, and its lease has ended.
       if (!abort.signal.aborted)
@@ -105,18 +105,20 @@ export class Requests<Request extends AgentRequest> {
 async function write(
   entry: Entry,
   request: AgentRequest,
-  pieces: Pieces,
+  chunks: Chunks,
   signal: AbortSignal,
-  dependencies: RequestsDependencies,
+  dependencies: RequestServerDependencies,
 ): Promise<void> {
   const { key, createRevision } = entry;
   const id = key.slice(key.lastIndexOf("/") + 1);
   const lease = BigInt(`0x${request.lease}`);
   let next = 0;
-  const put = async ({ bytes, position }: Piece): Promise<number> => {
-    const isPacked = request.gzip === true && bytes.length >= minGzipBytes;
-    const chunk = keys.logChunk(id, next++) + (isPacked ? gzipSuffix : "");
-    const changes: Change[] = [{ put: chunk, value: isPacked ? gzipSync(bytes) : bytes, lease }];
+  const put = async ({ bytes, position }: Chunk): Promise<number> => {
+    const isCompressed = request.gzip === true && bytes.length >= minGzipBytes;
+    const chunk = keys.logChunk(id, next++) + (isCompressed ? gzipSuffix : "");
+    const changes: Change[] = [
+      { put: chunk, value: isCompressed ? gzipSync(bytes) : bytes, lease },
+    ];
     if (position !== undefined)
       changes.push({ put: key, value: JSON.stringify({ ...request, position }), lease });
     const { committed, revision } = await dependencies.store.commit(
@@ -131,9 +133,9 @@ async function write(
   const unread = new LiveView({ prefixes: [prefix], onChange: () => wakeup.set() }, dependencies);
   try {
     await unread.ready;
-    for await (const piece of pieces) {
+    for await (const part of chunks) {
       // Wait until the view contains the new chunk, so that it is counted as unread.
-      await unread.reaches(await put(piece));
+      await unread.reaches(await put(part));
       while (unread.under(prefix).size >= maxUnread && !signal.aborted) await wakeup.wait();
       if (signal.aborted) return;
     }

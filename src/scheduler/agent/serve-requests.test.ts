@@ -15,7 +15,7 @@ import { readWorkerLogs, type WorkerLogOptions } from "../control/worker-logs.ts
 import { keys, prefixes } from "../model/keys.ts";
 import type { TailRecord } from "../model/records.ts";
 import { MemoryStore } from "../store/testing/memory-store.ts";
-import { answerRequests } from "./serve-requests.ts";
+import { serveRequests } from "./serve-requests.ts";
 import { UsageHistory } from "./usage-history.ts";
 
 ignoreStalls();
@@ -33,7 +33,7 @@ function open(logs = {}) {
   const world = { clock: systemClock, disk: systemDisk, log: silentLogger, store: store.client() };
   const usage = new UsageHistory(path, world);
   const folder = { instanceFolder: (_: string, slot: string) => join(path, slot) };
-  let agent = answerRequests("one", { ...world, usage, folder });
+  let agent = serveRequests("one", { ...world, usage, folder });
   const left = new AbortController();
   const { signal } = left;
   onTestFinished(async () => {
@@ -62,7 +62,7 @@ function open(logs = {}) {
     async restartAgent(meanwhile: () => void) {
       await agent.close();
       meanwhile();
-      agent = answerRequests("one", { ...world, usage, folder });
+      agent = serveRequests("one", { ...world, usage, folder });
     },
     async read(asked: LogChoice & Partial<WorkerLogOptions> = {}) {
       const sources = await findLogs(world.store, "demo", asked);
@@ -163,7 +163,7 @@ test("shows logs of failed, lost and deleted instances by default, and of scaled
 
 test("sums a worker's usage over its instances, and lists the agents that are missing", async () => {
   const { store, usage, tail } = open();
-  usage.noteInstances(
+  usage.recordInstances(
     ["demo", "demo", "other"].map((worker) => ({ worker, cpuUsed: 0.25, memoryBytes: 100 })),
   );
   tail("1", "lost", {});

@@ -7,37 +7,37 @@ import { LogReader } from "../instance/log-reader.ts";
 import { LineFinder } from "../line-finder.ts";
 import { keys } from "../model/keys.ts";
 import { type LogRequest, logRequestSchema, usageRequestSchema } from "../model/records.ts";
-import type { AgentFolder } from "./agent-directory.ts";
-import { type Piece, Requests, type RequestsDependencies } from "./request-server.ts";
+import type { AgentDirectory } from "./agent-directory.ts";
+import { type Chunk, RequestServer, type RequestServerDependencies } from "./request-server.ts";
 import type { UsageHistory } from "./usage-history.ts";
 
-export interface AnswersDependencies extends RequestsDependencies {
+export interface ServeRequestsDependencies extends RequestServerDependencies {
   readonly disk: Disk;
-  readonly folder: Pick<AgentFolder, "instanceFolder">;
+  readonly folder: Pick<AgentDirectory, "instanceFolder">;
   readonly usage: Pick<UsageHistory, "read">;
 }
 
-const pieceBytes = 64 * 1024;
-const OLDEST = Number.NEGATIVE_INFINITY;
+const chunkBytes = 64 * 1024;
+const oldestPosition = Number.NEGATIVE_INFINITY;
 
-export function answerRequests(
+export function serveRequests(
   agent: string,
-  dependencies: AnswersDependencies,
+  dependencies: ServeRequestsDependencies,
 ): { close(): Promise<unknown> } {
-  const logs = new Requests(
+  const logs = new RequestServer(
     {
       prefix: keys.logRequest(agent, ""),
       schema: logRequestSchema,
-      answer: (request, signal) => answerLog(request, signal, dependencies),
+      respond: (request, signal) => serveLog(request, signal, dependencies),
     },
     dependencies,
   );
-  const usage = new Requests(
+  const usage = new RequestServer(
     {
       prefix: keys.usageRequest(agent, ""),
       schema: usageRequestSchema,
-      async *answer(request) {
-        yield* piecesOf(JSON.stringify(await dependencies.usage.read(request)));
+      async *respond(request) {
+        yield* chunksOf(JSON.stringify(await dependencies.usage.read(request)));
       },
     },
     dependencies,
@@ -45,33 +45,35 @@ export function answerRequests(
   return { close: () => Promise.all([logs.close(), usage.close()]) };
 }
 
-async function* answerLog(
+async function* serveLog(
   request: LogRequest,
   signal: AbortSignal,
-  dependencies: AnswersDependencies,
-): AsyncGenerator<Piece, void> {
+  dependencies: ServeRequestsDependencies,
+): AsyncGenerator<Chunk, void> {
   const { worker, slot, lines, follow, all, stderr, search, position } = request;
   const own = dependencies.folder.instanceFolder(worker, slot);
   const folder = stderr ? errorFolderOf(own) : own;
   const open = (from: number | undefined, follow: boolean) =>
     new LogReader({ folder, signal, lines, from, follow }, dependencies);
-  const from = position ?? (all ? OLDEST : undefined);
+  const from = position ?? (all ? oldestPosition : undefined);
   if (!search) {
     const reader = open(from, follow);
     for await (const bytes of reader) yield { bytes, position: reader.position };
     return;
   }
   const start =
-    from === undefined ? await findLast(open(OLDEST, false), search, lines) : { from, skip: 0 };
+    from === undefined
+      ? await findLast(open(oldestPosition, false), search, lines)
+      : { from, skip: 0 };
   const reader = open(start.from, follow);
   const finder = new LineFinder(search);
   let { skip } = start;
   for await (const chunk of reader) {
     const found = finder.take(chunk);
-    yield* piecesOf(found.slice(skip).join(""), reader.position - finder.restBytes);
+    yield* chunksOf(found.slice(skip).join(""), reader.position - finder.restBytes);
     skip = Math.max(0, skip - found.length);
   }
-  if (!follow) yield* piecesOf(finder.finish().slice(skip).join(""));
+  if (!follow) yield* chunksOf(finder.finish().slice(skip).join(""));
 }
 
 /**
@@ -86,7 +88,7 @@ async function findLast(
   const finder = new LineFinder(text);
   /** The most recent chunks with matches. Only enough of them to cover `wanted` lines are kept. */
   const chunks: { readonly from: number; readonly count: number }[] = [];
-  let [from, total] = [OLDEST, 0];
+  let [from, total] = [oldestPosition, 0];
   const note = ({ length: count }: readonly string[]) => {
     if (count > 0) chunks.push({ from, count });
     total += count;
@@ -102,10 +104,10 @@ async function findLast(
   };
 }
 
-function* piecesOf(text: string, position?: number): Generator<Piece, void> {
+function* chunksOf(text: string, position?: number): Generator<Chunk, void> {
   const all = Buffer.from(text);
-  for (let at = 0; at < all.length; at += pieceBytes) {
-    const isLast = at + pieceBytes >= all.length;
-    yield { bytes: all.subarray(at, at + pieceBytes), position: isLast ? position : undefined };
+  for (let at = 0; at < all.length; at += chunkBytes) {
+    const isLast = at + chunkBytes >= all.length;
+    yield { bytes: all.subarray(at, at + chunkBytes), position: isLast ? position : undefined };
   }
 }

@@ -20,10 +20,10 @@ export interface StateReporterDependencies {
   readonly log: Logger;
 }
 
-const gatherMs = 250;
+const batchDelayMs = 250;
 const retryMs = 1_000;
 /** Each state needs one condition and one change, and a transaction allows 100 in total. */
-const STATES_PER_COMMIT = 50;
+const statesPerCommit = 50;
 
 export class StateReporter {
   readonly #options: StateReporterOptions;
@@ -45,7 +45,7 @@ export class StateReporter {
   }
 
   /** Queues the assignment's state to be reported. */
-  note(assignment: Assignment): void {
+  enqueue(assignment: Assignment): void {
     this.#add(assignment);
     this.#wakeup.set();
   }
@@ -67,12 +67,12 @@ export class StateReporter {
     while (!this.#isClosed) {
       if (this.#changed.size === 0) await this.#wakeup.wait();
       // The first change is sent immediately. Later changes accumulate during the pause.
-      const batch = [...this.#changed.values()].slice(0, STATES_PER_COMMIT);
+      const batch = [...this.#changed.values()].slice(0, statesPerCommit);
       for (const { id } of batch) this.#changed.delete(id);
       try {
         await this.#report(batch);
         isFailing = false;
-        await pause.wait(gatherMs);
+        await pause.wait(batchDelayMs);
       } catch (error) {
         // Log only once, because the failures continue as long as the cluster is unreachable.
         if (!isFailing) log.warn("cannot report instance states, retrying", { error });
@@ -96,24 +96,25 @@ export class StateReporter {
   }
 
   async #report(batch: readonly Assignment[]): Promise<void> {
-    const news = batch
+    const updates = batch
       .map((assignment) => ({ assignment, value: JSON.stringify(assignment.state) }))
       .filter(({ assignment, value }) => this.#reported.get(assignment) !== value);
-    if (news.length === 0 || this.#isClosed) return;
+    if (updates.length === 0 || this.#isClosed) return;
     const { agent, lease } = this.#options;
     const conditions: Condition[] = [];
     const changes: Change[] = [];
-    for (const { assignment, value } of news) {
+    for (const { assignment, value } of updates) {
       const { worker, slot } = assignment.order;
       const { createRevision } = assignment;
       conditions.push({ key: keys.order(agent, worker, slot), createRevision });
       changes.push({ put: keys.state(agent, worker, slot), value, lease });
     }
     const { committed } = await this.#dependencies.store.commit(conditions, changes);
-    if (committed) for (const { assignment, value } of news) this.#reported.set(assignment, value);
-    else if (news.length > 1) {
+    if (committed)
+      for (const { assignment, value } of updates) this.#reported.set(assignment, value);
+    else if (updates.length > 1) {
       // One of the orders no longer exists. Report each state in its own transaction.
-      for (const { assignment } of news) await this.#report([assignment]);
+      for (const { assignment } of updates) await this.#report([assignment]);
     }
   }
 }

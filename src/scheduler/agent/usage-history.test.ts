@@ -10,7 +10,7 @@ test("keeps a day of history across a restart, with a gap for the downtime, and 
   const first = new UsageHistory("/data", world);
   for (let reading = 0; reading < 10_000; reading++) {
     world.clock.advance(10_000);
-    first.noteInstances([{ worker: "web", cpuUsed: reading % 2, memoryBytes: reading % 30 }]);
+    first.recordInstances([{ worker: "web", cpuUsed: reading % 2, memoryBytes: reading % 30 }]);
   }
   await first.save();
   world.clock.advance(3_600_000);

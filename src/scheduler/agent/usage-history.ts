@@ -15,14 +15,14 @@ type Series = z.output<typeof seriesSchema>;
 type Reading = Pick<StateRecord, "cpuUsed" | "memoryBytes">;
 
 /** Name of the machine's own series. It is not a valid worker name. */
-const MACHINE = "_machine";
-const SUFFIX = ".json";
+const machineSeries = "_machine";
+const fileSuffix = ".json";
 /**
  * Maximum number of series. Further workers have no history until an old series expires, after a
  * day without readings.
  */
 const maxSeries = 1_000;
-const keptMs = usageSpans.day.stepMs * usageSpans.day.steps;
+const retentionMs = usageSpans.day.stepMs * usageSpans.day.steps;
 
 export class UsageHistory {
   readonly #folder: string;
@@ -31,7 +31,7 @@ export class UsageHistory {
   readonly #series = new Map<string, Series>();
   readonly #unsaved = new Set<string>();
   #savedMs: number;
-  #turn: Promise<void>;
+  #pendingIo: Promise<void>;
 
   constructor(dataFolder: string, { disk, clock }: { readonly disk: Disk; readonly clock: Clock }) {
     this.#folder = join(dataFolder, "usage");
@@ -39,20 +39,20 @@ export class UsageHistory {
     this.#clock = clock;
     this.#savedMs = clock.now();
     // If a file cannot be read, the history starts empty.
-    this.#turn = this.#load().catch(() => undefined);
+    this.#pendingIo = this.#load().catch(() => undefined);
   }
 
-  noteMachine({
+  recordMachine({
     cpus,
     cpuUsed,
     memoryUsedBytes,
   }: Pick<AgentRecord, "cpus" | "cpuUsed" | "memoryUsedBytes">): void {
-    this.#note(MACHINE, { cpuUsed: cpuUsed * cpus, memoryBytes: memoryUsedBytes });
+    this.#record(machineSeries, { cpuUsed: cpuUsed * cpus, memoryBytes: memoryUsedBytes });
     if (this.#clock.now() - this.#savedMs >= usageSpans.day.stepMs) void this.save();
   }
 
   /** Records one reading for each worker, summed over its instances. */
-  noteInstances(states: readonly (Reading & { readonly worker: string })[]): void {
+  recordInstances(states: readonly (Reading & { readonly worker: string })[]): void {
     const sums = new Map<string, Reading>();
     for (const { worker, cpuUsed, memoryBytes } of states) {
       const sum = sums.get(worker) ?? { cpuUsed: 0, memoryBytes: 0 };
@@ -61,14 +61,14 @@ export class UsageHistory {
         memoryBytes: sum.memoryBytes + memoryBytes,
       });
     }
-    for (const [worker, sum] of sums) this.#note(worker, sum);
+    for (const [worker, sum] of sums) this.#record(worker, sum);
   }
 
   async read({
-    worker = MACHINE,
+    worker = machineSeries,
     span,
   }: Pick<UsageRequest, "worker" | "span">): Promise<UsagePoints> {
-    await this.#turn;
+    await this.#pendingIo;
     return this.#series.get(worker)?.[span] ?? [];
   }
 
@@ -76,18 +76,18 @@ export class UsageHistory {
   save(): Promise<void> {
     this.#savedMs = this.#clock.now();
     // After a failure the readings remain in memory, and a later save writes them.
-    this.#turn = this.#turn.then(() => this.#write()).catch(() => undefined);
-    return this.#turn;
+    this.#pendingIo = this.#pendingIo.then(() => this.#write()).catch(() => undefined);
+    return this.#pendingIo;
   }
 
-  #note(name: string, { cpuUsed, memoryBytes }: Reading): void {
+  #record(name: string, { cpuUsed, memoryBytes }: Reading): void {
     if (this.#series.size >= maxSeries && !this.#series.has(name)) return;
     const series = this.#series.get(name) ?? { hour: [], day: [] };
     this.#series.set(name, series);
     this.#unsaved.add(name);
     for (const span of ["hour", "day"] as const) {
       const at = stepOf(this.#clock.wallNow(), span);
-      const [, mean, most, count] = series[span].findLast(([begin]) => begin === at) ?? [
+      const [, mean, peak, count] = series[span].findLast(([begin]) => begin === at) ?? [
         at,
         0,
         0,
@@ -96,24 +96,24 @@ export class UsageHistory {
       // Drop points that lie in the future, which exist if the clock was set back.
       series[span] = series[span].filter(([begin]) => begin < at).slice(1 - usageSpans[span].steps);
       const cores = Number(((mean * count + cpuUsed) / (count + 1)).toFixed(5));
-      series[span].push([at, cores, Math.max(most, memoryBytes), count + 1]);
+      series[span].push([at, cores, Math.max(peak, memoryBytes), count + 1]);
     }
   }
 
   async #load(): Promise<void> {
     for (const file of await this.#disk.list(this.#folder)) {
       const path = join(this.#folder, file);
-      const series = file.endsWith(SUFFIX) && parseSeries(await readTextFile(this.#disk, path));
-      if (series) this.#series.set(file.slice(0, -SUFFIX.length), series);
+      const series = file.endsWith(fileSuffix) && parseSeries(await readTextFile(this.#disk, path));
+      if (series) this.#series.set(file.slice(0, -fileSuffix.length), series);
     }
   }
 
   async #write(): Promise<void> {
     if (this.#unsaved.size > 0) await this.#disk.makeFolder(this.#folder);
     for (const [name, series] of this.#series) {
-      const path = join(this.#folder, name + SUFFIX);
+      const path = join(this.#folder, name + fileSuffix);
       if (this.#unsaved.delete(name)) await writeTextFile(this.#disk, path, JSON.stringify(series));
-      else if ((series.hour.at(-1)?.[0] ?? 0) < this.#clock.wallNow() - keptMs) {
+      else if ((series.hour.at(-1)?.[0] ?? 0) < this.#clock.wallNow() - retentionMs) {
         this.#series.delete(name);
         await this.#disk.remove(path);
       }

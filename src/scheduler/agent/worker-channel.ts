@@ -58,8 +58,8 @@ export function channelsIn(
   dependencies: ChannelDependencies,
 ): OpenChannel {
   const pathOf = (name: string): string => {
-    const word = createHash("sha256").update(`${options.secret}\n${name}`).digest("base64url");
-    return join(options.folder, word.slice(0, 22));
+    const digest = createHash("sha256").update(`${options.secret}\n${name}`).digest("base64url");
+    return join(options.folder, digest.slice(0, 22));
   };
   if (Buffer.byteLength(pathOf("")) > maxPathBytes) {
     throw new Error(
@@ -78,7 +78,7 @@ class SocketChannel implements WorkerChannel {
   readonly path: string;
   readonly #options: ChannelOptions;
   readonly #disk: Disk;
-  readonly #speakers = new Set<Speaker>();
+  readonly #peers = new Set<ChannelConnection>();
   #listener: NetworkListener | undefined;
   #configuration: AgentMessage | undefined;
 
@@ -94,18 +94,18 @@ class SocketChannel implements WorkerChannel {
     const { path } = this;
     const isOpenToAll = this.#options.isForOthers;
     this.#listener = await network.listen({ path, isOpenToAll, exclusive: true }, (connection) => {
-      if (this.#speakers.size >= maxConnections) return connection.destroy();
-      const speaker = new Speaker(connection, {
+      if (this.#peers.size >= maxConnections) return connection.destroy();
+      const peer = new ChannelConnection(connection, {
         onMessage: this.#options.onMessage,
-        onClose: () => this.#speakers.delete(speaker),
+        onClose: () => this.#peers.delete(peer),
       });
-      this.#speakers.add(speaker);
-      if (this.#configuration !== undefined) speaker.send(this.#configuration);
+      this.#peers.add(peer);
+      if (this.#configuration !== undefined) peer.send(this.#configuration);
     });
   }
 
   send(message: AgentMessage): void {
-    for (const speaker of this.#speakers) speaker.send(message);
+    for (const peer of this.#peers) peer.send(message);
   }
 
   configure(values: Readonly<Record<string, string>>): void {
@@ -114,7 +114,7 @@ class SocketChannel implements WorkerChannel {
   }
 
   async close(): Promise<void> {
-    for (const speaker of this.#speakers) speaker.close();
+    for (const peer of this.#peers) peer.close();
     await this.#listener?.close();
     await this.#disk.remove(this.path);
   }
@@ -124,7 +124,7 @@ class SocketChannel implements WorkerChannel {
  * One connection to a worker process. It is closed if the worker sends an overlong line or stops
  * reading. The worker may reconnect.
  */
-class Speaker {
+class ChannelConnection {
   readonly #connection: Connection;
   readonly #onMessage: (message: WorkerMessage) => void;
   #rest = Buffer.alloc(0);

@@ -1,7 +1,7 @@
 // Validates user input against a schema, and describes each invalid field and what it expects.
 
 import type { z } from "zod";
-import { ControlError, type WrongField } from "./control-error.ts";
+import { ControlError, type InvalidField } from "./control-error.ts";
 
 const maxFields = 10;
 
@@ -16,11 +16,11 @@ export function check<Schema extends z.ZodType>(
 ): z.output<Schema> {
   const result = schema.safeParse(input, { reportInput: true });
   if (result.success) return result.data;
-  throw wrongInput(result.error, what);
+  throw invalidInput(result.error, what);
 }
 
-function wrongInput(error: z.ZodError, what: string): ControlError {
-  const fields = error.issues.flatMap((issue) => wrongFields(issue, [])).slice(0, maxFields);
+function invalidInput(error: z.ZodError, what: string): ControlError {
+  const fields = error.issues.flatMap((issue) => invalidFields(issue, [])).slice(0, maxFields);
   const sentences = fields.map(({ field, message }) => (field ? `${field}: ${message}` : message));
   return new ControlError("invalid", `${what} is invalid: ${sentences.join("; ")}`, { fields });
 }
@@ -31,13 +31,13 @@ type Issue = z.core.$ZodIssue;
  * Lists the invalid fields of an issue. For a union, only the closest alternative is reported,
  * because the user probably meant that one.
  */
-function wrongFields(issue: Issue, above: readonly PropertyKey[]): WrongField[] {
-  const path = [...above, ...issue.path];
+function invalidFields(issue: Issue, parentPath: readonly PropertyKey[]): InvalidField[] {
+  const path = [...parentPath, ...issue.path];
   if (issue.code === "invalid_union" && issue.errors.length > 0) {
     const nearest = issue.errors.reduce((best, next) =>
-      misses(next) < misses(best) ? next : best,
+      distance(next) < distance(best) ? next : best,
     );
-    return nearest.flatMap((inner) => wrongFields(inner, path));
+    return nearest.flatMap((inner) => invalidFields(inner, path));
   }
   if (issue.code === "unrecognized_keys") {
     return issue.keys.map((key) => ({
@@ -52,7 +52,7 @@ function wrongFields(issue: Issue, above: readonly PropertyKey[]): WrongField[] 
  * Measures how far the input is from one alternative of a union. Unknown keys weigh most: a user
  * who writes `shell` does not mean `command`.
  */
-function misses(issues: readonly Issue[]): number {
+function distance(issues: readonly Issue[]): number {
   return issues.reduce((sum, issue) => sum + (issue.code === "unrecognized_keys" ? 10 : 1), 0);
 }
 

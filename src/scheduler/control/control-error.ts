@@ -16,7 +16,7 @@ export type ControlErrorCode =
   | "too-many"
   | "internal";
 
-export interface WrongField {
+export interface InvalidField {
   /** Path of the field, such as "update.maxParallel". Empty for the input as a whole. */
   readonly field: string;
   readonly message: string;
@@ -27,12 +27,12 @@ export class ControlError extends Error {
   readonly code: ControlErrorCode;
   /** Suggested remedy. */
   readonly hint: string | undefined;
-  readonly fields: readonly WrongField[];
+  readonly fields: readonly InvalidField[];
 
   constructor(
     code: ControlErrorCode,
     message: string,
-    options: { readonly hint?: string; readonly fields?: readonly WrongField[] } = {},
+    options: { readonly hint?: string; readonly fields?: readonly InvalidField[] } = {},
   ) {
     super(message);
     this.code = code;

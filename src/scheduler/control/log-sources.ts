@@ -4,7 +4,7 @@
 import { prefixes } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import { type TailRecord, tailRecordSchema } from "../model/records.ts";
-import { agentOf, pictureOf, picturePrefixes } from "../planner/cluster-state.ts";
+import { agentOf, clusterStateOf, clusterStatePrefixes } from "../planner/cluster-state.ts";
 import { recordOf } from "../store/record.ts";
 import type { Store } from "../store/store.ts";
 import type { LogSourceList } from "../transfer/api.ts";
@@ -34,7 +34,7 @@ export interface LogChoice {
   readonly agent?: string | undefined;
 }
 
-const troubleMs = 86_400_000;
+const recentFailureMs = 86_400_000;
 
 /**
  * Returns all logs of a worker, sorted by slot and then from old to new. Throws a ControlError if
@@ -42,8 +42,8 @@ const troubleMs = 86_400_000;
  */
 export async function readLogSources(store: Store, worker: string): Promise<LogSource[]> {
   const tailPrefix = `${prefixes.tails}${worker}/`;
-  const { entries } = await store.read([...picturePrefixes, tailPrefix]);
-  const cluster = pictureOf(entries);
+  const { entries } = await store.read([...clusterStatePrefixes, tailPrefix]);
+  const cluster = clusterStateOf(entries);
   const known = cluster.workers.get(worker);
   const spec = known?.written?.value.spec;
   const sources = new Map<string, LogSource>();
@@ -72,7 +72,7 @@ export async function readLogSources(store: Store, worker: string): Promise<LogS
     .sort((a, b) => a.modRevision - b.modRevision);
   for (const tail of tails.flatMap((entry) => recordOf(tailRecordSchema, entry) ?? [])) {
     const isTrouble =
-      spec?.kind === "service" && tail.end !== "well" && Date.now() - tail.at < troubleMs;
+      spec?.kind === "service" && tail.end !== "well" && Date.now() - tail.at < recentFailureMs;
     add(tail.slot, tail.agent, { isGone: true, category: isTrouble ? "trouble" : "past" }, tail);
   }
   for (const { slot, agent } of known?.results.values() ?? [])
@@ -92,20 +92,20 @@ export async function findLogs(
   worker: string,
   { slot, agent }: LogChoice = {},
 ): Promise<LogSource[]> {
-  const asked = (await readLogSources(store, worker)).filter((source) =>
+  const matching = (await readLogSources(store, worker)).filter((source) =>
     isChosen(source, { slot, agent }),
   );
-  const hasListed = asked.some(({ category }) => category === "listed");
-  const meant = asked.filter((source, at) => {
-    const isLast = asked[at + 1]?.slot !== source.slot;
+  const hasListed = matching.some(({ category }) => category === "listed");
+  const selected = matching.filter((source, at) => {
+    const isLast = matching[at + 1]?.slot !== source.slot;
     return (
       source.category === "trouble" || (isLast && (source.category === "listed" || !hasListed))
     );
   });
-  const readable = meant.filter(({ isTailOnly, tail }) => !isTailOnly || tail);
+  const readable = selected.filter(({ isTailOnly, tail }) => !isTailOnly || tail);
   if (readable.length > 0) return readable;
-  if (meant[0]) {
-    const message = `The log is on agent "${meant[0].agent}", which is offline`;
+  if (selected[0]) {
+    const message = `The log is on agent "${selected[0].agent}", which is offline`;
     throw new ControlError("unavailable", message, {
       hint: "`portal agents list` shows which agents are online",
     });

@@ -9,7 +9,7 @@ import type { AgentRequest } from "../model/records.ts";
 import type { Store } from "../store/store.ts";
 import { ControlError } from "./control-error.ts";
 
-export interface Question<Request extends AgentRequest> {
+export interface AgentQuery<Request extends AgentRequest> {
   readonly agent: string;
   readonly keyOf: (agent: string, id: string) => string;
   readonly request: Omit<Request, keyof AgentRequest>;
@@ -27,9 +27,9 @@ const maxOutputLength = 1024 * 1024;
  * Yields the response until it is complete or the signal aborts. Throws a ControlError if the agent
  * stops responding.
  */
-export async function* askAgent<Request extends AgentRequest>(
+export async function* queryAgent<Request extends AgentRequest>(
   store: Store,
-  query: Question<Request>,
+  query: AgentQuery<Request>,
   clock: Clock = systemClock,
 ): AsyncGenerator<Uint8Array, void> {
   const { agent, keyOf, request, subject, timeoutMs } = query;

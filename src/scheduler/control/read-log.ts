@@ -7,9 +7,9 @@ import type { LogRequest, TailRecord } from "../model/records.ts";
 import type { Store } from "../store/store.ts";
 import { ControlError } from "./control-error.ts";
 import type { LogSource } from "./log-sources.ts";
-import { askAgent } from "./query-agent.ts";
+import { queryAgent } from "./query-agent.ts";
 
-type LogPlace = Pick<LogSource, "agent" | "worker" | "slot"> & Partial<LogSource>;
+type LogLocation = Pick<LogSource, "agent" | "worker" | "slot"> & Partial<LogSource>;
 
 export interface LogOptions
   extends Pick<LogRequest, "lines" | "follow" | "all" | "stderr" | "search"> {
@@ -18,9 +18,9 @@ export interface LogOptions
 
 /** Largest line count that agents accept. */
 export const maxLines = 100_000;
-const answerMs = 10_000;
+const responseTimeoutMs = 10_000;
 /** Timeout for a search, which may have to scan gigabytes. */
-const searchMs = 60_000;
+const searchTimeoutMs = 60_000;
 
 /**
  * Yields the log until it ends or the signal aborts. Throws a ControlError if the agent does not
@@ -28,22 +28,22 @@ const searchMs = 60_000;
  */
 export async function* readLog(
   store: Store,
-  place: LogPlace,
+  location: LogLocation,
   options: LogOptions,
 ): AsyncGenerator<Uint8Array, void> {
-  const { agent, worker, slot, tail } = place;
+  const { agent, worker, slot, tail } = location;
   const { follow, all, stderr, search, signal } = options;
   // Agents of earlier releases ignore `all`.
   const lines = all ? maxLines : options.lines;
-  if (place.isTailOnly && tail) return yield textOfTail(tail, { ...options, lines });
-  const chunks = askAgent<LogRequest>(store, {
+  if (location.isTailOnly && tail) return yield textOfTail(tail, { ...options, lines });
+  const chunks = queryAgent<LogRequest>(store, {
     agent,
     keyOf: keys.logRequest,
     subject: instanceId(worker, slot),
     signal,
     request: { worker, slot, lines, follow, all, stderr, search },
     // An idle log that is being followed produces no chunks, so there is no timeout.
-    timeoutMs: follow ? undefined : search ? searchMs : answerMs,
+    timeoutMs: follow ? undefined : search ? searchTimeoutMs : responseTimeoutMs,
   });
   let hasAnswered = false;
   try {

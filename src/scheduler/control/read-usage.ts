@@ -13,11 +13,11 @@ import {
 import type { Store } from "../store/store.ts";
 import type { UsageView } from "../transfer/api.ts";
 import { agentView } from "../view/agent-view.ts";
-import { readPicture } from "../view/read-cluster-state.ts";
+import { readClusterState } from "../view/read-cluster-state.ts";
 import { ControlError } from "./control-error.ts";
 import { noSuchAgent } from "./drain-agent.ts";
 import { readLogSources } from "./log-sources.ts";
-import { askAgent } from "./query-agent.ts";
+import { queryAgent } from "./query-agent.ts";
 
 /** Timeout for an agent's response. Agents of earlier releases never respond. */
 const timeoutMs = 5_000;
@@ -38,7 +38,7 @@ export async function readWorkerUsage(
     Array.from(
       isLost,
       async ([agent, is]) =>
-        [agent, is ? undefined : await ask(store, agent, { worker, span })] as const,
+        [agent, is ? undefined : await queryUsage(store, agent, { worker, span })] as const,
     ),
   );
   return usageView(new Map(answers), span, now);
@@ -50,9 +50,9 @@ export async function readAgentUsage(
   span: UsageSpan,
   now: number,
 ): Promise<UsageView> {
-  const view = agentView(await readPicture(store), agent);
+  const view = agentView(await readClusterState(store), agent);
   if (!view) throw noSuchAgent(agent);
-  const points = view.state === "lost" ? undefined : await ask(store, agent, { span });
+  const points = view.state === "lost" ? undefined : await queryUsage(store, agent, { span });
   return usageView(new Map([[agent, points]]), span, now);
 }
 
@@ -86,7 +86,7 @@ export function usageView(
   };
 }
 
-async function ask(
+async function queryUsage(
   store: Store,
   agent: string,
   request: Pick<UsageRequest, "worker" | "span">,
@@ -102,7 +102,7 @@ async function ask(
   };
   let text = "";
   try {
-    for await (const chunk of askAgent<UsageRequest>(store, query)) {
+    for await (const chunk of queryAgent<UsageRequest>(store, query)) {
       text += Buffer.from(chunk).toString();
       if (text.length > maxAnswerBytes) return undefined;
     }

@@ -18,30 +18,31 @@ export function specOfRequest(request: CheckedRequest, name?: string): Requested
   const { taskName, threadCount, ...rest } = request;
   const names = new Set([name, rest.name, taskName].filter((one) => one !== undefined));
   const [found, other] = names;
-  if (found === undefined) throw wrong("name", "is missing (it may also be called taskName)");
-  if (other !== undefined) throw wrong("name", `is both "${found}" and "${other}"`);
+  if (found === undefined)
+    throw invalidField("name", "is missing (it may also be called taskName)");
+  if (other !== undefined) throw invalidField("name", `is both "${found}" and "${other}"`);
   const spec = { ...rest, name: found, run: withThreads(rest.run, threadCount) };
-  checkSense(spec);
+  checkConsistency(spec);
   return spec;
 }
 
 function withThreads(run: WorkerSpec["run"], threadCount: number | undefined): WorkerSpec["run"] {
   if (threadCount === undefined) return run;
   if ("module" in run) return { ...run, threadCount };
-  throw wrong(
+  throw invalidField(
     "threadCount",
     "applies only to workers with run.module; use `count` for the number of processes",
   );
 }
 
-function checkSense({ name, kind, run, schedule, dependsOn }: RequestedSpec): void {
+function checkConsistency({ name, kind, run, schedule, dependsOn }: RequestedSpec): void {
   if ("cluster" in run && run.cluster && run.command.length < 2) {
-    throw wrong("run.cluster", "requires a command such as [node, server.js]");
+    throw invalidField("run.cluster", "requires a command such as [node, server.js]");
   }
-  if (dependsOn.includes(name)) throw wrong("dependsOn", "a worker cannot depend on itself");
+  if (dependsOn.includes(name)) throw invalidField("dependsOn", "a worker cannot depend on itself");
   if (!schedule) return;
   if (kind === "service") {
-    throw wrong("kind", 'must be "job" for a worker with a schedule');
+    throw invalidField("kind", 'must be "job" for a worker with a schedule');
   }
   checkSchedule(schedule);
 }
@@ -51,21 +52,22 @@ function checkSchedule(schedule: NonNullable<WorkerSpec["schedule"]>): void {
   try {
     nextRunAt({ ...schedule, timeZone: "UTC" }, Date.now());
   } catch (error) {
-    throw wrong("schedule.cron", errorText(error).replace(/^CronPattern: /, ""));
+    throw invalidField("schedule.cron", errorText(error).replace(/^CronPattern: /, ""));
   }
   let next: number | undefined;
   try {
     next = nextRunAt(schedule, Date.now());
   } catch {
-    throw wrong(
+    throw invalidField(
       "schedule.timeZone",
       `"${schedule.timeZone}" is not a time zone; use a name such as "Europe/Berlin"`,
     );
   }
-  if (next === undefined) throw wrong("schedule.cron", `"${schedule.cron}" matches no future time`);
+  if (next === undefined)
+    throw invalidField("schedule.cron", `"${schedule.cron}" matches no future time`);
 }
 
-function wrong(field: string, message: string): ControlError {
+function invalidField(field: string, message: string): ControlError {
   return new ControlError("invalid", `The worker is invalid: ${field}: ${message}`, {
     fields: [{ field, message }],
   });

@@ -108,10 +108,10 @@ export async function createWorker(
       [putWorker(record), putRevision(record, "created")],
     );
     if (!commit.committed) continue;
-    await tell(author, name, `created: ${howMany(spec.count)}`);
+    await publishChange(author, name, `created: ${describeCount(spec.count)}`);
     return { record, revision: commit.revision, isNew: true };
   }
-  throw busy(name);
+  throw tooManyConflicts(name);
 }
 
 /**
@@ -190,7 +190,7 @@ export async function rollBackWorker(
   const deploymentEntry = entries.find(({ key }) => key === keys.deployment(name));
   const deployment = deploymentEntry && recordOf(deploymentRecordSchema, deploymentEntry);
   return change(author, name, expectedRevision, (record) => {
-    const wanted = generation ?? earlier(record, revisions, deployment?.goodGeneration);
+    const wanted = generation ?? rollbackTarget(record, revisions, deployment?.goodGeneration);
     const target = revisions.find((revision) => revision.generation === wanted);
     if (!target) {
       const known = revisions.map((revision) => revision.generation).join(", ");
@@ -222,10 +222,10 @@ export async function deleteWorker(
       [{ delete: key }, { delete: keys.deployment(name) }],
     );
     if (!committed) continue;
-    await Promise.all([forget(author.store, name), tell(author, name, "deleted")]);
+    await Promise.all([deleteHistory(author.store, name), publishChange(author, name, "deleted")]);
     return record;
   }
-  throw busy(name);
+  throw tooManyConflicts(name);
 }
 
 /** Returns the worker's current record, or undefined if the worker does not exist. */
@@ -273,10 +273,11 @@ async function change(
     const next = decide(before);
     const { spec = before.spec, stopped = before.stopped, again = false } = next;
     const { reason = "changed" } = next;
-    const runsAnew = again || needsGeneration(spec, before.spec);
-    const isSame = !runsAnew && stopped === before.stopped && !specsDiffer(spec, before.spec);
+    const startsGeneration = again || needsGeneration(spec, before.spec);
+    const isSame =
+      !startsGeneration && stopped === before.stopped && !specsDiffer(spec, before.spec);
     if (isSame) return { ...found, isNew: false };
-    const generation = before.generation + (runsAnew ? 1 : 0);
+    const generation = before.generation + (startsGeneration ? 1 : 0);
     const record: WorkerRecord = {
       ...before,
       spec,
@@ -284,35 +285,35 @@ async function change(
       stopped,
       changedAt: author.now(),
       changedBy: author.by,
-      ...(runsAnew && { sameAs: next.sameAs }),
+      ...(startsGeneration && { sameAs: next.sameAs }),
     };
     const changes: Change[] = [putWorker(record)];
-    if (runsAnew) changes.push(putRevision(record, reason));
-    if (runsAnew && generation > generationsKept) {
+    if (startsGeneration) changes.push(putRevision(record, reason));
+    if (startsGeneration && generation > generationsKept) {
       changes.push({ delete: keys.revision(name, generation - generationsKept) });
     }
     const commit = await author.store.commit([{ key, modRevision: revision }], changes);
     if (!commit.committed) continue;
-    const what = runsAnew ? [`${reason}: generation ${generation}`] : [];
+    const what = startsGeneration ? [`${reason}: generation ${generation}`] : [];
     if (stopped !== before.stopped) what.push(stopped ? "stopped" : "started");
     if (spec.count !== before.spec.count)
       what.push(`scaled from ${before.spec.count} to ${spec.count}`);
-    await tell(author, name, what.join(", "));
+    await publishChange(author, name, what.join(", "));
     return { record, previous: before, revision: commit.revision, isNew: true };
   }
-  throw busy(name);
+  throw tooManyConflicts(name);
 }
 
 /** Publishes a change event, such as "demo was restarted: generation 2, by anna". */
-function tell({ by, events }: Author, worker: string, what: string): Promise<void> {
+function publishChange({ by, events }: Author, worker: string, what: string): Promise<void> {
   return events.write([{ kind: "change", worker, message: `${worker} was ${what}, by ${by}` }]);
 }
 
-function howMany(count: number): string {
+function describeCount(count: number): string {
   return count === 1 ? "1 instance" : `${count} instances`;
 }
 
-function earlier(
+function rollbackTarget(
   { generation, spec }: WorkerRecord,
   revisions: readonly RevisionRecord[],
   good: number | undefined,
@@ -351,7 +352,7 @@ async function firstGeneration(store: Store, name: string): Promise<number> {
 /**
  * Deletes the revisions and results of a deleted worker, unless a new worker has taken its name.
  */
-async function forget(store: Store, name: string): Promise<void> {
+async function deleteHistory(store: Store, name: string): Promise<void> {
   const { entries } = await store.read([
     `${prefixes.revisions}${name}/`,
     `${prefixes.results}${name}/`,
@@ -396,7 +397,7 @@ function putRevision(record: WorkerRecord, reason: string): Change {
   return put(keys.revision(spec.name, generation), { spec, generation, at, by, reason });
 }
 
-function busy(name: string): ControlError {
+function tooManyConflicts(name: string): ControlError {
   return new ControlError("conflict", `Cannot change "${name}": too many concurrent changes`, {
     hint: "try again",
   });

@@ -27,7 +27,7 @@ type Log = LogSource & { readonly name: string; readonly stderr: boolean };
  * Number of existing lines to show from an instance that starts while logs are followed. They cover
  * its output before the request reaches its agent.
  */
-const NEWCOMER_LINES = 1_000;
+const newInstanceLines = 1_000;
 
 /**
  * Yields the combined logs. With `follow`, the first chunk is empty. Throws a ControlError if one
@@ -62,21 +62,21 @@ export async function* readWorkerLogs(
     yield Buffer.from(`... and ${missing} more instances: name one to see its log\n`);
   const last = logs.at(-1);
   if (!options.follow || !last || options.signal.aborted) return;
-  const over = new AbortController();
-  const { signal, dispose } = anySignal([options.signal, over.signal]);
+  const done = new AbortController();
+  const { signal, dispose } = anySignal([options.signal, done.signal]);
   const followed = new FollowedLogs(signal);
   const follow = (log: Log, lines: number) =>
     followed.add(`${log.name} ${log.agent}`, (signal) => open(log, { signal, lines }));
   for (const log of current) follow(log, options.lines);
   const onPlaced = (source: LogSource) => {
     if (!isChosen(source, options)) return;
-    for (const log of logsOf([source], options.stream)) follow(log, NEWCOMER_LINES);
+    for (const log of logsOf([source], options.stream)) follow(log, newInstanceLines);
   };
-  if (missing === 0) watchPlaces(store, last, signal, onPlaced);
+  if (missing === 0) watchPlacements(store, last, signal, onPlaced);
   try {
     yield* followed;
   } finally {
-    over.abort();
+    done.abort();
     dispose();
   }
 }
@@ -85,7 +85,7 @@ export async function* readWorkerLogs(
  * Calls `onPlaced` for each current and future placement of the worker, for example after scaling,
  * a move or a scheduled run.
  */
-function watchPlaces(
+function watchPlacements(
   store: Store,
   like: LogSource,
   signal: AbortSignal,

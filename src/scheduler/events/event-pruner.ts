@@ -6,7 +6,7 @@ import type { Clock, Timer } from "../../io/time/clock.ts";
 import { prefixes } from "../model/keys.ts";
 import { maxCommitSteps, type Store } from "../store/store.ts";
 
-export interface EventKeeperOptions {
+export interface EventPrunerOptions {
   /** Number of newest events to keep. Default 5,000. */
   readonly kept?: number;
   /** Interval between passes. Default 30 s. */
@@ -14,9 +14,9 @@ export interface EventKeeperOptions {
 }
 
 /** Deletes the oldest events periodically, from construction until `close`. */
-export class EventKeeper {
+export class EventPruner {
   readonly #kept: number;
-  readonly #everyMs: number;
+  readonly #intervalMs: number;
   readonly #store: Pick<Store, "read" | "commit">;
   readonly #clock: Clock;
   readonly #log: Logger;
@@ -24,7 +24,7 @@ export class EventKeeper {
   #isClosed = false;
 
   constructor(
-    { kept = 5_000, intervalMs = 30_000 }: EventKeeperOptions,
+    { kept = 5_000, intervalMs = 30_000 }: EventPrunerOptions,
     dependencies: {
       readonly store: Pick<Store, "read" | "commit">;
       readonly clock: Clock;
@@ -32,11 +32,11 @@ export class EventKeeper {
     },
   ) {
     this.#kept = kept;
-    this.#everyMs = intervalMs;
+    this.#intervalMs = intervalMs;
     this.#store = dependencies.store;
     this.#clock = dependencies.clock;
     this.#log = dependencies.log ?? silentLogger;
-    this.#wait();
+    this.#schedule();
   }
 
   close(): void {
@@ -44,12 +44,12 @@ export class EventKeeper {
     this.#timer?.cancel();
   }
 
-  #wait(): void {
+  #schedule(): void {
     if (this.#isClosed) return;
-    this.#timer = this.#clock.setTimer(this.#everyMs, () => {
+    this.#timer = this.#clock.setTimer(this.#intervalMs, () => {
       this.#deleteOldest()
         .catch((error) => this.#log.warn("cannot delete old events, retrying", { error }))
-        .finally(() => this.#wait());
+        .finally(() => this.#schedule());
     });
   }
 

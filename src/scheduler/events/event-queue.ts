@@ -7,7 +7,7 @@ import type { EventRecord } from "../model/records.ts";
 
 type Event = Omit<EventRecord, "at">;
 
-const gatherMs = 500;
+const batchDelayMs = 500;
 const maxPending = 200;
 
 export class EventQueue {
@@ -23,7 +23,7 @@ export class EventQueue {
     void this.#run(new AutoResetEvent(clock));
   }
 
-  note(event: Event): void {
+  add(event: Event): void {
     if (this.#isClosed || this.#pending.length >= maxPending) return;
     this.#pending.push(event);
     this.#wakeup.set();
@@ -37,7 +37,7 @@ export class EventQueue {
   async #run(pause: AutoResetEvent): Promise<void> {
     while (!this.#isClosed) {
       await this.#wakeup.wait();
-      await pause.wait(gatherMs);
+      await pause.wait(batchDelayMs);
       if (this.#pending.length > 0) await this.#write(this.#pending.splice(0));
     }
   }

@@ -7,7 +7,7 @@ import { keys } from "../model/keys.ts";
 import type { EventRecord } from "../model/records.ts";
 import { maxCommitSteps, type Store, type StoreLease } from "../store/store.ts";
 
-const keptMs = 86_400_000;
+const retentionMs = 86_400_000;
 /** All events within this period share one lease. */
 const sameLeaseMs = 3_600_000;
 /** Maximum number of events in one call. The remainder is summarized in one more event. */
@@ -42,7 +42,7 @@ export class EventWriter {
     }
     const at = Math.floor(this.#clock.wallNow());
     try {
-      const lease = await this.#leaseOfTheHour();
+      const lease = await this.#currentLease();
       for (let from = 0; from < shown.length; from += maxCommitSteps) {
         const changes = shown.slice(from, from + maxCommitSteps).map((event) => ({
           put: keys.event(at, `${this.#name}-${String(this.#count++).padStart(6, "0")}`),
@@ -57,10 +57,10 @@ export class EventWriter {
     }
   }
 
-  async #leaseOfTheHour(): Promise<StoreLease> {
+  async #currentLease(): Promise<StoreLease> {
     const now = this.#clock.now();
     if (this.#lease === undefined || now - this.#lease.sinceMs > sameLeaseMs) {
-      const lease = await this.#store.grantLease(keptMs);
+      const lease = await this.#store.grantLease(retentionMs);
       lease.release(); // The lease is never renewed, so the events expire after its TTL.
       this.#lease = { lease, sinceMs: now };
     }

@@ -7,12 +7,12 @@ import { parseRunRecord } from "./run-record.ts";
 import { InstanceWorld } from "./testing/instance-world.ts";
 import type { Instance } from "./types.ts";
 
-const SEEDS = 12;
+const seeds = 12;
 const stepMs = 10;
-const STEPS = 1_000;
+const steps = 1_000;
 
 test("instances survive the death of their agent at any moment", async () => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (let seed = 1; seed <= seeds; seed++) {
     try {
       await run(seed);
     } catch (error) {
@@ -50,7 +50,7 @@ async function run(seed: number): Promise<void> {
     return { instance: live(), die };
   }
 
-  for (let step = 0; step < STEPS; step++) {
+  for (let step = 0; step < steps; step++) {
     await world.advance(stepMs);
     const living = processes.living.filter(({ isReleased }) => isReleased);
     expect(living.length).toBeLessThanOrEqual(1);

@@ -10,7 +10,7 @@ import type { Processes } from "../../io/process/processes.ts";
  * Removes the first `bytes` of a file, which must be a multiple of the block size and less than the
  * file's size. Resolves to false if the file is unchanged.
  */
-export type CutFront = (path: string, bytes: number) => Promise<boolean>;
+export type CollapseRange = (path: string, bytes: number) => Promise<boolean>;
 
 /**
  * Default block size of ext4 and XFS. With a larger block size, `canCollapseRange` returns false.
@@ -19,7 +19,7 @@ export const blockBytes = 4_096;
 
 const timeoutMs = 60_000;
 
-export function systemCutFront(processes: Pick<Processes, "run">): CutFront {
+export function systemCollapseRange(processes: Pick<Processes, "run">): CollapseRange {
   return async (path, bytes) => {
     const command = [
       "fallocate",
@@ -44,9 +44,9 @@ export function systemCutFront(processes: Pick<Processes, "run">): CutFront {
  * Tests with a scratch file whether the directory's file system can collapse ranges. Returns
  * undefined if that file cannot be written.
  */
-export async function canCutFront(
+export async function canCollapseRange(
   folder: string,
-  { disk, collapseRange }: { readonly disk: Disk; readonly collapseRange: CutFront },
+  { disk, collapseRange }: { readonly disk: Disk; readonly collapseRange: CollapseRange },
 ): Promise<boolean | undefined> {
   const path = join(folder, "log.trial");
   try {

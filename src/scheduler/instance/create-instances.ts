@@ -6,7 +6,7 @@ import type { Network } from "../../io/net/network.ts";
 import { type ControlGroups, systemControlGroups } from "../../io/process/control-groups.ts";
 import type { Processes } from "../../io/process/processes.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import { systemCutFront } from "./collapse-range.ts";
+import { systemCollapseRange } from "./collapse-range.ts";
 import { ProcessInstance } from "./instance.ts";
 import { createProbes } from "./probes.ts";
 import { RunFiles } from "./run-files.ts";
@@ -46,7 +46,7 @@ export function createInstances(
   const threadRunner = options.threadRunner ?? installation.commandOf("worker/run-threads");
   const controlGroups = dependencies.controlGroups ?? systemControlGroups();
   const random = dependencies.random ?? Math.random;
-  const collapseRange = systemCutFront(dependencies.processes);
+  const collapseRange = systemCollapseRange(dependencies.processes);
   const rotations = new Map<string, Promise<unknown>>();
   return (instance, host) =>
     new ProcessInstance(instance, host, {

@@ -3,7 +3,7 @@
 import type { ExitStatus } from "../../io/process/processes.ts";
 
 /** Describes how a process ended, for example "exited with code 1". */
-export function describeEnd({ exitCode, signal }: ExitStatus): string {
+export function describeProcessEnd({ exitCode, signal }: ExitStatus): string {
   if (signal !== undefined) return `was terminated by ${signal}`;
   if (exitCode !== undefined) return `exited with code ${exitCode}`;
   return "exited with an unknown status after its agent restarted";

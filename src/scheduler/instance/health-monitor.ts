@@ -7,7 +7,7 @@ import { describeMs } from "./describe.ts";
 import type { RunProbe } from "./probes.ts";
 import { RepeatedCheck } from "./repeated-check.ts";
 
-export interface HealthOptions {
+export interface HealthMonitorOptions {
   readonly checks: WorkerSpec["checks"];
   /** True if the run was ready under an earlier agent. It stays ready until a check fails. */
   readonly isReady: boolean;
@@ -20,7 +20,7 @@ export interface HealthListener {
   onUnhealthy(why: string): void;
 }
 
-export interface HealthDependencies {
+export interface HealthMonitorDependencies {
   readonly clock: Clock;
   readonly runProbe: RunProbe;
   /** Returns a random number in [0, 1). */
@@ -29,36 +29,40 @@ export interface HealthDependencies {
 
 const readyAfterMs = 1_000;
 /** Heartbeat timeout for a worker that sends heartbeats but has no liveness check that sets one. */
-const heartbeatPatienceMs = 30_000;
+const defaultHeartbeatTimeoutMs = 30_000;
 /** Lower bound of the heartbeat timeout. Workers send a heartbeat every two seconds. */
-const heartbeatPatienceMinMs = 5_000;
-const HEARTBEAT_LOOKS = 10;
+const minHeartbeatTimeoutMs = 5_000;
+const heartbeatSteps = 10;
 
-export class Health {
+export class HealthMonitor {
   readonly #checks: WorkerSpec["checks"];
   readonly #listener: HealthListener;
-  readonly #dependencies: HealthDependencies;
+  readonly #dependencies: HealthMonitorDependencies;
   readonly #running = new Set<RepeatedCheck>();
   readonly #timers = new Map<"start" | "ready" | "heartbeat", Timer>();
   #isStarted = false;
   #isReady: boolean;
-  #hasSaidReady = false;
-  #looksWithoutHeartbeat = 0;
-  #isOver = false;
+  #hasReportedReady = false;
+  #stepsWithoutHeartbeat = 0;
+  #isStopped = false;
 
-  constructor(options: HealthOptions, listener: HealthListener, dependencies: HealthDependencies) {
+  constructor(
+    options: HealthMonitorOptions,
+    listener: HealthListener,
+    dependencies: HealthMonitorDependencies,
+  ) {
     this.#checks = options.checks;
     this.#listener = listener;
     this.#dependencies = dependencies;
     this.#isReady = options.isReady;
     const { start } = this.#checks;
     if (start === undefined || options.isReady) this.#noteStarted(readyAfterMs);
-    else this.#begin(start);
+    else this.#runStartupCheck(start);
   }
 
   /** Handles the worker's "ready" message. */
   noteReady(): void {
-    this.#hasSaidReady = true;
+    this.#hasReportedReady = true;
     const { start, ready } = this.#checks;
     if (!this.#isStarted && start !== undefined && isMessage(start)) this.#noteStarted(0);
     else if (this.#isStarted && ready !== undefined && isMessage(ready)) this.#setReady(true, "");
@@ -66,21 +70,21 @@ export class Health {
 
   /** Handles a heartbeat. After the first one, missing heartbeats count as a failure. */
   noteHeartbeat(): void {
-    this.#looksWithoutHeartbeat = 0;
-    if (!this.#isOver && !this.#timers.has("heartbeat")) this.#lookForHeartbeat();
+    this.#stepsWithoutHeartbeat = 0;
+    if (!this.#isStopped && !this.#timers.has("heartbeat")) this.#awaitHeartbeat();
   }
 
   stop(): void {
-    this.#isOver = true;
+    this.#isStopped = true;
     for (const check of this.#running) check.stop();
     for (const timer of this.#timers.values()) timer.cancel();
   }
 
-  #begin(start: Check): void {
+  #runStartupCheck(start: Check): void {
     const { startTimeoutMs } = this.#checks;
     let last = "";
     this.#setTimer("start", startTimeoutMs, () => {
-      this.#noteUnwell(
+      this.#fail(
         `did not pass its startup check within ${describeMs(startTimeoutMs)}${last && `: ${last}`}`,
       );
     });
@@ -97,7 +101,7 @@ export class Health {
   }
 
   #noteStarted(readyAfterMs: number): void {
-    if (this.#isStarted || this.#isOver) return;
+    if (this.#isStarted || this.#isStopped) return;
     this.#isStarted = true;
     this.#timers.get("start")?.cancel();
     const { ready, live } = this.#checks;
@@ -109,13 +113,13 @@ export class Health {
         else if (!this.#isReady || failures >= ready.failures)
           this.#setReady(false, `not ready: ${why}`);
       });
-    } else if (this.#hasSaidReady) this.#setReady(true, "");
+    } else if (this.#hasReportedReady) this.#setReady(true, "");
     else if (!this.#isReady) this.#listener.onReady(false, "has not reported readiness yet");
     if (live === undefined) return;
-    if (isMessage(live)) return this.#lookForHeartbeat();
+    if (isMessage(live)) return this.#awaitHeartbeat();
     this.#repeat(live, false, (why, failures) => {
       if (why !== undefined && failures >= live.failures)
-        this.#noteUnwell(`failed its liveness check: ${why}`);
+        this.#fail(`failed its liveness check: ${why}`);
     });
   }
 
@@ -123,14 +127,14 @@ export class Health {
    * Counts the timeout in several short steps. If the agent itself was paused, it therefore reads
    * the queued heartbeats before the last step expires.
    */
-  #lookForHeartbeat(): void {
+  #awaitHeartbeat(): void {
     const { live } = this.#checks;
-    const givenMs =
+    const configuredMs =
       live !== undefined && isMessage(live) ? live.intervalMs * live.failures : undefined;
-    const patienceMs = Math.max(givenMs ?? heartbeatPatienceMs, heartbeatPatienceMinMs);
-    this.#setTimer("heartbeat", patienceMs / HEARTBEAT_LOOKS, () => {
-      if (++this.#looksWithoutHeartbeat <= HEARTBEAT_LOOKS) return this.#lookForHeartbeat();
-      this.#noteUnwell(`hung: no heartbeat for ${describeMs(patienceMs)}`);
+    const timeoutMs = Math.max(configuredMs ?? defaultHeartbeatTimeoutMs, minHeartbeatTimeoutMs);
+    this.#setTimer("heartbeat", timeoutMs / heartbeatSteps, () => {
+      if (++this.#stepsWithoutHeartbeat <= heartbeatSteps) return this.#awaitHeartbeat();
+      this.#fail(`hung: no heartbeat for ${describeMs(timeoutMs)}`);
     });
   }
 
@@ -139,8 +143,8 @@ export class Health {
     this.#listener.onReady(isReady, why);
   }
 
-  #noteUnwell(why: string): void {
-    if (this.#isOver) return;
+  #fail(why: string): void {
+    if (this.#isStopped) return;
     this.stop();
     this.#listener.onUnhealthy(why);
   }
@@ -159,7 +163,8 @@ export class Health {
   }
 
   #setTimer(name: "start" | "ready" | "heartbeat", delayMs: number, callback: () => void): void {
-    if (!this.#isOver) this.#timers.set(name, this.#dependencies.clock.setTimer(delayMs, callback));
+    if (!this.#isStopped)
+      this.#timers.set(name, this.#dependencies.clock.setTimer(delayMs, callback));
   }
 }
 

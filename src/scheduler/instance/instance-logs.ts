@@ -5,8 +5,8 @@
 import { stripVTControlCharacters } from "node:util";
 import { errorFolderOf, logFileName } from "./log-files.ts";
 import { LogReader } from "./log-reader.ts";
-import { LogKeeper, type LogKeeperDependencies } from "./log-size-monitor.ts";
-import { hideSecrets } from "./redact-secrets.ts";
+import { LogSizeMonitor, type LogSizeMonitorDependencies } from "./log-size-monitor.ts";
+import { redactSecrets } from "./redact-secrets.ts";
 import type { RunRecord } from "./run-record.ts";
 import type { InstanceOptions, LogTail } from "./types.ts";
 
@@ -20,16 +20,16 @@ type Positions = readonly number[] | undefined;
 /**
  * Amount of output that is kept with a failure. It is enough for an exception with its stack trace.
  */
-const lastWords: Amount = { lines: 20, characters: 2_000 };
+const failureExcerpt: Amount = { lines: 20, characters: 2_000 };
 const tail: Amount = { lines: 100, characters: 4_000 };
 const windowBytes = 32 * 1024;
 const maxLine = 400;
 
 export class InstanceLogs {
   readonly #options: InstanceOptions;
-  readonly #dependencies: LogKeeperDependencies;
+  readonly #dependencies: LogSizeMonitorDependencies;
   readonly #folders: readonly string[];
-  readonly #keepers: readonly LogKeeper[];
+  readonly #monitors: readonly LogSizeMonitor[];
   readonly #hasSecrets: boolean;
   /**
    * Log positions from which lines may be published, for the whole instance and for its latest run.
@@ -39,7 +39,7 @@ export class InstanceLogs {
 
   constructor(
     options: InstanceOptions,
-    dependencies: LogKeeperDependencies,
+    dependencies: LogSizeMonitorDependencies,
     onDiscarded: (bytes: number) => void,
   ) {
     const { folder, spec } = options;
@@ -47,13 +47,13 @@ export class InstanceLogs {
     this.#dependencies = dependencies;
     this.#hasSecrets = Object.keys(spec.secrets).length > 0;
     this.#folders = spec.logs.stderrApart ? [folder, errorFolderOf(folder)] : [folder];
-    this.#keepers = this.#folders.map(
-      (folder) => new LogKeeper({ folder, rules: spec.logs }, dependencies, onDiscarded),
+    this.#monitors = this.#folders.map(
+      (folder) => new LogSizeMonitor({ folder, rules: spec.logs }, dependencies, onDiscarded),
     );
   }
 
   start(): void {
-    for (const keeper of this.#keepers) keeper.start();
+    for (const monitor of this.#monitors) monitor.start();
   }
 
   /**
@@ -61,9 +61,9 @@ export class InstanceLogs {
    * for another agent.
    */
   close(isWritten: boolean): void {
-    for (const keeper of this.#keepers) {
-      if (isWritten) keeper.stop();
-      else keeper.finish();
+    for (const monitor of this.#monitors) {
+      if (isWritten) monitor.stop();
+      else monitor.finish();
     }
   }
 
@@ -92,8 +92,8 @@ export class InstanceLogs {
    * Returns the last lines of the latest run, with standard error last, or undefined if there are
    * none. Never rejects.
    */
-  async readLastWords(): Promise<string[] | undefined> {
-    const lines = lastOf((await this.#read(this.#runBegin)).flat().filter(Boolean), lastWords);
+  async readLastLines(): Promise<string[] | undefined> {
+    const lines = lastOf((await this.#read(this.#runBegin)).flat().filter(Boolean), failureExcerpt);
     return lines.length > 0 ? lines : undefined;
   }
 
@@ -124,7 +124,7 @@ export class InstanceLogs {
       chunks.push(Buffer.from(chunk));
       if (reader.position >= end) break;
     }
-    const lines = hideSecrets(Buffer.concat(chunks).toString(), this.#options)
+    const lines = redactSecrets(Buffer.concat(chunks).toString(), this.#options)
       .trimEnd()
       .split("\n");
     // Drop a partial first line, because it could begin with part of a secret.
@@ -137,7 +137,7 @@ export class InstanceLogs {
 }
 
 function lastOf(lines: readonly string[], amount: Amount): string[] {
-  const last = lines.slice(-amount.lines).map(asShown);
+  const last = lines.slice(-amount.lines).map(sanitizeLine);
   let left = amount.characters;
   const tooMuch = last.findLastIndex(({ length }) => {
     left -= length;
@@ -149,7 +149,7 @@ function lastOf(lines: readonly string[], amount: Amount): string[] {
 /**
  * Returns the line as a terminal would display it, without escape sequences or control characters.
  */
-function asShown(line: string): string {
+function sanitizeLine(line: string): string {
   const last = line.trimEnd().split("\r").at(-1) ?? "";
   const text = stripVTControlCharacters(last.slice(0, 4 * maxLine)).replace(/[^\P{Cc}\t]/gu, "");
   return text.length > maxLine ? `${text.slice(0, maxLine)}...` : text;

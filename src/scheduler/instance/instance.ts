@@ -10,13 +10,13 @@ import { restartPolicy } from "../model/worker-spec.ts";
 import { describeBytes, describeMs } from "./describe.ts";
 import type { HealthListener } from "./health-monitor.ts";
 import { InstanceLogs } from "./instance-logs.ts";
-import { type LaunchDependencies, type Launched, launch, mayEnd } from "./launch.ts";
-import type { LogKeeperDependencies } from "./log-size-monitor.ts";
+import { hasFinalExits, type LaunchDependencies, type Launched, launch } from "./launch.ts";
+import type { LogSizeMonitorDependencies } from "./log-size-monitor.ts";
 import type { RunProbe } from "./probes.ts";
-import { hideSecrets } from "./redact-secrets.ts";
+import { redactSecrets } from "./redact-secrets.ts";
 import { RestartPolicy } from "./restart-policy.ts";
 import { Run } from "./run.ts";
-import { type Verdict, Vitals } from "./run-monitor.ts";
+import { type ExitResult, RunMonitor } from "./run-monitor.ts";
 import type { RunRecord } from "./run-record.ts";
 import type {
   Instance,
@@ -28,9 +28,9 @@ import type {
   WorkerMessage,
 } from "./types.ts";
 
-export interface InstanceDependencies extends LaunchDependencies, LogKeeperDependencies {
+export interface InstanceDependencies extends LaunchDependencies, LogSizeMonitorDependencies {
   /** Creates the probe runner. Command probes use the given environment, directory and user. */
-  readonly createProbes: (context: Surroundings) => RunProbe;
+  readonly createProbes: (context: CommandContext) => RunProbe;
   /** Returns a random number in [0, 1). */
   readonly random: () => number;
   /** The part of the agent's environment that the worker inherits. */
@@ -38,9 +38,9 @@ export interface InstanceDependencies extends LaunchDependencies, LogKeeperDepen
 }
 
 type Intent = "run" | "restart" | "stop";
-type Surroundings = Omit<CommandOptions, "command">;
+type CommandContext = Omit<CommandOptions, "command">;
 
-interface Ending extends Verdict {
+interface RunResult extends ExitResult {
   /**
    * True if the machine lacked the resources to start the program, which is not the program's
    * fault.
@@ -82,11 +82,11 @@ export class ProcessInstance implements Instance {
   #machineRetries = 0;
   /** Grace period for a stop that is requested while the processes are still being launched. */
   #graceMs: number;
-  #current: { readonly run: Run; readonly vitals: Vitals } | undefined;
+  #current: { readonly run: Run; readonly monitor: RunMonitor } | undefined;
   /** Resolves when the supervision loop exits. Undefined while the loop is not running. */
-  #life: Promise<void> | undefined;
+  #loop: Promise<void> | undefined;
   #pause: AutoResetEvent | undefined;
-  #settleEnded!: (outcome: InstanceOutcome) => void;
+  #resolveEnded!: (outcome: InstanceOutcome) => void;
 
   constructor(options: InstanceOptions, host: InstanceHost, dependencies: InstanceDependencies) {
     this.#options = options;
@@ -97,10 +97,10 @@ export class ProcessInstance implements Instance {
     this.#policy = new RestartPolicy(options.spec.restart, dependencies.random);
     this.#logs = new InstanceLogs(options, dependencies, (bytes) => {
       const message = `the disk is full: discarded ${describeBytes(bytes)} of log output`;
-      if (!host.left.aborted) this.#set({ message, backoffCause: undefined });
+      if (!host.detached.aborted) this.#set({ message, backoffCause: undefined });
     });
     this.ended = new Promise((resolve) => {
-      this.#settleEnded = resolve;
+      this.#resolveEnded = resolve;
     });
   }
 
@@ -109,7 +109,7 @@ export class ProcessInstance implements Instance {
   }
 
   start(): void {
-    if (this.#life === undefined && this.#intent === "run") this.#begin(undefined);
+    if (this.#loop === undefined && this.#intent === "run") this.#begin(undefined);
   }
 
   async adopt(): Promise<boolean> {
@@ -125,35 +125,35 @@ export class ProcessInstance implements Instance {
     const isOurs = record.generation === generation && record.fencingToken === fencingToken;
     const isOfThisBoot = record.bootId === (await processes.bootId());
     const isAlive = isOfThisBoot && (await processes.startTimeOf(record.pid)) === record.startTime;
-    const hasLeftWord = mayEnd(spec) && (await files.readStatus()) !== undefined;
-    if (isOurs && (isAlive || hasLeftWord)) {
+    const hasExitStatus = hasFinalExits(spec) && (await files.readStatus()) !== undefined;
+    if (isOurs && (isAlive || hasExitStatus)) {
       this.#restartsAsked = record.restartsAsked;
       this.#begin(record);
       if (restartsAsked > record.restartsAsked) this.restart(restartsAsked);
       return true;
     }
-    const earlier = this.#own(record);
-    earlier.endWithin(spec.stop.timeoutMs);
+    const earlier = this.#createRun(record);
+    earlier.stopWithin(spec.stop.timeoutMs);
     if (await earlier.ended) await files.removeRun();
     return false;
   }
 
   restart(restartsAsked: number): void {
     this.#restartsAsked = Math.max(restartsAsked, this.#restartsAsked);
-    if (this.#intent === "stop" || this.#host.left.aborted) return;
+    if (this.#intent === "stop" || this.#host.detached.aborted) return;
     this.#policy.reset();
-    if (this.#life === undefined) return this.#begin(undefined);
+    if (this.#loop === undefined) return this.#begin(undefined);
     this.#intent = "restart";
-    this.#askToEnd(this.#options.spec.stop.timeoutMs, "is being restarted");
+    this.#requestStop(this.#options.spec.stop.timeoutMs, "is being restarted");
   }
 
   stop(graceMs = this.#options.spec.stop.timeoutMs): Promise<void> {
-    if (this.#host.left.aborted) return Promise.resolve();
+    if (this.#host.detached.aborted) return Promise.resolve();
     this.#intent = "stop";
     this.#graceMs = Math.min(graceMs, this.#graceMs);
-    if (this.#life === undefined) return Promise.resolve();
-    this.#askToEnd(graceMs, "");
-    return this.#life;
+    if (this.#loop === undefined) return Promise.resolve();
+    this.#requestStop(graceMs, "");
+    return this.#loop;
   }
 
   readTail(): Promise<LogTail> {
@@ -163,7 +163,7 @@ export class ProcessInstance implements Instance {
   async sample(): Promise<void> {
     const current = this.#current;
     // Skip this sample if the process table cannot be read.
-    const reading = await current?.vitals.measure().catch(() => undefined);
+    const reading = await current?.monitor.measure().catch(() => undefined);
     if (reading === undefined || this.#current !== current) return;
     const { readySince = Number.POSITIVE_INFINITY, lastLines } = this.#facts;
     const isRecovered = this.#dependencies.clock.wallNow() - readySince > recoveredMs;
@@ -175,20 +175,20 @@ export class ProcessInstance implements Instance {
   }
 
   receive(message: WorkerMessage): void {
-    const health = this.#current?.vitals.health;
+    const health = this.#current?.monitor.health;
     if (health === undefined) return;
     if (message.type === "ready") return health.noteReady();
     if (message.type === "heartbeat") return health.noteHeartbeat();
     const { value: progress = this.#facts.progress, text } = message;
-    const shown = text === undefined ? this.#facts.message : hideSecrets(text, this.#options);
+    const shown = text === undefined ? this.#facts.message : redactSecrets(text, this.#options);
     this.#set({ progress, message: shown });
   }
 
   #begin(found: RunRecord | undefined): void {
     this.#logs.start();
-    this.#life = this.#live(found).then((outcome) => {
-      this.#life = undefined;
-      this.#logs.close(this.#host.left.aborted);
+    this.#loop = this.#supervise(found).then((outcome) => {
+      this.#loop = undefined;
+      this.#logs.close(this.#host.detached.aborted);
       if (outcome !== undefined) this.#showOutcome(outcome);
     });
   }
@@ -197,29 +197,29 @@ export class ProcessInstance implements Instance {
    * The supervision loop. Returns the outcome if the restart policy forbids another run, and
    * undefined if the instance was stopped or detached.
    */
-  async #live(found: RunRecord | undefined): Promise<InstanceOutcome | undefined> {
+  async #supervise(found: RunRecord | undefined): Promise<InstanceOutcome | undefined> {
     const { files } = this.#dependencies;
-    if (found === undefined) await quietly(files.removeOutcome());
+    if (found === undefined) await ignoreFailure(files.removeOutcome());
     for (let record = found; ; record = undefined) {
       const end = await this.#runOnce(record);
-      if (end === undefined || this.#host.left.aborted) return undefined;
+      if (end === undefined || this.#host.detached.aborted) return undefined;
       const delayMs = this.#wants("run") ? this.#delayAfter(end) : 0;
       if (delayMs === undefined) {
-        const outcome = await this.#conclude(end);
+        const outcome = await this.#saveOutcome(end);
         if (!this.#wants("restart")) return outcome;
-        await quietly(files.removeOutcome());
+        await ignoreFailure(files.removeOutcome());
       }
-      await quietly(files.removeRun());
+      await ignoreFailure(files.removeRun());
       if (this.#wants("run")) await this.#backOff(end, delayMs ?? 0);
-      if (this.#wants("stop") || this.#host.left.aborted) return undefined;
+      if (this.#wants("stop") || this.#host.detached.aborted) return undefined;
       this.#intent = "run";
     }
   }
 
-  async #backOff(end: Ending, delayMs: number): Promise<void> {
+  async #backOff(end: RunResult, delayMs: number): Promise<void> {
     const message = `${end.message}; restarting in ${describeMs(delayMs)}`;
     const { clock } = this.#dependencies;
-    this.#pause = new AutoResetEvent(clock, this.#host.left);
+    this.#pause = new AutoResetEvent(clock, this.#host.detached);
     const restartAt = Math.round(clock.wallNow() + delayMs);
     this.#set({ phase: "backoff", message, backoffCause: end.message, restartAt });
     await this.#pause.wait(delayMs);
@@ -230,9 +230,9 @@ export class ProcessInstance implements Instance {
   /**
    * Starts or adopts one run and waits for its end. Returns undefined if the agent has detached.
    */
-  async #runOnce(found: RunRecord | undefined): Promise<Ending | undefined> {
+  async #runOnce(found: RunRecord | undefined): Promise<RunResult | undefined> {
     const { environment, spec, folder } = this.#options;
-    const context: Surroundings = {
+    const context: CommandContext = {
       environment: {
         ...this.#dependencies.inherited,
         ...environment,
@@ -242,7 +242,7 @@ export class ProcessInstance implements Instance {
       directory: spec.directory,
       user: spec.user,
     };
-    if (found !== undefined) return this.#follow(found, context);
+    if (found !== undefined) return this.#monitor(found, context);
     this.#set({
       phase: "starting",
       progress: undefined,
@@ -257,7 +257,7 @@ export class ProcessInstance implements Instance {
       ...this.#dependencies,
       logs: this.#logs,
     }).then(
-      (launched) => this.#follow(launched.record, context, launched),
+      (launched) => this.#monitor(launched.record, context, launched),
       (error) => {
         const { code, message } = toStartError(error);
         return {
@@ -271,11 +271,11 @@ export class ProcessInstance implements Instance {
   }
 
   /** Supervises one run until it exits. The third argument is present for a new run, whose process is still held. */
-  async #follow(
+  async #monitor(
     record: RunRecord,
-    context: Surroundings,
+    context: CommandContext,
     { held, warning }: Partial<Launched> = {},
-  ): Promise<Ending | undefined> {
+  ): Promise<RunResult | undefined> {
     const { pid, startedAt, readySince, restarts } = record;
     const ready = readySince !== undefined;
     const isNew = held !== undefined;
@@ -291,24 +291,24 @@ export class ProcessInstance implements Instance {
       restarts,
       message: "",
     });
-    const run = this.#own(record, held);
+    const run = this.#createRun(record, held);
     const world = { ...this.#dependencies, run, runProbe: this.#probesIn(context) };
-    const vitals = new Vitals(
+    const monitor = new RunMonitor(
       { spec: this.#options.spec, record, isNew, warning },
       this.#listener,
       world,
     );
-    this.#current = { run, vitals };
+    this.#current = { run, monitor };
     if (held && this.#wants("run") && this.#host.mayBegin()) held.release();
-    else if (held) run.endWithin(0);
-    else if (!this.#wants("run")) this.#askToEnd(this.#graceMs, "");
+    else if (held) run.stopWithin(0);
+    else if (!this.#wants("run")) this.#requestStop(this.#graceMs, "");
     const end = await run.ended;
-    vitals.health.stop();
+    monitor.health.stop();
     this.#current = undefined;
     if (end === undefined) return undefined;
-    const verdict = vitals.judge(end);
+    const verdict = monitor.classifyExit(end);
     const isDone = verdict.succeeded && this.#options.spec.kind === "job";
-    const lastLines = this.#wants("run") && !isDone ? await this.#logs.readLastWords() : undefined;
+    const lastLines = this.#wants("run") && !isDone ? await this.#logs.readLastLines() : undefined;
     // Do not notify the host yet. These changes are reported together with the next phase.
     this.#facts = {
       ...this.#facts,
@@ -320,20 +320,20 @@ export class ProcessInstance implements Instance {
     return verdict;
   }
 
-  #own(record: RunRecord, held?: HeldProcess): Run {
+  #createRun(record: RunRecord, held?: HeldProcess): Run {
     const { folder, spec } = this.#options;
-    const { left } = this.#host;
+    const { detached: left } = this.#host;
     return new Run(
-      { record, folder, stop: spec.stop, leaderExited: held?.ended, left },
+      { record, folder, stop: spec.stop, leaderExited: held?.ended, detached: left },
       this.#dependencies,
     );
   }
 
-  #probesIn(context: Surroundings): RunProbe {
+  #probesIn(context: CommandContext): RunProbe {
     const probe = this.#dependencies.createProbes(context);
     return async (...question) => {
       const wrong = await probe(...question);
-      return wrong && hideSecrets(wrong, this.#options);
+      return wrong && redactSecrets(wrong, this.#options);
     };
   }
 
@@ -348,14 +348,14 @@ export class ProcessInstance implements Instance {
         message,
       });
     },
-    onUnhealthy: (why) => this.#askToEnd(this.#options.spec.stop.timeoutMs, why),
+    onUnhealthy: (why) => this.#requestStop(this.#options.spec.stop.timeoutMs, why),
   };
 
   /**
    * Returns the delay before the next start in milliseconds, or undefined if the instance must not
    * restart.
    */
-  #delayAfter(end: Ending): number | undefined {
+  #delayAfter(end: RunResult): number | undefined {
     const { spec } = this.#options;
     if (end.lacksResources) {
       const isOver = ++this.#machineRetries > maxMachineRetries && spec.kind === "service";
@@ -368,12 +368,12 @@ export class ProcessInstance implements Instance {
     return this.#policy.next(this.#dependencies.clock.now(), end.ranMs);
   }
 
-  async #conclude(end: Ending): Promise<InstanceOutcome> {
+  async #saveOutcome(end: RunResult): Promise<InstanceOutcome> {
     const { clock, files } = this.#dependencies;
     const { exitCode, signal, startedAt, lastLines } = this.#facts;
     const { attempts, windowMs } = this.#options.spec.restart;
     const mayRestart = restartPolicy(this.#options.spec) !== "never" && attempts > 0;
-    const isTooOften = !end.succeeded && mayRestart && !end.lacksResources;
+    const hitRestartLimit = !end.succeeded && mayRestart && !end.lacksResources;
     const limit = `reached the limit of ${attempts} restarts within ${describeMs(windowMs)}`;
     const outcome: InstanceOutcome = {
       succeeded: end.succeeded,
@@ -383,12 +383,12 @@ export class ProcessInstance implements Instance {
       endedAt: clock.wallNow(),
       ...(lastLines && !end.succeeded && { lastLines }),
       ...(end.lacksResources && { lacksResources: true }),
-      message: isTooOften ? `${end.message}; ${limit}` : end.message,
+      message: hitRestartLimit ? `${end.message}; ${limit}` : end.message,
     };
     const order = { ...this.#options, restartsAsked: this.#restartsAsked };
     // If the outcome cannot be written, run.json and the status file remain, and the next agent
     // derives it from them.
-    await quietly(files.writeOutcome(order, outcome).then(() => files.removeRun()));
+    await ignoreFailure(files.writeOutcome(order, outcome).then(() => files.removeRun()));
     return outcome;
   }
 
@@ -405,16 +405,16 @@ export class ProcessInstance implements Instance {
       isDone: succeeded || undefined,
       lacksResources: outcome.lacksResources,
     });
-    this.#settleEnded(outcome);
+    this.#resolveEnded(outcome);
   }
 
-  #askToEnd(graceMs: number, message: string): void {
+  #requestStop(graceMs: number, message: string): void {
     this.#pause?.set();
     if (this.#current === undefined) return;
-    this.#current.vitals.health.stop();
+    this.#current.monitor.health.stop();
     this.#set({ phase: "stopping", ready: false, readySince: undefined, message });
     this.#host.send({ type: "stopping", graceMs });
-    this.#current.run.endWithin(graceMs);
+    this.#current.run.stopWithin(graceMs);
   }
 
   /**
@@ -437,6 +437,6 @@ export class ProcessInstance implements Instance {
  * Ignores the failure of a file operation. The files serve only a later agent, and a full disk must
  * not stop supervision.
  */
-async function quietly(work: Promise<unknown>): Promise<void> {
+async function ignoreFailure(work: Promise<unknown>): Promise<void> {
   await work.catch(() => undefined);
 }

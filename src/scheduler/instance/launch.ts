@@ -38,12 +38,12 @@ export interface Launched {
 export async function launch(
   options: InstanceOptions,
   context: Omit<CommandOptions, "command">,
-  counted: { readonly restarts: number; readonly restartsAsked: number },
+  counters: { readonly restarts: number; readonly restartsAsked: number },
   dependencies: LaunchDependencies & { readonly logs: InstanceLogs },
 ): Promise<Launched> {
   const { spec, worker, slot, generation, fencingToken } = options;
   const { processes, clock, files, threadRunner } = dependencies;
-  const { restarts, restartsAsked } = counted;
+  const { restarts, restartsAsked } = counters;
   const { logPositions, ...outputs } = await dependencies.logs.prepare();
   const held = await processes.spawn({
     ...context,
@@ -51,10 +51,14 @@ export async function launch(
     ...outputs,
     // Save the exit status if it decides about a restart, because the process may exit while no
     // agent is running.
-    ...(mayEnd(spec) && { statusPath: files.statusPath }),
+    ...(hasFinalExits(spec) && { statusPath: files.statusPath }),
   });
   try {
-    const { controlGroup, warning } = await limit(options, held.pid, dependencies.controlGroups);
+    const { controlGroup, warning } = await joinControlGroup(
+      options,
+      held.pid,
+      dependencies.controlGroups,
+    );
     const record: RunRecord = {
       worker,
       slot,
@@ -82,7 +86,7 @@ export async function launch(
 }
 
 /** Whether some exits are final, meaning that the instance is not restarted after them. */
-export function mayEnd(spec: WorkerSpec): boolean {
+export function hasFinalExits(spec: WorkerSpec): boolean {
   return spec.kind === "job" || restartPolicy(spec) !== "always";
 }
 
@@ -90,7 +94,7 @@ export function mayEnd(spec: WorkerSpec): boolean {
  * Moves the process into a control group with the worker's limits. A failure does not prevent the start, because the
  * agent can still enforce the memory limit by polling.
  */
-async function limit(
+async function joinControlGroup(
   { spec, worker, slot }: InstanceOptions,
   pid: number,
   controlGroups: ControlGroups,

@@ -10,7 +10,7 @@
 
 import type { Disk, DiskFile } from "../../io/disk/disk.ts";
 
-export interface LogFolder {
+export interface LogListing {
   /** Numbers of the rotated files, in ascending order. */
   readonly rotated: readonly number[];
   /** Number of the next rotated file. */
@@ -34,11 +34,11 @@ export function errorFolderOf(folder: string): string {
   return `${folder}/stderr`;
 }
 
-export function olderName(number: number): string {
+export function rotatedName(number: number): string {
   return `${logFileName}.${number}`;
 }
 
-export function skipName({ skip, begin }: Pick<LogFolder, "skip" | "begin">): string {
+export function skipName({ skip, begin }: Pick<LogListing, "skip" | "begin">): string {
   return `${logFileName}.skip-${skip}-${begin}`;
 }
 
@@ -46,7 +46,7 @@ export function isSkipName(name: string): boolean {
   return name.startsWith(`${logFileName}.skip-`);
 }
 
-export async function listLogs(disk: Disk, folder: string): Promise<LogFolder> {
+export async function listLogs(disk: Disk, folder: string): Promise<LogListing> {
   const names = await disk.list(folder);
   const rotated: number[] = [];
   let [skip, begin] = [0, 0];

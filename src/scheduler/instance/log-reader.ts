@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { Disk, DiskFile } from "../../io/disk/disk.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
-import { type LogFolder, listLogs, logFileName, olderName, withFile } from "./log-files.ts";
+import { type LogListing, listLogs, logFileName, rotatedName, withFile } from "./log-files.ts";
 
 export interface LogReaderOptions {
   /** Directory that contains the log files. */
@@ -34,7 +34,7 @@ interface Part {
 }
 
 const chunkBytes = 64 * 1024;
-const LINE_FEED = 10;
+const lineFeed = 10;
 const pollMs = 200;
 /**
  * A rotation that is still unfinished after this many polls is assumed to have been interrupted by
@@ -48,7 +48,7 @@ export class LogReader implements AsyncIterable<Uint8Array> {
   readonly #clock: Clock;
   readonly #buffer = Buffer.allocUnsafe(chunkBytes);
   /** The rotated file that was read last. It can be cached, because rotated files never change. */
-  #older: Part | undefined;
+  #rotatedPart: Part | undefined;
   #position = 0;
 
   constructor(
@@ -67,9 +67,9 @@ export class LogReader implements AsyncIterable<Uint8Array> {
 
   /** Returns the position of the log's current end. */
   async findEnd(): Promise<number> {
-    const logs = await this.#settled();
+    const logs = await this.#listWhenIdle();
     const { end } = await this.#currentPart(logs);
-    return (await this.#isStill(logs)) ? end : this.findEnd();
+    return (await this.#isUnchanged(logs)) ? end : this.findEnd();
   }
 
   /**
@@ -98,18 +98,18 @@ export class LogReader implements AsyncIterable<Uint8Array> {
     at: number,
     length: number,
   ): Promise<{ count: number; next: number; isEnd: boolean }> {
-    const rotated = this.#older;
+    const rotated = this.#rotatedPart;
     if (rotated && at >= rotated.begin && at < rotated.end) {
       const count = await this.#readPart(rotated, at, length);
-      if (count === 0) this.#older = undefined; // The file has been removed.
+      if (count === 0) this.#rotatedPart = undefined; // The file has been removed.
       return { count, next: at + count, isEnd: false };
     }
-    const logs = await this.#settled();
+    const logs = await this.#listWhenIdle();
     if (at < logs.begin) {
       // Skip data whose files have already been removed.
       let next = logs.begin;
-      for await (const part of this.#olderParts(logs)) {
-        this.#older = part;
+      for await (const part of this.#rotatedParts(logs)) {
+        this.#rotatedPart = part;
         next = Math.max(at, part.begin);
         if (part.begin <= at) break;
       }
@@ -118,14 +118,14 @@ export class LogReader implements AsyncIterable<Uint8Array> {
     const current = await this.#currentPart(logs);
     const count = await this.#readPart(current, at, length);
     // If the log was rotated during the read, retry with the file that now holds this position.
-    if (!(await this.#isStill(logs))) return { count: 0, next: at, isEnd: false };
+    if (!(await this.#isUnchanged(logs))) return { count: 0, next: at, isEnd: false };
     if (count > 0) return { count, next: at + count, isEnd: false };
     // If no rotated files are kept, a smaller size is the only sign that the log was truncated.
     return { count: 0, next: current.end < at ? current.begin : at, isEnd: true };
   }
 
   /** Waits until no rotation is in progress, and lists the log files. */
-  async #settled() {
+  async #listWhenIdle() {
     for (let polls = 0; ; polls++) {
       const logs = await listLogs(this.#disk, this.#options.folder);
       const isOver = this.#options.signal?.aborted === true || polls >= maxRotationPolls;
@@ -136,16 +136,16 @@ export class LogReader implements AsyncIterable<Uint8Array> {
 
   /** Returns the positions at which reading starts and at which the log currently ends. */
   async #findStart(): Promise<{ start: number; end: number }> {
-    const logs = await this.#settled();
+    const logs = await this.#listWhenIdle();
     const current = await this.#currentPart(logs);
     const { end } = current;
     const { lines, from } = this.#options;
     if (from !== undefined || lines === 0) return { start: from ?? end, end };
     const count = { wanted: lines, isEnd: true };
     let start = await this.#countBack(current, count);
-    if (!(await this.#isStill(logs))) return this.#findStart();
+    if (!(await this.#isUnchanged(logs))) return this.#findStart();
     if (count.wanted >= 0) {
-      for await (const part of this.#olderParts(logs)) {
+      for await (const part of this.#rotatedParts(logs)) {
         start = await this.#countBack(part, count);
         if (count.wanted < 0) break;
       }
@@ -164,10 +164,10 @@ export class LogReader implements AsyncIterable<Uint8Array> {
       const bytes = await this.#readPart(part, from, end - from);
       // A trailing line feed does not start another line. A last line without one still counts.
       let at = bytes - 1;
-      if (count.isEnd && bytes > 0 && this.#buffer[at] === LINE_FEED) at--;
+      if (count.isEnd && bytes > 0 && this.#buffer[at] === lineFeed) at--;
       if (bytes > 0) count.isEnd = false;
       for (; at >= 0; at--) {
-        if (this.#buffer[at] !== LINE_FEED || --count.wanted > 0) continue;
+        if (this.#buffer[at] !== lineFeed || --count.wanted > 0) continue;
         count.wanted = -1;
         return from + at + 1;
       }
@@ -176,20 +176,20 @@ export class LogReader implements AsyncIterable<Uint8Array> {
     return part.begin;
   }
 
-  async #isStill({ begin, skip, isRotating }: LogFolder): Promise<boolean> {
+  async #isUnchanged({ begin, skip, isRotating }: LogListing): Promise<boolean> {
     const now = await listLogs(this.#disk, this.#options.folder);
     return now.begin === begin && now.skip === skip && now.isRotating === isRotating;
   }
 
-  async #currentPart({ begin, skip }: LogFolder): Promise<Part> {
+  async #currentPart({ begin, skip }: LogListing): Promise<Part> {
     const size = (await this.#size(logFileName)) ?? 0;
     return { name: logFileName, begin, end: begin + Math.max(0, size - skip), skip };
   }
 
   /** Yields the rotated files, newest first. */
-  async *#olderParts({ rotated, begin: end }: LogFolder): AsyncGenerator<Part, void> {
+  async *#rotatedParts({ rotated, begin: end }: LogListing): AsyncGenerator<Part, void> {
     for (const number of rotated.toReversed()) {
-      const name = olderName(number);
+      const name = rotatedName(number);
       const size = await this.#size(name);
       if (size === undefined) return; // This file was just removed, and so were all older ones.
       yield { name, begin: end - size, end, skip: 0 };

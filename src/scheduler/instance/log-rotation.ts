@@ -15,26 +15,26 @@ import { join } from "node:path";
 import type { Disk, DiskFile } from "../../io/disk/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
-import { blockBytes, type CutFront, canCutFront } from "./collapse-range.ts";
+import { blockBytes, type CollapseRange, canCollapseRange } from "./collapse-range.ts";
 import {
   cutFileName,
   isSkipName,
-  type LogFolder,
+  type LogListing,
   listLogs,
   logFileName,
-  olderName,
   partFileName,
+  rotatedName,
   skipName,
   withFile,
 } from "./log-files.ts";
 
-const COPY_BYTES = 256 * 1024;
+const copyBufferBytes = 256 * 1024;
 const lookBackBytes = 64 * 1024;
-const LINE_FEED = 10;
+const lineFeed = 10;
 /** Suffix of a rotated file that is incomplete, or whose lines are still in `log` too. */
-const NEW = ".new";
+const newSuffix = ".new";
 
-interface Piece {
+interface Segment {
   readonly number: number;
   readonly from: number;
   readonly to: number;
@@ -61,19 +61,19 @@ export class LogRotation {
   readonly #folder: string;
   readonly #rules: WorkerSpec["logs"];
   readonly #disk: Disk;
-  readonly #cutFront: CutFront;
-  #canCut: boolean | undefined;
-  #isMended = false;
-  #givenUpBytes = 0;
+  readonly #collapseRange: CollapseRange;
+  #canCollapse: boolean | undefined;
+  #isRecovered = false;
+  #discardedBytes = 0;
 
   constructor(
     options: { readonly folder: string; readonly rules: WorkerSpec["logs"] },
-    dependencies: { readonly disk: Disk; readonly collapseRange: CutFront },
+    dependencies: { readonly disk: Disk; readonly collapseRange: CollapseRange },
   ) {
     this.#folder = options.folder;
     this.#rules = options.rules;
     this.#disk = dependencies.disk;
-    this.#cutFront = dependencies.collapseRange;
+    this.#collapseRange = dependencies.collapseRange;
   }
 
   /**
@@ -82,60 +82,60 @@ export class LogRotation {
    */
   async rotate(): Promise<number> {
     const left = await withFile(this.#disk, this.#path(logFileName), "read-write", async (log) => {
-      if (!this.#isMended) await this.#mend(log);
+      if (!this.#isRecovered) await this.#recover(log);
       // Set again at the end, so that the next call recovers from a failure in between.
-      this.#isMended = false;
+      this.#isRecovered = false;
       const { skip, begin } = await listLogs(this.#disk, this.#folder);
       const size = await log.size();
       // The program has truncated its log, and may have written more since. Keep the positions of
       // that new output stable for readers.
       if (size < skip) await this.#writeSkip({ skip: 0, begin });
       else if (!(await isBlank(log, skip))) await this.#writeSkip({ skip: 0, begin: begin - skip });
-      else if (size - skip > this.#rules.maxBytes) await this.#moveAway(log, size);
-      this.#isMended = true;
+      else if (size - skip > this.#rules.maxBytes) await this.#rotateOnce(log, size);
+      this.#isRecovered = true;
       return log.size();
     });
     return left ?? 0;
   }
 
   /** Returns the number of bytes that were discarded for lack of space since the last call. */
-  takeGivenUp(): number {
-    const bytes = this.#givenUpBytes;
-    this.#givenUpBytes = 0;
+  takeDiscardedBytes(): number {
+    const bytes = this.#discardedBytes;
+    this.#discardedBytes = 0;
     return bytes;
   }
 
-  async #moveAway(log: DiskFile, size: number): Promise<void> {
+  async #rotateOnce(log: DiskFile, size: number): Promise<void> {
     const { files } = this.#rules;
     const { rotated, next, skip, begin } = await listLogs(this.#disk, this.#folder);
     if (files === 0) {
       await log.truncate(0);
       // Remove the files that remain from a time when `logs.files` was not 0.
-      for (const number of rotated) await this.#remove(olderName(number));
+      for (const number of rotated) await this.#remove(rotatedName(number));
       return this.#writeSkip({ skip: 0, begin });
     }
-    this.#canCut ??= await canCutFront(this.#folder, {
+    this.#canCollapse ??= await canCollapseRange(this.#folder, {
       disk: this.#disk,
-      collapseRange: this.#cutFront,
+      collapseRange: this.#collapseRange,
     });
-    const pieces = await this.#divide(log, { from: skip, size, number: next });
-    const end = pieces.at(-1)?.to ?? skip;
+    const segments = await this.#split(log, { from: skip, size, number: next });
+    const end = segments.at(-1)?.to ?? skip;
     // Do not copy segments that the file limit would delete immediately.
-    let wanted = pieces.slice(-files);
+    let wanted = segments.slice(-files);
     const wantedBytes = bytesOf(wanted);
     const kept = [...rotated];
-    while (kept.length > files - wanted.length) await this.#remove(olderName(kept.shift() ?? 0));
+    while (kept.length > files - wanted.length) await this.#remove(rotatedName(kept.shift() ?? 0));
     while (wanted.length > 0 && !(await this.#copy(log, wanted))) {
-      if (kept.length > 0) await this.#remove(olderName(kept.shift() ?? 0));
+      if (kept.length > 0) await this.#remove(rotatedName(kept.shift() ?? 0));
       else wanted.shift();
     }
     // Segments that did not fit on the disk are removed from `log` too, and are lost.
-    const bytes = this.#canCut ? end - (end % blockBytes) : end;
+    const bytes = this.#canCollapse ? end - (end % blockBytes) : end;
     const lastBegin = begin + (wanted.at(-1)?.from ?? end) - skip;
-    const cut: Cut = { bytes, skip: end - bytes, lastBegin, begin: await beginOf(log) };
-    while (!(await this.#announce(cut))) {
+    const cut: Cut = { bytes, skip: end - bytes, lastBegin, begin: await hashFirstBlock(log) };
+    while (!(await this.#writeIntent(cut))) {
       if (kept.length > 0) {
-        await this.#remove(olderName(kept.shift() ?? 0));
+        await this.#remove(rotatedName(kept.shift() ?? 0));
         continue;
       }
       // There is no space for `log.cut`. Drop the copies, so that a crash cannot leave anything to
@@ -144,16 +144,16 @@ export class LogRotation {
       wanted = [];
       break;
     }
-    if (!this.#canCut) await this.#empty(log, wanted.at(-1));
-    else if (bytes > 0 && !(await this.#cutFront(this.#path(logFileName), bytes))) {
-      this.#canCut = false; // Fall back to truncation next time.
-      return this.#giveUp();
+    if (!this.#canCollapse) await this.#truncate(log, wanted.at(-1));
+    else if (bytes > 0 && !(await this.#collapseRange(this.#path(logFileName), bytes))) {
+      this.#canCollapse = false; // Fall back to truncation next time.
+      return this.#abort();
     }
     await this.#finish(log, cut);
-    this.#givenUpBytes += wantedBytes - bytesOf(wanted);
+    this.#discardedBytes += wantedBytes - bytesOf(wanted);
   }
 
-  async #announce(cut: Cut): Promise<boolean> {
+  async #writeIntent(cut: Cut): Promise<boolean> {
     try {
       await writeTextFile(this.#disk, this.#path(cutFileName), JSON.stringify(cut));
       return true;
@@ -167,33 +167,33 @@ export class LogRotation {
    * Splits the log at line ends into segments of up to `maxBytes`. The remainder stays in `log`, or
    * joins the last segment if the log will be truncated.
    */
-  async #divide(
+  async #split(
     log: DiskFile,
     { from, size, number }: { from: number; size: number; number: number },
-  ): Promise<Piece[]> {
+  ): Promise<Segment[]> {
     const { maxBytes } = this.#rules;
-    const pieces: Piece[] = [];
+    const segments: Segment[] = [];
     for (let at = from; size - at > maxBytes; ) {
-      const isLast = this.#canCut !== true && size - at <= 2 * maxBytes;
+      const isLast = this.#canCollapse !== true && size - at <= 2 * maxBytes;
       const to = isLast ? size : await lineEnd(log, at, at + maxBytes);
-      pieces.push({ number: number + pieces.length, from: at, to });
+      segments.push({ number: number + segments.length, from: at, to });
       at = to;
     }
-    return pieces;
+    return segments;
   }
 
   /**
    * Copies the segments into new files. If that fails, removes the partial copies and returns
    * false.
    */
-  async #copy(log: DiskFile, pieces: readonly Piece[]): Promise<boolean> {
+  async #copy(log: DiskFile, segments: readonly Segment[]): Promise<boolean> {
     try {
-      for (const piece of pieces) {
-        const path = this.#path(olderName(piece.number) + NEW);
+      for (const segment of segments) {
+        const path = this.#path(rotatedName(segment.number) + newSuffix);
         await this.#disk.remove(path);
         const copy = await this.#disk.open(path, "create-exclusive");
         try {
-          await copyBytes(log, copy, piece);
+          await copyBytes(log, copy, segment);
         } finally {
           await copy.close();
         }
@@ -206,9 +206,12 @@ export class LogRotation {
   }
 
   /** Appends any new output to the last copy, and then truncates the log. */
-  async #empty(log: DiskFile, last: Piece | undefined): Promise<void> {
+  async #truncate(log: DiskFile, last: Segment | undefined): Promise<void> {
     if (last === undefined) return log.truncate(0);
-    const copy = await this.#disk.open(this.#path(olderName(last.number) + NEW), "read-write");
+    const copy = await this.#disk.open(
+      this.#path(rotatedName(last.number) + newSuffix),
+      "read-write",
+    );
     try {
       await copyBytes(log, copy, { ...last, to: Number.POSITIVE_INFINITY }, last.to);
       await log.truncate(0);
@@ -224,22 +227,22 @@ export class LogRotation {
   async #finish(log: DiskFile, { skip, lastBegin }: Cut): Promise<void> {
     if (skip > 0) await log.write(Buffer.from("\n".padStart(skip)), 0, skip, 0);
     const copies = (await this.#disk.list(this.#folder))
-      .filter((name) => name.endsWith(NEW))
-      .map((name) => Number(name.slice(`${logFileName}.`.length, -NEW.length)))
+      .filter((name) => name.endsWith(newSuffix))
+      .map((name) => Number(name.slice(`${logFileName}.`.length, -newSuffix.length)))
       .sort((a, b) => a - b);
-    const last = this.#path(olderName(copies.at(-1) ?? 0) + NEW);
+    const last = this.#path(rotatedName(copies.at(-1) ?? 0) + newSuffix);
     const lastBytes = await withFile(this.#disk, last, "read", (copy) => copy.size());
     const { begin } = await listLogs(this.#disk, this.#folder);
     // During recovery, the new marker may already exist.
     await this.#writeSkip({ skip, begin: Math.max(begin, lastBegin + (lastBytes ?? 0)) });
     for (const number of copies) {
-      const path = this.#path(olderName(number));
-      await this.#disk.rename(path + NEW, path);
+      const path = this.#path(rotatedName(number));
+      await this.#disk.rename(path + newSuffix, path);
     }
     await this.#remove(cutFileName);
   }
 
-  async #writeSkip(to: Pick<LogFolder, "skip" | "begin">): Promise<void> {
+  async #writeSkip(to: Pick<LogListing, "skip" | "begin">): Promise<void> {
     const name = skipName(to);
     await writeTextFile(this.#disk, this.#path(name), "");
     for (const other of await this.#disk.list(this.#folder)) {
@@ -248,19 +251,19 @@ export class LogRotation {
   }
 
   /** Aborts a rotation that has not modified `log` yet. */
-  async #giveUp(): Promise<void> {
+  async #abort(): Promise<void> {
     await this.#removeNew();
     await this.#remove(cutFileName);
   }
 
   /** Completes or aborts a rotation that was interrupted by a crash or an error. */
-  async #mend(log: DiskFile): Promise<void> {
+  async #recover(log: DiskFile): Promise<void> {
     const text = await readTextFile(this.#disk, this.#path(cutFileName));
     const size = await log.size();
     if (text !== undefined) {
       const cut = parseCut(text);
-      const isAsItWas = size >= cut.bytes && (await beginOf(log)) === cut.begin;
-      await (isAsItWas ? this.#giveUp() : this.#finish(log, cut));
+      const isAsItWas = size >= cut.bytes && (await hashFirstBlock(log)) === cut.begin;
+      await (isAsItWas ? this.#abort() : this.#finish(log, cut));
     } else await this.#removeNew();
     // Earlier releases copied the log to `log.part`. Keep that copy only if the log was truncated
     // afterwards.
@@ -268,13 +271,13 @@ export class LogRotation {
     const copied = await withFile(this.#disk, part, "read", (copy) => copy.size());
     if (copied === undefined) return;
     const { next } = await listLogs(this.#disk, this.#folder);
-    if (copied > size) await this.#disk.rename(part, this.#path(olderName(next)));
+    if (copied > size) await this.#disk.rename(part, this.#path(rotatedName(next)));
     else await this.#remove(partFileName);
   }
 
   async #removeNew(): Promise<void> {
     for (const name of await this.#disk.list(this.#folder)) {
-      if (name.startsWith(logFileName) && name.endsWith(NEW)) await this.#remove(name);
+      if (name.startsWith(logFileName) && name.endsWith(newSuffix)) await this.#remove(name);
     }
   }
 
@@ -287,8 +290,8 @@ export class LogRotation {
   }
 }
 
-function bytesOf(pieces: readonly Piece[]): number {
-  return pieces.reduce((sum, { from, to }) => sum + to - from, 0);
+function bytesOf(segments: readonly Segment[]): number {
+  return segments.reduce((sum, { from, to }) => sum + to - from, 0);
 }
 
 /**
@@ -299,7 +302,7 @@ async function lineEnd(log: DiskFile, from: number, to: number): Promise<number>
   for (let end = to; end > from; ) {
     const start = Math.max(from, end - lookBackBytes);
     const count = await log.read(buffer.subarray(0, end - start), start);
-    const at = buffer.subarray(0, count).lastIndexOf(LINE_FEED);
+    const at = buffer.subarray(0, count).lastIndexOf(lineFeed);
     if (at >= 0) return start + at + 1;
     end = start;
   }
@@ -307,12 +310,15 @@ async function lineEnd(log: DiskFile, from: number, to: number): Promise<number>
 }
 
 /** Copies a segment starting at offset `at`, and stops early at the end of the log. */
-async function copyBytes(log: DiskFile, copy: DiskFile, piece: Piece, at = piece.from) {
-  const buffer = Buffer.allocUnsafe(COPY_BYTES);
-  for (let next = at; next < piece.to; ) {
-    const count = await log.read(buffer.subarray(0, Math.min(COPY_BYTES, piece.to - next)), next);
+async function copyBytes(log: DiskFile, copy: DiskFile, segment: Segment, at = segment.from) {
+  const buffer = Buffer.allocUnsafe(copyBufferBytes);
+  for (let next = at; next < segment.to; ) {
+    const count = await log.read(
+      buffer.subarray(0, Math.min(copyBufferBytes, segment.to - next)),
+      next,
+    );
     if (count === 0) return;
-    await copy.write(buffer, 0, count, next - piece.from);
+    await copy.write(buffer, 0, count, next - segment.from);
     next += count;
   }
 }
@@ -322,7 +328,7 @@ async function isBlank(log: DiskFile, bytes: number): Promise<boolean> {
   return (await log.read(buffer, 0)) === bytes && buffer.toString("latin1").trim() === "";
 }
 
-async function beginOf(log: DiskFile): Promise<string> {
+async function hashFirstBlock(log: DiskFile): Promise<string> {
   const buffer = Buffer.alloc(blockBytes);
   const count = await log.read(buffer, 0);
   return createHash("sha256").update(buffer.subarray(0, count)).digest("hex");

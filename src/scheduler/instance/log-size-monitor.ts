@@ -4,17 +4,17 @@
 import type { Disk } from "../../io/disk/disk.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
-import type { CutFront } from "./collapse-range.ts";
+import type { CollapseRange } from "./collapse-range.ts";
 import { LogRotation } from "./log-rotation.ts";
 
-const lookMinMs = 1_000;
+const minPollMs = 1_000;
 /** Longest poll interval. A sudden burst of output can exceed the size limit for this long. */
-const lookMaxMs = 5_000;
+const maxPollMs = 5_000;
 
-export interface LogKeeperDependencies {
+export interface LogSizeMonitorDependencies {
   readonly disk: Disk;
   readonly clock: Clock;
-  readonly collapseRange: CutFront;
+  readonly collapseRange: CollapseRange;
   /**
    * The latest rotation in each directory. An instance's successor uses the same directory, and
    * waits for that rotation to finish.
@@ -22,19 +22,19 @@ export interface LogKeeperDependencies {
   readonly rotations: Map<string, Promise<unknown>>;
 }
 
-export class LogKeeper {
+export class LogSizeMonitor {
   readonly #rotation: LogRotation;
   readonly #folder: string;
   readonly #maxBytes: number;
-  readonly #dependencies: LogKeeperDependencies;
-  readonly #onGivenUp: (bytes: number) => void;
+  readonly #dependencies: LogSizeMonitorDependencies;
+  readonly #onDiscarded: (bytes: number) => void;
   #timer: Timer | undefined;
-  #isOn = false;
+  #isRunning = false;
   #last = { atMs: 0, bytes: 0 };
 
   constructor(
     options: { readonly folder: string; readonly rules: WorkerSpec["logs"] },
-    dependencies: LogKeeperDependencies,
+    dependencies: LogSizeMonitorDependencies,
     /** Called with the number of log bytes that were discarded because the disk is full. */
     onDiscarded: (bytes: number) => void,
   ) {
@@ -42,36 +42,36 @@ export class LogKeeper {
     this.#folder = options.folder;
     this.#maxBytes = options.rules.maxBytes;
     this.#dependencies = dependencies;
-    this.#onGivenUp = onDiscarded;
+    this.#onDiscarded = onDiscarded;
   }
 
   start(): void {
-    if (this.#isOn) return;
-    this.#isOn = true;
+    if (this.#isRunning) return;
+    this.#isRunning = true;
     this.#last = { atMs: this.#dependencies.clock.now(), bytes: 0 };
-    this.#schedule(lookMinMs);
+    this.#schedule(minPollMs);
   }
 
   /** Stops polling without a final rotation, because the processes may still be writing. */
   stop(): void {
-    this.#isOn = false;
+    this.#isRunning = false;
     this.#timer?.cancel();
   }
 
   /** Stops polling and rotates one last time. Call it after the processes have exited. */
   finish(): void {
-    if (!this.#isOn) return;
+    if (!this.#isRunning) return;
     this.stop();
     void this.#rotate();
   }
 
   #schedule(delayMs: number): void {
-    this.#timer = this.#dependencies.clock.setTimer(delayMs, () => void this.#look());
+    this.#timer = this.#dependencies.clock.setTimer(delayMs, () => void this.#poll());
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const bytes = await this.#rotate();
-    if (!this.#isOn) return;
+    if (!this.#isRunning) return;
     const atMs = this.#dependencies.clock.now();
     const grownBytes = Math.max(bytes - this.#last.bytes, 0);
     const msPerByte = (atMs - this.#last.atMs) / grownBytes;
@@ -79,19 +79,19 @@ export class LogKeeper {
     // Wait half the time that the log needs to reach its limit at the current rate. For an idle log
     // this is Infinity.
     const delayMs = (Math.max(this.#maxBytes - bytes, 0) * msPerByte) / 2 || 0;
-    this.#schedule(Math.min(Math.max(delayMs, lookMinMs), lookMaxMs));
+    this.#schedule(Math.min(Math.max(delayMs, minPollMs), maxPollMs));
   }
 
   async #rotate(): Promise<number> {
     const { rotations } = this.#dependencies;
     const before = rotations.get(this.#folder) ?? Promise.resolve();
     // A disk error is not fatal. The next poll retries.
-    const turn = before.then(() => this.#rotation.rotate()).catch(() => 0);
-    rotations.set(this.#folder, turn);
-    const bytes = await turn;
-    if (rotations.get(this.#folder) === turn) rotations.delete(this.#folder);
-    const givenUpBytes = this.#rotation.takeGivenUp();
-    if (givenUpBytes > 0) this.#onGivenUp(givenUpBytes);
+    const rotation = before.then(() => this.#rotation.rotate()).catch(() => 0);
+    rotations.set(this.#folder, rotation);
+    const bytes = await rotation;
+    if (rotations.get(this.#folder) === rotation) rotations.delete(this.#folder);
+    const discardedBytes = this.#rotation.takeDiscardedBytes();
+    if (discardedBytes > 0) this.#onDiscarded(discardedBytes);
     return bytes;
   }
 }

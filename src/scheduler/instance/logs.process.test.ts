@@ -18,7 +18,7 @@ import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import { systemProcesses } from "../../io/process/processes.ts";
 import { MemoryDisk } from "../../io/testing/memory-disk.ts";
 import { systemClock } from "../../io/time/clock.ts";
-import { canCutFront, systemCutFront } from "./collapse-range.ts";
+import { canCollapseRange, systemCollapseRange } from "./collapse-range.ts";
 import { listLogs } from "./log-files.ts";
 import { LogReader, type LogReaderOptions } from "./log-reader.ts";
 import { LogRotation } from "./log-rotation.ts";
@@ -33,8 +33,8 @@ beforeEach(() => {
 afterAll(() => rmSync(root, { recursive: true, force: true }));
 
 const append = (text: string): void => appendFileSync(join(folder, "log"), text);
-const collapseRange = systemCutFront(systemProcesses());
-const canCut = await canCutFront(root, { disk: systemDisk, collapseRange });
+const collapseRange = systemCollapseRange(systemProcesses());
+const canCut = await canCollapseRange(root, { disk: systemDisk, collapseRange });
 const rotation = (maxBytes: number, files: number) =>
   new LogRotation({ folder, rules: { maxBytes, files } }, { disk: systemDisk, collapseRange });
 /** Creates a rotation that truncates, as on file systems that cannot collapse ranges. */
@@ -105,7 +105,7 @@ describe("rotation", () => {
     const full = emptying(50_000, 5, disk, "/i");
     expect(await full.rotate()).toBe(0);
     expect(await disk.list("/i")).toEqual(["log", "log.2", "log.3", "log.skip-0-100000"]);
-    expect(full.takeGivenUp()).toBe(0);
+    expect(full.takeDiscardedBytes()).toBe(0);
     disk.capacityBytes = 200_000;
     const file = await disk.open("/i/log", "read-write");
     disk.capacityBytes = 300_000;
@@ -113,7 +113,7 @@ describe("rotation", () => {
     disk.capacityBytes = 10_000;
     expect(await full.rotate()).toBe(0);
     expect(await disk.list("/i")).toEqual(["log", "log.skip-0-200000"]);
-    expect(full.takeGivenUp()).toBe(100_000);
+    expect(full.takeDiscardedBytes()).toBe(100_000);
   });
 });
 

@@ -29,7 +29,7 @@ export interface ProbeDependencies {
 }
 
 /** User agent of HTTP and gRPC probes. */
-const USER_AGENT = "portal-agent";
+const userAgent = "portal-agent";
 const maxStatusLine = 4_096;
 
 export function createProbes(
@@ -40,12 +40,12 @@ export function createProbes(
   return async (probe, timeoutMs) => {
     try {
       if ("command" in probe) {
-        return await askCommand(processes, { ...context, command: probe.command, timeoutMs });
+        return await probeCommand(processes, { ...context, command: probe.command, timeoutMs });
       }
-      return await withinTime(clock, timeoutMs, (signal) => {
-        if ("http" in probe) return askHttp(probe.http, network, signal);
-        if ("tcp" in probe) return askTcp(probe.tcp, network, signal);
-        return askGrpc(probe, timeoutMs, dependencies);
+      return await withTimeout(clock, timeoutMs, (signal) => {
+        if ("http" in probe) return probeHttp(probe.http, network, signal);
+        if ("tcp" in probe) return probeTcp(probe.tcp, network, signal);
+        return probeGrpc(probe, timeoutMs, dependencies);
       });
     } catch (error) {
       return errorText(error);
@@ -54,10 +54,10 @@ export function createProbes(
 }
 
 /** Enforces the timeout even if the probe ignores its abort signal. */
-function withinTime(
+function withTimeout(
   clock: Clock,
   timeoutMs: number,
-  ask: (signal: AbortSignal) => Promise<string | undefined>,
+  run: (signal: AbortSignal) => Promise<string | undefined>,
 ): Promise<string | undefined> {
   return new Promise((resolve, reject) => {
     const abort = new AbortController();
@@ -65,13 +65,13 @@ function withinTime(
       resolve(`no response within ${timeoutMs} ms`);
       abort.abort();
     });
-    ask(abort.signal)
+    run(abort.signal)
       .then(resolve, reject)
       .finally(() => timer.cancel());
   });
 }
 
-async function askCommand(
+async function probeCommand(
   processes: Processes,
   options: CommandOptions & { readonly timeoutMs: number },
 ): Promise<string | undefined> {
@@ -83,7 +83,7 @@ async function askCommand(
   return output === "" ? how : `${how}: ${output.split("\n", 1)[0]}`;
 }
 
-async function askTcp(
+async function probeTcp(
   address: string,
   network: Network,
   signal: AbortSignal,
@@ -100,7 +100,7 @@ async function askTcp(
  * Uses a new connection and closes it after the status line. A keep-alive connection would delay
  * the server's graceful shutdown.
  */
-async function askHttp(
+async function probeHttp(
   text: string,
   network: Network,
   signal: AbortSignal,
@@ -122,7 +122,7 @@ async function askHttp(
   const head = [
     `GET ${url.pathname}${url.search} HTTP/1.1`,
     `Host: ${url.host}`,
-    `User-Agent: ${USER_AGENT}`,
+    `User-Agent: ${userAgent}`,
     "Accept: */*",
     "Connection: close",
   ];
@@ -135,33 +135,33 @@ async function askHttp(
 function readStatusLine(connection: Connection, signal: AbortSignal): Promise<string> {
   return new Promise((resolve, reject) => {
     let text = "";
-    const over = (): void => {
-      signal.removeEventListener("abort", over);
+    const finish = (): void => {
+      signal.removeEventListener("abort", finish);
       resolve(text);
       connection.destroy();
     };
-    signal.addEventListener("abort", over);
+    signal.addEventListener("abort", finish);
     connection.handler = {
       onData: (chunk) => {
         text += chunk.toString("latin1", 0, maxStatusLine);
-        if (text.includes("\n") || text.length >= maxStatusLine) over();
+        if (text.includes("\n") || text.length >= maxStatusLine) finish();
       },
       onWritable: () => undefined,
-      onEnd: over,
+      onEnd: finish,
       onClose: (error) => {
         if (error !== undefined) reject(error);
-        over();
+        finish();
       },
     };
   });
 }
 
-async function askGrpc(
+async function probeGrpc(
   probe: { readonly grpc: string; readonly service: string },
   timeoutMs: number,
   dependencies: ProbeDependencies,
 ): Promise<string | undefined> {
-  const channel = new Channel([probe.grpc], { userAgent: USER_AGENT, proxy: false }, dependencies);
+  const channel = new Channel([probe.grpc], { userAgent, proxy: false }, dependencies);
   try {
     const client = createClient(HealthDefinition, channel);
     const { status } = await client.check({ service: probe.service }, { timeoutMs });

@@ -27,7 +27,7 @@ export interface ProcessTreeDependencies {
  * Processes that have not had the stop signal yet get it this long before the kill, or a fifth of
  * the grace period if that is shorter.
  */
-const lastCallMs = 1_000;
+const finalSignalMs = 1_000;
 const shells = new Set(["sh", "dash", "ash", "bash"]);
 
 export class ProcessTree {
@@ -43,13 +43,13 @@ export class ProcessTree {
   #session: "unproved" | "ours" | "gone";
   /** Processes found by the last scan. They still belong to the run after their parents exit. */
   #known: readonly ProcessRow[] = [];
-  readonly #asked = new Set<string>();
+  readonly #signalled = new Set<string>();
   /**
    * Processes that left the group and cannot be signalled, because they changed user. Waiting for
    * them would never end.
    */
-  readonly #outOfReach = new Set<string>();
-  #firstAskedMs: number | undefined;
+  readonly #unreachable = new Set<string>();
+  #firstSignalMs: number | undefined;
 
   constructor(
     { record, folder, isChild }: ProcessTreeOptions,
@@ -85,7 +85,7 @@ export class ProcessTree {
       if (row.pid === process.pid) found.delete(row);
       else for (const child of table.byParent.get(row.pid) ?? []) found.add(child);
     }
-    this.#known = [...found].filter((row) => !this.#outOfReach.has(nameOf(row)));
+    this.#known = [...found].filter((row) => !this.#unreachable.has(nameOf(row)));
     return this.#known;
   }
 
@@ -99,10 +99,12 @@ export class ProcessTree {
     const { pid, stop, mark } = this.#record;
     // A record without a mark is from an earlier release, which signalled the whole group.
     const isForGroup = stop?.wholeGroup === true || mark === undefined;
-    if (this.#firstAskedMs === undefined && isForGroup)
-      this.#ask(living.filter(({ group }) => group === pid));
-    this.#firstAskedMs ??= nowMs;
-    this.#ask(nowMs >= this.lastCallAtMs(killAtMs) ? living : this.#whoseTurn(living));
+    if (this.#firstSignalMs === undefined && isForGroup)
+      this.#sendStopSignal(living.filter(({ group }) => group === pid));
+    this.#firstSignalMs ??= nowMs;
+    this.#sendStopSignal(
+      nowMs >= this.finalSignalAtMs(killAtMs) ? living : this.#nextToSignal(living),
+    );
     return living.length;
   }
 
@@ -110,18 +112,18 @@ export class ProcessTree {
    * Returns when all remaining processes get the stop signal. A shell runs its trap only after its
    * command exits, so without this step both would be killed without warning.
    */
-  lastCallAtMs(killAtMs: number): number {
-    return killAtMs - Math.min(lastCallMs, (killAtMs - (this.#firstAskedMs ?? killAtMs)) / 5);
+  finalSignalAtMs(killAtMs: number): number {
+    return killAtMs - Math.min(finalSignalMs, (killAtMs - (this.#firstSignalMs ?? killAtMs)) / 5);
   }
 
   #sessionIn(table: ProcessTable, marked: readonly ProcessRow[]): readonly ProcessRow[] {
     const { pid } = this.#record;
     const rows = table.bySession.get(pid) ?? [];
-    const founder = rowOf(table, this.#record);
-    if (rows.length === 0 || (!founder && table.byPid.has(pid))) this.#session = "gone";
+    const leader = rowOf(table, this.#record);
+    if (rows.length === 0 || (!leader && table.byPid.has(pid))) this.#session = "gone";
     // An adopted session needs proof. Its id may have been reused by an unrelated daemon, whose
     // leader has exited too.
-    const isProved = founder || !table.byMark || marked.some(({ session }) => session === pid);
+    const isProved = leader || !table.byMark || marked.some(({ session }) => session === pid);
     if (this.#session === "unproved" && isProved) this.#session = "ours";
     return this.#session === "ours" ? rows : [];
   }
@@ -130,7 +132,7 @@ export class ProcessTree {
    * Selects the processes to signal next. A parent is responsible for stopping its children, so the
    * order is: the main program, then orphans in its process group, then orphans outside the group.
    */
-  #whoseTurn(living: readonly ProcessRow[]): readonly ProcessRow[] {
+  #nextToSignal(living: readonly ProcessRow[]): readonly ProcessRow[] {
     const { pid, isWrapper } = this.#record;
     const pids = new Set(living.map((row) => row.pid));
     if (pids.has(pid))
@@ -151,7 +153,7 @@ export class ProcessTree {
     const signal = this.#record.stop?.signal;
     if (signal !== "SIGINT" && signal !== "SIGQUIT") return due;
     return due.flatMap((row) => {
-      if (!shells.has(row.name) || this.#asked.has(nameOf(row))) return [row];
+      if (!shells.has(row.name) || this.#signalled.has(nameOf(row))) return [row];
       return [
         row,
         ...this.#throughShells(
@@ -166,11 +168,11 @@ export class ProcessTree {
    * Sends the stop signal at most once to each process, because many programs abort their cleanup
    * on a second signal.
    */
-  #ask(rows: readonly ProcessRow[]): void {
+  #sendStopSignal(rows: readonly ProcessRow[]): void {
     for (const row of rows) {
-      if (this.#asked.has(nameOf(row))) continue;
+      if (this.#signalled.has(nameOf(row))) continue;
       this.#processes.signal(row, this.#record.stop?.signal ?? "SIGTERM");
-      this.#asked.add(nameOf(row));
+      this.#signalled.add(nameOf(row));
       // A suspended process (Ctrl-Z, SIGSTOP) handles the signal only after it resumes.
       this.#processes.signal(row, "SIGCONT");
     }
@@ -184,7 +186,7 @@ export class ProcessTree {
     if (living.length > 0) this.controlGroup?.kill();
     for (const row of living) {
       if (!this.#processes.signal(row, "SIGKILL") && row.group !== pid)
-        this.#outOfReach.add(nameOf(row));
+        this.#unreachable.add(nameOf(row));
     }
     return living.length;
   }

@@ -35,7 +35,7 @@ function create(shell: string, more: Partial<WorkerSpecInput> = {}, given?: stri
   const instance = createInstance(
     { ...order, spec, environment: { COLOR: "red" }, folder },
     {
-      left: left.signal,
+      detached: left.signal,
       changed: () => undefined,
       warn: () => undefined,
       mayBegin: () => true,

@@ -4,11 +4,11 @@
 
 import type { InstanceOptions } from "./types.ts";
 
-const HIDDEN = "***";
+const mask = "***";
 /** Shorter lines of a multi-line secret, such as brackets, are not redacted on their own. */
-const minLine = 8;
+const minLineLength = 8;
 
-export function hideSecrets(
+export function redactSecrets(
   text: string,
   { spec, environment }: Pick<InstanceOptions, "spec" | "environment">,
 ): string {
@@ -16,7 +16,7 @@ export function hideSecrets(
   // A message often contains only one line of a multi-line secret.
   const lines = values
     .flatMap((value) => value.split("\n").map((line) => line.trim()))
-    .filter((line) => line.length >= minLine);
+    .filter((line) => line.length >= minLineLength);
   // Also redact the JSON-escaped and URL-encoded forms.
   const escaped = values.flatMap((value) => [
     JSON.stringify(value).slice(1, -1),
@@ -25,5 +25,5 @@ export function hideSecrets(
   return [...values, ...lines, ...escaped]
     .filter((part) => part !== "")
     .sort((a, b) => b.length - a.length)
-    .reduce((rest, part) => rest.replaceAll(part, HIDDEN), text);
+    .reduce((rest, part) => rest.replaceAll(part, mask), text);
 }

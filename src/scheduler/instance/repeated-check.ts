@@ -28,8 +28,8 @@ export interface RepeatedCheckDependencies {
   readonly random: () => number;
 }
 
-const firstMs = 100;
-const CHANCE = 0.1;
+const eagerDelayMs = 100;
+const jitter = 0.1;
 
 export class RepeatedCheck {
   readonly #options: RepeatedCheckOptions;
@@ -37,7 +37,7 @@ export class RepeatedCheck {
   #isEager: boolean;
   #failures = 0;
   #timer: Timer | undefined;
-  #isOver = false;
+  #isStopped = false;
 
   constructor(options: RepeatedCheckOptions, dependencies: RepeatedCheckDependencies) {
     this.#options = options;
@@ -47,27 +47,27 @@ export class RepeatedCheck {
   }
 
   stop(): void {
-    this.#isOver = true;
+    this.#isStopped = true;
     this.#timer?.cancel();
   }
 
   #schedule(): void {
     const { clock, random } = this.#dependencies;
     const maxMs = this.#options.check.intervalMs;
-    const rule = { initialMs: this.#isEager ? firstMs : maxMs, maxMs, jitter: CHANCE };
+    const rule = { initialMs: this.#isEager ? eagerDelayMs : maxMs, maxMs, jitter };
     this.#timer = clock.setTimer(
       backoffDelayMs(rule, this.#failures, random),
-      () => void this.#ask(),
+      () => void this.#probe(),
     );
   }
 
-  async #ask(): Promise<void> {
+  async #probe(): Promise<void> {
     const { probe, check, onResult } = this.#options;
     const why = await this.#dependencies.runProbe(probe, check.timeoutMs);
-    if (this.#isOver) return;
+    if (this.#isStopped) return;
     this.#failures = why === undefined ? 0 : this.#failures + 1;
     if (why === undefined) this.#isEager = false;
     onResult(why, this.#failures);
-    if (!this.#isOver) this.#schedule();
+    if (!this.#isStopped) this.#schedule();
   }
 }

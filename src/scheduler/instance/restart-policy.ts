@@ -7,12 +7,12 @@ import type { WorkerSpec } from "../model/worker-spec.ts";
 /** A run that lasts this long, or `maxDelayMs` if that is longer, resets the backoff. */
 const stableMs = 10_000;
 /** Lower bound of the delay, so that a crash loop cannot monopolize the machine. */
-const delayMinMs = 10;
+const minDelayMs = 10;
 /**
  * Largest fraction of the delay that is added at random, so that processes that exit together do
  * not restart together.
  */
-const CHANCE = 0.25;
+const jitter = 0.25;
 
 export class RestartPolicy {
   readonly #rules: WorkerSpec["restart"];
@@ -26,8 +26,8 @@ export class RestartPolicy {
     this.#rules = rules;
     this.#random = random;
     this.#delays = new Backoff({
-      initialMs: Math.max(rules.minDelayMs, delayMinMs),
-      maxMs: Math.max(rules.maxDelayMs, delayMinMs),
+      initialMs: Math.max(rules.minDelayMs, minDelayMs),
+      maxMs: Math.max(rules.maxDelayMs, minDelayMs),
     });
   }
 
@@ -41,7 +41,7 @@ export class RestartPolicy {
     if (this.#restarts.length >= attempts) return undefined;
     this.#restarts.push(nowMs);
     if (ranMs >= Math.max(stableMs, maxDelayMs)) this.#delays.reset();
-    return this.#delays.nextDelayMs() * (1 + CHANCE * this.#random());
+    return this.#delays.nextDelayMs() * (1 + jitter * this.#random());
   }
 
   /** Resets the restart count and the backoff, after a restart that a user requested. */

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import { MemoryDisk } from "../../io/testing/memory-disk.ts";
-import { forgetEnvironment, RunFiles } from "./run-files.ts";
+import { RunFiles, scrubRunRecord } from "./run-files.ts";
 
 const record = {
   worker: "demo",
@@ -30,7 +30,7 @@ test("reads an old record that contains the environment, and rewrites it without
   await part.close();
   const files = new RunFiles("/i", disk);
   expect(await files.readRun()).toEqual(record);
-  await forgetEnvironment("/i", disk);
+  await scrubRunRecord("/i", disk);
   expect(JSON.parse((await readTextFile(disk, "/i/run.json")) ?? "")).toEqual(record);
   expect(await disk.list("/i")).toEqual(["run.json"]);
   expect(await files.readRun()).toEqual(record);

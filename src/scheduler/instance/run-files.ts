@@ -7,7 +7,7 @@ import { SerialQueue } from "../../base/async/serial-queue.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import { type ExitStatus, parseStatus } from "../../io/process/processes.ts";
-import { parseRunRecord, RUN_FILE, type RunRecord } from "./run-record.ts";
+import { parseRunRecord, type RunRecord, runFileName } from "./run-record.ts";
 import type { InstanceOptions, InstanceOutcome } from "./types.ts";
 
 /**
@@ -15,8 +15,8 @@ import type { InstanceOptions, InstanceOutcome } from "./types.ts";
  * secrets. Also removes a partial file left by a crash. Nothing else may write to the directory
  * during the call.
  */
-export async function forgetEnvironment(folder: string, disk: Disk): Promise<void> {
-  const path = join(folder, RUN_FILE);
+export async function scrubRunRecord(folder: string, disk: Disk): Promise<void> {
+  const path = join(folder, runFileName);
   await disk.remove(`${path}.part`);
   const text = await readTextFile(disk, path);
   const record = text === undefined ? undefined : parseRunRecord(text);
@@ -32,12 +32,12 @@ export class RunFiles {
   readonly #disk: Disk;
   readonly #runPath: string;
   readonly #outcomePath: string;
-  readonly #turns = new SerialQueue();
+  readonly #queue = new SerialQueue();
 
   constructor(folder: string, disk: Disk) {
     this.#disk = disk;
     this.statusPath = join(folder, "status");
-    this.#runPath = join(folder, RUN_FILE);
+    this.#runPath = join(folder, runFileName);
     this.#outcomePath = join(folder, "outcome.json");
   }
 
@@ -47,13 +47,13 @@ export class RunFiles {
   }
 
   writeRun(record: RunRecord): Promise<void> {
-    return this.#turns.run(() => {
+    return this.#queue.run(() => {
       return writeTextFile(this.#disk, this.#runPath, lineOf(record));
     });
   }
 
   removeRun(): Promise<void> {
-    return this.#turns.run(() => this.#disk.remove(this.#runPath));
+    return this.#queue.run(() => this.#disk.remove(this.#runPath));
   }
 
   /**
@@ -86,11 +86,11 @@ export class RunFiles {
   writeOutcome(order: Order, outcome: InstanceOutcome): Promise<void> {
     const { generation, fencingToken, restartsAsked } = order;
     const text = JSON.stringify({ generation, fencingToken, restartsAsked, outcome });
-    return this.#turns.run(() => writeTextFile(this.#disk, this.#outcomePath, `${text}\n`));
+    return this.#queue.run(() => writeTextFile(this.#disk, this.#outcomePath, `${text}\n`));
   }
 
   removeOutcome(): Promise<void> {
-    return this.#turns.run(() => this.#disk.remove(this.#outcomePath));
+    return this.#queue.run(() => this.#disk.remove(this.#outcomePath));
   }
 }
 

@@ -2,13 +2,17 @@
 // only reports, and never signals a process.
 
 import type { WorkerSpec } from "../model/worker-spec.ts";
-import { describeBytes, describeEnd } from "./describe.ts";
-import { Health, type HealthDependencies, type HealthListener } from "./health-monitor.ts";
+import { describeBytes, describeProcessEnd } from "./describe.ts";
+import {
+  type HealthListener,
+  HealthMonitor,
+  type HealthMonitorDependencies,
+} from "./health-monitor.ts";
 import type { Run, RunEnd } from "./run.ts";
 import type { RunFiles } from "./run-files.ts";
 import type { RunRecord } from "./run-record.ts";
 
-export interface VitalsOptions {
+export interface RunMonitorOptions {
   readonly spec: WorkerSpec;
   readonly record: RunRecord;
   /** False if the run was adopted from an earlier agent. */
@@ -17,12 +21,12 @@ export interface VitalsOptions {
   readonly warning?: string | undefined;
 }
 
-export interface VitalsDependencies extends HealthDependencies {
+export interface RunMonitorDependencies extends HealthMonitorDependencies {
   readonly run: Pick<Run, "usage">;
   readonly files: Pick<RunFiles, "writeRun">;
 }
 
-export interface Verdict {
+export interface ExitResult {
   /** True if the run exited with code 0 and was not stopped for a fault. */
   readonly succeeded: boolean;
   readonly ranMs: number;
@@ -30,44 +34,44 @@ export interface Verdict {
 }
 
 /** Shortest interval over which CPU usage is computed. Shorter intervals are mostly noise. */
-const periodMinMs = 200;
+const minPeriodMs = 200;
 /**
  * A service that exits within this time and leaves processes behind is assumed to have daemonized.
  */
-const daemonStartMaxMs = 60_000;
-const BACKGROUND =
+const maxDaemonStartMs = 60_000;
+const daemonizedMessage =
   "went into the background: it exited with code 0, and the processes that it left running were stopped. " +
   "Keep it in the foreground (no `&`, no --daemonize; nginx: -g 'daemon off;')";
 
-export class Vitals {
-  readonly health: Health;
+export class RunMonitor {
+  readonly health: HealthMonitor;
   readonly #spec: WorkerSpec;
   readonly #listener: HealthListener;
-  readonly #dependencies: VitalsDependencies;
-  readonly #beganMs: number;
+  readonly #dependencies: RunMonitorDependencies;
+  readonly #startedMs: number;
   readonly #warning: string | undefined;
   #record: RunRecord;
-  #whyUnwell = "";
+  #failure = "";
   #last: { readonly atMs: number; readonly cpuMs: number; readonly cpuUsed: number };
 
   constructor(
-    { spec, record, isNew, warning }: VitalsOptions,
+    { spec, record, isNew, warning }: RunMonitorOptions,
     listener: HealthListener,
-    dependencies: VitalsDependencies,
+    dependencies: RunMonitorDependencies,
   ) {
     this.#spec = spec;
     this.#record = record;
     this.#warning = warning;
     this.#listener = listener;
     this.#dependencies = dependencies;
-    this.#beganMs = dependencies.clock.now();
+    this.#startedMs = dependencies.clock.now();
     // CPU time that an adopted run used earlier must not count towards the first interval.
-    this.#last = { atMs: this.#beganMs, cpuMs: isNew ? 0 : Number.POSITIVE_INFINITY, cpuUsed: 0 };
-    this.health = new Health(
+    this.#last = { atMs: this.#startedMs, cpuMs: isNew ? 0 : Number.POSITIVE_INFINITY, cpuUsed: 0 };
+    this.health = new HealthMonitor(
       { checks: spec.checks, isReady: record.readySince !== undefined },
       {
         onReady: (isReady, why) => this.#noteReady(isReady, why),
-        onUnhealthy: (why) => this.#noteUnwell(why),
+        onUnhealthy: (why) => this.#fail(why),
       },
       dependencies,
     );
@@ -81,7 +85,7 @@ export class Vitals {
     const { cpuMs, memoryBytes } = await this.#dependencies.run.usage();
     const atMs = this.#dependencies.clock.now();
     const periodMs = atMs - this.#last.atMs;
-    if (periodMs >= periodMinMs) {
+    if (periodMs >= minPeriodMs) {
       // The total can decrease, because the CPU time of a child that exits without being waited for
       // is lost.
       const cores = Math.max(0, cpuMs - this.#last.cpuMs) / periodMs;
@@ -90,29 +94,30 @@ export class Vitals {
     const { memoryBytesMax = Number.POSITIVE_INFINITY } = this.#spec.resources;
     // If the run has a control group, the kernel enforces the limit.
     if (memoryBytes > memoryBytesMax && this.#record.cgroup === undefined) {
-      this.#noteUnwell(`used ${describeBytes(memoryBytes)}, ${this.#overMemory()}`);
+      this.#fail(`used ${describeBytes(memoryBytes)}, ${this.#overMemory()}`);
     }
     return { cpuUsed: this.#last.cpuUsed, memoryBytes };
   }
 
-  judge(end: RunEnd): Verdict {
+  classifyExit(end: RunEnd): ExitResult {
     const { clock } = this.#dependencies;
-    const ranMs = Math.max(clock.now() - this.#beganMs, clock.wallNow() - this.#record.startedAt);
+    const ranMs = Math.max(clock.now() - this.#startedMs, clock.wallNow() - this.#record.startedAt);
     const fault =
-      this.#whyUnwell || (end.isOutOfMemory && `was killed for using ${this.#overMemory()}`);
+      this.#failure || (end.isOutOfMemory && `was killed for using ${this.#overMemory()}`);
     if (fault) return { succeeded: false, ranMs, message: fault };
     const succeeded = end.exitCode === 0;
-    if (!succeeded || !end.leftOrphans) return { succeeded, ranMs, message: describeEnd(end) };
-    const isDaemon = this.#spec.kind === "service" && ranMs < daemonStartMaxMs;
+    if (!succeeded || !end.leftOrphans)
+      return { succeeded, ranMs, message: describeProcessEnd(end) };
+    const isDaemon = this.#spec.kind === "service" && ranMs < maxDaemonStartMs;
     const message = isDaemon
-      ? BACKGROUND
-      : `${describeEnd(end)}; its remaining background processes were stopped`;
+      ? daemonizedMessage
+      : `${describeProcessEnd(end)}; its remaining background processes were stopped`;
     return { succeeded: !isDaemon, ranMs, message };
   }
 
-  #noteUnwell(why: string): void {
-    if (this.#whyUnwell !== "") return;
-    this.#whyUnwell = why;
+  #fail(why: string): void {
+    if (this.#failure !== "") return;
+    this.#failure = why;
     this.#listener.onUnhealthy(why);
   }
 
@@ -125,10 +130,10 @@ export class Vitals {
       this.#record = isReady ? { ...record, readySince: clock.wallNow() } : record;
       files.writeRun(this.#record).catch(() => undefined);
     }
-    this.#listener.onReady(isReady, isReady ? this.#unenforced() : why);
+    this.#listener.onReady(isReady, isReady ? this.#limitWarning() : why);
   }
 
-  #unenforced(): string {
+  #limitWarning(): string {
     if (this.#warning !== undefined) return this.#warning;
     if (this.#spec.resources.cpuMax === undefined || this.#record.cgroup !== undefined) return "";
     return "cpuMax is not enforced: the agent cannot create control groups on this machine";

@@ -35,7 +35,7 @@ export interface RunRecord {
   readonly logPositions?: readonly number[];
 }
 
-export const RUN_FILE = "run.json";
+export const runFileName = "run.json";
 
 /**
  * Parses run.json. Returns undefined if the record is invalid or incomplete, for example after a
@@ -51,7 +51,7 @@ export function parseRunRecord(text: string): RunRecord | undefined {
   if (typeof record !== "object" || record === null) return undefined;
   const texts = [record.worker, record.slot, record.startTime, record.bootId, record.whenCutOff];
   const numbers = [record.generation, record.fencingToken, record.startedAt, record.restarts];
-  const isWhole =
+  const isValid =
     texts.every((value) => typeof value === "string") &&
     [...numbers, record.restartsAsked].every(Number.isFinite) &&
     Number.isInteger(record.pid) &&
@@ -59,7 +59,7 @@ export function parseRunRecord(text: string): RunRecord | undefined {
     (record.pid as number) > 1 &&
     ["number", "undefined"].includes(typeof record.readySince) &&
     [record.cgroup, record.mark].every((text) => ["string", "undefined"].includes(typeof text));
-  return isWhole ? pick(record as RunRecord) : undefined;
+  return isValid ? pick(record as RunRecord) : undefined;
 }
 
 /** Copies only the known fields. Earlier releases also stored the whole environment. */

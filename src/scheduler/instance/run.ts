@@ -23,7 +23,7 @@ export interface RunOptions {
    */
   readonly leaderExited?: Promise<ExitStatus> | undefined;
   /** Aborts when the agent detaches. See `InstanceHost`. */
-  readonly left: AbortSignal;
+  readonly detached: AbortSignal;
 }
 
 export interface RunDependencies extends ProcessTreeDependencies {
@@ -40,9 +40,9 @@ export interface RunEnd extends ExitStatus {
   readonly leftOrphans: boolean;
 }
 
-const founderLookMs = 500;
+const leaderPollMs = 500;
 /** Backoff between polls while the processes stop. Each poll reads the whole process table. */
-const endingLooks = { initialMs: 10, maxMs: 500 } as const;
+const stopPollBackoff = { initialMs: 10, maxMs: 500 } as const;
 
 export class Run {
   /**
@@ -55,27 +55,27 @@ export class Run {
   readonly #tree: ProcessTree;
   readonly #wakeup: AutoResetEvent;
   #killAtMs = Number.POSITIVE_INFINITY;
-  #isFounderGone = false;
+  #hasLeaderExited = false;
 
   constructor(options: RunOptions, dependencies: RunDependencies) {
-    const { record, folder, stop, leaderExited, left } = options;
+    const { record, folder, stop, leaderExited, detached } = options;
     this.#options = options;
     this.#dependencies = dependencies;
     const isChild = leaderExited !== undefined;
     this.#tree = new ProcessTree({ record: { stop, ...record }, folder, isChild }, dependencies);
-    this.#wakeup = new AutoResetEvent(dependencies.clock, left);
+    this.#wakeup = new AutoResetEvent(dependencies.clock, detached);
     void leaderExited?.then(() => {
-      this.#isFounderGone = true;
+      this.#hasLeaderExited = true;
       this.#wakeup.set();
     });
-    this.ended = this.#live();
+    this.ended = this.#supervise();
   }
 
   /**
    * Asks the processes to stop, and kills them after `graceMs`. A later call can only shorten the
    * grace period.
    */
-  endWithin(graceMs: number): void {
+  stopWithin(graceMs: number): void {
     this.#killAtMs = Math.min(this.#killAtMs, this.#dependencies.clock.now() + graceMs);
     this.#wakeup.set();
   }
@@ -90,13 +90,13 @@ export class Run {
     return sum;
   }
 
-  async #live(): Promise<RunEnd | undefined> {
-    const { leaderExited, left, stop } = this.#options;
-    await this.#untilEnding();
-    const isUnasked = this.#killAtMs === Number.POSITIVE_INFINITY;
-    if (isUnasked) this.endWithin(stop.timeoutMs);
-    const leftOrphans = (await this.#endAll()) && isUnasked;
-    if (left.aborted) return undefined;
+  async #supervise(): Promise<RunEnd | undefined> {
+    const { leaderExited, detached, stop } = this.#options;
+    await this.#untilStopping();
+    const isUnprompted = this.#killAtMs === Number.POSITIVE_INFINITY;
+    if (isUnprompted) this.stopWithin(stop.timeoutMs);
+    const leftOrphans = (await this.#stopAll()) && isUnprompted;
+    if (detached.aborted) return undefined;
     const end = await (leaderExited ?? this.#dependencies.files.readStatus());
     const { controlGroup } = this.#tree;
     const isOutOfMemory = ((await controlGroup?.outOfMemoryKills()) ?? 0) > 0;
@@ -105,42 +105,46 @@ export class Run {
   }
 
   /** Waits until the leader exits, a stop is requested or the agent detaches. */
-  async #untilEnding(): Promise<void> {
-    const { leaderExited, left, record } = this.#options;
+  async #untilStopping(): Promise<void> {
+    const { leaderExited, detached, record } = this.#options;
     // Reading the process table can fail, for example if file descriptors are exhausted. Here and
     // below, the next poll retries.
     if (!leaderExited) await this.#tree.find().catch(() => undefined);
-    while (!this.#isFounderGone && !left.aborted && this.#killAtMs === Number.POSITIVE_INFINITY) {
+    while (
+      !this.#hasLeaderExited &&
+      !detached.aborted &&
+      this.#killAtMs === Number.POSITIVE_INFINITY
+    ) {
       if (!leaderExited) {
         const found = await this.#dependencies.processes
           .startTimeOf(record.pid)
           .catch(() => record.startTime);
         if (found !== record.startTime) return;
       }
-      await this.#wakeup.wait(leaderExited ? undefined : founderLookMs);
+      await this.#wakeup.wait(leaderExited ? undefined : leaderPollMs);
     }
   }
 
   /** Stops all remaining processes. Returns false if there were none. */
-  async #endAll(): Promise<boolean> {
+  async #stopAll(): Promise<boolean> {
     const { clock } = this.#dependencies;
-    const { left, leaderExited } = this.#options;
-    const looks = new Backoff(endingLooks);
+    const { detached, leaderExited } = this.#options;
+    const polls = new Backoff(stopPollBackoff);
     let before = 0;
-    while (!left.aborted) {
+    while (!detached.aborted) {
       const nowMs = clock.now();
       const living = await this.#tree.end(nowMs, this.#killAtMs).catch(() => undefined);
       // Keep polling until a child's exit event arrives. The child does not keep the event loop
       // alive, but the timer below does.
-      if (living === 0 && (!leaderExited || this.#isFounderGone)) break;
-      if (living !== undefined && living < before) looks.reset();
+      if (living === 0 && (!leaderExited || this.#hasLeaderExited)) break;
+      if (living !== undefined && living < before) polls.reset();
       before = living ?? before;
-      const dueMs = [this.#tree.lastCallAtMs(this.#killAtMs), this.#killAtMs].find(
+      const dueMs = [this.#tree.finalSignalAtMs(this.#killAtMs), this.#killAtMs].find(
         (atMs) => atMs > nowMs,
       );
       const untilDueMs = (dueMs ?? Number.POSITIVE_INFINITY) - clock.now();
-      const pauseMs = looks.nextDelayMs();
-      if (untilDueMs <= pauseMs) looks.reset();
+      const pauseMs = polls.nextDelayMs();
+      if (untilDueMs <= pauseMs) polls.reset();
       await this.#wakeup.wait(Math.max(1, Math.min(pauseMs, untilDueMs)));
     }
     return before > 0;

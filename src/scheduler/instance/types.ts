@@ -92,7 +92,7 @@ export interface InstanceHost {
    * Aborts when the agent detaches. The processes keep running for the next agent, and the instance
    * releases its timers and files.
    */
-  readonly left: AbortSignal;
+  readonly detached: AbortSignal;
   /** Called after `facts` has changed. */
   changed(): void;
   /** Logs a problem that does not stop the instance. */

@@ -3,7 +3,7 @@
 
 import { z } from "zod";
 
-const NAME = /^[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$/;
+const namePattern = /^[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$/;
 
 /**
  * A name has 1 to 63 letters, digits, dots, hyphens and underscores. It starts and ends with a
@@ -12,13 +12,13 @@ const NAME = /^[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$/;
 export const nameSchema = z
   .string()
   .regex(
-    NAME,
+    namePattern,
     "use 1 to 63 letters, digits, '.', '-' and '_', with a letter or digit at both ends",
   );
 
 /** Applies the rule of `nameSchema` without zod's overhead. */
 export function isName(text: string): boolean {
-  return NAME.test(text);
+  return namePattern.test(text);
 }
 
 /**

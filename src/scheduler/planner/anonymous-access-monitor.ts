@@ -6,17 +6,17 @@ import { repeat } from "../../base/async/repeat.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import type { Store } from "../store/store.ts";
 
-const lookMs = 1_000;
+const pollMs = 1_000;
 /** After a longer gap between polls, authentication may have been on without being noticed. */
-const gapMaxMs = 2 * lookMs;
+const maxGapMs = 2 * pollMs;
 
-export class OpenStore {
+export class AnonymousAccessMonitor {
   readonly #store: Pick<Store, "allowsAnonymous">;
   readonly #clock: Clock;
   #sinceMs: number | undefined;
   #seenMs = 0;
   /** Start time of the most recent poll that got a response. */
-  #askedMs = Number.NEGATIVE_INFINITY;
+  #sentMs = Number.NEGATIVE_INFINITY;
   #timer: Timer | undefined;
 
   constructor(store: Pick<Store, "allowsAnonymous">, clock: Clock) {
@@ -29,12 +29,12 @@ export class OpenStore {
    * or its state is unknown.
    */
   get sinceMs(): number | undefined {
-    return this.#clock.now() - this.#seenMs <= gapMaxMs ? this.#sinceMs : undefined;
+    return this.#clock.now() - this.#seenMs <= maxGapMs ? this.#sinceMs : undefined;
   }
 
   start(): void {
-    void this.look();
-    this.#timer ??= repeat(this.#clock, lookMs, () => void this.look());
+    void this.poll();
+    this.#timer ??= repeat(this.#clock, pollMs, () => void this.poll());
   }
 
   stop(): void {
@@ -42,14 +42,14 @@ export class OpenStore {
   }
 
   /** Polls the store once. Never rejects, and ignores a failed request. */
-  async look(): Promise<void> {
-    const askedMs = this.#clock.now();
+  async poll(): Promise<void> {
+    const sentMs = this.#clock.now();
     const isOpen = await this.#store.allowsAnonymous().catch(() => undefined);
-    if (isOpen === undefined || askedMs < this.#askedMs) return;
-    this.#askedMs = askedMs;
+    if (isOpen === undefined || sentMs < this.#sentMs) return;
+    this.#sentMs = sentMs;
     const now = this.#clock.now();
     if (!isOpen) this.#sinceMs = undefined;
-    else if (this.#sinceMs === undefined || now - this.#seenMs > gapMaxMs) this.#sinceMs = now;
+    else if (this.#sinceMs === undefined || now - this.#seenMs > maxGapMs) this.#sinceMs = now;
     this.#seenMs = now;
   }
 }

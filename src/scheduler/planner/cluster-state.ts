@@ -34,7 +34,7 @@ import type { Entry, KeyChange } from "../store/store.ts";
 import { type OrderFacts, orderFactsSchema } from "./order-facts.ts";
 
 /** The key prefixes that must be read or watched to maintain a ClusterState. */
-export const picturePrefixes = [
+export const clusterStatePrefixes = [
   prefixes.workers,
   prefixes.deployments,
   prefixes.agents,
@@ -49,7 +49,7 @@ export const picturePrefixes = [
 ] as const;
 
 /** A parsed record, with the store entry that it came from. */
-export interface Kept<Value> {
+export interface Observed<Value> {
   readonly value: Value;
   readonly entry: Entry;
   /** When this version of the record was first seen, on this process's clock. */
@@ -57,11 +57,11 @@ export interface Kept<Value> {
 }
 
 /** The claim, order and reported state of one slot. At least one of them exists. */
-export interface Placed {
+export interface Allocation {
   readonly worker: string;
   readonly slot: string;
-  claim?: Kept<{ readonly agent: string }> | undefined;
-  order?: (Kept<OrderFacts> & { readonly agent: string }) | undefined;
+  claim?: Observed<{ readonly agent: string }> | undefined;
+  order?: (Observed<OrderFacts> & { readonly agent: string }) | undefined;
   /** The entry under the order's key, if it cannot be parsed. */
   corruptOrder?: Entry | undefined;
   state?: (StateRecord & { readonly agent: string }) | undefined;
@@ -74,10 +74,10 @@ export interface Result extends ResultRecord {
   readonly createRevision: number;
 }
 
-export interface WorkerPicture {
+export interface WorkerState {
   readonly name: string;
   /** Undefined if the worker was deleted, does not exist yet or is unreadable. */
-  record?: Kept<WorkerRecord> | undefined;
+  record?: Observed<WorkerRecord> | undefined;
   /**
    * True if the record exists but is too large or has a format that this version does not know. The
    * planner then leaves the worker alone.
@@ -87,16 +87,16 @@ export interface WorkerPicture {
    * The record for display. Unlike `record`, it is also set if the record parses but the planner
    * ignores it.
    */
-  written?: Kept<WorkerRecord> | undefined;
-  deployment?: Kept<DeploymentRecord> | undefined;
-  schedule?: Kept<ScheduleRecord> | undefined;
-  readonly slots: Map<string, Placed>;
-  readonly setbacks: Map<string, Kept<SetbackRecord>>;
+  written?: Observed<WorkerRecord> | undefined;
+  deployment?: Observed<DeploymentRecord> | undefined;
+  schedule?: Observed<ScheduleRecord> | undefined;
+  readonly slots: Map<string, Allocation>;
+  readonly setbacks: Map<string, Observed<SetbackRecord>>;
   /** Job results by store key. */
   readonly results: Map<string, Result>;
 }
 
-export interface AgentPicture {
+export interface AgentState {
   readonly name: string;
   readonly createRevision: number;
   readonly labels: Readonly<Record<string, string>>;
@@ -106,12 +106,12 @@ export interface AgentPicture {
   readonly record: AgentRecord | undefined;
 }
 
-export class Picture {
-  readonly workers = new Map<string, WorkerPicture>();
+export class ClusterState {
+  readonly workers = new Map<string, WorkerState>();
   /** Registered agents by name. */
-  readonly agents = new Map<string, AgentPicture>();
+  readonly agents = new Map<string, AgentState>();
   /** Access records by agent, including those of agents that are no longer registered. */
-  readonly accesses = new Map<string, Kept<AccessRecord>>();
+  readonly accesses = new Map<string, Observed<AccessRecord>>();
   /** Drain records by agent. */
   readonly drains = new Map<string, DrainRecord>();
   /**
@@ -125,24 +125,27 @@ export class Picture {
    * not.
    */
   apply(changes: readonly KeyChange[], nowMs: number): boolean {
-    let matters = false;
+    let affectsPlan = false;
     for (const { type, entry } of changes) {
       const end = entry.key.indexOf("/", prefixes.all.length) + 1;
       const apply = appliers.get(entry.key.slice(0, end));
       if (!apply) continue;
       const names = entry.key.slice(end).split("/");
       // Ignore unrelated keys under the prefix, such as a user's note below a worker's key.
-      if (names.length !== (partsOf.get(entry.key.slice(0, end)) ?? 1) || !names.every(isName)) {
+      if (
+        names.length !== (segmentCounts.get(entry.key.slice(0, end)) ?? 1) ||
+        !names.every(isName)
+      ) {
         continue;
       }
       if (apply(this, type === "put" ? entry : undefined, { names, key: entry.key, nowMs })) {
-        matters = true;
+        affectsPlan = true;
       }
     }
-    return matters;
+    return affectsPlan;
   }
 
-  worker(name: string): WorkerPicture {
+  worker(name: string): WorkerState {
     let worker = this.workers.get(name);
     if (!worker) {
       worker = {
@@ -158,8 +161,8 @@ export class Picture {
   }
 
   /** Caches the revision records that a plan requested in `needs`. */
-  learn(asked: readonly string[], entries: readonly Entry[]): void {
-    for (const key of asked) {
+  cacheRevisions(requested: readonly string[], entries: readonly Entry[]): void {
+    for (const key of requested) {
       const entry = entries.find((one) => one.key === key);
       this.#revisions.set(key, entry && parseRecord(revisionRecordSchema, entry));
     }
@@ -185,8 +188,8 @@ export class Picture {
 }
 
 /** Builds a ClusterState from a single read, for callers that do not watch. */
-export function pictureOf(entries: readonly Entry[], nowMs = Date.now()): Picture {
-  const cluster = new Picture();
+export function clusterStateOf(entries: readonly Entry[], nowMs = Date.now()): ClusterState {
+  const cluster = new ClusterState();
   cluster.apply(
     entries.map((entry) => ({ type: "put", entry })),
     nowMs,
@@ -195,12 +198,12 @@ export function pictureOf(entries: readonly Entry[], nowMs = Date.now()): Pictur
 }
 
 /** Returns the name of the agent that owns the slot. */
-export function agentOf({ claim, order, state }: Placed): string {
+export function agentOf({ claim, order, state }: Allocation): string {
   return claim?.value.agent ?? order?.agent ?? state?.agent ?? "";
 }
 
 /** Number of key segments after each prefix. Prefixes that are not listed have one. */
-const partsOf: ReadonlyMap<string, number> = new Map([
+const segmentCounts: ReadonlyMap<string, number> = new Map([
   [prefixes.claims, 2],
   [prefixes.setbacks, 2],
   [prefixes.orders, 3],
@@ -208,7 +211,7 @@ const partsOf: ReadonlyMap<string, number> = new Map([
   [prefixes.results, 3],
 ]);
 
-interface Place {
+interface KeyContext {
   /** The key's segments after its prefix. */
   readonly names: readonly string[];
   readonly key: string;
@@ -219,35 +222,35 @@ interface Place {
  * Applies the change of one key, and returns whether it can affect a plan. `entry` is undefined for
  * a deletion.
  */
-type Applier = (cluster: Picture, entry: Entry | undefined, place: Place) => boolean;
+type Applier = (cluster: ClusterState, entry: Entry | undefined, place: KeyContext) => boolean;
 
 const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
   [
     prefixes.workers,
     (cluster, entry, { names: [name = ""], nowMs }) => {
       cluster.forgetRevisions(name);
-      const kept = keptOf(workerRecordSchema, entry, nowMs);
-      const record = kept && isOf(name, kept) ? kept : undefined;
-      cluster.worker(name).written = kept;
+      const observed = observe(workerRecordSchema, entry, nowMs);
+      const record = observed && isPlannable(name, observed) ? observed : undefined;
+      cluster.worker(name).written = observed;
       cluster.worker(name).isUnreadable = entry !== undefined && record === undefined;
-      return keep(cluster, name, "record", record);
+      return setRecord(cluster, name, "record", record);
     },
   ],
   [
     prefixes.deployments,
     (cluster, entry, { names: [name = ""], nowMs }) =>
-      keep(cluster, name, "deployment", keptOf(deploymentRecordSchema, entry, nowMs)),
+      setRecord(cluster, name, "deployment", observe(deploymentRecordSchema, entry, nowMs)),
   ],
   [
     prefixes.schedules,
     (cluster, entry, { names: [name = ""], nowMs }) =>
-      keep(cluster, name, "schedule", keptOf(scheduleRecordSchema, entry, nowMs)),
+      setRecord(cluster, name, "schedule", observe(scheduleRecordSchema, entry, nowMs)),
   ],
   [prefixes.agents, applyAgent],
   [
     prefixes.accesses,
     (cluster, entry, { names: [name = ""], nowMs }) => {
-      const access = keptOf(accessRecordSchema, entry, nowMs);
+      const access = observe(accessRecordSchema, entry, nowMs);
       if (access) cluster.accesses.set(name, access);
       else cluster.accesses.delete(name);
       return true;
@@ -265,8 +268,8 @@ const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
   [
     prefixes.claims,
     (cluster, entry, { names: [worker = "", slot = ""], nowMs }) => {
-      const claim = keptOf(claimRecordSchema, entry, nowMs);
-      return keepPlaced(cluster, worker, slot, (allocation) => {
+      const claim = observe(claimRecordSchema, entry, nowMs);
+      return updateAllocation(cluster, worker, slot, (allocation) => {
         allocation.claim = claim;
       });
     },
@@ -274,8 +277,8 @@ const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
   [
     prefixes.orders,
     (cluster, entry, { names: [agent = "", worker = "", slot = ""], nowMs }) => {
-      const order = keptOf(orderFactsSchema, entry, nowMs);
-      return keepPlaced(cluster, worker, slot, (allocation) => {
+      const order = observe(orderFactsSchema, entry, nowMs);
+      return updateAllocation(cluster, worker, slot, (allocation) => {
         allocation.corruptOrder = order ? undefined : entry;
         if (order) allocation.order = { ...order, agent };
         else if (allocation.order?.agent === agent) allocation.order = undefined;
@@ -293,7 +296,7 @@ const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
       } else {
         worker.results.delete(key);
       }
-      forgetEmpty(cluster, worker);
+      pruneIfEmpty(cluster, worker);
       return true;
     },
   ],
@@ -301,20 +304,24 @@ const appliers: ReadonlyMap<string, Applier> = new Map<string, Applier>([
     prefixes.setbacks,
     (cluster, entry, { names: [name = "", slot = ""], nowMs }) => {
       const worker = cluster.worker(name);
-      const setback = keptOf(setbackRecordSchema, entry, nowMs);
+      const setback = observe(setbackRecordSchema, entry, nowMs);
       if (setback) worker.setbacks.set(slot, setback);
       else worker.setbacks.delete(slot);
-      forgetEmpty(cluster, worker);
+      pruneIfEmpty(cluster, worker);
       return true;
     },
   ],
 ]);
 
-function isOf(name: string, { value: { spec }, entry }: Kept<WorkerRecord>): boolean {
+function isPlannable(name: string, { value: { spec }, entry }: Observed<WorkerRecord>): boolean {
   return spec.name === name && describeExcess(entry.value.length, spec.count) === undefined;
 }
 
-function applyAgent(cluster: Picture, entry: Entry | undefined, { names }: Place): boolean {
+function applyAgent(
+  cluster: ClusterState,
+  entry: Entry | undefined,
+  { names }: KeyContext,
+): boolean {
   const [name = ""] = names;
   const before = cluster.agents.get(name);
   if (!entry) return cluster.agents.delete(name);
@@ -327,17 +334,21 @@ function applyAgent(cluster: Picture, entry: Entry | undefined, { names }: Place
   return JSON.stringify({ ...before, record: undefined }) !== JSON.stringify(agent);
 }
 
-function applyState(cluster: Picture, entry: Entry | undefined, { names, nowMs }: Place): boolean {
+function applyState(
+  cluster: ClusterState,
+  entry: Entry | undefined,
+  { names, nowMs }: KeyContext,
+): boolean {
   const [agent = "", worker = "", slot = ""] = names;
   const record = entry && parseRecord(stateRecordSchema, entry);
-  let matters = false;
-  keepPlaced(cluster, worker, slot, (allocation) => {
+  let affectsPlan = false;
+  updateAllocation(cluster, worker, slot, (allocation) => {
     const before = allocation.state;
     if (!record) {
       if (before?.agent !== agent) return;
       allocation.state = undefined;
       allocation.readySeenMs = undefined;
-      matters = true;
+      affectsPlan = true;
       return;
     }
     const { generation, phase, ready, pid, readySince } = record;
@@ -347,54 +358,54 @@ function applyState(cluster: Picture, entry: Entry | undefined, { names, nowMs }
       before.generation === generation &&
       before.pid === pid &&
       before.readySince === readySince;
-    matters = !isSame || before.phase !== phase || before.ready !== ready;
+    affectsPlan = !isSame || before.phase !== phase || before.ready !== ready;
     if (!ready) allocation.readySeenMs = undefined;
     else if (!isSame || allocation.readySeenMs === undefined) allocation.readySeenMs = nowMs;
     allocation.state = state;
   });
-  return matters;
+  return affectsPlan;
 }
 
 const unreadableAgent = { labels: {}, cpus: -1, memoryBytes: -1 } as const;
 
-function keep<Field extends "record" | "deployment" | "schedule">(
-  cluster: Picture,
+function setRecord<Field extends "record" | "deployment" | "schedule">(
+  cluster: ClusterState,
   name: string,
   field: Field,
-  kept: WorkerPicture[Field],
+  observed: WorkerState[Field],
 ): boolean {
   const worker = cluster.worker(name);
-  worker[field] = kept;
-  forgetEmpty(cluster, worker);
+  worker[field] = observed;
+  pruneIfEmpty(cluster, worker);
   return true;
 }
 
-function keepPlaced(
-  cluster: Picture,
+function updateAllocation(
+  cluster: ClusterState,
   name: string,
   slot: string,
-  change: (allocation: Placed) => void,
+  change: (allocation: Allocation) => void,
 ): boolean {
   const worker = cluster.worker(name);
   const allocation = worker.slots.get(slot) ?? { worker: name, slot };
   change(allocation);
   if (allocation.claim || allocation.order || allocation.state) worker.slots.set(slot, allocation);
   else worker.slots.delete(slot);
-  forgetEmpty(cluster, worker);
+  pruneIfEmpty(cluster, worker);
   return true;
 }
 
-function forgetEmpty(cluster: Picture, worker: WorkerPicture): void {
+function pruneIfEmpty(cluster: ClusterState, worker: WorkerState): void {
   const isKept = worker.record || worker.isUnreadable || worker.deployment || worker.schedule;
   if (isKept || worker.slots.size + worker.setbacks.size + worker.results.size > 0) return;
   cluster.workers.delete(worker.name);
 }
 
-function keptOf<Schema extends z.ZodType>(
+function observe<Schema extends z.ZodType>(
   schema: Schema,
   entry: Entry | undefined,
   seenMs: number,
-): Kept<z.output<Schema>> | undefined {
+): Observed<z.output<Schema>> | undefined {
   const value = entry && parseRecord(schema, entry);
   return entry && value !== undefined ? { value, entry, seenMs } : undefined;
 }

@@ -10,7 +10,7 @@ import type { Action } from "./plan-builder.ts";
 const maxBytes = 512 * 1024;
 const maxParallel = 4;
 
-export interface Carried {
+export interface CommitResult {
   /** The actions that were committed, in plan order. */
   readonly done: readonly Action[];
   /** Highest revision that any of the transactions produced. */
@@ -19,7 +19,7 @@ export interface Carried {
    * Number of actions whose conditions failed, because the cluster state was stale or leadership
    * was lost.
    */
-  readonly refused: number;
+  readonly conflicts: number;
 }
 
 interface Batch {
@@ -34,11 +34,11 @@ interface Batch {
  * Commits the actions. Rejects if the store does not respond, in which case any of them may have
  * been committed.
  */
-export async function carryOut(
+export async function commitActions(
   store: Pick<Store, "commit">,
   isOurs: Condition,
   actions: readonly Action[],
-): Promise<Carried> {
+): Promise<CommitResult> {
   const batches = toBatches(actions);
   const done = new Set<Action>();
   let revision = 0;
@@ -58,8 +58,8 @@ export async function carryOut(
     for (let batch = batches.shift(); batch; batch = batches.shift()) await commit(batch);
   };
   await Promise.all(Array.from({ length: maxParallel }, work));
-  const refused = actions.length - done.size;
-  return { done: actions.filter((action) => done.has(action)), revision, refused };
+  const conflicts = actions.length - done.size;
+  return { done: actions.filter((action) => done.has(action)), revision, conflicts };
 }
 
 function toBatches(actions: readonly Action[]): Batch[] {

@@ -2,13 +2,13 @@
 // of it are deleted.
 
 import { keys } from "../model/keys.ts";
-import type { Placed, WorkerPicture } from "./cluster-state.ts";
-import type { Planning } from "./plan-builder.ts";
+import type { Allocation, WorkerState } from "./cluster-state.ts";
+import type { PlanBuilder } from "./plan-builder.ts";
 
-export function clearLeftovers(
-  builder: Planning,
-  worker: WorkerPicture,
-  living: readonly Placed[],
+export function cleanUpDeletedWorker(
+  builder: PlanBuilder,
+  worker: WorkerState,
+  living: readonly Allocation[],
 ): void {
   for (const allocation of living) builder.stop(allocation, "the worker is deleted");
   if (worker.slots.size > 0) return;
@@ -21,6 +21,6 @@ export function clearLeftovers(
   for (const key of left) {
     // Keep the records if a new worker has taken the name in the meantime.
     const conditions = [{ missing: keys.worker(worker.name) }];
-    if (key !== undefined) builder.act({ conditions, changes: [{ delete: key }] });
+    if (key !== undefined) builder.addAction({ conditions, changes: [{ delete: key }] });
   }
 }

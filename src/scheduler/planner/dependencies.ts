@@ -10,9 +10,9 @@
 
 import { isCurrent, type WorkerRecord } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
-import type { Picture, Result, WorkerPicture } from "./cluster-state.ts";
+import type { ClusterState, Result, WorkerState } from "./cluster-state.ts";
 import { exitsOf } from "./exits.ts";
-import type { Planning } from "./plan-builder.ts";
+import type { PlanBuilder } from "./plan-builder.ts";
 import { currentResults, isReady, runOf } from "./replica-set.ts";
 
 export interface UnmetDependency {
@@ -29,16 +29,16 @@ const failed = (text: string): UnmetDependency => ({ text, hasFailed: true });
 const maxDependencies = 1_000;
 
 /** Whether the plan must not start or replace instances of the worker. If so, adds the reason to the plan. */
-export function waitsForDependency(builder: Planning, worker: WorkerPicture): boolean {
+export function waitsForDependency(builder: PlanBuilder, worker: WorkerState): boolean {
   const unmet = blockingDependency(builder.cluster, worker);
-  if (unmet) builder.say(worker.name, `Waiting: ${unmet.text}.`);
+  if (unmet) builder.addReason(worker.name, `Waiting: ${unmet.text}.`);
   return unmet !== undefined;
 }
 
 /** Returns the dependency that keeps the worker from starting instances. A failed one is preferred to a pending one. */
 export function blockingDependency(
-  cluster: Picture,
-  worker: WorkerPicture,
+  cluster: ClusterState,
+  worker: WorkerState,
 ): UnmetDependency | undefined {
   const own = worker.record?.value;
   if (!own || !needsDependencies(worker)) return undefined;
@@ -71,8 +71,8 @@ export function blockingDependency(
  * generation count, because the dependency's own update may be blocked.
  */
 export function awaitedService(
-  cluster: Picture,
-  worker: WorkerPicture,
+  cluster: ClusterState,
+  worker: WorkerState,
   { dependsOn }: WorkerSpec,
 ): UnmetDependency | undefined {
   if ([...worker.slots.values()].some(({ order }) => order && !order.value.stop)) return undefined;
@@ -95,13 +95,13 @@ export function awaitedService(
   return undefined;
 }
 
-function hasScheduleRun({ results }: WorkerPicture, record: WorkerRecord): boolean {
+function hasScheduleRun({ results }: WorkerState, record: WorkerRecord): boolean {
   if (!record.spec.schedule) return false;
   return [...results.values()].some(({ generation }) => isCurrent(record, generation));
 }
 
 /** Whether the current generation has had instances since the last stop. Earlier planners do not write `serving`. */
-function isServing(worker: WorkerPicture, record: WorkerRecord): boolean {
+function isServing(worker: WorkerState, record: WorkerRecord): boolean {
   const deployment = worker.deployment?.value;
   if (!deployment || deployment.serving === null) return false;
   const isDeployed = deployment.state === "succeeded" || deployment.state === "rolled-back";
@@ -110,7 +110,7 @@ function isServing(worker: WorkerPicture, record: WorkerRecord): boolean {
 
 /** Returns the generation of each dependency, for the deployment record. Undefined if there are none. */
 export function dependencyGenerations(
-  cluster: Picture,
+  cluster: ClusterState,
   name: string,
 ): Record<string, number> | undefined {
   const entries = [...dependenciesOf(cluster, name).keys()].flatMap((dependency) => {
@@ -121,7 +121,7 @@ export function dependencyGenerations(
 }
 
 /** Whether the worker is at a point where dependencies apply. For a schedule they apply to every run. */
-function needsDependencies(worker: WorkerPicture): boolean {
+function needsDependencies(worker: WorkerState): boolean {
   const record = worker.record?.value;
   if (!record || record.stopped) return false;
   const { dependsOn, count, schedule } = record.spec;
@@ -137,7 +137,7 @@ function needsDependencies(worker: WorkerPicture): boolean {
 }
 
 /** Maps each direct and indirect dependency, nearest first, to the worker that lists it. */
-export function dependenciesOf(cluster: Picture, name: string): Map<string, string> {
+export function dependenciesOf(cluster: ClusterState, name: string): Map<string, string> {
   const found = new Map([[name, name]]);
   // Iterating over a Map also visits the entries that are added meanwhile.
   for (const dependent of found.keys()) {
@@ -154,7 +154,7 @@ export function dependenciesOf(cluster: Picture, name: string): Map<string, stri
  * A dependency that was rolled back, by the planner or by a user, is met again with its old version. That must not
  * release an update that was waiting for the new version. An update that began after the rollback is not affected.
  */
-function rolledBack(worker: WorkerPicture, dependency: WorkerRecord): UnmetDependency | undefined {
+function rolledBack(worker: WorkerState, dependency: WorkerRecord): UnmetDependency | undefined {
   const own = worker.deployment?.value;
   if (own?.state !== "rolling" || own.generation !== worker.record?.value.generation) {
     return undefined;
@@ -167,12 +167,12 @@ function rolledBack(worker: WorkerPicture, dependency: WorkerRecord): UnmetDepen
   );
 }
 
-function unmetBy(worker: WorkerPicture, record: WorkerRecord): UnmetDependency | undefined {
+function unmetBy(worker: WorkerState, record: WorkerRecord): UnmetDependency | undefined {
   if (record.spec.schedule) return unmetBySchedule(worker, record);
   return record.spec.kind === "job" ? unmetByJob(worker, record) : unmetByService(worker, record);
 }
 
-function unmetByService(worker: WorkerPicture, record: WorkerRecord): UnmetDependency | undefined {
+function unmetByService(worker: WorkerState, record: WorkerRecord): UnmetDependency | undefined {
   const { spec, stopped, generation } = record;
   if (stopped) return pending("which is stopped");
   if (spec.count === 0) return undefined;
@@ -199,7 +199,7 @@ function unmetByService(worker: WorkerPicture, record: WorkerRecord): UnmetDepen
   );
 }
 
-function unmetByJob(worker: WorkerPicture, record: WorkerRecord): UnmetDependency | undefined {
+function unmetByJob(worker: WorkerState, record: WorkerRecord): UnmetDependency | undefined {
   const results = [...currentResults(worker, record).values()];
   if (results.some(({ succeeded }) => !succeeded)) return failed("which has failed");
   if (results.length >= record.spec.count) return undefined;
@@ -207,7 +207,7 @@ function unmetByJob(worker: WorkerPicture, record: WorkerRecord): UnmetDependenc
 }
 
 /** A failed run is only pending, because the next run may succeed. */
-function unmetBySchedule(worker: WorkerPicture, record: WorkerRecord): UnmetDependency | undefined {
+function unmetBySchedule(worker: WorkerState, record: WorkerRecord): UnmetDependency | undefined {
   const results = [...worker.results.values()]
     .filter(({ generation }) => isCurrent(record, generation))
     .sort((a, b) => b.createRevision - a.createRevision);
@@ -218,7 +218,7 @@ function unmetBySchedule(worker: WorkerPicture, record: WorkerRecord): UnmetDepe
 }
 
 /** Returns a path of dependencies from `name` through `next` back to `name`, if there is one. */
-function cycleThrough(cluster: Picture, name: string, next: string): string[] | undefined {
+function cycleThrough(cluster: ClusterState, name: string, next: string): string[] | undefined {
   const dependents = dependenciesOf(cluster, next);
   if (!dependents.has(name)) return undefined;
   const path = [name];

@@ -16,9 +16,15 @@ import {
 import type { Condition } from "../store/store.ts";
 import { dependencyGenerations } from "./dependencies.ts";
 import { describeExit } from "./exits.ts";
-import type { Planning } from "./plan-builder.ts";
-import { describe, isHealthy, isReady, lastWordsIn, type Staff } from "./replica-set.ts";
-import { failedExits, wantedCount } from "./services.ts";
+import type { PlanBuilder } from "./plan-builder.ts";
+import {
+  describeAllocation,
+  isHealthy,
+  isReady,
+  lastWordsIn,
+  type ReplicaSet,
+} from "./replica-set.ts";
+import { desiredCount, failedExits } from "./services.ts";
 import { servingGeneration } from "./serving.ts";
 
 /**
@@ -34,7 +40,7 @@ type Outcome = Pick<DeploymentRecord, "state" | "message" | "lastWords">;
  * Updates the service's deployment record. Call it after placement, because it uses the counts of
  * placed and unplaced slots.
  */
-export function reviewDeployment(builder: Planning, replicaSet: Staff): void {
+export function reviewDeployment(builder: PlanBuilder, replicaSet: ReplicaSet): void {
   const { record, worker, fresh, stale, exits, spec } = replicaSet;
   const deployment = worker.deployment?.value;
   if (deployment?.generation !== record.generation) return begin(builder, replicaSet);
@@ -55,26 +61,27 @@ export function reviewDeployment(builder: Planning, replicaSet: Staff): void {
   if (isComplete) {
     const message =
       replicaSet.unplaced > 0 ? `${replicaSet.unplaced} of its instances could not be placed` : "";
-    const isTakenBack = deployment.takesBack !== undefined;
+    const isRollback = deployment.takesBack !== undefined;
     return write(builder, replicaSet, {
       ...deployment,
       healthy,
       goodGeneration: record.generation,
-      state: isTakenBack ? "rolled-back" : "succeeded",
-      message: isTakenBack ? deployment.message : message,
-      lastWords: isTakenBack ? deployment.lastWords : undefined,
+      state: isRollback ? "rolled-back" : "succeeded",
+      message: isRollback ? deployment.message : message,
+      lastWords: isRollback ? deployment.lastWords : undefined,
     });
   }
   if (state !== "rolling") return;
   prefetchGoodRevision(builder, replicaSet);
   if (failedExit) return fail(builder, replicaSet, describeExit(worker.name, failedExit));
-  const problem = replicaSet.failure ?? crashing(replicaSet) ?? late(builder, replicaSet, healthy);
+  const problem =
+    replicaSet.failure ?? crashLoop(replicaSet) ?? missedDeadline(builder, replicaSet, healthy);
   if (problem !== undefined) return fail(builder, replicaSet, problem);
   if (healthy > deployment.healthy) write(builder, replicaSet, { ...deployment, healthy });
 }
 
 /** Whether the record has to be written only to update its `serving` field. */
-function needsServingUpdate(replicaSet: Staff, { state, serving }: DeploymentRecord): boolean {
+function needsServingUpdate(replicaSet: ReplicaSet, { state, serving }: DeploymentRecord): boolean {
   const next = servingGeneration(replicaSet);
   // `--wait` takes any write of a failed deployment for a new failure, except while it waits for a stop.
   if (state === "failed" && next !== null) return false;
@@ -85,19 +92,19 @@ function needsServingUpdate(replicaSet: Staff, { state, serving }: DeploymentRec
  * An instance that its agent has given up is visible to one plan only, because that plan stops it. The revision to
  * roll back to must already be known by then.
  */
-function prefetchGoodRevision(builder: Planning, replicaSet: Staff): void {
+function prefetchGoodRevision(builder: PlanBuilder, replicaSet: ReplicaSet): void {
   const { name } = replicaSet.worker;
   const good = goodGenerationOf(replicaSet);
   if (good === undefined || builder.cluster.revision(name, good) !== "unknown") return;
   builder.needs.add(keys.revision(name, good));
 }
 
-function whyHalted(replicaSet: Staff): DeploymentRecord["halted"] {
-  if (wantedCount(replicaSet) === 0) return "stopped";
+function whyHalted(replicaSet: ReplicaSet): DeploymentRecord["halted"] {
+  if (desiredCount(replicaSet) === 0) return "stopped";
   return replicaSet.isWaiting ? "waiting" : undefined;
 }
 
-function begin(builder: Planning, replicaSet: Staff): void {
+function begin(builder: PlanBuilder, replicaSet: ReplicaSet): void {
   const { worker, record } = replicaSet;
   const before = worker.deployment?.value;
   const at = Math.floor(builder.now.wallMs);
@@ -115,14 +122,14 @@ function begin(builder: Planning, replicaSet: Staff): void {
 }
 
 /** Whether all earlier instances had exited for good. A rollback would run them again, against their restart policy. */
-function wasDown({ worker, record, fresh, stale }: Staff): boolean {
+function wasDown({ worker, record, fresh, stale }: ReplicaSet): boolean {
   const hasExit = [...worker.setbacks.values()].some(
     ({ value }) => value.final && !isCurrent(record, value.generation),
   );
   return hasExit && fresh.length === 0 && stale.every(({ state }) => state?.isDone);
 }
 
-function crashing({ fresh, record, worker }: Staff): string | undefined {
+function crashLoop({ fresh, record, worker }: ReplicaSet): string | undefined {
   if (goodGenerationOf({ worker, record }) === undefined) return undefined;
   const crashed = fresh.find(
     (allocation) =>
@@ -130,14 +137,18 @@ function crashing({ fresh, record, worker }: Staff): string | undefined {
       allocation.state.restarts >= maxCrashes &&
       !isReady(allocation),
   );
-  return crashed && `${describe(crashed)}, after ${crashed.state?.restarts} restarts`;
+  return crashed && `${describeAllocation(crashed)}, after ${crashed.state?.restarts} restarts`;
 }
 
 /**
  * Describes the failure if the progress deadline has passed. The deadline runs from when this
  * planner last saw the record change.
  */
-function late(builder: Planning, replicaSet: Staff, healthy: number): string | undefined {
+function missedDeadline(
+  builder: PlanBuilder,
+  replicaSet: ReplicaSet,
+  healthy: number,
+): string | undefined {
   const { deployment } = replicaSet.worker;
   if (!deployment) return undefined;
   const { deadlineMs } = replicaSet.spec.update;
@@ -148,12 +159,12 @@ function late(builder: Planning, replicaSet: Staff, healthy: number): string | u
   }
   const unready = replicaSet.fresh.find((allocation) => !isReady(allocation));
   const [reason] = builder.reasons.get(replicaSet.worker.name) ?? [];
-  const why = unready ? describe(unready) : (reason ?? "");
-  const counts = `${healthy} of ${wantedCount(replicaSet)} instances are healthy`;
+  const why = unready ? describeAllocation(unready) : (reason ?? "");
+  const counts = `${healthy} of ${desiredCount(replicaSet)} instances are healthy`;
   return `no progress for ${Math.round(deadlineMs / 1000)} s, ${counts}${why && `; ${why}`}`;
 }
 
-function fail(builder: Planning, replicaSet: Staff, problem: string): void {
+function fail(builder: PlanBuilder, replicaSet: ReplicaSet, problem: string): void {
   const { worker, record, spec } = replicaSet;
   if (!worker.deployment) return;
   const lastWords = lastWordsIn(worker, record.generation);
@@ -178,14 +189,19 @@ function fail(builder: Planning, replicaSet: Staff, problem: string): void {
 /**
  * Returns the generation to roll back to if the newest one fails, or undefined if there is none.
  */
-function goodGenerationOf({ worker, record }: Pick<Staff, "worker" | "record">) {
+function goodGenerationOf({ worker, record }: Pick<ReplicaSet, "worker" | "record">) {
   const deployment = worker.deployment?.value;
   if (deployment === undefined || deployment.takesBack !== undefined) return undefined;
   const { goodGeneration } = deployment;
   return goodGeneration === record.generation ? undefined : goodGeneration;
 }
 
-function rollBack(builder: Planning, replicaSet: Staff, good: RevisionRecord, why: Outcome): void {
+function rollBack(
+  builder: PlanBuilder,
+  replicaSet: ReplicaSet,
+  good: RevisionRecord,
+  why: Outcome,
+): void {
   const { worker, record } = replicaSet;
   const kept = worker.deployment;
   if (!kept || !worker.record) return;
@@ -211,7 +227,7 @@ function rollBack(builder: Planning, replicaSet: Staff, good: RevisionRecord, wh
   };
   const name = worker.name;
   const forgotten = generation - generationsKept;
-  builder.act({
+  builder.addAction({
     conditions: [builder.unchanged(name), unchanged(replicaSet)],
     changes: [
       { put: keys.worker(name), value: JSON.stringify(next) },
@@ -227,19 +243,19 @@ function rollBack(builder: Planning, replicaSet: Staff, good: RevisionRecord, wh
   });
 }
 
-function write(builder: Planning, replicaSet: Staff, record: DeploymentRecord): void {
+function write(builder: PlanBuilder, replicaSet: ReplicaSet, record: DeploymentRecord): void {
   const { name } = replicaSet.worker;
   const { generation, state, message } = record;
   const progressAt = Math.floor(builder.now.wallMs);
   const serving = servingGeneration(replicaSet);
   const value = JSON.stringify({ ...record, progressAt, serving } satisfies DeploymentRecord);
-  const isNews = state !== "rolling" && state !== replicaSet.worker.deployment?.value.state;
+  const isTransition = state !== "rolling" && state !== replicaSet.worker.deployment?.value.state;
   const text = `Generation ${generation} of ${name} has ${state === "failed" ? "failed" : "succeeded"}`;
-  builder.act({
+  builder.addAction({
     // The first condition prevents the record of a deleted worker from being recreated.
     conditions: [builder.unchanged(name), unchanged(replicaSet)],
     changes: [{ put: keys.deployment(name), value }],
-    ...(isNews && {
+    ...(isTransition && {
       event: {
         kind: "deployment",
         worker: name,
@@ -249,7 +265,7 @@ function write(builder: Planning, replicaSet: Staff, record: DeploymentRecord): 
   });
 }
 
-function unchanged({ worker }: Staff): Condition {
+function unchanged({ worker }: ReplicaSet): Condition {
   const entry = worker.deployment?.entry;
   if (!entry) return { missing: keys.deployment(worker.name) };
   return { key: entry.key, modRevision: entry.modRevision };

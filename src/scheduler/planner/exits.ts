@@ -17,8 +17,8 @@ import {
   type WorkerRecord,
 } from "../model/records.ts";
 import { restartPolicy } from "../model/worker-spec.ts";
-import type { Placed, WorkerPicture } from "./cluster-state.ts";
-import type { Planning } from "./plan-builder.ts";
+import type { Allocation, WorkerState } from "./cluster-state.ts";
+import type { PlanBuilder } from "./plan-builder.ts";
 
 export interface Exit
   extends Pick<SetbackRecord, "generation" | "agent" | "message" | "lastLines">,
@@ -27,7 +27,7 @@ export interface Exit
 }
 
 /** Lists the slots of a service's current generation that have exited and stay down. */
-export function exitsOf(worker: WorkerPicture, record: WorkerRecord): Exit[] {
+export function exitsOf(worker: WorkerState, record: WorkerRecord): Exit[] {
   if (record.spec.kind === "job" || record.spec.schedule) return [];
   const exits = new Map<string, Exit>();
   for (const [slot, { value }] of worker.setbacks) {
@@ -49,22 +49,22 @@ export function exitsOf(worker: WorkerPicture, record: WorkerRecord): Exit[] {
 }
 
 /** Whether the slot was given a new instance after the exit, for example by an earlier version of the planner. */
-function isReused(allocation: Placed | undefined, generation: number): boolean {
+function isReused(allocation: Allocation | undefined, generation: number): boolean {
   if (!allocation?.order) return false;
   return allocation.order.value.generation !== generation || allocation.state?.pid !== undefined;
 }
 
 /** Stores the given exits, deletes the records of all others, and releases slots on drained agents. */
 export function recordExits(
-  builder: Planning,
-  worker: WorkerPicture,
+  builder: PlanBuilder,
+  worker: WorkerState,
   exits: readonly Exit[],
 ): void {
   const slots = new Set(exits.map(({ slot }) => slot));
   for (const [slot, { value, entry }] of worker.setbacks) {
     if (!value.final || slots.has(slot)) continue;
     const { key, modRevision } = entry;
-    builder.act({ conditions: [{ key, modRevision }], changes: [{ delete: key }] });
+    builder.addAction({ conditions: [{ key, modRevision }], changes: [{ delete: key }] });
   }
   for (const exit of exits) {
     const again = `\`portal worker restart ${worker.name}\` starts it again`;
@@ -88,7 +88,7 @@ function exitPredicate({ agent, message, succeeded }: Exit): string {
   return `${what} and stays down, as its restart policy requires`;
 }
 
-function store(builder: Planning, { worker, order }: Placed, exit: Exit): void {
+function store(builder: PlanBuilder, { worker, order }: Allocation, exit: Exit): void {
   if (!order) return;
   const { slot, generation, agent, lastLines, succeeded, exitCode, signal } = exit;
   const record: SetbackRecord = {
@@ -100,7 +100,7 @@ function store(builder: Planning, { worker, order }: Placed, exit: Exit): void {
     lastLines,
     final: { succeeded, exitCode, signal },
   };
-  builder.act({
+  builder.addAction({
     conditions: [{ key: order.entry.key, createRevision: order.entry.createRevision }],
     changes: [{ put: keys.setback(worker, slot), value: JSON.stringify(record) }],
     event: { kind: "exit", worker, agent, slot, message: describeExit(worker, exit) },

@@ -4,19 +4,19 @@
 import { keys } from "../model/keys.ts";
 import { isCurrent } from "../model/records.ts";
 import type { Result } from "./cluster-state.ts";
-import type { Vacancy } from "./pending-placements.ts";
-import type { Planning } from "./plan-builder.ts";
-import { currentResults, type Staff } from "./replica-set.ts";
-import { replace, slotNumber, wantedCount } from "./services.ts";
+import type { PendingPlacement } from "./pending-placements.ts";
+import type { PlanBuilder } from "./plan-builder.ts";
+import { currentResults, type ReplicaSet } from "./replica-set.ts";
+import { desiredCount, replace, slotNumber } from "./services.ts";
 
 /** Number of old results to keep, in addition to those that prevent a slot from running again. */
 export const resultsKept = 10;
 
-export function reviewJob(builder: Planning, replicaSet: Staff): Vacancy[] {
+export function planJob(builder: PlanBuilder, replicaSet: ReplicaSet): PendingPlacement[] {
   const { worker, record, isWaiting } = replicaSet;
-  const wanted = wantedCount(replicaSet);
+  const wanted = desiredCount(replicaSet);
   const done = currentResults(worker, record);
-  forgetResults(builder, replicaSet, (result) => done.get(result.slot) === result);
+  pruneResults(builder, replicaSet, (result) => done.get(result.slot) === result);
   for (const allocation of [...replicaSet.fresh, ...replicaSet.stale]) {
     if (slotNumber(allocation) >= wanted) {
       builder.stop(
@@ -28,7 +28,7 @@ export function reviewJob(builder: Planning, replicaSet: Staff): Vacancy[] {
       builder.stop(allocation, `generation ${record.generation} replaces it`);
     }
   }
-  const placements: Vacancy[] = [];
+  const placements: PendingPlacement[] = [];
   for (let number = 0; number < wanted; number++) {
     const slot = String(number);
     const result = done.get(slot);
@@ -45,15 +45,15 @@ export function reviewJob(builder: Planning, replicaSet: Staff): Vacancy[] {
 }
 
 /** Deletes the oldest results that are no longer needed. */
-export function forgetResults(
-  builder: Planning,
-  { worker }: Pick<Staff, "worker">,
+export function pruneResults(
+  builder: PlanBuilder,
+  { worker }: Pick<ReplicaSet, "worker">,
   isNeeded: (result: Result) => boolean,
 ): void {
   if (worker.results.size <= resultsKept) return;
   const others = [...worker.results.values()].filter((result) => !isNeeded(result));
   others.sort((a, b) => b.createRevision - a.createRevision);
   for (const { key, createRevision } of others.slice(resultsKept)) {
-    builder.act({ conditions: [{ key, createRevision }], changes: [{ delete: key }] });
+    builder.addAction({ conditions: [{ key, createRevision }], changes: [{ delete: key }] });
   }
 }

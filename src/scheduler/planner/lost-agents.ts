@@ -6,18 +6,18 @@
 
 import { keys } from "../model/keys.ts";
 import { jsonOf } from "./cluster-state.ts";
-import type { Planning } from "./plan-builder.ts";
+import type { PlanBuilder } from "./plan-builder.ts";
 
 /** Added to the agent's TTL to allow for network delay. */
 const marginMs = 1_000;
 /** Poll interval while authentication is on. No watch event announces that it was turned off. */
-const lookAgainMs = 2_000;
+const pollMs = 2_000;
 
 /**
  * Whether a missing agent may be alive but rejected, so that its claims must be kept. An operator
  * overrides this by draining the agent.
  */
-export function mayBeRefused(builder: Planning, agent: string): boolean {
+export function mayBeRejected(builder: PlanBuilder, agent: string): boolean {
   const { cluster, now } = builder;
   const access = cluster.accesses.get(agent)?.value;
   if (access === undefined || cluster.drains.get(agent)?.isGone) return false;
@@ -29,7 +29,7 @@ export function mayBeRefused(builder: Planning, agent: string): boolean {
   }
   builder.needsAuthStatus = true;
   if (now.anonymousSinceMs === undefined) {
-    builder.wakeAt(now.ms + lookAgainMs);
+    builder.wakeAt(now.ms + pollMs);
     return true;
   }
   // The agent may have been rejected until anonymous access returned, and its workers may run for
@@ -43,7 +43,7 @@ export function mayBeRefused(builder: Planning, agent: string): boolean {
  * Deletes the access records of missing agents that have no claims. Clears `refusedAs` once all
  * agents with that user have returned.
  */
-export function reviewAccesses(builder: Planning): void {
+export function pruneAccessRecords(builder: PlanBuilder): void {
   const { cluster } = builder;
   const working = new Set<string>();
   for (const worker of cluster.workers.values()) {
@@ -52,22 +52,22 @@ export function reviewAccesses(builder: Planning): void {
       if (order) working.add(order.agent);
     }
   }
-  const away = new Set<string>();
+  const missingUsers = new Set<string>();
   for (const [agent, { entry, value }] of cluster.accesses) {
     if (cluster.agents.has(agent)) continue;
-    away.add(value.user);
+    missingUsers.add(value.user);
     if (working.has(agent)) continue;
     const { key, modRevision } = entry;
-    builder.act({
+    builder.addAction({
       conditions: [{ missing: keys.agent(agent) }, { key, modRevision }],
       changes: [{ delete: key }],
     });
   }
   for (const { entry, value } of cluster.accesses.values()) {
-    if (value.refusedAs === undefined || away.has(value.refusedAs)) continue;
+    if (value.refusedAs === undefined || missingUsers.has(value.refusedAs)) continue;
     const { key, modRevision } = entry;
     const { refusedAs: _, ...rest } = jsonOf(entry);
-    builder.act({
+    builder.addAction({
       conditions: [{ key, modRevision }],
       changes: [{ put: key, value: JSON.stringify(rest) }],
     });

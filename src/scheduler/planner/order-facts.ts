@@ -20,7 +20,7 @@ export const orderFactsSchema = z.object({
 export type OrderFacts = z.output<typeof orderFactsSchema>;
 
 /** The resources and anti-affinity that one instance requires of a machine. */
-export interface Need {
+export interface ResourceRequest {
   readonly worker: string;
   readonly priority: number;
   readonly cpu: number;
@@ -28,7 +28,10 @@ export interface Need {
   readonly apartFrom: readonly string[];
 }
 
-export function needOf(worker: string, spec: OrderFacts["spec"] | WorkerSpec): Need {
+export function resourceRequestOf(
+  worker: string,
+  spec: OrderFacts["spec"] | WorkerSpec,
+): ResourceRequest {
   const { priority, resources, placement } = spec;
   const { cpu, memoryBytes } = resources;
   return { worker, priority, cpu, memoryBytes, apartFrom: placement.apartFrom };

@@ -5,13 +5,13 @@
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import type { Condition } from "../store/store.ts";
-import type { Machine, Tenant, Wish } from "./machines.ts";
-import { needOf } from "./order-facts.ts";
-import type { Planning } from "./plan-builder.ts";
-import type { Staff } from "./replica-set.ts";
+import type { Machine, PlacementRequest, Reservation } from "./machines.ts";
+import { resourceRequestOf } from "./order-facts.ts";
+import type { PlanBuilder } from "./plan-builder.ts";
+import type { ReplicaSet } from "./replica-set.ts";
 
-export interface Vacancy {
-  readonly replicaSet: Staff;
+export interface PendingPlacement {
+  readonly replicaSet: ReplicaSet;
   readonly slot: string;
   /** An agent on which this slot has failed. */
   readonly avoid?: string | undefined;
@@ -23,16 +23,16 @@ export interface Vacancy {
  * Maximum number of placements in one plan. The rest are left to the next plan, which follows
  * immediately.
  */
-const maxPlaces = 1_000;
+const maxPlacements = 1_000;
 /**
  * Maximum number of preemptions in one plan. They are more expensive to compute than placements.
  */
 const maxPreemptions = 100;
 
-export function fillVacancies(builder: Planning, placements: Vacancy[]): void {
+export function placePending(builder: PlanBuilder, placements: PendingPlacement[]): void {
   placements.sort((a, b) => b.replicaSet.spec.priority - a.replicaSet.spec.priority);
-  const specs = new Map<Staff, string>();
-  let places = 0;
+  const specs = new Map<ReplicaSet, string>();
+  let placementCount = 0;
   let preemptions = 0;
   for (const placement of placements) {
     const { replicaSet } = placement;
@@ -40,26 +40,26 @@ export function fillVacancies(builder: Planning, placements: Vacancy[]): void {
       replicaSet.unplaced++; // An identical instance already failed to fit, so skip the search.
       continue;
     }
-    if (places >= maxPlaces) {
+    if (placementCount >= maxPlacements) {
       replicaSet.pending++;
       builder.replanAtMs = builder.now.ms;
       continue;
     }
-    const request = wishOf(replicaSet, placement.avoid);
+    const request = placementRequestOf(replicaSet, placement.avoid);
     const machine = builder.machines.find(request);
     if (machine) {
       machine.reserve(request);
       replicaSet.pending++;
-      places++;
+      placementCount++;
       const spec = specs.get(replicaSet) ?? JSON.stringify(replicaSet.spec);
       specs.set(replicaSet, spec);
       place(builder, placement, machine, spec);
-    } else if (preemptions < maxPreemptions && makeRoom(builder, request)) {
+    } else if (preemptions < maxPreemptions && preempt(builder, request)) {
       preemptions++;
       replicaSet.pending++;
     } else {
       replicaSet.unplaced++;
-      const why = builder.machines.obstacle(request);
+      const why = builder.machines.explainNoFit(request);
       builder.addSlotReason(
         replicaSet.worker.name,
         placement.slot,
@@ -70,12 +70,21 @@ export function fillVacancies(builder: Planning, placements: Vacancy[]): void {
   }
 }
 
-export function wishOf({ spec }: Staff, avoid?: string, except?: string): Wish {
+export function placementRequestOf(
+  { spec }: ReplicaSet,
+  avoid?: string,
+  except?: string,
+): PlacementRequest {
   const { labels, strategy } = spec.placement;
-  return { ...needOf(spec.name, spec), labels, strategy, avoid, except };
+  return { ...resourceRequestOf(spec.name, spec), labels, strategy, avoid, except };
 }
 
-function place(builder: Planning, placement: Vacancy, machine: Machine, spec: string): void {
+function place(
+  builder: PlanBuilder,
+  placement: PendingPlacement,
+  machine: Machine,
+  spec: string,
+): void {
   const { replicaSet, slot, resultKey } = placement;
   const { worker, record } = replicaSet;
   const agent = machine.agent.name;
@@ -92,7 +101,7 @@ function place(builder: Planning, placement: Vacancy, machine: Machine, spec: st
     stop: false,
     restarts: 0,
   });
-  builder.act({
+  builder.addAction({
     conditions,
     changes: [
       { put: claim, value: JSON.stringify({ agent }) },
@@ -113,10 +122,10 @@ function place(builder: Planning, placement: Vacancy, machine: Machine, spec: st
  * Reserves capacity that stopping instances will free, and preempts further instances if necessary.
  * Returns false if no machine can be freed.
  */
-function makeRoom(builder: Planning, request: Wish): boolean {
-  let best: { readonly machine: Machine; readonly victims: readonly Tenant[] } | undefined;
+function preempt(builder: PlanBuilder, request: PlacementRequest): boolean {
+  let best: { readonly machine: Machine; readonly victims: readonly Reservation[] } | undefined;
   for (const machine of builder.machines.all) {
-    if (!builder.machines.mayTake(machine, request)) continue;
+    if (!builder.machines.isEligible(machine, request)) continue;
     const victims = victimsOn(machine, request);
     if (victims && (best === undefined || costOf(victims) < costOf(best.victims))) {
       best = { machine, victims };
@@ -128,7 +137,7 @@ function makeRoom(builder: Planning, request: Wish): boolean {
     builder.stop(allocation, `preempted by ${request.worker}, which has a higher priority`);
   }
   machine.reserve(request);
-  builder.say(
+  builder.addReason(
     request.worker,
     `Waiting for capacity on agent ${machine.agent.name}, where other instances are stopping.`,
   );
@@ -139,26 +148,26 @@ function makeRoom(builder: Planning, request: Wish): boolean {
  * Selects the instances to preempt, lowest priority first. Returns an empty list if those already
  * stopping free enough, and undefined if preemption cannot free enough.
  */
-function victimsOn(machine: Machine, request: Wish): Tenant[] | undefined {
-  let { endingCpu, endingMemoryBytes } = machine;
-  if (machine.hasRoom(request, endingCpu, endingMemoryBytes)) return [];
-  const weaker = [...machine.reservations]
+function victimsOn(machine: Machine, request: PlacementRequest): Reservation[] | undefined {
+  let { stoppingCpu: endingCpu, stoppingMemoryBytes: endingMemoryBytes } = machine;
+  if (machine.hasCapacity(request, endingCpu, endingMemoryBytes)) return [];
+  const lowerPriority = [...machine.reservations]
     .filter(({ priority, isStopping }) => !isStopping && priority < request.priority)
     .sort((a, b) => a.priority - b.priority);
-  const victims: Tenant[] = [];
-  for (const reservation of weaker) {
+  const victims: Reservation[] = [];
+  for (const reservation of lowerPriority) {
     // Preempting an instance without reservations would free nothing.
     if (reservation.cpu === 0 && reservation.memoryBytes === 0) continue;
     victims.push(reservation);
     endingCpu += reservation.cpu;
     endingMemoryBytes += reservation.memoryBytes;
-    if (machine.hasRoom(request, endingCpu, endingMemoryBytes)) return victims;
+    if (machine.hasCapacity(request, endingCpu, endingMemoryBytes)) return victims;
   }
   return undefined;
 }
 
 /** Ranks a set of victims by their highest priority, and then by their number. */
-function costOf(victims: readonly Tenant[]): number {
+function costOf(victims: readonly Reservation[]): number {
   const highest = victims.at(-1)?.priority ?? Number.NEGATIVE_INFINITY;
   return victims.length === 0 ? highest : highest * 100_000 + victims.length;
 }

@@ -4,9 +4,9 @@ import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import type { EventRecord } from "../model/records.ts";
 import type { Change, Condition } from "../store/store.ts";
-import { jsonOf, type Picture, type Placed } from "./cluster-state.ts";
-import { type Machine, Machines, type Tenant } from "./machines.ts";
-import { needOf } from "./order-facts.ts";
+import { type Allocation, type ClusterState, jsonOf } from "./cluster-state.ts";
+import { type Machine, Machines, type Reservation } from "./machines.ts";
+import { resourceRequestOf } from "./order-facts.ts";
 
 /**
  * The current time. `ms` is on the same clock as the cluster state. `wallMs` is for schedules and
@@ -39,8 +39,8 @@ export interface SlotReason {
 
 const maxReasons = 20;
 
-export class Planning {
-  readonly cluster: Picture;
+export class PlanBuilder {
+  readonly cluster: ClusterState;
   readonly now: Now;
   readonly machines: Machines;
   readonly actions: Action[] = [];
@@ -51,15 +51,15 @@ export class Planning {
   /** Whether a decision depends on `Now.anonymousSinceMs`. */
   needsAuthStatus = false;
   replanAtMs = Number.POSITIVE_INFINITY;
-  readonly #tenants = new Map<Placed, Tenant>();
+  readonly #reservations = new Map<Allocation, Reservation>();
 
-  constructor(cluster: Picture, now: Now) {
+  constructor(cluster: ClusterState, now: Now) {
     this.cluster = cluster;
     this.now = now;
     this.machines = new Machines(cluster.agents, cluster.drains);
   }
 
-  act(action: Action): void {
+  addAction(action: Action): void {
     this.actions.push(action);
   }
 
@@ -67,7 +67,7 @@ export class Planning {
    * Records a sentence that explains why a worker is not in its desired state. Add the most
    * important reasons first.
    */
-  say(worker: string, text: string): void {
+  addReason(worker: string, text: string): void {
     const reasons = this.reasons.get(worker);
     if (reasons === undefined) this.reasons.set(worker, [text]);
     else if (reasons.length < maxReasons && !reasons.includes(text)) reasons.push(text);
@@ -75,7 +75,7 @@ export class Planning {
 
   /** Records a reason about one slot. The sentence is the instance's id followed by `predicate`. */
   addSlotReason(worker: string, slot: string, predicate: string, detail = predicate): void {
-    this.say(worker, `${instanceId(worker, slot)} ${predicate}.`);
+    this.addReason(worker, `${instanceId(worker, slot)} ${predicate}.`);
     const reasons = this.slotReasons.get(worker) ?? [];
     if (reasons.length < maxReasons) reasons.push({ slot, detail });
     this.slotReasons.set(worker, reasons);
@@ -87,16 +87,16 @@ export class Planning {
   }
 
   /** Reserves the resources of an existing instance on its machine. */
-  house(machine: Machine, allocation: Placed): void {
+  reserveExisting(machine: Machine, allocation: Allocation): void {
     const { order, worker, slot } = allocation;
     if (!order) return;
     const { spec, stop } = order.value;
-    const reservation = { ...needOf(worker, spec), slot, allocation, isStopping: stop };
-    this.#tenants.set(allocation, reservation);
-    machine.house(reservation);
+    const reservation = { ...resourceRequestOf(worker, spec), slot, allocation, isStopping: stop };
+    this.#reservations.set(allocation, reservation);
+    machine.addReservation(reservation);
   }
 
-  machineOf(allocation: Placed): Machine | undefined {
+  machineOf(allocation: Allocation): Machine | undefined {
     return this.machines.get(allocation.claim?.value.agent ?? allocation.order?.agent ?? "");
   }
 
@@ -104,15 +104,15 @@ export class Planning {
    * Orders the agent to stop an instance. The slot becomes free only after the agent confirms that
    * its processes have exited.
    */
-  stop(allocation: Placed, why: string, more: readonly Change[] = []): void {
+  stop(allocation: Allocation, why: string, more: readonly Change[] = []): void {
     const { order, worker, slot } = allocation;
-    const reservation = this.#tenants.get(allocation);
+    const reservation = this.#reservations.get(allocation);
     if (!order || !reservation || reservation.isStopping) return;
     reservation.isStopping = true;
-    this.machineOf(allocation)?.noteEnding(reservation);
+    this.machineOf(allocation)?.countAsStopping(reservation);
     const { entry, agent } = order;
     const message = `${instanceId(worker, slot)} is stopping on agent ${agent}: ${why}`;
-    this.act({
+    this.addAction({
       conditions: [{ key: entry.key, modRevision: entry.modRevision }],
       changes: [
         { put: entry.key, value: JSON.stringify({ ...jsonOf(entry), stop: true }) },
@@ -122,13 +122,13 @@ export class Planning {
     });
   }
 
-  isStopping(allocation: Placed): boolean {
-    return this.#tenants.get(allocation)?.isStopping ?? true;
+  isStopping(allocation: Allocation): boolean {
+    return this.#reservations.get(allocation)?.isStopping ?? true;
   }
 
   /** Releases the instance's reservation if `sign` is -1, and restores it if `sign` is 1. */
-  lift(allocation: Placed, sign: 1 | -1): void {
-    const reservation = this.#tenants.get(allocation);
+  adjustReservation(allocation: Allocation, sign: 1 | -1): void {
+    const reservation = this.#reservations.get(allocation);
     if (reservation) this.machineOf(allocation)?.reserve(reservation, sign);
   }
 

@@ -150,7 +150,7 @@ test("updates and drains never take down more instances than allowed", () => {
             return !stop && state?.ready && state.generation === generation;
           });
           expect(serving.length).toBeGreaterThanOrEqual(Math.max(0, least));
-          world.obey();
+          world.runAgents();
         }
         world.pass(1_000);
       }

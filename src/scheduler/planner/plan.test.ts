@@ -75,7 +75,7 @@ test("releases a lost agent's slots only while its key is missing", () => {
   world.loseAgent("a");
   const { actions } = world.plan();
   world.agent("a"); // The agent returns before the plan is committed.
-  expect(actions.map((action) => world.carryOut(action))).not.toContain(true);
+  expect(actions.map((action) => world.commitAction(action))).not.toContain(true);
   world.loseAgent("a");
   world.settle();
   expect(world.placed).toEqual(["demo/0@b:1", "demo/1@b:1"]);

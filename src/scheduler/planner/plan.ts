@@ -3,19 +3,25 @@
 // again.
 
 import { instanceId } from "../model/names.ts";
-import type { Picture, WorkerPicture } from "./cluster-state.ts";
-import { clearLeftovers } from "./deleted-workers.ts";
+import type { ClusterState, WorkerState } from "./cluster-state.ts";
+import { cleanUpDeletedWorker } from "./deleted-workers.ts";
 import { waitsForDependency } from "./dependencies.ts";
 import { reviewDeployment } from "./deployments.ts";
 import { exitsOf } from "./exits.ts";
-import { reviewJob } from "./jobs.ts";
-import { reviewAccesses } from "./lost-agents.ts";
-import { fillVacancies, type Vacancy } from "./pending-placements.ts";
-import { type Action, type Now, Planning, type SlotReason } from "./plan-builder.ts";
-import { describe, isReady, type Staff, staffOf, takeStock } from "./replica-set.ts";
-import { reviewSchedule } from "./schedules.ts";
-import { replaceStale, reviewService } from "./services.ts";
-import { staffToPlan } from "./serving.ts";
+import { planJob } from "./jobs.ts";
+import { pruneAccessRecords } from "./lost-agents.ts";
+import { type PendingPlacement, placePending } from "./pending-placements.ts";
+import { type Action, type Now, PlanBuilder, type SlotReason } from "./plan-builder.ts";
+import {
+  collectInstances,
+  describeAllocation,
+  isReady,
+  type ReplicaSet,
+  replicaSetOf,
+} from "./replica-set.ts";
+import { planSchedule } from "./schedules.ts";
+import { planService, replaceStale } from "./services.ts";
+import { replicaSetToPlan } from "./serving.ts";
 
 export type { Action, Now } from "./plan-builder.ts";
 
@@ -35,50 +41,50 @@ export interface Plan {
   readonly needsAuthStatus: boolean;
 }
 
-export function plan(cluster: Picture, now: Now): Plan {
-  const builder = new Planning(cluster, now);
+export function plan(cluster: ClusterState, now: Now): Plan {
+  const builder = new PlanBuilder(cluster, now);
   // Register the reservations of all workers before placing anything.
-  const stock = [...cluster.workers.values()].map((worker) => ({
+  const collected = [...cluster.workers.values()].map((worker) => ({
     worker,
-    living: takeStock(builder, worker),
+    living: collectInstances(builder, worker),
   }));
-  const placements: Vacancy[] = [];
-  const services: { replicaSet: Staff; planned: Staff }[] = [];
-  for (const { worker, living } of stock) {
+  const placements: PendingPlacement[] = [];
+  const services: { replicaSet: ReplicaSet; planned: ReplicaSet }[] = [];
+  for (const { worker, living } of collected) {
     const record = worker.record?.value;
     if (worker.isUnreadable) {
       const what =
         "The planner ignores this worker, because its specification is too large, names another worker, or is from a newer version of Portal";
-      builder.say(worker.name, `${what}.`);
+      builder.addReason(worker.name, `${what}.`);
     } else if (record === undefined) {
-      clearLeftovers(builder, worker, living);
+      cleanUpDeletedWorker(builder, worker, living);
     } else {
-      const replicaSet = staffOf(builder, worker, record, living);
+      const replicaSet = replicaSetOf(builder, worker, record, living);
       replicaSet.isWaiting = waitsForDependency(builder, worker);
-      const planned = isService(replicaSet) ? staffToPlan(builder, replicaSet) : replicaSet;
+      const planned = isService(replicaSet) ? replicaSetToPlan(builder, replicaSet) : replicaSet;
       if (!planned) continue;
-      for (const placement of review(builder, planned)) placements.push(placement);
+      for (const placement of planWorker(builder, planned)) placements.push(placement);
       if (isService(replicaSet)) services.push({ replicaSet, planned });
     }
   }
-  fillVacancies(builder, placements);
+  placePending(builder, placements);
   for (const { replicaSet, planned } of services) {
     replaceStale(builder, planned);
     reviewDeployment(builder, replicaSet);
   }
-  reviewAccesses(builder);
+  pruneAccessRecords(builder);
   const { actions, reasons, slotReasons, replanAtMs, needs, needsAuthStatus } = builder;
   return { actions, reasons, slotReasons, replanAtMs, needs: [...needs], needsAuthStatus };
 }
 
-function isService({ spec }: Staff): boolean {
+function isService({ spec }: ReplicaSet): boolean {
   return spec.kind === "service" && spec.schedule === undefined;
 }
 
-function review(builder: Planning, replicaSet: Staff): Vacancy[] {
+function planWorker(builder: PlanBuilder, replicaSet: ReplicaSet): PendingPlacement[] {
   const { schedule, kind } = replicaSet.spec;
-  if (schedule) return reviewSchedule(builder, replicaSet, schedule);
-  return kind === "job" ? reviewJob(builder, replicaSet) : reviewService(builder, replicaSet);
+  if (schedule) return planSchedule(builder, replicaSet, schedule);
+  return kind === "job" ? planJob(builder, replicaSet) : planService(builder, replicaSet);
 }
 
 const maxLines = 20;
@@ -87,7 +93,7 @@ const maxLines = 20;
  * Returns sentences that explain why a worker is not in its desired state. The list is empty if the
  * worker is healthy or does not exist.
  */
-export function explain(cluster: Picture, name: string, now: Now): string[] {
+export function explain(cluster: ClusterState, name: string, now: Now): string[] {
   const worker = cluster.workers.get(name);
   if (!worker) return [];
   const lines = [...(plan(cluster, now).reasons.get(name) ?? []), ...instanceProblems(worker)];
@@ -100,7 +106,7 @@ export function explain(cluster: Picture, name: string, now: Now): string[] {
   return lines.slice(0, maxLines);
 }
 
-function instanceProblems(worker: WorkerPicture): string[] {
+function instanceProblems(worker: WorkerState): string[] {
   const lines: string[] = [];
   // The plan has already explained the instances that stay down.
   const exits = worker.record ? exitsOf(worker, worker.record.value) : [];
@@ -111,7 +117,7 @@ function instanceProblems(worker: WorkerPicture): string[] {
     if (order?.value.stop) {
       lines.push(`${instanceId(worker.name, slot)} is stopping on agent ${order.agent}.`);
     } else if (state || order) {
-      lines.push(`${describe(allocation)}.`);
+      lines.push(`${describeAllocation(allocation)}.`);
     }
   }
   return lines;

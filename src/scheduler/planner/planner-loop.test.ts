@@ -5,7 +5,7 @@ import { systemClock } from "../../io/time/clock.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import { workerSpecSchema } from "../model/worker-spec.ts";
 import { MemoryStore } from "../store/testing/memory-store.ts";
-import { PlannerDuty } from "./planner-loop.ts";
+import { PlannerLoop } from "./planner-loop.ts";
 
 ignoreStalls();
 
@@ -40,7 +40,7 @@ test("the leader commits a large plan and writes events, and another takes over 
   const store = new MemoryStore(systemClock);
   const clients = [1, 2].map(() => store.client({ electionTtlMs: 1_000, timeoutMs: 3_000 }));
   const planners = clients.map(
-    (client, i) => new PlannerDuty({ name: `agent ${i}` }, { store: client }),
+    (client, i) => new PlannerLoop({ name: `agent ${i}` }, { store: client }),
   );
   agent(store, "one");
   worker(store, "demo", 120);
@@ -66,7 +66,7 @@ test("the leader commits a large plan and writes events, and another takes over 
 
 test("steps down and campaigns again when its election key is deleted", async () => {
   const store = new MemoryStore(systemClock);
-  const planner = new PlannerDuty({ name: "agent" }, { store: store.client() });
+  const planner = new PlannerLoop({ name: "agent" }, { store: store.client() });
   planner.start();
   await vi.waitFor(() => expect(planner.isLeading).toBe(true), patience);
   const [leader] = store.read(["scheduler/planner/"]).entries;

@@ -8,39 +8,39 @@ import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
-import { EventKeeper } from "../events/event-pruner.ts";
+import { EventPruner } from "../events/event-pruner.ts";
 import { EventWriter } from "../events/event-writer.ts";
 import { plannerElection } from "../model/keys.ts";
-import { adviceFor, isRefusal, Reminder } from "../store/auth-errors.ts";
-import type { Mandate, Store } from "../store/store.ts";
-import { OpenStore } from "./anonymous-access-monitor.ts";
-import { Picture, picturePrefixes } from "./cluster-state.ts";
-import { carryOut } from "./commit-actions.ts";
+import { isAuthError, Reminder, remedyFor } from "../store/auth-errors.ts";
+import type { Leadership, Store } from "../store/store.ts";
+import { AnonymousAccessMonitor } from "./anonymous-access-monitor.ts";
+import { ClusterState, clusterStatePrefixes } from "./cluster-state.ts";
+import { commitActions } from "./commit-actions.ts";
 import { type Plan, plan } from "./plan.ts";
 
-export interface PlannerDutyOptions {
+export interface PlannerLoopOptions {
   /** The candidate's name in its election key, such as "agent one". */
   readonly name: string;
   /** Time to wait for further changes before planning, in milliseconds. Default 20. */
-  readonly gatherMs?: number;
+  readonly debounceMs?: number;
 }
 
-export interface PlannerDutyDependencies {
+export interface PlannerLoopDependencies {
   readonly store: Store;
   readonly clock?: Clock;
   readonly log?: Logger;
 }
 
-const again = { initialMs: 200, maxMs: 5_000 } as const;
+const retryBackoff = { initialMs: 200, maxMs: 5_000 } as const;
 /** A leader resigns if its watch has been failing for this long. */
-const blindMaxMs = 10_000;
+const maxWatchFailureMs = 10_000;
 /** Largest fraction of the time that is spent on planning, regardless of the rate of changes. */
-const share = 0.25;
-const idleMaxMs = 30_000;
+const maxDutyCycle = 0.25;
+const maxIdleMs = 30_000;
 
 /** Campaigns for leadership and plans while it leads, from `start` until `stop`. */
-export class PlannerDuty {
-  readonly #options: PlannerDutyOptions;
+export class PlannerLoop {
+  readonly #options: PlannerLoopOptions;
   readonly #store: Store;
   readonly #clock: Clock;
   readonly #log: Logger;
@@ -48,16 +48,16 @@ export class PlannerDuty {
   #running: Promise<void> | undefined;
   #isLeading = false;
   readonly #wakeup = new Wakeup();
-  #isRung = false;
+  #needsPlan = false;
   readonly #refusals: Reminder;
-  readonly #openStore: OpenStore;
+  readonly #anonymousAccess: AnonymousAccessMonitor;
 
-  constructor(options: PlannerDutyOptions, dependencies: PlannerDutyDependencies) {
+  constructor(options: PlannerLoopOptions, dependencies: PlannerLoopDependencies) {
     this.#options = options;
     this.#store = dependencies.store;
     this.#clock = dependencies.clock ?? systemClock;
     this.#refusals = new Reminder(this.#clock);
-    this.#openStore = new OpenStore(this.#store, this.#clock);
+    this.#anonymousAccess = new AnonymousAccessMonitor(this.#store, this.#clock);
     this.#log = (dependencies.log ?? silentLogger).named("scheduler/planner");
   }
 
@@ -68,7 +68,7 @@ export class PlannerDuty {
 
   start(): void {
     if (this.#running) return;
-    this.#openStore.start();
+    this.#anonymousAccess.start();
     this.#running = this.#run();
   }
 
@@ -77,104 +77,104 @@ export class PlannerDuty {
    */
   async stop(): Promise<void> {
     this.#abort.abort();
-    this.#ring();
+    this.#requestPlan();
     await this.#running;
-    this.#openStore.stop();
+    this.#anonymousAccess.stop();
   }
 
   async #run(): Promise<void> {
     const { signal } = this.#abort;
-    const pauses = new Backoff(again);
+    const backoff = new Backoff(retryBackoff);
     while (!signal.aborted) {
       try {
-        const mandate = await this.#store.campaign(plannerElection, this.#options.name, signal);
-        pauses.reset();
-        await this.#lead(mandate);
+        const leadership = await this.#store.campaign(plannerElection, this.#options.name, signal);
+        backoff.reset();
+        await this.#lead(leadership);
       } catch (error) {
         if (signal.aborted) return;
-        this.#tellFailure(error);
+        this.#logFailure(error);
       }
-      await this.#rest(pauses.nextDelayMs());
+      await this.#sleep(backoff.nextDelayMs());
     }
   }
 
-  #tellFailure(error: unknown): void {
-    if (!isRefusal(error)) {
+  #logFailure(error: unknown): void {
+    if (!isAuthError(error)) {
       this.#log.warn("cannot campaign for the planner role, retrying", { error });
       return;
     }
     if (!this.#refusals.isDue(error.message)) return;
-    const advice = adviceFor(error, "portal agent` or `portal transfer");
+    const advice = remedyFor(error, "portal agent` or `portal transfer");
     this.#log.warn(
       `the store rejects this process (${error.message}): it cannot plan, and keeps retrying. To fix this, ${advice}`,
     );
   }
 
-  async #lead(mandate: Mandate): Promise<void> {
+  async #lead(leadership: Leadership): Promise<void> {
     this.#log.info("this process is now the planner");
-    const { lost } = mandate;
-    const ring = () => this.#ring();
-    lost.addEventListener("abort", ring, { once: true });
-    const cluster = new Picture();
+    const { lost } = leadership;
+    const requestPlan = () => this.#requestPlan();
+    lost.addEventListener("abort", requestPlan, { once: true });
+    const cluster = new ClusterState();
     const clock = this.#clock;
     const view = new LiveView(
       {
-        prefixes: picturePrefixes,
+        prefixes: clusterStatePrefixes,
         onChange: (changes) => {
-          if (cluster.apply(changes, clock.now())) this.#ring();
+          if (cluster.apply(changes, clock.now())) this.#requestPlan();
         },
       },
       { store: this.#store, clock, log: this.#log },
     );
-    const events = new EventKeeper({}, { store: this.#store, clock, log: this.#log });
+    const events = new EventPruner({}, { store: this.#store, clock, log: this.#log });
     this.#isLeading = true;
     try {
       await this.#readyOrLost(view, lost);
-      await this.#planUntilOver({ mandate, cluster, view });
+      await this.#planWhileLeading({ leadership, cluster, view });
     } finally {
       this.#isLeading = false;
       events.close();
-      lost.removeEventListener("abort", ring);
+      lost.removeEventListener("abort", requestPlan);
       this.#log.info("this process is no longer the planner");
-      await Promise.all([view.close(), this.#resign(mandate)]);
+      await Promise.all([view.close(), this.#resign(leadership)]);
     }
   }
 
-  async #planUntilOver(reign: Reign): Promise<void> {
-    const { mandate, cluster, view } = reign;
-    const isOver = () => this.#abort.signal.aborted || mandate.lost.aborted;
-    const events = new EventWriter(eventName(mandate), {
+  async #planWhileLeading(session: LeaderSession): Promise<void> {
+    const { leadership, cluster, view } = session;
+    const isOver = () => this.#abort.signal.aborted || leadership.lost.aborted;
+    const events = new EventWriter(eventName(leadership), {
       store: this.#store,
       clock: this.#clock,
       log: this.#log,
     });
-    let blindSinceMs: number | undefined;
+    let failingSinceMs: number | undefined;
     let needsAuthStatus = false;
     while (!isOver()) {
       // Poll just before planning, because authentication may have been enabled since the last
       // plan.
-      if (needsAuthStatus) await this.#openStore.look();
+      if (needsAuthStatus) await this.#anonymousAccess.poll();
       const startedMs = this.#clock.now();
-      this.#isRung = false;
+      this.#needsPlan = false;
       const wallMs = this.#clock.wallNow();
-      const anonymousSinceMs = needsAuthStatus ? this.#openStore.sinceMs : undefined;
+      const anonymousSinceMs = needsAuthStatus ? this.#anonymousAccess.sinceMs : undefined;
       const next = plan(cluster, { ms: startedMs, wallMs, anonymousSinceMs });
       const tookMs = this.#clock.now() - startedMs;
-      if (next.needsAuthStatus && !needsAuthStatus) this.#isRung = true;
+      if (next.needsAuthStatus && !needsAuthStatus) this.#needsPlan = true;
       needsAuthStatus = next.needsAuthStatus;
       try {
-        if (!(await this.#carryOut(next, reign, events))) return;
+        if (!(await this.#execute(next, session, events))) return;
       } catch (error) {
         if (isOver()) return;
         this.#log.warn("cannot commit the plan, planning again", { error });
-        await this.#rest(again.initialMs);
+        await this.#sleep(retryBackoff.initialMs);
       }
-      blindSinceMs = view.failure === undefined ? undefined : (blindSinceMs ?? startedMs);
-      if (blindSinceMs !== undefined && startedMs - blindSinceMs > blindMaxMs) {
+      failingSinceMs = view.failure === undefined ? undefined : (failingSinceMs ?? startedMs);
+      if (failingSinceMs !== undefined && startedMs - failingSinceMs > maxWatchFailureMs) {
         this.#log.warn("cannot watch the store, resigning as the planner");
         return;
       }
-      await this.#untilWorthIt(next.replanAtMs, tookMs);
+      await this.#untilNextPlan(next.replanAtMs, tookMs);
     }
   }
 
@@ -182,15 +182,19 @@ export class PlannerDuty {
    * Reads the keys that the plan needs and commits its actions. Returns false if leadership was
    * lost.
    */
-  async #carryOut(next: Plan, reign: Reign, events: EventWriter): Promise<boolean> {
-    const { mandate, cluster, view } = reign;
+  async #execute(next: Plan, session: LeaderSession, events: EventWriter): Promise<boolean> {
+    const { leadership, cluster, view } = session;
     const { needs, actions } = next;
     if (needs.length > 0) {
-      cluster.learn(needs, (await this.#store.read(needs)).entries);
-      this.#isRung = true;
+      cluster.cacheRevisions(needs, (await this.#store.read(needs)).entries);
+      this.#needsPlan = true;
     }
     if (actions.length === 0) return true;
-    const { done, revision, refused } = await carryOut(this.#store, mandate.isOurs, actions);
+    const {
+      done,
+      revision,
+      conflicts: refused,
+    } = await commitActions(this.#store, leadership.isOurs, actions);
     for (const { event } of done) if (event) this.#log.info(event.message);
     await Promise.all([
       events.write(done.flatMap(({ event }) => (event ? [event] : []))),
@@ -198,14 +202,14 @@ export class PlannerDuty {
       revision > 0 && view.reaches(revision),
     ]);
     if (refused === 0) return true;
-    this.#isRung = true;
-    if (!(await this.#isStillOurs(mandate))) return false;
+    this.#needsPlan = true;
+    if (!(await this.#isStillLeader(leadership))) return false;
     // A conflicting change has not arrived through the watch yet. Wait for it.
-    await this.#rest(again.initialMs);
+    await this.#sleep(retryBackoff.initialMs);
     return true;
   }
 
-  async #isStillOurs({ isOurs }: Mandate): Promise<boolean> {
+  async #isStillLeader({ isOurs }: Leadership): Promise<boolean> {
     if (!("createRevision" in isOurs)) return true;
     const { entries } = await this.#store.read([isOurs.key]);
     return entries.some(
@@ -213,13 +217,13 @@ export class PlannerDuty {
     );
   }
 
-  async #untilWorthIt(replanAtMs: number, tookMs: number): Promise<void> {
-    const { gatherMs = 20 } = this.#options;
-    if (!this.#isRung) {
-      await this.#rest(Math.min(idleMaxMs, Math.max(0, replanAtMs - this.#clock.now())));
+  async #untilNextPlan(replanAtMs: number, tookMs: number): Promise<void> {
+    const { debounceMs = 20 } = this.#options;
+    if (!this.#needsPlan) {
+      await this.#sleep(Math.min(maxIdleMs, Math.max(0, replanAtMs - this.#clock.now())));
     }
     if (this.#abort.signal.aborted) return;
-    const pauseMs = Math.max(gatherMs, tookMs / share - tookMs);
+    const pauseMs = Math.max(debounceMs, tookMs / maxDutyCycle - tookMs);
     await delay(this.#clock, pauseMs);
   }
 
@@ -227,14 +231,14 @@ export class PlannerDuty {
     let isReady = false;
     void view.ready.then(() => {
       isReady = true;
-      this.#ring();
+      this.#requestPlan();
     });
-    while (!isReady && !lost.aborted && !this.#abort.signal.aborted) await this.#rest(idleMaxMs);
+    while (!isReady && !lost.aborted && !this.#abort.signal.aborted) await this.#sleep(maxIdleMs);
   }
 
-  async #resign(mandate: Mandate): Promise<void> {
+  async #resign(leadership: Leadership): Promise<void> {
     try {
-      await mandate.resign();
+      await leadership.resign();
     } catch (error) {
       this.#log.warn(
         "cannot resign as the planner; another process takes over when the lease expires",
@@ -243,23 +247,23 @@ export class PlannerDuty {
     }
   }
 
-  #ring(): void {
-    this.#isRung = true;
+  #requestPlan(): void {
+    this.#needsPlan = true;
     this.#wakeup.wake();
   }
 
   /** Waits until the cluster state changes, the loop is stopped or `ms` have passed. */
-  #rest(ms: number): Promise<void> {
+  #sleep(ms: number): Promise<void> {
     return this.#wakeup.waitAtMost(this.#clock, ms, { signal: this.#abort.signal });
   }
 }
 
-interface Reign {
-  readonly mandate: Mandate;
-  readonly cluster: Picture;
+interface LeaderSession {
+  readonly leadership: Leadership;
+  readonly cluster: ClusterState;
   readonly view: LiveView;
 }
 
-function eventName({ isOurs }: Mandate): string {
+function eventName({ isOurs }: Leadership): string {
   return "createRevision" in isOurs ? isOurs.createRevision.toString(36) : "planner";
 }

@@ -5,19 +5,19 @@ import { instanceId } from "../model/names.ts";
 import { isCurrent, type LastWords, type WorkerRecord } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import type { Condition } from "../store/store.ts";
-import type { Placed, Result, WorkerPicture } from "./cluster-state.ts";
+import type { Allocation, Result, WorkerState } from "./cluster-state.ts";
 import { type Exit, exitsOf } from "./exits.ts";
-import { mayBeRefused } from "./lost-agents.ts";
-import type { Planning } from "./plan-builder.ts";
+import { mayBeRejected } from "./lost-agents.ts";
+import type { PlanBuilder } from "./plan-builder.ts";
 
-export interface Staff {
-  readonly worker: WorkerPicture;
+export interface ReplicaSet {
+  readonly worker: WorkerState;
   readonly record: WorkerRecord;
   readonly spec: WorkerSpec;
   /** Instances of the current generation on agents that are not drained. */
-  fresh: Placed[];
+  fresh: Allocation[];
   /** Instances to replace, because they have an older generation or their agent is drained. */
-  stale: Placed[];
+  stale: Allocation[];
   /** Slots of the current generation that stay down. They are in neither `fresh` nor `stale`. */
   exits: Exit[];
   /**
@@ -37,16 +37,16 @@ export interface Staff {
  * Returns the worker's instances that are neither stopping nor lost. Also registers reservations
  * and releases the slots of lost agents.
  */
-export function takeStock(builder: Planning, worker: WorkerPicture): Placed[] {
-  const living: Placed[] = [];
+export function collectInstances(builder: PlanBuilder, worker: WorkerState): Allocation[] {
+  const living: Allocation[] = [];
   for (const allocation of worker.slots.values()) {
     const machine = builder.machineOf(allocation);
     // Only a state key is left, and it expires with its lease.
     if (!allocation.claim && !allocation.order) continue;
     if (!machine) releaseLost(builder, worker, allocation);
-    else if (!allocation.order) endUnordered(builder, worker, allocation);
+    else if (!allocation.order) stopUnordered(builder, worker, allocation);
     else {
-      builder.house(machine, allocation);
+      builder.reserveExisting(machine, allocation);
       if (!allocation.claim) builder.stop(allocation, "its claim was deleted");
       if (!builder.isStopping(allocation)) living.push(allocation);
     }
@@ -54,14 +54,14 @@ export function takeStock(builder: Planning, worker: WorkerPicture): Placed[] {
   return living;
 }
 
-export function staffOf(
-  builder: Planning,
-  worker: WorkerPicture,
+export function replicaSetOf(
+  builder: PlanBuilder,
+  worker: WorkerState,
   record: WorkerRecord,
-  living: readonly Placed[],
-): Staff {
-  const fresh: Placed[] = [];
-  const stale: Placed[] = [];
+  living: readonly Allocation[],
+): ReplicaSet {
+  const fresh: Allocation[] = [];
+  const stale: Allocation[] = [];
   const exits = exitsOf(worker, record);
   const exited = new Set(exits.map(({ slot }) => slot));
   for (const allocation of living) {
@@ -77,7 +77,7 @@ export function staffOf(
 }
 
 /** Returns a job's results of the current generation by slot, without those of slots beyond its count. */
-export function currentResults(worker: WorkerPicture, record: WorkerRecord): Map<string, Result> {
+export function currentResults(worker: WorkerState, record: WorkerRecord): Map<string, Result> {
   const results = new Map<string, Result>();
   for (const result of worker.results.values()) {
     if (!isCurrent(record, result.generation) || Number(result.slot) >= record.spec.count) continue;
@@ -93,12 +93,12 @@ export function runOf(slot: string): number {
 }
 
 /** Whether the agent reports the instance as ready in the generation of its order. */
-export function isReady({ state, order }: Placed): boolean {
+export function isReady({ state, order }: Allocation): boolean {
   return state?.ready === true && state.generation === order?.value.generation;
 }
 
 /** Describes an instance's state, for example "demo/0 on agent a: exited with code 1". */
-export function describe({ worker, slot, state }: Placed): string {
+export function describeAllocation({ worker, slot, state }: Allocation): string {
   const where = state ? ` on agent ${state.agent}` : "";
   const what = state?.message || state?.phase || "no state has been reported yet";
   return `${instanceId(worker, slot)}${where}: ${what}`;
@@ -108,7 +108,7 @@ export function describe({ worker, slot, state }: Placed): string {
  * Returns the last log lines of an instance of this generation that failed recently, or that was
  * given up and has no ready successor.
  */
-export function lastWordsIn(worker: WorkerPicture, generation: number): LastWords | undefined {
+export function lastWordsIn(worker: WorkerState, generation: number): LastWords | undefined {
   for (const { slot, state } of worker.slots.values()) {
     if (state?.generation !== generation || !state.lastLines) continue;
     return { instance: instanceId(worker.name, slot), lines: state.lastLines };
@@ -124,7 +124,11 @@ export function lastWordsIn(worker: WorkerPicture, generation: number): LastWord
  * Whether the instance has been ready for `healthyMs`. If it only needs more time, schedules
  * another plan for then.
  */
-export function isHealthy(builder: Planning, allocation: Placed, healthyMs: number): boolean {
+export function isHealthy(
+  builder: PlanBuilder,
+  allocation: Allocation,
+  healthyMs: number,
+): boolean {
   if (!isReady(allocation) || allocation.readySeenMs === undefined) return false;
   const healthyAtMs = allocation.readySeenMs + healthyMs;
   if (healthyAtMs <= builder.now.ms) return true;
@@ -136,19 +140,19 @@ export function isHealthy(builder: Planning, allocation: Placed, healthyMs: numb
  * Releases the slot of an agent whose key is gone. Its workers with `whenCutOff: stop` are dead by
  * then (see agent/lease-watchdog.ts). The transaction verifies that the key is still missing.
  */
-function releaseLost(builder: Planning, of: WorkerPicture, allocation: Placed): void {
+function releaseLost(builder: PlanBuilder, of: WorkerState, allocation: Allocation): void {
   const { claim, order, worker, slot } = allocation;
   const agent = claim?.value.agent ?? order?.agent ?? "";
   const kept = claim ?? order;
   if (!kept) return;
-  const why = whyKept(builder, of, agent);
+  const why = whyClaimsAreKept(builder, of, agent);
   if (why !== undefined) {
-    builder.wakeAt(builder.now.ms + lookForLostMs);
+    builder.wakeAt(builder.now.ms + lostAgentPollMs);
     builder.addSlotReason(worker, slot, `was on agent ${agent}, ${why}`);
     return;
   }
   const { key, createRevision } = kept.entry;
-  builder.act({
+  builder.addAction({
     conditions: [{ missing: keys.agent(agent) }, { key, createRevision }],
     changes: [
       { delete: key },
@@ -165,11 +169,11 @@ function releaseLost(builder: Planning, of: WorkerPicture, allocation: Placed): 
   builder.addSlotReason(worker, slot, `was on agent ${agent}, which is lost`);
 }
 
-const lookForLostMs = 2_000;
+const lostAgentPollMs = 2_000;
 
 /** Returns why a lost agent keeps its claims, or undefined if they can be released. */
-function whyKept(builder: Planning, { record }: WorkerPicture, agent: string) {
-  if (mayBeRefused(builder, agent)) {
+function whyClaimsAreKept(builder: PlanBuilder, { record }: WorkerState, agent: string) {
+  if (mayBeRejected(builder, agent)) {
     return `which the store appears to reject, so the instance may still be running: restart that agent with --user, or move its work with \`portal agents drain ${agent}\``;
   }
   const { agents, accesses } = builder.cluster;
@@ -182,7 +186,7 @@ function whyKept(builder: Planning, { record }: WorkerPicture, agent: string) {
  * Handles a claim whose order was deleted or corrupted by hand. It writes a stop order, so that the
  * agent kills any remaining process and then releases the claim.
  */
-function endUnordered(builder: Planning, worker: WorkerPicture, allocation: Placed): void {
+function stopUnordered(builder: PlanBuilder, worker: WorkerState, allocation: Allocation): void {
   const { claim, slot } = allocation;
   if (!claim) return;
   const { agent } = claim.value;
@@ -195,7 +199,7 @@ function endUnordered(builder: Planning, worker: WorkerPicture, allocation: Plac
   const isStillBroken: Condition = broken
     ? { key: orderKey, modRevision: broken.modRevision }
     : { missing: orderKey };
-  builder.act({
+  builder.addAction({
     conditions: [{ key, createRevision }, isStillBroken],
     changes: [{ put: orderKey, value: JSON.stringify(order) }],
   });

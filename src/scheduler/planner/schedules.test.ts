@@ -35,7 +35,7 @@ test("starts each run once when it is due, even if a stale plan is committed", (
   expect(runs(made)).toEqual([600]);
   const stale = made.plan();
   pass(made, 10);
-  for (const action of stale.actions) made.carryOut(action);
+  for (const action of stale.actions) made.commitAction(action);
   made.settle();
   expect(runs(made)).toEqual([600, 1200]);
 });
@@ -45,8 +45,8 @@ test("two concurrent planners start only one run", () => {
   made.fates.set("tick", "starting");
   made.pass(600_000);
   const [one, other] = [made.plan(), made.plan()];
-  expect(one.actions.map((action) => made.carryOut(action))).toEqual([true]);
-  expect(other.actions.map((action) => made.carryOut(action))).toEqual([false]);
+  expect(one.actions.map((action) => made.commitAction(action))).toEqual([true]);
+  expect(other.actions.map((action) => made.commitAction(action))).toEqual([false]);
   made.settle();
   expect(made.placed).toEqual([`tick/at-${noon + 600}@a:1`]);
 });

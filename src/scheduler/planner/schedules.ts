@@ -6,39 +6,39 @@ import { errorText } from "../../base/error-text.ts";
 import { keys } from "../model/keys.ts";
 import type { ScheduleRecord } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
-import { forgetResults } from "./jobs.ts";
-import type { Vacancy } from "./pending-placements.ts";
-import type { Planning } from "./plan-builder.ts";
-import { runOf, type Staff } from "./replica-set.ts";
+import { pruneResults } from "./jobs.ts";
+import type { PendingPlacement } from "./pending-placements.ts";
+import type { PlanBuilder } from "./plan-builder.ts";
+import { type ReplicaSet, runOf } from "./replica-set.ts";
 
 type Schedule = NonNullable<WorkerSpec["schedule"]>;
 
 /** Maximum number of concurrent runs with `overlap: allow`. */
 const maxRuns = 100;
 /** Longest time between checks of the wall clock, which may jump. */
-const lookMs = 10_000;
+const clockCheckMs = 10_000;
 /** A record that is further in the future than this was written by a machine with a wrong clock. */
-const aheadMaxSeconds = 3_600;
+const maxAheadSeconds = 3_600;
 
 /** A schedule's cached next due time. Computing it takes most of a millisecond. */
-interface Known {
+interface CachedTimes {
   readonly cron: Cron;
   after: number;
   nextMs: number;
 }
 
 /** Cached times by schedule. A string is the error of an invalid schedule. */
-const known = new WeakMap<Schedule, Known | string>();
+const cachedTimes = new WeakMap<Schedule, CachedTimes | string>();
 
-export function reviewSchedule(
-  builder: Planning,
-  replicaSet: Staff,
+export function planSchedule(
+  builder: PlanBuilder,
+  replicaSet: ReplicaSet,
   schedule: Schedule,
-): Vacancy[] {
+): PendingPlacement[] {
   const { worker, record } = replicaSet;
   const runs = new Set(worker.schedule?.value.runs);
   const isOfRun = ({ slot }: { readonly slot: string }) => runs.has(runOf(slot));
-  forgetResults(builder, replicaSet, isOfRun);
+  pruneResults(builder, replicaSet, isOfRun);
   for (const allocation of [...replicaSet.fresh, ...replicaSet.stale]) {
     if (record.stopped) builder.stop(allocation, "the worker is stopped");
     else if (!isOfRun(allocation)) builder.stop(allocation, "a later run replaces it");
@@ -49,48 +49,48 @@ export function reviewSchedule(
     const entry = worker.schedule?.entry;
     if (entry) {
       const { key, modRevision } = entry;
-      builder.act({ conditions: [{ key, modRevision }], changes: [{ delete: key }] });
+      builder.addAction({ conditions: [{ key, modRevision }], changes: [{ delete: key }] });
     }
     return [];
   }
   decide(builder, replicaSet, schedule);
-  return replicaSet.isWaiting ? [] : vacanciesOf(replicaSet, runs);
+  return replicaSet.isWaiting ? [] : pendingPlacementsOf(replicaSet, runs);
 }
 
-function slotsOf({ spec }: Staff, run: number): string[] {
+function slotsOf({ spec }: ReplicaSet, run: number): string[] {
   return Array.from({ length: spec.count }, (_, i) => `at-${run}${i === 0 ? "" : `-${i}`}`);
 }
 
 /** Starts or skips the run that is due, and removes finished runs from the record. */
-function decide(builder: Planning, replicaSet: Staff, schedule: Schedule): void {
+function decide(builder: PlanBuilder, replicaSet: ReplicaSet, schedule: Schedule): void {
   const { worker, record } = replicaSet;
   const { wallMs, ms } = builder.now;
   const nowSeconds = Math.floor(wallMs / 1000);
-  const kept = worker.schedule;
+  const stored = worker.schedule;
   const { generation } = record;
-  const isNew = kept?.value.generation !== generation;
-  if (!kept || isNew || kept.value.decidedUntil > nowSeconds + aheadMaxSeconds) {
-    const runs = kept?.value.runs ?? [];
+  const isNew = stored?.value.generation !== generation;
+  if (!stored || isNew || stored.value.decidedUntil > nowSeconds + maxAheadSeconds) {
+    const runs = stored?.value.runs ?? [];
     write(builder, replicaSet, { generation, decidedUntil: nowSeconds, runs });
     return;
   }
-  const { decidedUntil } = kept.value;
+  const { decidedUntil } = stored.value;
   const times = timesOf(schedule, decidedUntil);
   if (typeof times === "string") {
-    builder.say(worker.name, `The schedule "${schedule.cron}" is invalid: ${times}.`);
+    builder.addReason(worker.name, `The schedule "${schedule.cron}" is invalid: ${times}.`);
     return;
   }
-  const runs = kept.value.runs.filter((run) => !isOver(replicaSet, run));
+  const runs = stored.value.runs.filter((run) => !isFinished(replicaSet, run));
   // Runs that are due while a dependency is unmet count as missed, so only the latest one is made up afterwards.
   const nextMs = replicaSet.isWaiting ? Number.POSITIVE_INFINITY : times.nextMs;
-  builder.wakeAt(ms + Math.min(lookMs, Math.max(1, nextMs - wallMs)));
+  builder.wakeAt(ms + Math.min(clockCheckMs, Math.max(1, nextMs - wallMs)));
   if (nextMs <= wallMs) {
     // Search backwards from the next second, to include a run that is due in the current second.
     const [last] = times.cron.previousRuns(1, new Date((nowSeconds + 1) * 1000));
     const due = Math.floor((last?.getTime() ?? times.nextMs) / 1000);
-    const { next, message } = begin({ due, runs, nowSeconds, schedule });
+    const { next, message } = admitRun({ due, runs, nowSeconds, schedule });
     write(builder, replicaSet, { generation, decidedUntil: due, runs: next }, message);
-  } else if (runs.length < kept.value.runs.length) {
+  } else if (runs.length < stored.value.runs.length) {
     write(builder, replicaSet, { generation, decidedUntil, runs });
   }
 }
@@ -99,7 +99,7 @@ function decide(builder: Planning, replicaSet: Staff, schedule: Schedule): void 
  * Applies the overlap and make-up rules to a due run. Returns the new list of runs and an optional
  * event message.
  */
-function begin(now: {
+function admitRun(now: {
   readonly due: number;
   readonly runs: readonly number[];
   readonly nowSeconds: number;
@@ -122,19 +122,22 @@ function begin(now: {
   }
 }
 
-function isOver(replicaSet: Staff, run: number): boolean {
+function isFinished(replicaSet: ReplicaSet, run: number): boolean {
   const done = new Set([...replicaSet.worker.results.values()].map(({ slot }) => slot));
   return slotsOf(replicaSet, run).every((slot) => done.has(slot));
 }
 
-function vacanciesOf(replicaSet: Staff, runs: ReadonlySet<number>): Vacancy[] {
+function pendingPlacementsOf(
+  replicaSet: ReplicaSet,
+  runs: ReadonlySet<number>,
+): PendingPlacement[] {
   const { worker, record, spec } = replicaSet;
   // With `overlap: replace`, the previous run must stop before the new one starts.
   const isReplacing = spec.schedule?.overlap === "replace";
   const others = [...worker.slots.values()].some(({ slot }) => !runs.has(runOf(slot)));
   if (isReplacing && others) return [];
   const done = new Set([...worker.results.values()].map(({ slot }) => slot));
-  const placements: Vacancy[] = [];
+  const placements: PendingPlacement[] = [];
   for (const run of runs) {
     for (const slot of slotsOf(replicaSet, run)) {
       const allocation = worker.slots.get(slot);
@@ -147,15 +150,15 @@ function vacanciesOf(replicaSet: Staff, runs: ReadonlySet<number>): Vacancy[] {
 }
 
 function write(
-  builder: Planning,
-  { worker }: Staff,
+  builder: PlanBuilder,
+  { worker }: ReplicaSet,
   record: Omit<ScheduleRecord, "runs"> & { readonly runs: readonly number[] },
   message?: string,
 ): void {
   const { name } = worker;
   const key = keys.schedule(name);
   const entry = worker.schedule?.entry;
-  builder.act({
+  builder.addAction({
     conditions: [
       builder.unchanged(name),
       entry ? { key, modRevision: entry.modRevision } : { missing: key },
@@ -169,8 +172,8 @@ function write(
  * Returns the first due time after `after`, which is in seconds. Returns an error message if the
  * schedule is invalid.
  */
-function timesOf(schedule: Schedule, after: number): Known | string {
-  let times = known.get(schedule);
+function timesOf(schedule: Schedule, after: number): CachedTimes | string {
+  let times = cachedTimes.get(schedule);
   if (times === undefined || (typeof times === "object" && times.after !== after)) {
     try {
       const cron =
@@ -180,7 +183,7 @@ function timesOf(schedule: Schedule, after: number): Known | string {
     } catch (error) {
       times = errorText(error);
     }
-    known.set(schedule, times);
+    cachedTimes.set(schedule, times);
   }
   return times;
 }

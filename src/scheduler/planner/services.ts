@@ -7,12 +7,12 @@ import { backoffDelayMs } from "../../base/async/backoff.ts";
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
 import { isCurrent, type SetbackRecord } from "../model/records.ts";
-import { jsonOf, type Placed } from "./cluster-state.ts";
+import { type Allocation, jsonOf } from "./cluster-state.ts";
 import { type Exit, recordExits } from "./exits.ts";
-import { needOf } from "./order-facts.ts";
-import { type Vacancy, wishOf } from "./pending-placements.ts";
-import type { Planning } from "./plan-builder.ts";
-import { describe, isHealthy, isReady, type Staff } from "./replica-set.ts";
+import { resourceRequestOf } from "./order-facts.ts";
+import { type PendingPlacement, placementRequestOf } from "./pending-placements.ts";
+import type { PlanBuilder } from "./plan-builder.ts";
+import { describeAllocation, isHealthy, isReady, type ReplicaSet } from "./replica-set.ts";
 
 /**
  * Delay before an instance that its agent has given up is rescheduled. It doubles with each
@@ -26,25 +26,25 @@ export function slotNumber({ slot }: { readonly slot: string }): number {
   return Number(slot);
 }
 
-export function wantedCount({ record, spec }: Staff): number {
+export function desiredCount({ record, spec }: ReplicaSet): number {
   return record.stopped ? 0 : spec.count;
 }
 
 /** Stops failed and surplus instances, and returns the slots that need placement. */
-export function reviewService(builder: Planning, replicaSet: Staff): Vacancy[] {
-  endFailed(builder, replicaSet);
-  endSurplus(builder, replicaSet);
+export function planService(builder: PlanBuilder, replicaSet: ReplicaSet): PendingPlacement[] {
+  stopFailed(builder, replicaSet);
+  stopSurplus(builder, replicaSet);
   recordExits(builder, replicaSet.worker, replicaSet.exits);
   if (replicaSet.isWaiting) return [];
   const { fresh, stale, exits, spec } = replicaSet;
-  let missing = wantedCount(replicaSet) - fresh.length - stale.length - exits.length;
+  let missing = desiredCount(replicaSet) - fresh.length - stale.length - exits.length;
   if (spec.update.order === "start-first" && stale.length > 0)
-    missing += extras(builder, replicaSet);
+    missing += allowedSurge(builder, replicaSet);
   return missing > 0 ? freeSlots(builder, replicaSet, missing) : [];
 }
 
 /** Lists the instances of the newest generation that have failed and stay down. */
-export function failedExits({ exits, record }: Staff): Exit[] {
+export function failedExits({ exits, record }: ReplicaSet): Exit[] {
   return exits.filter(
     ({ succeeded, generation }) => !succeeded && generation === record.generation,
   );
@@ -54,7 +54,7 @@ export function failedExits({ exits, record }: Staff): Exit[] {
  * Counts the new instances that are not healthy. One that has failed and stays down halts an update, but it does not
  * keep the other instances of its generation from leaving a drained agent.
  */
-function countUnproved(builder: Planning, replicaSet: Staff): number {
+function countUnhealthy(builder: PlanBuilder, replicaSet: ReplicaSet): number {
   const { fresh, stale, spec, record } = replicaSet;
   const isUpdate = stale.some(({ order }) => !isCurrent(record, order?.value.generation));
   const starting = fresh.filter(
@@ -67,11 +67,15 @@ function countUnproved(builder: Planning, replicaSet: Staff): number {
  * Returns the lowest free slots. A slot that is still stopping or in backoff counts towards
  * `missing`, but is not returned.
  */
-function freeSlots(builder: Planning, replicaSet: Staff, missing: number): Vacancy[] {
+function freeSlots(
+  builder: PlanBuilder,
+  replicaSet: ReplicaSet,
+  missing: number,
+): PendingPlacement[] {
   const { fresh, stale, exits, worker } = replicaSet;
   const taken = new Set([...fresh, ...stale, ...exits].map(({ slot }) => slot));
-  const wanted = wantedCount(replicaSet);
-  const placements: Vacancy[] = [];
+  const wanted = desiredCount(replicaSet);
+  const placements: PendingPlacement[] = [];
   for (let number = 0; missing > 0; number++) {
     const slot = String(number);
     if (taken.has(slot)) continue;
@@ -98,18 +102,18 @@ function freeSlots(builder: Planning, replicaSet: Staff, missing: number): Vacan
   return placements;
 }
 
-function endSurplus(builder: Planning, replicaSet: Staff): void {
+function stopSurplus(builder: PlanBuilder, replicaSet: ReplicaSet): void {
   const { fresh, exits, spec, worker } = replicaSet;
-  const wanted = wantedCount(replicaSet);
+  const wanted = desiredCount(replicaSet);
   const why = replicaSet.record.stopped ? "the worker is stopped" : "the worker was scaled down";
-  const isOneMore = spec.update.order === "start-first";
+  const isStartFirst = spec.update.order === "start-first";
   // With `start-first`, an old instance stays until its replacement is healthy.
   const replaced =
-    fresh.length + exits.length - (isOneMore ? countUnproved(builder, replicaSet) : 0);
+    fresh.length + exits.length - (isStartFirst ? countUnhealthy(builder, replicaSet) : 0);
   const staying = Math.max(0, wanted - replaced);
   if (replicaSet.stale.length > staying) {
     const sorted = replicaSet.stale.sort((a, b) => rank(a) - rank(b));
-    const reason = wanted > 0 && isOneMore ? "its replacement is healthy" : why;
+    const reason = wanted > 0 && isStartFirst ? "its replacement is healthy" : why;
     for (const allocation of sorted.slice(staying)) builder.stop(allocation, reason);
     replicaSet.stale = sorted.slice(0, staying);
   }
@@ -125,13 +129,13 @@ function endSurplus(builder: Planning, replicaSet: Staff): void {
 }
 
 /** Ranks instances for keeping. Ready instances come first, then lower slots. */
-function rank(allocation: Placed): number {
+function rank(allocation: Allocation): number {
   return (isReady(allocation) ? 0 : 1_000_000) + slotNumber(allocation);
 }
 
 /** Returns how many replacements may start now beside the instances that they replace. */
-function extras(builder: Planning, replicaSet: Staff): number {
-  const allowed = replicaSet.spec.update.maxParallel - countUnproved(builder, replicaSet);
+function allowedSurge(builder: PlanBuilder, replicaSet: ReplicaSet): number {
+  const allowed = replicaSet.spec.update.maxParallel - countUnhealthy(builder, replicaSet);
   return Math.max(0, Math.min(allowed, replicaSet.stale.length));
 }
 
@@ -139,7 +143,7 @@ function extras(builder: Planning, replicaSet: Staff): number {
  * Stops the instances that their agents have given up, so that they are rescheduled. Also clears
  * the setbacks of recovered instances.
  */
-function endFailed(builder: Planning, replicaSet: Staff): void {
+function stopFailed(builder: PlanBuilder, replicaSet: ReplicaSet): void {
   const { worker, record } = replicaSet;
   for (const group of [replicaSet.fresh, replicaSet.stale]) {
     for (const allocation of [...group]) {
@@ -147,7 +151,7 @@ function endFailed(builder: Planning, replicaSet: Staff): void {
       const setback = worker.setbacks.get(slot);
       if (setback && !setback.value.final && isHealthy(builder, allocation, recoveredMs)) {
         const { key, modRevision } = setback.entry;
-        builder.act({ conditions: [{ key, modRevision }], changes: [{ delete: key }] });
+        builder.addAction({ conditions: [{ key, modRevision }], changes: [{ delete: key }] });
       }
       if (state?.phase !== "failed" || state.generation !== order?.value.generation) continue;
       const next: SetbackRecord = {
@@ -158,7 +162,8 @@ function endFailed(builder: Planning, replicaSet: Staff): void {
         message: state.message.slice(0, 500),
         lastLines: state.lastLines,
       };
-      if (state.generation === record.generation) replicaSet.failure ??= describe(allocation);
+      if (state.generation === record.generation)
+        replicaSet.failure ??= describeAllocation(allocation);
       const put = { put: keys.setback(worker.name, slot), value: JSON.stringify(next) };
       // The failure of an older generation must not delay the start of the current one.
       const changes = isCurrent(record, state.generation) ? [put] : [];
@@ -172,7 +177,7 @@ function endFailed(builder: Planning, replicaSet: Staff): void {
   }
 }
 
-function setbackOf({ worker, record }: Staff, slot: string) {
+function setbackOf({ worker, record }: ReplicaSet, slot: string) {
   const setback = worker.setbacks.get(slot);
   return setback?.value.generation === record.generation ? setback : undefined;
 }
@@ -186,24 +191,24 @@ export function delayAfter({ count }: Pick<SetbackRecord, "count">): number {
  * unready ones. It replaces at most `maxParallel` at a time, and each only if its successor fits
  * somewhere. The next ones follow when these are healthy.
  */
-export function replaceStale(builder: Planning, replicaSet: Staff): void {
+export function replaceStale(builder: PlanBuilder, replicaSet: ReplicaSet): void {
   const { stale, spec, worker } = replicaSet;
   if (stale.length === 0 || replicaSet.isWaiting) return;
   if (spec.update.order === "start-first") {
     const why =
       "With update.order start-first, an update needs capacity for one extra instance; stop-first can reuse the old instance's capacity.";
-    if (replicaSet.unplaced > 0) builder.say(worker.name, why);
+    if (replicaSet.unplaced > 0) builder.addReason(worker.name, why);
     return;
   }
   const { maxParallel } = spec.update;
-  let changing = countUnproved(builder, replicaSet) + replicaSet.pending;
+  let changing = countUnhealthy(builder, replicaSet) + replicaSet.pending;
   let down = changing + stale.filter((allocation) => !isReady(allocation)).length;
   for (const allocation of stale.sort((a, b) => rank(b) - rank(a))) {
     if (builder.isStopping(allocation)) continue; // It is being preempted.
     if (changing >= maxParallel || (isReady(allocation) && down >= maxParallel)) {
-      builder.say(
+      builder.addReason(
         worker.name,
-        `${stale.length} of ${wantedCount(replicaSet)} instances remain to be replaced, ${maxParallel} at a time.`,
+        `${stale.length} of ${desiredCount(replicaSet)} instances remain to be replaced, ${maxParallel} at a time.`,
       );
       return;
     }
@@ -217,19 +222,23 @@ export function replaceStale(builder: Planning, replicaSet: Staff): void {
  * Updates an instance in place if its agent is still eligible. Otherwise stops it, so that its slot
  * is placed elsewhere. Returns false if no agent can take it.
  */
-export function replace(builder: Planning, replicaSet: Staff, allocation: Placed): boolean {
+export function replace(
+  builder: PlanBuilder,
+  replicaSet: ReplicaSet,
+  allocation: Allocation,
+): boolean {
   const { worker, record, spec } = replicaSet;
   const { order, claim, slot } = allocation;
   const machine = builder.machineOf(allocation);
   if (!machine || !order || !claim) return false;
-  const request = wishOf(replicaSet);
-  builder.lift(allocation, -1);
-  if (builder.machines.mayTake(machine, request) && machine.hasRoom(request)) {
-    machine.reserve(needOf(worker.name, spec));
+  const request = placementRequestOf(replicaSet);
+  builder.adjustReservation(allocation, -1);
+  if (builder.machines.isEligible(machine, request) && machine.hasCapacity(request)) {
+    machine.reserve(resourceRequestOf(worker.name, spec));
     const { key, modRevision } = order.entry;
     const next = { ...jsonOf(order.entry), spec, generation: record.generation };
     const id = instanceId(worker.name, slot);
-    builder.act({
+    builder.addAction({
       conditions: [
         { key, modRevision },
         { key: claim.entry.key, createRevision: claim.entry.createRevision },
@@ -245,8 +254,10 @@ export function replace(builder: Planning, replicaSet: Staff, allocation: Placed
     });
     return true;
   }
-  builder.lift(allocation, 1);
-  const elsewhere = builder.machines.find(wishOf(replicaSet, undefined, machine.agent.name));
+  builder.adjustReservation(allocation, 1);
+  const elsewhere = builder.machines.find(
+    placementRequestOf(replicaSet, undefined, machine.agent.name),
+  );
   if (elsewhere) {
     elsewhere.reserve(request);
     builder.stop(
@@ -255,7 +266,7 @@ export function replace(builder: Planning, replicaSet: Staff, allocation: Placed
     );
     return true;
   }
-  const why = builder.machines.obstacle(request);
+  const why = builder.machines.explainNoFit(request);
   const what = machine.isDrained ? "leave its drained agent" : "be replaced";
   builder.addSlotReason(worker.name, slot, `cannot ${what}: ${why}`);
   return false;

@@ -12,15 +12,18 @@
 import { keys } from "../model/keys.ts";
 import { type DeploymentRecord, isCurrent, type WorkerRecord } from "../model/records.ts";
 import { awaitedService } from "./dependencies.ts";
-import type { Planning } from "./plan-builder.ts";
-import { type Staff, staffOf } from "./replica-set.ts";
-import { wantedCount } from "./services.ts";
+import type { PlanBuilder } from "./plan-builder.ts";
+import { type ReplicaSet, replicaSetOf } from "./replica-set.ts";
+import { desiredCount } from "./services.ts";
 
 /**
  * Returns the instances to plan: `staff` itself, or the same instances under the serving generation if the update has
  * to wait. Returns undefined if that generation's revision must be read first.
  */
-export function staffToPlan(builder: Planning, replicaSet: Staff): Staff | undefined {
+export function replicaSetToPlan(
+  builder: PlanBuilder,
+  replicaSet: ReplicaSet,
+): ReplicaSet | undefined {
   const { worker, record } = replicaSet;
   const generation = replicaSet.isWaiting ? servingGeneration(replicaSet) : undefined;
   if (!generation || isCurrent(record, generation)) return replicaSet;
@@ -33,7 +36,7 @@ export function staffToPlan(builder: Planning, replicaSet: Staff): Staff | undef
   const spec = { ...revision.spec, count: record.spec.count + surgeOf(replicaSet) };
   // With `sameAs`, the exits of an update that has paused halfway remain final as well.
   const old: WorkerRecord = { ...record, spec, generation, sameAs: record.generation };
-  const serving = staffOf(builder, worker, old, [...replicaSet.fresh, ...replicaSet.stale]);
+  const serving = replicaSetOf(builder, worker, old, [...replicaSet.fresh, ...replicaSet.stale]);
   // Only a drain moves an instance during the wait, whatever its generation.
   const living = [...serving.fresh, ...serving.stale];
   serving.fresh = living.filter((allocation) => !builder.machineOf(allocation)?.isDrained);
@@ -43,10 +46,10 @@ export function staffToPlan(builder: Planning, replicaSet: Staff): Staff | undef
 }
 
 /** Returns the value for the deployment record's `serving` field. Only services with dependencies need one. */
-export function servingGeneration(replicaSet: Staff): DeploymentRecord["serving"] {
+export function servingGeneration(replicaSet: ReplicaSet): DeploymentRecord["serving"] {
   const { worker, record, fresh, stale } = replicaSet;
   if (record.spec.dependsOn.length === 0) return undefined;
-  if (wantedCount(replicaSet) === 0) return null;
+  if (desiredCount(replicaSet) === 0) return null;
   const deployment = worker.deployment?.value;
   // An older record may date from before the worker was a job for a while.
   const isRecent = deployment !== undefined && deployment.generation >= record.generation - 1;
@@ -57,7 +60,7 @@ export function servingGeneration(replicaSet: Staff): DeploymentRecord["serving"
 }
 
 /** Counts the new instances that a paused `start-first` update runs beside their predecessors. */
-function surgeOf({ fresh, stale, spec }: Staff): number {
+function surgeOf({ fresh, stale, spec }: ReplicaSet): number {
   if (spec.update.order !== "start-first") return 0;
   return Math.max(0, Math.min(fresh.length, fresh.length + stale.length - spec.count));
 }

@@ -15,12 +15,12 @@ const reasons: ReadonlySet<ErrorReason> = new Set<ErrorReason>([
   "authOldRevision",
 ]);
 
-export function isRefusal(error: unknown): error is PortalError {
+export function isAuthError(error: unknown): error is PortalError {
   return error instanceof PortalError && (codes.has(error.code) || reasons.has(error.reason));
 }
 
 /** Returns the remedy for a rejected process. `process` is its command, such as "portal agent". */
-export function adviceFor({ reason }: PortalError, process: string): string {
+export function remedyFor({ reason }: PortalError, process: string): string {
   const role = "a role that may read and write the prefix `scheduler`";
   if (reason === "userEmpty") {
     return `restart \`${process}\` with --user NAME, or \`npm start\` with PORTAL_USER=NAME:PASSWORD, because the store now requires authentication; the user needs ${role}`;

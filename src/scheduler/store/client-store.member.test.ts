@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { Client } from "../../client/client.ts";
 import { Portal } from "../../portal.ts";
-import { isRefusal } from "./auth-errors.ts";
+import { isAuthError } from "./auth-errors.ts";
 import { ClientStore } from "./client-store.ts";
 
 test("detects that authentication is enabled, and recognizes the resulting errors", async () => {
@@ -30,7 +30,7 @@ test("detects that authentication is enabled, and recognizes the resulting error
     ];
     for (const error of errors) {
       expect(
-        isRefusal(
+        isAuthError(
           await error?.then(
             () => "let in",
             (why: unknown) => why,

@@ -12,13 +12,13 @@ import {
 } from "../../client/index.ts";
 import { ClientKeySource, toEntry } from "../../client/watch/key-source.ts";
 import { prefixes } from "../model/keys.ts";
-import { isRefusal } from "./auth-errors.ts";
+import { isAuthError } from "./auth-errors.ts";
 import type {
   Change,
   Commit,
   Condition,
   KeyChange,
-  Mandate,
+  Leadership,
   Snapshot,
   Store,
   StoreLease,
@@ -93,12 +93,12 @@ export class ClientStore implements Store {
       await this.#client.get(prefixes.agents, { token: "" });
       return true;
     } catch (error) {
-      if (isRefusal(error)) return false;
+      if (isAuthError(error)) return false;
       throw error;
     }
   }
 
-  async campaign(name: string, value: string, signal: AbortSignal): Promise<Mandate> {
+  async campaign(name: string, value: string, signal: AbortSignal): Promise<Leadership> {
     const leadership = await this.#client
       .election(name)
       .campaign(value, { signal, ttlMs: this.#electionTtlMs });

@@ -49,7 +49,7 @@ export interface StoreLease {
 }
 
 /** The result of winning an election. */
-export interface Mandate {
+export interface Leadership {
   /**
    * A condition that holds as long as this process leads. Add it to every transaction that only the
    * leader may commit.
@@ -80,7 +80,7 @@ export interface Store extends KeySource {
   /** Whether anonymous clients may read, which is the case while authentication is off. */
   allowsAnonymous(): Promise<boolean>;
   /** Waits until elected. Rejects when `signal` aborts. */
-  campaign(name: string, value: string, signal: AbortSignal): Promise<Mandate>;
+  campaign(name: string, value: string, signal: AbortSignal): Promise<Leadership>;
 }
 
 /** Maximum number of conditions and changes in a transaction. etcd allows 128 of each. */

@@ -42,23 +42,23 @@ export class Callers {
   readonly #tokens: RequestTokens | undefined;
   /** LRU cache of users by token. Each is only a few objects, because all share one connection. */
   readonly #users = new Map<string, User>();
-  readonly #nobody: User;
+  readonly #anonymous: User;
 
   constructor(options: CallersOptions, clock: Clock = systemClock) {
     this.#options = options;
     this.#clock = clock;
     this.#tokens = options.client && new RequestTokens(options.client);
-    this.#nobody = this.#user(options.store);
+    this.#anonymous = this.#user(options.store);
   }
 
   /**
    * Returns the request's caller. Rejects with the store's PortalError if the password is wrong.
    */
   async of(request: FastifyRequest): Promise<Caller> {
-    const given = (await this.#tokens?.of(request.headers, request.ip)) ?? "";
+    const rawToken = (await this.#tokens?.of(request.headers, request.ip)) ?? "";
     // Copy the token before caching it. A substring would retain the whole header, which can be a
     // mebibyte of cookies.
-    const token = Buffer.from(given).toString();
+    const token = Buffer.from(rawToken).toString();
     const by = nameOf(request.headers.authorization) ?? request.ip;
     const { store, events } = this.#userOf(token);
     return { token, by, store, events, now: () => this.#clock.wallNow() };
@@ -71,7 +71,7 @@ export class Callers {
 
   #userOf(token: string): User {
     const { client } = this.#options;
-    if (token === "" || !client) return this.#nobody;
+    if (token === "" || !client) return this.#anonymous;
     const known = this.#users.get(token);
     // Reinsert the entry to mark it as most recently used.
     this.#users.delete(token);

@@ -38,14 +38,18 @@ export function errorReply(failure: unknown): FailedReply {
   }
   const { statusCode = 500, code, message } = error as Partial<FastifyError>;
   if (statusCode >= 400 && statusCode < 500) {
-    return { status: statusCode, body: requestTrouble(code ?? "", message ?? ""), isBug: false };
+    return {
+      status: statusCode,
+      body: describeBadRequest(code ?? "", message ?? ""),
+      isBug: false,
+    };
   }
   const body = { code: "internal", message: "Internal error in Transfer; see its log for details" };
   return { status: 500, body, isBug: true };
 }
 
 /** Describes a request that fastify rejected before it reached a route. */
-function requestTrouble(code: string, message: string): ErrorReply {
+function describeBadRequest(code: string, message: string): ErrorReply {
   switch (code) {
     case "FST_ERR_CTP_BODY_TOO_LARGE":
       return { code: "invalid", message: "The body is larger than 4 MiB" };

@@ -18,12 +18,12 @@ export interface HostGuardOptions {
   readonly client?: { readonly auth: Pick<Client["auth"], "status"> } | undefined;
 }
 
-const usersKnownMs = 5_000;
+const authStatusCacheMs = 5_000;
 
 export class HostGuard {
   readonly #names: ReadonlySet<string>;
   readonly #client: HostGuardOptions["client"];
-  #hasUsersUntilMs = Number.NEGATIVE_INFINITY;
+  #authEnabledUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor({ hosts = [], client }: HostGuardOptions) {
     this.#names = new Set([hostname(), ...hosts].map((name) => name.toLowerCase()));
@@ -37,7 +37,7 @@ export class HostGuard {
   async refuse({ headers }: RequestHead): Promise<Refusal | undefined> {
     const host = headers.host ?? "";
     if (this.#isOwnName(host)) return undefined;
-    if (hasCredentials(headers) && (await this.#looksAtTokens())) return undefined;
+    if (hasCredentials(headers) && (await this.#isAuthEnabled())) return undefined;
     return {
       status: 421,
       code: "unknown-host",
@@ -53,10 +53,10 @@ export class HostGuard {
   }
 
   /** Whether authentication is on. If it is off, the store accepts any token. */
-  async #looksAtTokens(): Promise<boolean> {
+  async #isAuthEnabled(): Promise<boolean> {
     if (this.#client === undefined) return false;
     const now = performance.now();
-    if (now < this.#hasUsersUntilMs) return true;
+    if (now < this.#authEnabledUntilMs) return true;
     const isOn = await this.#client.auth.status().then(
       ({ enabled }) => enabled,
       (error: unknown) => {
@@ -64,7 +64,7 @@ export class HostGuard {
         throw error;
       },
     );
-    if (isOn) this.#hasUsersUntilMs = now + usersKnownMs;
+    if (isOn) this.#authEnabledUntilMs = now + authStatusCacheMs;
     return isOn;
   }
 }

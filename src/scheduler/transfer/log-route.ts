@@ -28,15 +28,15 @@ export function logRoute(server: TransferServer, { callers }: RouteContext): voi
       },
     },
     async (request, reply) => {
-      const left = new AbortController();
-      reply.raw.on("close", () => left.abort());
+      const disconnected = new AbortController();
+      reply.raw.on("close", () => disconnected.abort());
       const { store } = await callers.of(request);
       const { name } = request.params;
       const { download: all, ...query } = request.query;
       const logs = readWorkerLogs(store, await findLogs(store, name, query), {
         ...query,
         all,
-        signal: left.signal,
+        signal: disconnected.signal,
       });
       // Read the first chunk before sending the headers, so that an unresponsive agent results in
       // an error status.
@@ -68,10 +68,10 @@ export function logRoute(server: TransferServer, { callers }: RouteContext): voi
   );
 }
 
-async function* withFirst<Piece>(
-  first: IteratorResult<Piece, void>,
-  rest: AsyncIterable<Piece>,
-): AsyncGenerator<Piece, void> {
+async function* withFirst<Chunk>(
+  first: IteratorResult<Chunk, void>,
+  rest: AsyncIterable<Chunk>,
+): AsyncGenerator<Chunk, void> {
   if (first.done) return;
   yield first.value;
   yield* rest;

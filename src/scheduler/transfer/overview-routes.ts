@@ -7,7 +7,7 @@ import type { Store } from "../store/store.ts";
 import { agentView, agentViews } from "../view/agent-view.ts";
 import { eventView } from "../view/history-view.ts";
 import { jobViews } from "../view/job-view.ts";
-import { readPicture } from "../view/read-cluster-state.ts";
+import { readClusterState } from "../view/read-cluster-state.ts";
 import {
   type AgentView,
   agentListSchema,
@@ -34,7 +34,7 @@ export function overviewRoutes(server: TransferServer, { callers, now }: RouteCo
     },
     async (request) => {
       const { store } = await callers.of(request);
-      return { jobs: jobViews(await readPicture(store), now()) };
+      return { jobs: jobViews(await readClusterState(store), now()) };
     },
   );
 
@@ -50,7 +50,7 @@ export function overviewRoutes(server: TransferServer, { callers, now }: RouteCo
     },
     async (request) => {
       const { store } = await callers.of(request);
-      return { agents: agentViews(await readPicture(store)) };
+      return { agents: agentViews(await readClusterState(store)) };
     },
   );
 
@@ -86,7 +86,7 @@ export function overviewRoutes(server: TransferServer, { callers, now }: RouteCo
       const { off, reason } = request.body;
       const agent = await showAgent(caller.store, name);
       await drainAgent(caller, name, off ? undefined : reason);
-      return agentView(await readPicture(caller.store), name) ?? agent;
+      return agentView(await readClusterState(caller.store), name) ?? agent;
     },
   );
 
@@ -123,7 +123,7 @@ export async function readEvents(store: Store, query: EventsQuery): Promise<Even
 }
 
 async function showAgent(store: Store, name: string): Promise<AgentView> {
-  const view = agentView(await readPicture(store), name);
+  const view = agentView(await readClusterState(store), name);
   if (view) return view;
   throw new ControlError("not-found", `There is no agent "${name}"`, {
     hint: "GET /manage/agents lists all agents.",

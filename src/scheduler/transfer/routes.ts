@@ -14,7 +14,7 @@ import { logRoute } from "./log-route.ts";
 import { documentOptions } from "./openapi.ts";
 import { overviewRoutes } from "./overview-routes.ts";
 import type { RouteContext, TransferServer } from "./route-context.ts";
-import { refuseForeignChange } from "./session.ts";
+import { rejectCrossSiteChange } from "./session.ts";
 import { usageRoutes } from "./usage-routes.ts";
 import { WatchFeeds } from "./watch-feeds.ts";
 import { watchRoute } from "./watch-route.ts";
@@ -63,7 +63,7 @@ export async function transferRoutes(
     void reply.code(status).send(body);
   });
   server.addHook("onRequest", async (request, reply) => {
-    const refusal = refuseForeignChange(request) ?? (await hostGuard.refuse(request));
+    const refusal = rejectCrossSiteChange(request) ?? (await hostGuard.refuse(request));
     if (!refusal) return;
     const { status, ...body } = refusal;
     return reply.code(status).send(body);

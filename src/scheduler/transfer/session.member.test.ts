@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Portal } from "../../portal.ts";
 import { HostGuard } from "./host-guard.ts";
-import { RequestTokens, refuseForeignChange, sessionCookie, signIn } from "./session.ts";
+import { RequestTokens, rejectCrossSiteChange, sessionCookie, signIn } from "./session.ts";
 
 let portal: Portal;
 beforeAll(async () => {
@@ -52,7 +52,7 @@ test("resolves a token from a cookie, a Bearer header or Basic credentials, and 
 
 test("rejects a cross-site change", () => {
   const change = (headers: object) =>
-    refuseForeignChange({ method: "POST", headers: { host: "10.0.0.1:2377", ...headers } })?.code;
+    rejectCrossSiteChange({ method: "POST", headers: { host: "10.0.0.1:2377", ...headers } })?.code;
   expect(change({})).toBeUndefined();
   expect(change({ origin: "http://10.0.0.1:2377" })).toBeUndefined();
   expect(change({ origin: "http://10.0.0.1:8080" })).toBe("foreign-origin");

@@ -5,16 +5,16 @@
 import { createHash } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import type { Client } from "../../client/client.ts";
-import { SignIns } from "./sign-in-queue.ts";
+import { SignInQueue } from "./sign-in-queue.ts";
 
-const COOKIE = "portal-session";
-const TOKEN = /^[\x21\x23-\x2b\x2d-\x3a\x3c-\x5b\x5d-\x7e]{1,4096}$/;
+const cookieName = "portal-session";
+const tokenPattern = /^[\x21\x23-\x2b\x2d-\x3a\x3c-\x5b\x5d-\x7e]{1,4096}$/;
 /**
  * How long a token for Basic credentials is cached. etcd expires a simple token after 5 minutes
  * without use.
  */
-const basicKeptMs = 60_000;
-const maxBasicKept = 1_000;
+const basicCacheMs = 60_000;
+const maxBasicCacheEntries = 1_000;
 
 /** The status and body fields of a rejected request. */
 export interface Refusal {
@@ -36,7 +36,7 @@ export interface RequestHead {
  */
 export class RequestTokens {
   readonly #client: Client;
-  readonly #signIns = new SignIns();
+  readonly #signIns = new SignInQueue();
   readonly #basic = new Map<string, { readonly token: Promise<string>; readonly until: number }>();
 
   constructor(client: Client) {
@@ -51,7 +51,7 @@ export class RequestTokens {
   async of(headers: IncomingHttpHeaders, sender = ""): Promise<string> {
     const [scheme, credentials] = headers.authorization?.split(" ", 2) ?? [];
     if (credentials !== undefined) {
-      if (/^bearer$/i.test(scheme ?? "")) return TOKEN.test(credentials) ? credentials : "";
+      if (/^bearer$/i.test(scheme ?? "")) return tokenPattern.test(credentials) ? credentials : "";
       if (/^basic$/i.test(scheme ?? "")) return this.#ofBasic(credentials, sender);
     }
     return tokenInCookie(headers.cookie);
@@ -79,8 +79,8 @@ export class RequestTokens {
     const [name = "", ...rest] = Buffer.from(credentials, "base64").toString().split(":");
     const token = this.signIn(sender, name, rest.join(":"));
     token.catch(() => this.#basic.delete(id));
-    if (this.#basic.size >= maxBasicKept) this.#basic.clear();
-    this.#basic.set(id, { token, until: now + basicKeptMs });
+    if (this.#basic.size >= maxBasicCacheEntries) this.#basic.clear();
+    this.#basic.set(id, { token, until: now + basicCacheMs });
     return token;
   }
 }
@@ -105,7 +105,7 @@ export async function signIn(client: Client, name: string, password: string): Pr
 /** Returns the Set-Cookie header that starts a session, or that ends it if `token` is empty. */
 export function sessionCookie(token: string, isSecure: boolean): string {
   const end = token === "" ? "; Max-Age=0" : "";
-  return `${COOKIE}=${token}; Path=/; HttpOnly; SameSite=Strict${isSecure ? "; Secure" : ""}${end}`;
+  return `${cookieName}=${token}; Path=/; HttpOnly; SameSite=Strict${isSecure ? "; Secure" : ""}${end}`;
 }
 
 /** Whether the request carries credentials. They are not verified here. */
@@ -116,7 +116,7 @@ export function hasCredentials(headers: IncomingHttpHeaders): boolean {
 function tokenInCookie(header = ""): string {
   for (const pair of header.split(";")) {
     const [name, ...value] = pair.trim().split("=");
-    if (name === COOKIE && TOKEN.test(value.join("="))) return value.join("=");
+    if (name === cookieName && tokenPattern.test(value.join("="))) return value.join("=");
   }
   return "";
 }
@@ -125,7 +125,7 @@ function tokenInCookie(header = ""): string {
  * Protects against cross-site request forgery. Returns the rejection for a change that comes from
  * another origin or is not JSON, and undefined otherwise.
  */
-export function refuseForeignChange(request: RequestHead): Refusal | undefined {
+export function rejectCrossSiteChange(request: RequestHead): Refusal | undefined {
   const { method, headers } = request;
   if (method === "GET" || method === "HEAD") return undefined;
   const { origin } = headers;

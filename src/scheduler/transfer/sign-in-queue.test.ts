@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
-import { SignIns } from "./sign-in-queue.ts";
+import { SignInQueue } from "./sign-in-queue.ts";
 
 test("a flood of sign-ins delays only its own sender", async () => {
-  const signIns = new SignIns();
+  const signIns = new SignInQueue();
   const under: string[] = [];
   let end = (_: string): void => {};
   const slow = (name: string) => () => {

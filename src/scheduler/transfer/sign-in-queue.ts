@@ -5,31 +5,31 @@
 
 const maxWaiting = 100;
 
-interface Line {
+interface SenderQueue {
   waiting: number;
   last: Promise<unknown>;
 }
 
-export class SignIns {
-  readonly #lines = new Map<string, Line>();
+export class SignInQueue {
+  readonly #queues = new Map<string, SenderQueue>();
 
   /** Calls `signIn` after the sender's earlier attempts have finished, and returns its result. */
   async run(sender: string, signIn: () => Promise<string>): Promise<string> {
-    const line = this.#lines.get(sender) ?? { waiting: 0, last: Promise.resolve() };
-    if (line.waiting >= maxWaiting) {
-      const message = `${line.waiting} sign-ins from your address are already in progress. Try again later.`;
+    const queue = this.#queues.get(sender) ?? { waiting: 0, last: Promise.resolve() };
+    if (queue.waiting >= maxWaiting) {
+      const message = `${queue.waiting} sign-ins from your address are already in progress. Try again later.`;
       throw Object.assign(new Error(message), { statusCode: 429 });
     }
-    line.waiting++;
-    this.#lines.set(sender, line);
-    const turn = line.last.then(signIn);
+    queue.waiting++;
+    this.#queues.set(sender, queue);
+    const attempt = queue.last.then(signIn);
     // A failure goes to its own caller, and must not fail the next attempt in the queue.
-    line.last = turn.catch(() => undefined);
+    queue.last = attempt.catch(() => undefined);
     try {
-      return await turn;
+      return await attempt;
     } finally {
-      line.waiting--;
-      if (line.waiting === 0) this.#lines.delete(sender);
+      queue.waiting--;
+      if (queue.waiting === 0) this.#queues.delete(sender);
     }
   }
 }

@@ -5,8 +5,8 @@
 import { LiveView } from "../../client/watch/live-view.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
 import { prefixes } from "../model/keys.ts";
-import { Picture, picturePrefixes } from "../planner/cluster-state.ts";
-import { isRefusal } from "../store/auth-errors.ts";
+import { ClusterState, clusterStatePrefixes } from "../planner/cluster-state.ts";
+import { isAuthError } from "../store/auth-errors.ts";
 import type { KeyChange, Store } from "../store/store.ts";
 import { agentViews } from "../view/agent-view.ts";
 import { eventView } from "../view/history-view.ts";
@@ -20,8 +20,8 @@ export interface FeedReader {
 
 const flushMs = 300;
 /** Largest fraction of the time that is spent on serializing changes. */
-const share = 0.1;
-const lookMs = 1_000;
+const maxDutyCycle = 0.1;
+const pollMs = 1_000;
 const heartbeatMs = 15_000;
 const eventsInSnapshot = 100;
 
@@ -64,15 +64,15 @@ class WatchFeed {
   readonly readers = new Set<FeedReader>();
   readonly #clock: Clock;
   readonly #view: LiveView;
-  readonly #picture = new Picture();
+  readonly #cluster = new ClusterState();
   readonly #workers = new Set<string>();
   readonly #agents = new Set<string>();
   /** True if an agent has joined or left, which can change the view of every worker. */
-  #concernsAll = false;
+  #affectsAllWorkers = false;
   #events: EventView[] = [];
   #isReady = false;
   #flushTimer: Timer | undefined;
-  #lookTimer: Timer | undefined;
+  #pollTimer: Timer | undefined;
   #flushedAt = Number.NEGATIVE_INFINITY;
   #pauseMs = 0;
   #heartbeatAt: number;
@@ -81,14 +81,14 @@ class WatchFeed {
   constructor(store: Store, clock: Clock) {
     this.#clock = clock;
     this.#heartbeatAt = clock.now();
-    const onChange = (changes: readonly KeyChange[]) => this.#note(changes);
-    const watched = [...picturePrefixes, prefixes.events];
+    const onChange = (changes: readonly KeyChange[]) => this.#onChanges(changes);
+    const watched = [...clusterStatePrefixes, prefixes.events];
     this.#view = new LiveView({ prefixes: watched, onChange }, { store, clock });
     void this.#view.ready.then(() => {
       this.#isReady = true;
       this.#send(this.#snapshot());
     });
-    this.#look();
+    this.#poll();
   }
 
   add(reader: FeedReader): void {
@@ -99,14 +99,14 @@ class WatchFeed {
 
   async close(): Promise<void> {
     this.#flushTimer?.cancel();
-    this.#lookTimer?.cancel();
+    this.#pollTimer?.cancel();
     for (const reader of this.readers) reader.end();
     this.readers.clear();
     await this.#view.close();
   }
 
   #snapshot(): string {
-    const cluster = this.#picture;
+    const cluster = this.#cluster;
     const events = [...this.#view.under(prefixes.events).values()];
     return message("snapshot", {
       workers: workerViews(cluster, this.#clock.wallNow()),
@@ -118,8 +118,8 @@ class WatchFeed {
     });
   }
 
-  #note(changes: readonly KeyChange[]): void {
-    this.#picture.apply(changes, this.#clock.wallNow());
+  #onChanges(changes: readonly KeyChange[]): void {
+    this.#cluster.apply(changes, this.#clock.wallNow());
     if (!this.#isReady) return;
     for (const { type, entry } of changes) {
       const [kind, first = "", second = ""] = entry.key.slice(prefixes.all.length).split("/");
@@ -131,7 +131,7 @@ class WatchFeed {
         this.#workers.add(second);
       } else if (kind === "agents" || kind === "drains") {
         this.#agents.add(first);
-        this.#concernsAll ||= type === "delete" || entry.createRevision === entry.modRevision;
+        this.#affectsAllWorkers ||= type === "delete" || entry.createRevision === entry.modRevision;
       } else {
         this.#workers.add(first);
       }
@@ -143,9 +143,9 @@ class WatchFeed {
   #flush(): void {
     this.#flushTimer = undefined;
     const startedAt = this.#clock.now();
-    const cluster = this.#picture;
-    if (this.#concernsAll) for (const name of cluster.workers.keys()) this.#workers.add(name);
-    this.#concernsAll = false;
+    const cluster = this.#cluster;
+    if (this.#affectsAllWorkers) for (const name of cluster.workers.keys()) this.#workers.add(name);
+    this.#affectsAllWorkers = false;
     const texts = this.#events.map((event) => message("event", event));
     const changed = workerViews(cluster, this.#clock.wallNow(), this.#workers);
     const workers = new Map(changed.map((view) => [view.name, view]));
@@ -163,14 +163,14 @@ class WatchFeed {
     this.#agents.clear();
     this.#send(texts.join(""));
     this.#flushedAt = this.#clock.now();
-    this.#pauseMs = Math.max(flushMs, (this.#flushedAt - startedAt) / share);
+    this.#pauseMs = Math.max(flushMs, (this.#flushedAt - startedAt) / maxDutyCycle);
   }
 
   /** Reports changes in the store's reachability, and sends periodic heartbeats. */
-  #look(): void {
-    this.#lookTimer = this.#clock.setTimer(lookMs, () => this.#look(), { unref: true });
+  #poll(): void {
+    this.#pollTimer = this.#clock.setTimer(pollMs, () => this.#poll(), { unref: true });
     const { failure } = this.#view;
-    if (isRefusal(failure)) {
+    if (isAuthError(failure)) {
       // The token is no longer valid. Clients get the error status when they reconnect.
       for (const reader of this.readers) reader.end();
       return;

@@ -15,7 +15,7 @@ import {
   stopWorker,
 } from "../control/worker-changes.ts";
 import { readHistory } from "../view/history-view.ts";
-import { readPicture } from "../view/read-cluster-state.ts";
+import { readClusterState } from "../view/read-cluster-state.ts";
 import { readWhy } from "../view/why-view.ts";
 import { workerView, workerViews } from "../view/worker-view.ts";
 import {
@@ -44,7 +44,7 @@ const tags = ["workers"];
 export function workerRoutes(server: TransferServer, context: RouteContext): void {
   const { callers, now } = context;
   const show = async (caller: Caller, name: string, reply: FastifyReply): Promise<WorkerView> => {
-    const view = workerView(await readPicture(caller.store), name, now());
+    const view = workerView(await readClusterState(caller.store), name, now());
     if (!view) throw noSuchWorker(name);
     reply.header("etag", `"${view.revision}"`);
     return view;
@@ -84,7 +84,7 @@ export function workerRoutes(server: TransferServer, context: RouteContext): voi
     },
     async (request) => {
       const { store } = await callers.of(request);
-      return { workers: workerViews(await readPicture(store), now()) };
+      return { workers: workerViews(await readClusterState(store), now()) };
     },
   );
 
@@ -169,8 +169,8 @@ export function workerRoutes(server: TransferServer, context: RouteContext): voi
       async (request, reply) => {
         const caller = await callers.of(request);
         const { name } = request.params;
-        const given = request.body as Body & { readonly expectedRevision?: number };
-        await act(caller, name, given, expected(request, given.expectedRevision));
+        const input = request.body as Body & { readonly expectedRevision?: number };
+        await act(caller, name, input, expected(request, input.expectedRevision));
         return show(caller, name, reply);
       },
     );

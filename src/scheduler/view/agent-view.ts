@@ -1,11 +1,11 @@
 // Builds the API view of an agent: its capacity, usage, instances and drain state.
 
-import { agentOf, type Picture } from "../planner/cluster-state.ts";
+import { agentOf, type ClusterState } from "../planner/cluster-state.ts";
 import type { AgentView } from "../transfer/api.ts";
 import { adviceForLost, bySlot, instanceView } from "./instance-view.ts";
 
 /** Returns the registered agents and the lost agents that still have instances, sorted by name. */
-export function agentViews(cluster: Picture): AgentView[] {
+export function agentViews(cluster: ClusterState): AgentView[] {
   const parts = new Map<
     string,
     Pick<AgentView, "instances" | "reservedCpu" | "reservedMemoryBytes">
@@ -41,7 +41,7 @@ export function agentViews(cluster: Picture): AgentView[] {
     });
 }
 
-export function agentView(cluster: Picture, name: string): AgentView | undefined {
+export function agentView(cluster: ClusterState, name: string): AgentView | undefined {
   return agentViews(cluster).find((view) => view.name === name);
 }
 

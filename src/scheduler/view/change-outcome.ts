@@ -5,7 +5,7 @@
 
 import type { Changed } from "../control/worker-changes.ts";
 import { isCurrent, type WorkerRecord } from "../model/records.ts";
-import type { Picture, Placed, WorkerPicture } from "../planner/cluster-state.ts";
+import type { Allocation, ClusterState, WorkerState } from "../planner/cluster-state.ts";
 import { blockingDependency } from "../planner/dependencies.ts";
 import { exitsOf } from "../planner/exits.ts";
 import { currentResults, isReady } from "../planner/replica-set.ts";
@@ -22,7 +22,11 @@ const succeeded = { state: "succeeded" } as const;
 const failed = { state: "failed" } as const;
 
 /** `picture` must include the change. `nowMs` is read from the clock with which the picture is kept. */
-export function outcomeOf(cluster: Picture, change: AwaitedChange, nowMs: number): ChangeOutcome {
+export function outcomeOf(
+  cluster: ClusterState,
+  change: AwaitedChange,
+  nowMs: number,
+): ChangeOutcome {
   if ("deleted" in change) return deletionOutcome(cluster, change.deleted);
   const worker = cluster.workers.get(change.record.spec.name);
   const written = worker?.written;
@@ -42,15 +46,15 @@ export function outcomeOf(cluster: Picture, change: AwaitedChange, nowMs: number
 }
 
 /** A worker that is created again under the same name continues with higher generations. */
-function deletionOutcome(cluster: Picture, { spec, generation }: WorkerRecord): ChangeOutcome {
+function deletionOutcome(cluster: ClusterState, { spec, generation }: WorkerRecord): ChangeOutcome {
   const worker = cluster.workers.get(spec.name);
-  const isLeft = ({ order }: Placed) => (order?.value.generation ?? 0) <= generation;
+  const isLeft = ({ order }: Allocation) => (order?.value.generation ?? 0) <= generation;
   return worker && placedIn(worker).some(isLeft) ? pending : succeeded;
 }
 
 /** Returns the outcome if a later change has overridden this one. Scaling does not override an update. */
 function replacedOutcome(
-  worker: WorkerPicture,
+  worker: WorkerState,
   record: WorkerRecord,
   { record: wanted, previous }: Changed,
 ): ChangeOutcome | undefined {
@@ -76,7 +80,7 @@ function replacedOutcome(
   return undefined;
 }
 
-function jobOutcome(worker: WorkerPicture, record: WorkerRecord): ChangeOutcome {
+function jobOutcome(worker: WorkerState, record: WorkerRecord): ChangeOutcome {
   const results = [...currentResults(worker, record).values()];
   if (results.length < record.spec.count || placedIn(worker).length > 0) return pending;
   return results.every((result) => result.succeeded) ? succeeded : failed;
@@ -87,7 +91,7 @@ function jobOutcome(worker: WorkerPicture, record: WorkerRecord): ChangeOutcome 
  * finished cleanly. The second condition covers `start` and `scale`, which begin no deployment.
  */
 function serviceOutcome(
-  worker: WorkerPicture,
+  worker: WorkerState,
   record: WorkerRecord,
   revision: number,
   nowMs: number,
@@ -97,7 +101,7 @@ function serviceOutcome(
   const exited = new Set(exits.map(({ slot }) => slot));
   const others = placedIn(worker).filter(({ slot }) => !exited.has(slot));
   const total = exits.length + others.length;
-  const isHealthy = (allocation: Placed) =>
+  const isHealthy = (allocation: Allocation) =>
     isReady(allocation) &&
     isCurrent(record, allocation.order?.value.generation) &&
     (allocation.readySeenMs ?? nowMs) + update.healthyMs <= nowMs;
@@ -127,6 +131,6 @@ function isOff({ stopped, spec }: WorkerRecord): boolean {
 }
 
 /** Lists the slots that may still have a process. */
-function placedIn(worker: WorkerPicture): Placed[] {
+function placedIn(worker: WorkerState): Allocation[] {
   return [...worker.slots.values()].filter(({ claim, order }) => claim ?? order);
 }

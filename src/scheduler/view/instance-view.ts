@@ -1,11 +1,11 @@
 // Builds the API view of an instance from its agent's report, or explains why there is no report.
 
 import { instanceId } from "../model/names.ts";
-import { agentOf, type Picture, type Placed } from "../planner/cluster-state.ts";
+import { type Allocation, agentOf, type ClusterState } from "../planner/cluster-state.ts";
 import type { Exit } from "../planner/exits.ts";
 import type { InstanceView } from "../transfer/api.ts";
 
-export function instanceView(cluster: Picture, allocation: Placed): InstanceView {
+export function instanceView(cluster: ClusterState, allocation: Allocation): InstanceView {
   const { worker, slot, order, state } = allocation;
   const agent = agentOf(allocation);
   const base = { id: instanceId(worker, slot), worker, slot, agent };
@@ -32,7 +32,10 @@ export function instanceView(cluster: Picture, allocation: Placed): InstanceView
  * Returns advice for a lost agent that may be alive but rejected by the store. Only the agent's own
  * log can confirm that.
  */
-export function adviceForLost({ accesses, agents }: Picture, agent: string): string | undefined {
+export function adviceForLost(
+  { accesses, agents }: ClusterState,
+  agent: string,
+): string | undefined {
   const user = accesses.get(agent)?.value.user;
   if (user === "") {
     return "If authentication was enabled, the store rejects that agent and its workers keep running: restart the agent with --user";

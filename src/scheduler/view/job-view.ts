@@ -1,11 +1,11 @@
 // Builds the API views of jobs and scheduled workers, each with all its stored runs.
 
-import type { Picture } from "../planner/cluster-state.ts";
+import type { ClusterState } from "../planner/cluster-state.ts";
 import type { JobView } from "../transfer/api.ts";
 import { runViews } from "./run-view.ts";
 import { workerViews } from "./worker-view.ts";
 
-export function jobViews(cluster: Picture, now: number): JobView[] {
+export function jobViews(cluster: ClusterState, now: number): JobView[] {
   return workerViews(cluster, now)
     .filter(({ spec }) => spec.kind === "job" || spec.schedule)
     .map(({ name, status, spec, nextRunAt, instances }) => ({

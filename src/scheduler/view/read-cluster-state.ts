@@ -1,8 +1,12 @@
 // Reads the whole cluster state at one revision.
 
-import { type Picture, pictureOf, picturePrefixes } from "../planner/cluster-state.ts";
+import {
+  type ClusterState,
+  clusterStateOf,
+  clusterStatePrefixes,
+} from "../planner/cluster-state.ts";
 import type { Store } from "../store/store.ts";
 
-export async function readPicture(store: Store): Promise<Picture> {
-  return pictureOf((await store.read(picturePrefixes)).entries);
+export async function readClusterState(store: Store): Promise<ClusterState> {
+  return clusterStateOf((await store.read(clusterStatePrefixes)).entries);
 }

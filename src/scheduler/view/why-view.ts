@@ -2,14 +2,18 @@
 // reports and recent events.
 
 import { prefixes } from "../model/keys.ts";
-import { type Picture, pictureOf, picturePrefixes } from "../planner/cluster-state.ts";
+import {
+  type ClusterState,
+  clusterStateOf,
+  clusterStatePrefixes,
+} from "../planner/cluster-state.ts";
 import { explain, type Now } from "../planner/plan.ts";
 import type { Store } from "../store/store.ts";
 import type { EventView, WhyView, WorkerView } from "../transfer/api.ts";
 import { eventView } from "./history-view.ts";
-import { isTrouble, workerView } from "./worker-view.ts";
+import { hasProblem, workerView } from "./worker-view.ts";
 
-const eventsShown = 20;
+const maxEventsShown = 20;
 
 /** Returns the explanation, or undefined if the worker does not exist. */
 export async function readWhy(
@@ -17,8 +21,8 @@ export async function readWhy(
   name: string,
   now: number,
 ): Promise<WhyView | undefined> {
-  const { entries } = await store.read([...picturePrefixes, prefixes.events]);
-  const cluster = pictureOf(entries, now);
+  const { entries } = await store.read([...clusterStatePrefixes, prefixes.events]);
+  const cluster = clusterStateOf(entries, now);
   const view = workerView(cluster, name, now);
   if (!view) return undefined;
   const events = entries
@@ -32,12 +36,12 @@ export async function readWhy(
     status,
     reasons,
     ...(lastWords && { lastWords }),
-    events: events.slice(-eventsShown).reverse(),
+    events: events.slice(-maxEventsShown).reverse(),
   };
 }
 
 /** Explains the worker's state in whole sentences, the most important first. */
-export function whyReasons(cluster: Picture, view: WorkerView, now: Now): string[] {
+export function whyReasons(cluster: ClusterState, view: WorkerView, now: Now): string[] {
   // Without agents, the only remedy is to start one, so skip the details of each instance.
   const explained = cluster.agents.size === 0 ? view.problems : explain(cluster, view.name, now);
   return explained.length > 0 ? explained : reasonsOf(view);
@@ -46,7 +50,7 @@ export function whyReasons(cluster: Picture, view: WorkerView, now: Now): string
 function reasonsOf(view: WorkerView): string[] {
   const { problems, instances, status, ready, wanted } = view;
   const waiting = instances
-    .filter((instance) => !instance.ready && instance.message !== "" && !isTrouble(instance))
+    .filter((instance) => !instance.ready && instance.message !== "" && !hasProblem(instance))
     .map(({ id, message }) => `${id}: ${message}`);
   const reasons = [...problems, ...waiting];
   if (reasons.length > 0) return reasons;

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { keys } from "../model/keys.ts";
 import { workerSpecSchema } from "../model/worker-spec.ts";
-import { pictureOf } from "../planner/cluster-state.ts";
+import { clusterStateOf } from "../planner/cluster-state.ts";
 import type { Entry } from "../store/store.ts";
 import { workerView } from "./worker-view.ts";
 
@@ -35,7 +35,7 @@ function instance(slot: string, state: object, generation = 2): Entry[] {
   ];
 }
 
-const view = (...entries: Entry[]) => workerView(pictureOf(entries), "demo", now);
+const view = (...entries: Entry[]) => workerView(clusterStateOf(entries), "demo", now);
 
 test("derives the statuses running, stopping and deleting", () => {
   const all = [agent("a1"), ...instance("0", { pid: 1 }), ...instance("1", { pid: 2 })];

@@ -9,7 +9,7 @@ import {
   type WorkerRecord,
 } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
-import type { Picture, WorkerPicture } from "../planner/cluster-state.ts";
+import type { ClusterState, WorkerState } from "../planner/cluster-state.ts";
 import { blockingDependency } from "../planner/dependencies.ts";
 import { exitsOf } from "../planner/exits.ts";
 import { type Plan, plan } from "../planner/plan.ts";
@@ -21,13 +21,17 @@ import { nextRunAt } from "./next-run.ts";
 import { runViews } from "./run-view.ts";
 
 /** Maximum number of unplaced instances that are listed. `wanted` still counts all of them. */
-const waitingShown = 100;
-const runsShown = 20;
+const maxWaitingShown = 100;
+const maxRunsShown = 20;
 
 /**
  * Returns the worker's view, or undefined if neither the worker nor any of its instances exists.
  */
-export function workerView(cluster: Picture, name: string, now: number): WorkerView | undefined {
+export function workerView(
+  cluster: ClusterState,
+  name: string,
+  now: number,
+): WorkerView | undefined {
   return workerViews(cluster, now, [name])[0];
 }
 
@@ -35,7 +39,7 @@ export function workerView(cluster: Picture, name: string, now: number): WorkerV
  * Returns the views sorted by name, including deleted workers whose instances are still stopping.
  */
 export function workerViews(
-  cluster: Picture,
+  cluster: ClusterState,
   now: number,
   names: Iterable<string> = cluster.workers.keys(),
 ): WorkerView[] {
@@ -52,8 +56,8 @@ export function workerViews(
 }
 
 function viewOf(
-  cluster: Picture,
-  worker: WorkerPicture,
+  cluster: ClusterState,
+  worker: WorkerState,
   now: number,
   getPlan: () => Plan,
 ): WorkerView | undefined {
@@ -76,7 +80,7 @@ function viewOf(
   const missing =
     spec.kind === "job" ? empty : empty.slice(0, Math.max(0, wanted.length - instances.length));
   const stuck = new Set<string>();
-  for (const slot of missing.slice(0, waitingShown)) {
+  for (const slot of missing.slice(0, maxWaitingShown)) {
     const { message, isStuck } = whyWaiting(cluster, name, slot, getPlan);
     const instance = waitingInstance(name, slot, message);
     if (isStuck) stuck.add(instance.id);
@@ -99,7 +103,7 @@ function viewOf(
     ...problemsOf(cluster, worker, record, instances, stuck),
     ...(spec.schedule && !stopped && { nextRunAt: dueAt(spec.schedule, now) }),
     ...((spec.kind === "job" || spec.schedule) && {
-      runs: runViews(instances, worker.results.values()).slice(0, runsShown),
+      runs: runViews(instances, worker.results.values()).slice(0, maxRunsShown),
     }),
   };
   const status = statusOf(cluster, worker, record, view);
@@ -154,7 +158,7 @@ function dueAt(schedule: NonNullable<WorkerSpec["schedule"]>, now: number): numb
  * Lists the slots that should have an instance, excluding a job's finished slots. A scheduled
  * worker has no fixed slots.
  */
-function wantedSlots(worker: WorkerPicture, record: WorkerRecord): string[] {
+function wantedSlots(worker: WorkerState, record: WorkerRecord): string[] {
   const { spec, stopped } = record;
   if (stopped || spec.schedule) return [];
   const ended = currentResults(worker, record);
@@ -164,8 +168,8 @@ function wantedSlots(worker: WorkerPicture, record: WorkerRecord): string[] {
 }
 
 function statusOf(
-  cluster: Picture,
-  worker: WorkerPicture,
+  cluster: ClusterState,
+  worker: WorkerState,
   record: WorkerRecord,
   view: Omit<WorkerView, "status">,
 ): WorkerStatus {
@@ -201,7 +205,7 @@ function statusOf(
  * false if the slot only awaits its turn.
  */
 function whyWaiting(
-  cluster: Picture,
+  cluster: ClusterState,
   name: string,
   slot: string,
   getPlan: () => Plan,
@@ -217,8 +221,8 @@ function whyWaiting(
 
 /** Lists the worker's problems. Instances with the same message are combined into one entry. */
 function problemsOf(
-  cluster: Picture,
-  worker: WorkerPicture,
+  cluster: ClusterState,
+  worker: WorkerState,
   { generation }: WorkerRecord,
   instances: readonly InstanceView[],
   stuck: ReadonlySet<string>,
@@ -233,7 +237,7 @@ function problemsOf(
   const byMessage = new Map<string, InstanceView[]>();
   for (const instance of instances) {
     const { id, message } = instance;
-    if (!isTrouble(instance) && !stuck.has(id)) continue;
+    if (!hasProblem(instance) && !stuck.has(id)) continue;
     const text = message || `is ${instance.phase}`;
     byMessage.set(text, [...(byMessage.get(text) ?? []), instance]);
   }
@@ -267,7 +271,7 @@ function withReason(what: string, why: string): string {
 }
 
 /** Whether the instance's message is included in its worker's `problems`. */
-export function isTrouble({ phase }: InstanceView): boolean {
+export function hasProblem({ phase }: InstanceView): boolean {
   return phase === "failed" || phase === "backoff" || phase === "lost";
 }
 
@@ -278,7 +282,7 @@ function someOf(ids: readonly string[]): string {
 }
 
 function deletedView(
-  { slots }: WorkerPicture,
+  { slots }: WorkerState,
   instances: readonly InstanceView[],
 ): WorkerView | undefined {
   const entry = [...slots.values()].find(({ order }) => order)?.order?.entry;

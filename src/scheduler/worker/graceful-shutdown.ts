@@ -10,7 +10,7 @@ export interface Stopping {
   readonly timeLeftMs: number;
 }
 
-export interface EndingDependencies {
+export interface GracefulShutdownDependencies {
   readonly clock: Clock;
   /** Exits this process or thread. */
   readonly exit: (code: number) => void;
@@ -18,16 +18,16 @@ export interface EndingDependencies {
 }
 
 /** Grace period to assume if only a signal arrives. It equals the default `stop.timeoutMs`. */
-const GRACE_MS = 10_000;
+const defaultGraceMs = 10_000;
 
-export class Ending {
-  readonly #dependencies: EndingDependencies;
+export class GracefulShutdown {
+  readonly #dependencies: GracefulShutdownDependencies;
   readonly #abort = callAbortController();
   readonly #callbacks: ((stopping: Stopping) => unknown)[] = [];
   readonly #last: (() => Promise<void>)[] = [];
   #killAtMs: number | undefined;
 
-  constructor(dependencies: EndingDependencies) {
+  constructor(dependencies: GracefulShutdownDependencies) {
     this.#dependencies = dependencies;
   }
 
@@ -65,7 +65,7 @@ export class Ending {
     const { clock } = this.#dependencies;
     if (graceMs !== undefined || this.#killAtMs === undefined) {
       const wasStopping = this.isStopping;
-      this.#killAtMs = clock.now() + (graceMs ?? GRACE_MS);
+      this.#killAtMs = clock.now() + (graceMs ?? defaultGraceMs);
       if (!wasStopping) void this.#run();
     }
   }

@@ -4,7 +4,7 @@ import { isMainThread, workerData } from "node:worker_threads";
 import { systemNetwork } from "../../io/net/network.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { type AgentLink, SocketLink } from "./agent-link.ts";
-import { THREAD_DATA, type ThreadData, ThreadLink } from "./thread-link.ts";
+import { type ThreadData, ThreadLink, threadDataKey } from "./thread-link.ts";
 import { Worker } from "./worker.ts";
 
 // Exports for applications.
@@ -14,7 +14,7 @@ export type { Stopping } from "./graceful-shutdown.ts";
 export type { LeadOptions, Term } from "./leader-work.ts";
 export type { Worker } from "./worker.ts";
 
-const thread: ThreadData | undefined = isMainThread ? undefined : workerData?.[THREAD_DATA];
+const thread: ThreadData | undefined = isMainThread ? undefined : workerData?.[threadDataKey];
 const link = openLink();
 
 /**

@@ -76,7 +76,7 @@ export async function leadUntilDone(
       leadership = await election.campaign(candidate, { ttlMs, signal });
     } catch (error) {
       if (signal.aborted) return;
-      if (!mayPass(error)) throw error;
+      if (!isTransient(error)) throw error;
       if (!isWaiting) options.onWaiting(error);
       isWaiting = true;
       await delay(dependencies.clock, retryMs);
@@ -107,6 +107,6 @@ async function workWhileLeading(
   }
 }
 
-function mayPass(error: unknown): boolean {
+function isTransient(error: unknown): boolean {
   return isUnavailable(error) || isDeadlineExceeded(error) || hasReason(error, "leaseLost");
 }

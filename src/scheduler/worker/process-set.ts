@@ -59,7 +59,7 @@ export class ProcessSet {
     const startedMs = clock.now();
     const child = fork({ [this.#rules.numberAs]: String(index) });
     const onEnd = (code: number) => {
-      if (this.#living.delete(child)) this.#noteEnd(index, code, restarts, startedMs);
+      if (this.#living.delete(child)) this.#onExit(index, code, restarts, startedMs);
     };
     this.#living.add(child);
     child.on("message", (message) => {
@@ -76,7 +76,7 @@ export class ProcessSet {
     });
   }
 
-  #noteEnd(index: number, code: number, restarts: RestartPolicy, startedMs: number): void {
+  #onExit(index: number, code: number, restarts: RestartPolicy, startedMs: number): void {
     const { clock, report, exit } = this.#dependencies;
     const { policy } = this.#rules;
     const isWanted = policy === "always" || (policy === "on-failure" && code !== 0);

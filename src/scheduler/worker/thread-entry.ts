@@ -4,9 +4,9 @@
 import { pathToFileURL } from "node:url";
 import { workerData } from "node:worker_threads";
 import { worker } from "./index.ts";
-import { THREAD_DATA, type ThreadData } from "./thread-link.ts";
+import { type ThreadData, threadDataKey } from "./thread-link.ts";
 
-const { module }: ThreadData = workerData[THREAD_DATA];
+const { module }: ThreadData = workerData[threadDataKey];
 process.argv[1] = module;
 const { default: main } = await import(pathToFileURL(module).href);
 // A function with more parameters is not a main function. It may be the request handler of a web

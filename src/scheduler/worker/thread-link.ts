@@ -6,7 +6,7 @@ import type { AgentMessage, WorkerMessage } from "../instance/types.ts";
 import type { AgentLink } from "./agent-link.ts";
 
 /** Name of the `workerData` property that holds the ThreadData. */
-export const THREAD_DATA = "portalThread";
+export const threadDataKey = "portalThread";
 
 export interface ThreadData {
   readonly index: number;

@@ -10,7 +10,7 @@ import { RestartPolicy } from "../instance/restart-policy.ts";
 import type { AgentMessage, WorkerMessage } from "../instance/types.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import type { AgentLink } from "./agent-link.ts";
-import { THREAD_DATA, type ThreadData, type ThreadMessage } from "./thread-link.ts";
+import { type ThreadData, type ThreadMessage, threadDataKey } from "./thread-link.ts";
 
 /** The settings that the agent passes on the command line. */
 export interface ThreadRules {
@@ -37,7 +37,7 @@ export interface ThreadSetDependencies {
   readonly exit: (code: number) => void;
 }
 
-interface Place {
+interface ThreadSlot {
   readonly index: number;
   readonly policy: RestartPolicy;
   thread: NodeThread | undefined;
@@ -50,22 +50,22 @@ interface Place {
   outcome: "succeeded" | "failed" | undefined;
 }
 
-const lookMs = 2_000;
-const hungMs = 30_000;
+const heartbeatCheckMs = 2_000;
+const heartbeatTimeoutMs = 30_000;
 
 export class ThreadSet {
   readonly #options: ThreadSetOptions;
   readonly #dependencies: ThreadSetDependencies;
-  readonly #places: readonly Place[];
+  readonly #slots: readonly ThreadSlot[];
   #restarts = 0;
   #isStopping = false;
   #heartbeats: Timer | undefined;
-  #lastLookMs = 0;
+  #lastCheckMs = 0;
 
   constructor(options: ThreadSetOptions, dependencies: ThreadSetDependencies) {
     this.#options = options;
     this.#dependencies = dependencies;
-    this.#places = Array.from({ length: options.threadCount }, (_, index) => ({
+    this.#slots = Array.from({ length: options.threadCount }, (_, index) => ({
       index,
       policy: new RestartPolicy(options.restart, dependencies.random),
       thread: undefined,
@@ -79,9 +79,9 @@ export class ThreadSet {
     }));
     dependencies.link?.listen((message) => {
       if (message.type === "stopping") this.stop(message.graceMs);
-      else for (const place of this.#places) place.tell(message);
+      else for (const slot of this.#slots) slot.tell(message);
     });
-    for (const place of this.#places) this.#start(place);
+    for (const slot of this.#slots) this.#start(slot);
   }
 
   /**
@@ -90,28 +90,28 @@ export class ThreadSet {
    */
   stop(graceMs: number): void {
     this.#isStopping = true;
-    for (const place of this.#places) {
-      if (place.listens) place.tell({ type: "stopping", graceMs });
-      else void place.thread?.terminate();
+    for (const slot of this.#slots) {
+      if (slot.listens) slot.tell({ type: "stopping", graceMs });
+      else void slot.thread?.terminate();
     }
     this.#exitWhenDone();
   }
 
-  #start(place: Place): void {
+  #start(slot: ThreadSlot): void {
     if (this.#isStopping) return;
     const { module, threadCount: count, arguments: argv } = this.#options;
     const { port1, port2 } = new MessageChannel();
-    const data: ThreadData = { index: place.index, count, module, port: port2 };
-    const workerData = { [THREAD_DATA]: data };
+    const data: ThreadData = { index: slot.index, count, module, port: port2 };
+    const workerData = { [threadDataKey]: data };
     const thread = new NodeThread(installation.threadEntry("scheduler/worker/thread-entry"), {
       argv: [...argv],
       workerData,
       transferList: [port2],
     });
     const startedMs = this.#dependencies.clock.now();
-    Object.assign(place, { thread, startedMs, listens: false, heartbeatMs: undefined });
-    place.tell = (message) => port1.postMessage(message);
-    port1.on("message", (message: ThreadMessage) => this.#receive(place, message));
+    Object.assign(slot, { thread, startedMs, listens: false, heartbeatMs: undefined });
+    slot.tell = (message) => port1.postMessage(message);
+    port1.on("message", (message: ThreadMessage) => this.#receive(slot, message));
     port1.unref();
     let failure: string | undefined;
     thread.on("error", (error: unknown) => {
@@ -119,29 +119,29 @@ export class ThreadSet {
     });
     thread.on("exit", (code) => {
       port1.close();
-      place.thread = undefined;
-      this.#afterEnd(place, code, failure);
+      slot.thread = undefined;
+      this.#afterEnd(slot, code, failure);
     });
   }
 
-  #afterEnd(place: Place, code: number, failure: string | undefined): void {
+  #afterEnd(slot: ThreadSlot, code: number, failure: string | undefined): void {
     const { clock, report } = this.#dependencies;
     if (failure !== undefined) report(failure);
     if (this.#isStopping) return this.#exitWhenDone();
     const { policy } = this.#options;
     const succeeded = code === 0 && failure === undefined;
     if (policy === "never" || (succeeded && policy === "on-failure")) {
-      place.outcome = succeeded ? "succeeded" : "failed";
+      slot.outcome = succeeded ? "succeeded" : "failed";
       return this.#exitWhenDone();
     }
-    const how = `thread ${place.index} exited with code ${code}`;
+    const how = `thread ${slot.index} exited with code ${code}`;
     // Exit, because the agent would consider a process without threads healthy. If a thread has
     // already finished its part of a job, stay alive so that the part is not repeated.
-    if (!succeeded && this.#places.every(({ thread, outcome }) => !thread && !outcome)) {
+    if (!succeeded && this.#slots.every(({ thread, outcome }) => !thread && !outcome)) {
       report(`${how}; exiting, because no other thread is running`);
       return this.#dependencies.exit(1);
     }
-    const delayMs = place.policy.next(clock.now(), clock.now() - place.startedMs);
+    const delayMs = slot.policy.next(clock.now(), clock.now() - slot.startedMs);
     if (delayMs === undefined) {
       report(`${how}; exiting, because the restart limit is reached`);
       return this.#dependencies.exit(1);
@@ -150,34 +150,34 @@ export class ThreadSet {
     const times = `thread restart ${this.#restarts}`;
     report(`${how}; restarting in ${describeMs(delayMs)} (${times})`);
     this.#dependencies.link?.send({ type: "progress", text: `${how} (${times})` });
-    clock.setTimer(delayMs, () => this.#start(place));
+    clock.setTimer(delayMs, () => this.#start(slot));
   }
 
   #exitWhenDone(): void {
-    if (this.#places.some(({ thread }) => thread !== undefined)) return;
+    if (this.#slots.some(({ thread }) => thread !== undefined)) return;
     if (this.#isStopping) return this.#dependencies.exit(0);
-    if (this.#places.some(({ outcome }) => outcome === undefined)) return;
-    const hasFailed = this.#places.some(({ outcome }) => outcome === "failed");
+    if (this.#slots.some(({ outcome }) => outcome === undefined)) return;
+    const hasFailed = this.#slots.some(({ outcome }) => outcome === "failed");
     this.#dependencies.exit(hasFailed ? 1 : 0);
   }
 
-  #receive(place: Place, message: ThreadMessage): void {
+  #receive(slot: ThreadSlot, message: ThreadMessage): void {
     switch (message.type) {
       case "listens":
-        place.listens = true;
+        slot.listens = true;
         break;
       case "ready":
-        place.isReady = true;
-        if (this.#places.every(({ isReady }) => isReady)) this.#send(message);
+        slot.isReady = true;
+        if (this.#slots.every(({ isReady }) => isReady)) this.#send(message);
         break;
       case "heartbeat":
-        place.heartbeatMs = this.#dependencies.clock.now();
-        if (this.#heartbeats === undefined) this.#look();
+        slot.heartbeatMs = this.#dependencies.clock.now();
+        if (this.#heartbeats === undefined) this.#checkHeartbeats();
         break;
       case "progress": {
-        place.progress = message.value ?? place.progress;
-        const sum = this.#places.reduce((total, { progress }) => total + progress, 0);
-        this.#send({ ...message, value: sum / this.#places.length });
+        slot.progress = message.value ?? slot.progress;
+        const sum = this.#slots.reduce((total, { progress }) => total + progress, 0);
+        this.#send({ ...message, value: sum / this.#slots.length });
       }
     }
   }
@@ -186,23 +186,25 @@ export class ThreadSet {
    * Terminates threads that have stopped sending heartbeats, and sends the runner's own heartbeat
    * to the agent.
    */
-  #look(): void {
+  #checkHeartbeats(): void {
     const { clock, report } = this.#dependencies;
     const nowMs = clock.now();
     // If the whole process was paused, restart the threads' timeouts.
-    const wasPaused = this.#lastLookMs > 0 && nowMs - this.#lastLookMs > 2 * lookMs;
-    this.#lastLookMs = nowMs;
-    for (const place of this.#places) {
-      if (place.heartbeatMs === undefined) continue;
-      if (wasPaused) place.heartbeatMs = nowMs;
-      else if (nowMs - place.heartbeatMs > hungMs) {
-        place.heartbeatMs = undefined;
-        report(`thread ${place.index} is hung: no heartbeat for ${describeMs(hungMs)}`);
-        void place.thread?.terminate();
+    const wasPaused = this.#lastCheckMs > 0 && nowMs - this.#lastCheckMs > 2 * heartbeatCheckMs;
+    this.#lastCheckMs = nowMs;
+    for (const slot of this.#slots) {
+      if (slot.heartbeatMs === undefined) continue;
+      if (wasPaused) slot.heartbeatMs = nowMs;
+      else if (nowMs - slot.heartbeatMs > heartbeatTimeoutMs) {
+        slot.heartbeatMs = undefined;
+        report(`thread ${slot.index} is hung: no heartbeat for ${describeMs(heartbeatTimeoutMs)}`);
+        void slot.thread?.terminate();
       }
     }
     this.#send({ type: "heartbeat" });
-    this.#heartbeats = clock.setTimer(lookMs, () => this.#look(), { unref: true });
+    this.#heartbeats = clock.setTimer(heartbeatCheckMs, () => this.#checkHeartbeats(), {
+      unref: true,
+    });
   }
 
   #send(message: WorkerMessage): void {

@@ -6,7 +6,11 @@ import type { Client, ClientOptions } from "../../client/client.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import type { AgentLink } from "./agent-link.ts";
 import { Configuration } from "./configuration.ts";
-import { Ending, type EndingDependencies, type Stopping } from "./graceful-shutdown.ts";
+import {
+  GracefulShutdown,
+  type GracefulShutdownDependencies,
+  type Stopping,
+} from "./graceful-shutdown.ts";
 import type { LeadOptions, Term } from "./leader-work.ts";
 
 export interface WorkerOptions {
@@ -14,7 +18,7 @@ export interface WorkerOptions {
   readonly thread: { readonly index: number; readonly count: number };
 }
 
-export interface WorkerDependencies extends EndingDependencies {
+export interface WorkerDependencies extends GracefulShutdownDependencies {
   readonly clock: Clock;
   /** Undefined if the program does not run under an agent. */
   readonly link: AgentLink | undefined;
@@ -54,7 +58,7 @@ export class Worker {
   readonly configuration: Configuration;
   readonly #environment: WorkerOptions["environment"];
   readonly #dependencies: WorkerDependencies;
-  readonly #ending: Ending;
+  readonly #shutdown: GracefulShutdown;
   #client: Promise<Client> | undefined;
   #hasHeartbeat = false;
   #isListening = false;
@@ -72,7 +76,7 @@ export class Worker {
     this.fencingToken = Number(environment.PORTAL_FENCING_TOKEN ?? 0);
     this.thread = thread;
     this.configuration = new Configuration(environment, () => this.#listen());
-    this.#ending = new Ending(dependencies);
+    this.#shutdown = new GracefulShutdown(dependencies);
   }
 
   /**
@@ -116,7 +120,7 @@ export class Worker {
    */
   onStopping(callback: (stopping: Stopping) => unknown): void {
     this.#followSignals();
-    this.#ending.add(callback);
+    this.#shutdown.add(callback);
   }
 
   /**
@@ -125,7 +129,7 @@ export class Worker {
    */
   get signal(): AbortSignal {
     this.#followSignals();
-    return this.#ending.signal;
+    return this.#shutdown.signal;
   }
 
   /**
@@ -153,7 +157,7 @@ export class Worker {
     const place = { ...lease, name, candidate, signal, onWaiting };
     const leading = leadUntilDone(place, work, { client, clock });
     // The shutdown only waits for the work. Errors go to the caller of `lead`.
-    this.#ending.add(() => leading.catch(() => undefined));
+    this.#shutdown.add(() => leading.catch(() => undefined));
     await leading;
   }
 
@@ -182,7 +186,7 @@ export class Worker {
       ...auth,
       ...options,
     });
-    this.#ending.addLast(() => client.close());
+    this.#shutdown.addLast(() => client.close());
     return client;
   }
 
@@ -191,7 +195,7 @@ export class Worker {
     this.#isListening = true;
     this.#dependencies.link?.listen((message) => {
       if (message.type === "configuration") this.configuration.update(message.values);
-      else if (this.#followsSignals) this.#ending.begin(message.graceMs);
+      else if (this.#followsSignals) this.#shutdown.begin(message.graceMs);
       else if (!this.#dependencies.getsSignals) this.#dependencies.exit(0);
     });
   }
@@ -199,7 +203,7 @@ export class Worker {
   #followSignals(): void {
     if (this.#followsSignals) return;
     this.#followsSignals = true;
-    this.#dependencies.onSignal(() => this.#ending.begin(undefined));
+    this.#dependencies.onSignal(() => this.#shutdown.begin(undefined));
     this.#listen();
   }
 }

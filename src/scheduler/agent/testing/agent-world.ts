@@ -11,7 +11,7 @@ import { type WorkerSpecInput, workerSpecSchema } from "../../model/worker-spec.
 import type { MemoryClient } from "../../store/testing/memory-client.ts";
 import { MemoryStore } from "../../store/testing/memory-store.ts";
 import { Agent, type AgentOptions } from "../agent.ts";
-import { AgentFolder } from "../agent-directory.ts";
+import { AgentDirectory } from "../agent-directory.ts";
 import type { Guard, WorkDeadline } from "../lease-watchdog.ts";
 import { FakeProcesses } from "./fake-processes.ts";
 
@@ -60,7 +60,7 @@ export class AgentWorld {
       now: () => clock.wallNow(),
     });
     const randomId = () => `identity of ${path}`;
-    const folder = await AgentFolder.open(
+    const folder = await AgentDirectory.open(
       { path, bootId: this.bootId },
       { disk: this.disk, randomId },
     );

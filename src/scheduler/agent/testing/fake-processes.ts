@@ -76,7 +76,7 @@ export class FakeProcesses {
       this.#byFolder.delete(folder);
       const instance = this.#instances.get(folder);
       // A paused agent notices only when it resumes.
-      instance?.hear(() => instance.noteKilled());
+      instance?.defer(() => instance.noteKilled());
     }
   }
 
@@ -156,7 +156,7 @@ class FakeInstance implements Instance {
     this.#options = options;
     this.#host = host;
     this.#world = world;
-    host.left.addEventListener("abort", this.#onLeft);
+    host.detached.addEventListener("abort", this.#onLeft);
     this.ended = new Promise((resolve) => {
       this.#settleEnded = resolve;
     });
@@ -226,7 +226,7 @@ class FakeInstance implements Instance {
     this.#settleEnded({ succeeded, exitCode, message, endedAt: this.#world.clock.wallNow() });
   }
 
-  hear(callback: () => void): void {
+  defer(callback: () => void): void {
     this.#world.clock.setTimer(0, callback);
   }
 
@@ -240,7 +240,7 @@ class FakeInstance implements Instance {
   }
 
   noteGone(): void {
-    if (this.#isStopped) this.#host.left.removeEventListener("abort", this.#onLeft);
+    if (this.#isStopped) this.#host.detached.removeEventListener("abort", this.#onLeft);
     for (const resolve of this.#whenGone.splice(0)) resolve();
   }
 

@@ -14,7 +14,7 @@ import type {
   InstanceOptions,
   InstanceOutcome,
 } from "../types.ts";
-import { mortalise } from "./killable.ts";
+import { killable } from "./killable.ts";
 
 const stepMs = 10;
 
@@ -56,7 +56,7 @@ export class InstanceWorld {
    */
   mortal(): { readonly create: InstanceWorld["create"]; readonly die: () => void } {
     const { clock, disk, processes, network } = this;
-    const { mortal, die } = mortalise({ clock, disk, processes, network });
+    const { mortal, die } = killable({ clock, disk, processes, network });
     return { create: (spec, more) => this.create(spec, more, mortal), die };
   }
 
@@ -85,7 +85,7 @@ export class InstanceWorld {
     };
     const left = new AbortController();
     const instance = create(options, {
-      left: left.signal,
+      detached: left.signal,
       changed: () => history.push(instance.facts),
       warn: (message) => this.warnings.push(message),
       mayBegin: () => this.isSafe,

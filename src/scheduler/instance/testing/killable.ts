@@ -5,7 +5,7 @@
  * Wraps each member of `world`, and the objects that they return. The wrappers behave normally
  * until `die` is called.
  */
-export function mortalise<World extends Readonly<Record<string, object>>>(
+export function killable<World extends Readonly<Record<string, object>>>(
   world: World,
 ): { readonly mortal: World; readonly die: () => void } {
   const life = { isOver: false };

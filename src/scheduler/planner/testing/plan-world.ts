@@ -21,7 +21,7 @@ import type { Store } from "../../store/store.ts";
 import { MemoryStore } from "../../store/testing/memory-store.ts";
 import type { WorkerView } from "../../transfer/api.ts";
 import { workerView } from "../../view/worker-view.ts";
-import { Picture, picturePrefixes } from "../cluster-state.ts";
+import { ClusterState, clusterStatePrefixes } from "../cluster-state.ts";
 import { type Action, explain, type Plan, plan } from "../plan.ts";
 
 export type TestSpec = Omit<WorkerSpecInput, "run"> & Partial<Pick<WorkerSpecInput, "run">>;
@@ -51,7 +51,7 @@ export class PlanWorld {
     setTimer: () => ({ cancel: () => {} }),
   };
   readonly store: MemoryStore;
-  readonly cluster = new Picture();
+  readonly cluster = new ClusterState();
   /**
    * Fates keyed by "worker", "worker/generation" or "worker/generation/slot". The default is
    * "ready".
@@ -133,7 +133,7 @@ export class PlanWorld {
   }
 
   plan(): Plan {
-    this.#look();
+    this.#syncClusterState();
     return plan(this.cluster, this.now);
   }
 
@@ -142,19 +142,19 @@ export class PlanWorld {
   }
 
   explain(name: string): string {
-    this.#look();
+    this.#syncClusterState();
     return explain(this.cluster, name, this.now).join(" ");
   }
 
   /** Computes and commits one plan. Returns false if there was nothing to do. */
   step(): boolean {
     const { actions, needs } = this.plan();
-    if (needs.length > 0) this.cluster.learn(needs, this.store.read(needs).entries);
-    for (const action of actions) this.carryOut(action);
+    if (needs.length > 0) this.cluster.cacheRevisions(needs, this.store.read(needs).entries);
+    for (const action of actions) this.commitAction(action);
     return actions.length + needs.length > 0;
   }
 
-  carryOut({ conditions, changes, event }: Action): boolean {
+  commitAction({ conditions, changes, event }: Action): boolean {
     const { committed } = this.store.commit(conditions, changes);
     if (committed && event) this.events.push(event.message);
     return committed;
@@ -164,8 +164,8 @@ export class PlanWorld {
   settle(): void {
     for (let round = 0; round < maxRounds; round++) {
       const hasPlanned = this.step();
-      const hasObeyed = this.obey();
-      if (!hasPlanned && !hasObeyed) return;
+      const hasAgentActed = this.runAgents();
+      if (!hasPlanned && !hasAgentActed) return;
     }
     throw new Error(
       `The cluster does not converge. Last events: ${this.events.slice(-5).join("; ")}`,
@@ -197,7 +197,7 @@ export class PlanWorld {
   }
 
   view(name: string): WorkerView | undefined {
-    this.#look();
+    this.#syncClusterState();
     return workerView(this.cluster, name, this.wallMs);
   }
 
@@ -219,7 +219,7 @@ export class PlanWorld {
   }
 
   /** Lets all agents act on their orders. Returns whether anything changed. */
-  obey(): boolean {
+  runAgents(): boolean {
     let hasChanged = false;
     for (const { agent, order } of this.orders) {
       const { worker, slot, generation } = order;
@@ -264,11 +264,11 @@ export class PlanWorld {
     return hasChanged;
   }
 
-  #look(): void {
+  #syncClusterState(): void {
     const events = this.store.eventsAfter(this.#seen, prefixes.all);
     this.#seen = this.store.revision;
     const ours = events.filter(({ entry }) =>
-      picturePrefixes.some((one) => entry.key.startsWith(one)),
+      clusterStatePrefixes.some((one) => entry.key.startsWith(one)),
     );
     this.cluster.apply(ours, this.nowMs);
   }

@@ -13,7 +13,7 @@ import {
   type Condition,
   checkCommit,
   type KeyChange,
-  type Mandate,
+  type Leadership,
   type Snapshot,
   type Store,
   type StoreLease,
@@ -136,7 +136,7 @@ export class MemoryClient implements Store {
     return ttlMs === undefined ? undefined : this.#hold(id, ttlMs, askedAtMs);
   }
 
-  async campaign(name: string, value: string, signal: AbortSignal): Promise<Mandate> {
+  async campaign(name: string, value: string, signal: AbortSignal): Promise<Leadership> {
     const lease = await this.grantLease(this.#options.electionTtlMs ?? 10_000);
     const key = `${name}/${lease.id.toString(16)}`;
     // AbortSignal.any would leak here. Node retains such a signal while it has listeners, and a
@@ -191,9 +191,9 @@ export class MemoryClient implements Store {
         if (Math.min(...candidates) === ours) return;
         for await (const _ of this.watch(prefix, revision, signal)) break;
       } catch (error) {
-        const isPassing =
+        const isTransient =
           isDeadlineExceeded(error) || (error as PortalError).reason === "compacted";
-        if (!isPassing) throw error;
+        if (!isTransient) throw error;
       }
     }
   }
@@ -220,7 +220,7 @@ export class MemoryClient implements Store {
     return this.#options.delayMs?.() ?? 0;
   }
 
-  #call<Reply>(carryOut: () => Reply, isForAll = false): Promise<Reply> {
+  #call<Reply>(execute: () => Reply, isForAll = false): Promise<Reply> {
     return new Promise((resolve, reject) => {
       const timer = this.clock.setTimer(this.#options.timeoutMs ?? 5_000, () => {
         reject(new PortalError(Status.DEADLINE_EXCEEDED, "The store did not respond in time"));
@@ -230,7 +230,7 @@ export class MemoryClient implements Store {
         if (this.#isCut) return;
         const reply = settled(() => {
           if (!isForAll) this.#checkUser();
-          return carryOut();
+          return execute();
         });
         if (this.#options.losesReply?.()) return;
         this.clock.setTimer(this.#delayMs(), () => {

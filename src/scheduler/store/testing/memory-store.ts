@@ -60,7 +60,7 @@ export class MemoryStore {
   /** Compacts the whole history, so that lagging watches must read again. */
   forgetHistory(): void {
     this.#history = [];
-    this.#tell();
+    this.#notify();
   }
 
   /** Calls the listener after every change. Returns a function that unsubscribes. */
@@ -168,10 +168,10 @@ export class MemoryStore {
     if (events.length === 0) return;
     this.#revision = revision;
     this.#history.push(events);
-    this.#tell();
+    this.#notify();
   }
 
-  #tell(): void {
+  #notify(): void {
     for (const listener of [...this.#listeners]) listener();
   }
 
