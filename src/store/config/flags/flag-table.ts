@@ -38,9 +38,10 @@ export const flagGroups = {
 
 type Groups = typeof flagGroups;
 type NamesOf<Table extends FlagTable> = Table[keyof Table]["name"];
+type DeclaredName = { [Group in keyof Groups]: NamesOf<Groups[Group]["flags"]> }[keyof Groups];
 
 /** The name of a flag of `portal server`, without the leading dashes, for example "data-dir". */
-export type FlagName = { [Group in keyof Groups]: NamesOf<Groups[Group]["flags"]> }[keyof Groups];
+export type FlagName = keyof typeof flags;
 
 /**
  * The setting that each flag yields, by group, before settings that depend on each other are
@@ -55,7 +56,7 @@ export const flags = Object.fromEntries(
   Object.values(flagGroups).flatMap((group) =>
     Object.values<Flag>(group.flags).map((flag) => [flag.name, flag]),
   ),
-) as Readonly<Record<FlagName, Flag>>;
+) as Readonly<Record<DeclaredName, Flag>>;
 
 export const flagNames = Object.keys(flags) as readonly FlagName[];
 

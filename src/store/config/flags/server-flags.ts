@@ -88,7 +88,7 @@ export const serverFlags = {
     choice(
       "metrics",
       ["basic", "extensive"],
-      'Level of detail of the metrics: "basic", or "extensive" to add gRPC latency histograms.',
+      'Level of detail of the metrics: "basic", or "extensive" to export a latency histogram for every unary method even before its first call.',
     ),
     (level) => level === "extensive",
   ),
