@@ -1,4 +1,5 @@
-// What all versions of Auth do alike: secrets, tokens and decisions, over accounts and rules that each version keeps in its own way.
+// The logic shared by all Auth implementations: secrets, tokens and access decisions. Each
+// implementation supplies its own storage for accounts and rules.
 
 import { type KeyObject, randomBytes } from "node:crypto";
 import { Kind } from "../../base/options/option-rules.ts";
@@ -29,25 +30,29 @@ import { tokenKeys } from "./token-keys.ts";
 
 export interface AuthOptions extends TokenTimes {
   /**
-   * What tokens are signed with: a text of at least 32 bytes that all services know, or a private key (Ed25519, P-256 or RSA; in PEM, or
-   * from `node:crypto`). With the public key to it a service verifies tokens, and can make none.
+   * The key that signs tokens. Pass either a secret string of at least 32 bytes that all services
+   * share, or a private key (Ed25519, P-256 or RSA, as PEM or a `node:crypto` key object). A
+   * service that has only the matching public key can verify tokens but cannot issue them.
    */
   readonly key: string | KeyObject;
 }
 
-/** An account as it is kept. */
+/** An account in its stored form. */
 export interface AccountRecord extends Account {
   readonly secretHash: string;
-  /** Another one after the account was deleted and made again. */
+  /**
+   * A random value that changes when the account is deleted and recreated, which invalidates old
+   * refresh tokens.
+   */
   readonly serial: string;
 }
 
 export interface AuthRecords {
-  /** False when there is one with this id. */
+  /** Stores a new account. Resolves to false if the id is already taken. */
   addAccount(account: AccountRecord): Promise<boolean>;
   account(id: string): Promise<AccountRecord | undefined>;
   deleteAccount(id: string): Promise<void>;
-  /** When it resolves, `rules` has it. */
+  /** Stores a rule. Once this resolves, `rules` includes the rule. */
   setRule(rule: Rule): Promise<void>;
   deleteRule(id: string): Promise<void>;
   rules(): Promise<RuleTable>;
@@ -145,7 +150,7 @@ export class AccountAuth implements Auth {
     const account = await this.#records.account(given.id);
     const isRight = await this.#secrets.isMatch(given.secret, account?.secretHash);
     if (account !== undefined && isRight) return account;
-    // Not which of the two: that would tell who has an account.
+    // The message does not say which one is wrong, because that would reveal which accounts exist.
     throw new StatusError(Status.UNAUTHENTICATED, "The account's id or secret is wrong");
   }
 

@@ -1,5 +1,5 @@
-// Tokens of accounts: JSON web tokens. An access token says all there is to know of its account, so that nobody is asked about it; a
-// refresh token only which account it is.
+// Issues and verifies JSON Web Tokens for accounts. An access token carries the whole account, so
+// verifying it needs no lookup. A refresh token only identifies the account.
 
 import { LRUCache } from "lru-cache";
 import { Jwt, type JwtKeys } from "../../base/jwt.ts";
@@ -9,9 +9,12 @@ import type { Account, Token } from "./auth.ts";
 import { accountSchema } from "./auth-schemas.ts";
 
 export interface TokenTimes {
-  /** How long access tokens hold. Default 600,000. */
+  /** Lifetime of an access token, in milliseconds. Default 600,000. */
   readonly tokenTtlMs?: number;
-  /** How long a token can be had without the secret after the last one. Default 86,400,000: a day. */
+  /**
+   * Lifetime of a refresh token, in milliseconds. After it expires, the secret is needed again.
+   * Default 86,400,000 (one day).
+   */
   readonly refreshTtlMs?: number;
 }
 
@@ -20,7 +23,10 @@ interface VerifiedToken {
   readonly expiresWallMs: number;
 }
 
-/** Of tokens that were verified: a signature costs more than a call. */
+/**
+ * Maximum total length of the cached verified tokens. They are cached because verifying a signature
+ * costs more than a call.
+ */
 const maxRememberedCharacters = 16 << 20;
 
 export class AccountTokens {
@@ -41,7 +47,10 @@ export class AccountTokens {
     this.#clock = clock;
   }
 
-  /** `serial` is that of the account. */
+  /**
+   * Issues an access token and a refresh token. The refresh token is bound to the account's
+   * `serial`.
+   */
   async issue({ id, scopes, metadata }: Account, serial: string): Promise<Token> {
     if (!this.#canSign) {
       const text = "Cannot make tokens: this process has the public key only, which verifies them";
@@ -59,7 +68,7 @@ export class AccountTokens {
     };
   }
 
-  /** Whose access token it is; undefined when it does not hold. */
+  /** Returns the account of an access token, or undefined if the token is invalid or expired. */
   async accountOf(token: string): Promise<Account | undefined> {
     const known = this.#verified.get(token);
     if (known !== undefined && this.#clock.wallNow() < known.expiresWallMs) return known.account;
@@ -72,7 +81,10 @@ export class AccountTokens {
     return account;
   }
 
-  /** For an access token that would hold but for its age: its end and the time here, by which a wrong clock shows. */
+  /**
+   * Describes when an otherwise valid access token expired. The text includes the local time, to
+   * expose clock skew.
+   */
   async expiryOf(token: string): Promise<string | undefined> {
     const read = await this.#read(token, "access", 0);
     const nowMs = this.#clock.wallNow();
@@ -81,7 +93,10 @@ export class AccountTokens {
     return `It ended at ${end}, and the clock here says ${now}`;
   }
 
-  /** Which account may have a new token; undefined when the refresh token does not hold. */
+  /**
+   * Returns the account that a refresh token identifies, or undefined if the token is invalid or
+   * expired.
+   */
   async refreshOf(
     token: string,
   ): Promise<{ readonly id: string; readonly serial: string } | undefined> {
@@ -91,7 +106,7 @@ export class AccountTokens {
 
   async #read(token: string, use: "access" | "refresh", nowMs = this.#clock.wallNow()) {
     const read = typeof token === "string" ? this.#jwt.read(token, nowMs) : undefined;
-    // The key may sign other things as well.
+    // The same key may sign tokens for other purposes, so check the `use` claim.
     if (read === undefined || read.claims.use !== use) return undefined;
     return (await this.#jwt.hasValidSignature(read)) ? read : undefined;
   }

@@ -1,4 +1,5 @@
-// Calls made as an account: each has its access token, which is renewed before it ends.
+// Client middleware that authenticates calls as an account and renews the access token before it
+// expires.
 
 import { inRootContext } from "../../base/async/call-context.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -8,14 +9,17 @@ import { asMistake } from "../mistakes.ts";
 import type { Auth, Token } from "./auth.ts";
 
 export interface AsAccountOptions {
-  /** Where tokens come from: an `Auth`, or a client of `authContract`. */
+  /** The source of tokens: an `Auth`, or a client of `authContract`. */
   readonly auth: Pick<Auth, "token">;
   readonly id: string;
   readonly secret: string;
   readonly clock?: Clock;
 }
 
-/** For a client. A call that has an `authorization` header already keeps it. */
+/**
+ * Returns client middleware that adds the account's access token to each call. A call that already
+ * has an `authorization` header keeps it.
+ */
 export function asAccount(options: AsAccountOptions): Middleware {
   const tokens = new OwnTokens(options);
   return async (call, next) => {
@@ -25,7 +29,7 @@ export function asAccount(options: AsAccountOptions): Middleware {
     });
     call.headers.authorization = `Bearer ${token}`;
     return untilEnded(call, next, (error) => {
-      // The key of the services may be another one by now: the next call begins anew.
+      // The signing key may have been rotated, so the next call requests a new token.
       if (isRefusal(error)) tokens.forget(token);
     });
   };
@@ -36,7 +40,7 @@ class OwnTokens {
   readonly #clock: Clock;
   #token: Token | undefined;
   #gotMs = 0;
-  /** Calls that wait at the same time share a request. */
+  /** The token request in flight, shared by concurrent calls. */
   #pending: Promise<Token> | undefined;
 
   constructor(options: AsAccountOptions) {
@@ -49,7 +53,8 @@ class OwnTokens {
     const ageMs = this.#clock.now() - this.#gotMs;
     if (token === undefined || ageMs >= token.expiresInMs * 0.9)
       return (await this.#renew()).accessToken;
-    // Early enough that no call waits for it; when it fails, the next one tries again.
+    // Renew in the background, early enough that no call has to wait. If this fails, the next call
+    // tries again.
     if (ageMs >= token.expiresInMs * 0.6) this.#renew().catch(() => undefined);
     return token.accessToken;
   }
@@ -59,7 +64,8 @@ class OwnTokens {
   }
 
   #renew(): Promise<Token> {
-    // Not part of the call that happens to need it: others wait for the same.
+    // Several calls share this request, so it must not inherit the deadline or cancellation of the
+    // current one.
     this.#pending ??= inRootContext(() => this.#ask()).finally(() => {
       this.#pending = undefined;
     });

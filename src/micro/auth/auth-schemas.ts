@@ -1,14 +1,17 @@
-// What accounts, rules and credentials may look like: every text has a bound, since they travel in headers and are kept in keys.
+// Schemas for accounts, rules and credentials. Strings are limited in length because they are sent
+// in headers and stored in keys.
 
 import { z } from "zod";
 import { Status } from "../../base/status.ts";
 import { checkMessage } from "../contract/check-message.ts";
 
-/** Of scopes and metadata as JSON: with the rest, a token has to fit into a header. */
+/**
+ * Maximum size of an account's scopes and metadata as JSON. The whole token has to fit in a header.
+ */
 const maxAccountBytes = 2_048;
-const maxSecretBytes = 72; // bcrypt looks at no more
+const maxSecretBytes = 72; // bcrypt ignores any further bytes.
 
-/** No spaces or control characters: names are shown in errors and logs. */
+/** Names appear in errors and logs, so they cannot contain spaces or control characters. */
 export const nameSchema = z
   .string()
   .min(1)
@@ -21,7 +24,9 @@ export const secretSchema = z
   .max(maxSecretBytes)
   .refine((text) => Buffer.byteLength(text) <= maxSecretBytes, `at most ${maxSecretBytes} bytes`);
 
-/** Strict, as rules are: who misspells a name must not get something else than he meant. */
+/**
+ * Rejects unknown fields, like `ruleSchema`, so that a misspelled field is not silently ignored.
+ */
 export const accountSchema = z
   .strictObject({
     id: nameSchema,
@@ -54,7 +59,7 @@ export const tokenSchema = z.object({
   expiresInMs: z.number(),
 });
 
-/** `value` with its defaults. Rejects with INVALID_ARGUMENT. */
+/** Validates `value` and returns it with defaults applied. Rejects with INVALID_ARGUMENT. */
 export async function valid<Schema extends z.ZodType>(
   schema: Schema,
   value: unknown,

@@ -1,31 +1,32 @@
-// Who calls, and what they may do: accounts with secrets, tokens that stand for them for a while, and rules that say which scope may call
-// what. Tokens are signed: a service needs the key to know who calls, and asks nobody.
+// The Auth interface. Accounts exchange a secret for short-lived tokens, and rules decide which
+// scopes may call which endpoints. Tokens are signed, so a service needs only the key to identify a
+// caller.
 
 export interface Account {
   readonly id: string;
-  /** What rules go by, such as "admin". */
+  /** The scopes that rules match against, such as "admin". */
   readonly scopes: readonly string[];
   readonly metadata: Readonly<Record<string, string>>;
 }
 
 export interface AccountOptions {
-  /** 8 to 72 bytes. Default: a random one. */
+  /** The account's secret, 8 to 72 bytes long. Default: a random secret. */
   readonly secret?: string;
   readonly scopes?: readonly string[];
   readonly metadata?: Readonly<Record<string, string>>;
 }
 
 export interface NewAccount extends Account {
-  /** Told this once: only its hash is kept. */
+  /** The account's secret. It is returned only this once, because only its hash is stored. */
   readonly secret: string;
 }
 
 export interface Token {
-  /** For calls: the header `authorization: Bearer ...`. */
+  /** The token to send with calls, in the header `authorization: Bearer ...`. */
   readonly accessToken: string;
-  /** For the next token, without the secret. */
+  /** The token that obtains a new access token without the secret. */
   readonly refreshToken: string;
-  /** How long the access token holds from now on. */
+  /** Time until the access token expires, in milliseconds. */
   readonly expiresInMs: number;
 }
 
@@ -33,7 +34,7 @@ export type Credentials =
   | { readonly id: string; readonly secret: string }
   | { readonly refreshToken: string };
 
-/** What is called. */
+/** The target of a call. */
 export interface Resource {
   readonly service: string;
   readonly endpoint: string;
@@ -41,39 +42,52 @@ export interface Resource {
 
 export interface Rule {
   readonly id: string;
-  /** Whom it is about: accounts with this scope, "*" for every account, null for everybody, also without an account. */
+  /**
+   * The callers that the rule applies to: accounts with this scope, "*" for every account, or null
+   * for all callers, including anonymous ones.
+   */
   readonly scope: string | null;
-  /** Default: all services. */
+  /** The service that the rule applies to. Default: all services. */
   readonly service?: string;
-  /** Default: all endpoints. */
+  /** The endpoint that the rule applies to. Default: all endpoints. */
   readonly endpoint?: string;
-  /** Default "granted". */
+  /** Whether the rule grants or denies access. Default "granted". */
   readonly access?: "granted" | "denied";
-  /** The highest one that fits decides; of equal ones, a denial. Default 0. */
+  /** The matching rule with the highest priority decides. A denial wins a tie. Default 0. */
   readonly priority?: number;
 }
 
-/** Failures are StatusErrors; none has a secret or a token in it. */
+/**
+ * Manages accounts, tokens and access rules. Failures are StatusErrors, which never contain a
+ * secret or a token.
+ */
 export interface Auth {
-  /** "memory", "portal". */
+  /** The name of the implementation, such as "memory" or "portal". */
   readonly name: string;
-  /** Makes an account. Rejects with ALREADY_EXISTS when there is one with this id. */
+  /** Creates an account. Rejects with ALREADY_EXISTS if the id is taken. */
   generate(id: string, options?: AccountOptions): Promise<NewAccount>;
-  /** It gets no more tokens; those that it has hold until they expire. */
+  /** Deletes an account. Access tokens that were already issued stay valid until they expire. */
   deleteAccount(id: string): Promise<void>;
-  /** Rejects with UNAUTHENTICATED when the credentials are wrong. */
+  /** Issues a token. Rejects with UNAUTHENTICATED if the credentials are wrong. */
   token(credentials: Credentials): Promise<Token>;
-  /** Whose access token it is. Rejects with UNAUTHENTICATED when it does not hold. */
+  /**
+   * Returns the account of an access token. Rejects with UNAUTHENTICATED if the token is invalid or
+   * expired.
+   */
   inspect(accessToken: string): Promise<Account>;
   /**
-   * Resolves when the rules let `account` (undefined: a caller without one) call `resource`. What no rule grants is denied: UNAUTHENTICATED
-   * without an account, PERMISSION_DENIED with one.
+   * Resolves if the rules allow `account` to call `resource`. Pass undefined for an anonymous
+   * caller. Access is denied unless a rule grants it. A denial rejects with UNAUTHENTICATED for an
+   * anonymous caller, and otherwise with PERMISSION_DENIED.
    */
   verify(account: Account | undefined, resource: Resource): Promise<void>;
-  /** Adds a rule, or replaces the one with its id. Counts here at once, in other processes a moment later. */
+  /**
+   * Adds a rule, or replaces the rule with the same id. It takes effect immediately in this process
+   * and shortly afterwards in others.
+   */
   setRule(rule: Rule): Promise<void>;
   deleteRule(id: string): Promise<void>;
-  /** By their ids. */
+  /** Returns all rules, sorted by id. */
   rules(): Promise<readonly Rule[]>;
   close(): Promise<void>;
 }

@@ -1,4 +1,5 @@
-// Accounts and rules in the memory of one process: for tests, and for programs that make them at their start.
+// An Auth that keeps accounts and rules in memory. It suits tests, and programs that create them at
+// startup.
 
 import { Status, StatusError } from "../../base/status.ts";
 import type { Clock } from "../../io/time/clock.ts";

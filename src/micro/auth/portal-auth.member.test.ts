@@ -31,7 +31,7 @@ test("a key that holds no rule does not keep others from counting", async () => 
 
 test("nobody is let in before the rules are known", async () => {
   const clock = new ManualClock();
-  // Nobody listens on port 1.
+  // Nothing listens on port 1.
   const client = new Client({ endpoints: "127.0.0.1:1" });
   const auth = new PortalAuth(client, { key, clock });
   const asked = auth.verify(undefined, resource);

@@ -1,5 +1,6 @@
-// Accounts and rules in Portal or etcd, for all services: a key for each. The rules are followed, so that a decision asks nobody; when the
-// store can not be reached, those that were known last go on.
+// An Auth that stores each account and rule under a key in Portal or etcd, shared by all services.
+// It watches the rules, so access decisions are local. While the store is unreachable, the last
+// known rules stay in effect.
 
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { Kind } from "../../base/options/option-rules.ts";
@@ -24,19 +25,22 @@ import { ruleSchema } from "./auth-schemas.ts";
 import { RuleTable } from "./rule-table.ts";
 
 export interface PortalAuthOptions extends AuthOptions {
-  /** Before all keys. Whoever may write there decides who may do what. Default "/micro/auth/". */
+  /**
+   * The prefix of all keys. Write access to this prefix amounts to control over all permissions.
+   * Default "/micro/auth/".
+   */
   readonly prefix?: string;
 }
 
 export interface PortalAuthDependencies {
-  /** Stays open when this is closed. */
+  /** The store's client. Closing the PortalAuth does not close it. */
   readonly client: KeyspaceClient;
   readonly clock?: Clock;
   readonly log?: Logger;
 }
 
 const maxRulesBytes = 16 * 1024 * 1024;
-/** How long a decision waits for the rules to be read for the first time. */
+/** How long an access decision waits for the initial load of the rules. */
 const firstReadMs = 5_000;
 
 const rules = new PartRules<PortalAuthOptions & Surroundings>("a PortalAuth", {
@@ -69,7 +73,10 @@ class PortalRecords implements AuthRecords {
   readonly #clock: Clock;
   readonly #log: Logger;
   readonly #rules = new RuleTable();
-  /** From the first question on: who only makes tokens needs no rules. */
+  /**
+   * The watched rules. Created on first use, because a process that only issues tokens does not
+   * need them.
+   */
   #view: LiveView | undefined;
 
   constructor(prefix: string, { client, clock, log }: PortalAuthDependencies) {

@@ -90,7 +90,8 @@ test("a token is shared by calls, renewed in time, and given up when it is refus
   expect(first).toBe(same);
   expect(asked.mock.calls).toEqual([[{ id, secret }]]);
 
-  // Renewed in the background first; later a call would wait for it.
+  // At this age the token is renewed in the background. Closer to expiry, a call would wait for the
+  // renewal.
   clock.advance(70_000);
   expect(await run()).toBe(first);
   await vi.waitFor(async () => expect(await run()).not.toBe(first), patience);

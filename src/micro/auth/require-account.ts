@@ -1,15 +1,19 @@
-// Lets in whom the rules let in.
+// Server middleware that authenticates callers and enforces the access rules.
 
 import { Status, StatusError } from "../../base/status.ts";
 import type { Middleware } from "../call/middleware.ts";
 import type { Auth } from "./auth.ts";
 
-/** Says nothing but whether the process is well, and those who ask have no account. */
+/**
+ * Exempt from authentication. It reveals only whether the process is healthy, and health probes
+ * have no account.
+ */
 const healthService = "grpc.health.v1.Health";
 
 /**
- * For a server or a gateway: calls need what the rules of `auth` ask for. Handlers find the caller in `call.account`; it is undefined where
- * a rule lets everybody in. Messages of a broker pass: the broker says who may publish.
+ * Returns middleware for a server or gateway that enforces the rules of `auth`. Handlers find the
+ * caller in `call.account`, which is undefined for an anonymous caller that a rule admits. Broker
+ * messages are not checked, because the broker controls access to publishing.
  */
 export function requireAccount({
   auth,

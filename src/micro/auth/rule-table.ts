@@ -1,14 +1,15 @@
-// The rules as they are at the moment, and what they say about a call. Which of them are about an endpoint is worked out once.
+// Holds the current access rules and evaluates them for a call. The rules that match an endpoint
+// are cached.
 
 import { LRUCache } from "lru-cache";
 import type { Account, Resource, Rule } from "./auth.ts";
 
-/** Of endpoints whose rules are remembered. */
+/** Maximum number of endpoints whose matching rules are cached. */
 const maxEndpoints = 1_000;
 
 export class RuleTable {
   readonly #rules = new Map<string, Rule>();
-  /** Those that decide first come first. */
+  /** The matching rules of each endpoint, in order of precedence. */
   readonly #byEndpoint = new LRUCache<string, readonly Rule[]>({ max: maxEndpoints });
 
   get size(): number {
@@ -19,7 +20,7 @@ export class RuleTable {
     return this.#rules.has(key);
   }
 
-  /** `key`: whatever the rule is kept under. */
+  /** Adds or replaces a rule. `key` is the key that the rule is stored under. */
   set(key: string, rule: Rule): void {
     this.#rules.set(key, rule);
     this.#byEndpoint.clear();

@@ -1,5 +1,6 @@
-// Secrets of accounts, kept as hashes of bcrypt. A hash takes tens of milliseconds by intention, in one of the few threads that files and
-// names are looked up in as well: so one is made at a time, and who asks waits, up to a number.
+// Hashes and verifies account secrets with bcrypt. A hash deliberately takes tens of milliseconds,
+// and it occupies the small thread pool that also serves file I/O and DNS lookups. Hashes therefore
+// run one at a time, from a bounded queue.
 
 import { randomBytes } from "node:crypto";
 import { hash, verify } from "@node-rs/bcrypt";
@@ -12,7 +13,10 @@ const maxWaiting = 100;
 export class Secrets {
   readonly #turns = new SerialQueue();
   #waiting = 0;
-  /** What a secret is compared with where there is no account, so that the time does not tell. */
+  /**
+   * The hash to compare with when the account does not exist, so that timing does not reveal which
+   * accounts exist.
+   */
   #nobody: string | undefined;
 
   random(): string {
@@ -23,7 +27,7 @@ export class Secrets {
     return this.#inTurn(() => hash(secret, cost));
   }
 
-  /** False without a hash. */
+  /** Checks `secret` against a hash. Resolves to false if `hashed` is undefined. */
   isMatch(secret: string, hashed: string | undefined): Promise<boolean> {
     return this.#inTurn(async () => {
       this.#nobody ??= await hash(this.random(), cost);

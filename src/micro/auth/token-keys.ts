@@ -1,13 +1,16 @@
-// The key that tokens are signed with, as programs give it, and the method that belongs to it.
+// Parses the user's token signing key and selects the matching JWT algorithm.
 
 import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from "node:crypto";
 import { typeName } from "../../base/encoding/to-bytes.ts";
 import type { JwtKeys } from "../../base/jwt.ts";
 
-/** Shorter ones can be found by trying. */
+/** A shorter secret could be found by brute force. */
 const minSecretBytes = 32;
 
-/** Throws a TypeError, which does not show the key. */
+/**
+ * Returns the JWT keys for `key`. Throws a TypeError, which never includes the key, if it is
+ * unusable.
+ */
 export function tokenKeys(key: string | KeyObject): JwtKeys {
   const found = typeof key === "string" ? parseKey(key) : key;
   if (found?.type === undefined) {

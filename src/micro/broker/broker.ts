@@ -1,4 +1,4 @@
-// Messages by topic, from anyone to everyone who subscribed.
+// The Broker interface: publish/subscribe messaging by topic.
 
 import type { Headers } from "../transport/transport.ts";
 
@@ -9,37 +9,49 @@ export interface BrokerMessage {
 
 export interface BrokerEvent extends BrokerMessage {
   readonly topic: string;
-  /** Unique within the topic. */
+  /** The message's id, unique within the topic. */
   readonly id: string;
-  /** 1 at first; higher when it is delivered again. */
+  /** The delivery attempt. It starts at 1 and increases with each redelivery. */
   readonly attempt: number;
-  /** With `manualAck`: it is done. What is not acknowledged comes again where the broker keeps messages. */
+  /**
+   * Acknowledges the message, for use with `manualAck`. A broker that stores messages redelivers
+   * unacknowledged ones.
+   */
   ack(): Promise<void>;
 }
 
 export interface SubscribeOptions {
-  /** Subscribers that name the same queue share the messages: each goes to one of them. Default: each gets all. */
+  /**
+   * The queue group to join. Each message goes to one subscriber of the group. Default: this
+   * subscriber receives every message.
+   */
   readonly queue?: string;
-  /** Default false: acknowledged when the handler's promise resolves. */
+  /**
+   * If true, the handler must call `ack`. Default false: a message is acknowledged when the handler
+   * resolves.
+   */
   readonly manualAck?: boolean;
-  /** How many handlers run side by side. Default 1: one message after the other, in the order of publishing. */
+  /**
+   * Maximum number of concurrent handlers. Default 1, which handles messages in the order they were
+   * published.
+   */
   readonly handlersMax?: number;
-  /** Told when the handler throws. Default: logged. */
+  /** Called when the handler throws. Default: the error is logged. */
   readonly onError?: (error: unknown, event: BrokerEvent) => void;
 }
 
 export interface Subscription {
   readonly topic: string;
-  /** Nothing is delivered afterwards; resolves when handlers that run have finished. */
+  /** Stops delivery. Resolves when the running handlers have finished. */
   close(): Promise<void>;
 }
 
 export interface Broker {
-  /** "memory", "http", "portal". */
+  /** The name of the implementation, such as "memory", "http" or "portal". */
   readonly name: string;
-  /** Resolves when the broker has the message. */
+  /** Publishes a message. Resolves when the broker has accepted it. */
   publish(topic: string, message: BrokerMessage): Promise<void>;
-  /** Resolves when what is published from now on is delivered. */
+  /** Subscribes to a topic. Every message published after this resolves is delivered. */
   subscribe(
     topic: string,
     handler: (event: BrokerEvent) => void | Promise<void>,

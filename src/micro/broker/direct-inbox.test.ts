@@ -5,7 +5,7 @@ import { DirectInbox } from "./direct-inbox.ts";
 import { type DirectSender, directService } from "./direct-sender.ts";
 
 test("subscribers may come and go without end", async () => {
-  const sender = {} as DirectSender; // Without a queue nothing is passed on.
+  const sender = {} as DirectSender; // The sender is used only for queue groups.
   const inbox = new DirectInbox({}, { sender, clock: systemClock, log: undefined });
   const body = encodeMessage({ headers: {}, body: Buffer.from("news") });
   const handler = vi.fn();

@@ -1,6 +1,10 @@
-// What the subscribers of one process have received and not handled yet. Each has a bound; beyond it the sender is told
-// to go elsewhere, and where there is no elsewhere, this process that it misses messages. What fails goes to another
-// subscriber of the queue, or is tried here again where there is none.
+// Buffers the messages that this process's HttpBroker subscribers have received but not yet
+// handled.
+//
+// Each subscriber's buffer is bounded. When it is full, the message is rejected so that the sender
+// tries another member of the queue group. If the subscriber has no queue group, the loss is
+// reported in this process. A message whose handler fails is forwarded to another member of the
+// group, or retried locally if there is none.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -22,7 +26,10 @@ export interface DirectInboxDependencies {
 }
 
 export interface DirectSubscription {
-  /** Handlers that run finish; what waits goes to others of the queue. */
+  /**
+   * Waits for the running handlers, then forwards the buffered messages to other members of the
+   * queue group.
+   */
   close(): Promise<void>;
 }
 
@@ -31,10 +38,10 @@ interface Place {
   readonly topic: string;
 }
 
-/** For each subscriber. */
+/** Maximum number of buffered messages per subscriber. */
 const maxWaiting = 1_000;
 const maxWaitingBytes = 32 * 1024 * 1024;
-/** Says in the topic of a subscription which message it is. */
+/** The header that links an entry in a subscription's local topic to the buffered message. */
 const keyHeader = "key";
 const nothing: Reply = { headers: {}, body: new Uint8Array(0) };
 
@@ -44,7 +51,7 @@ export class DirectInbox implements CallHandler {
   readonly #log: Logger | undefined;
   readonly #lost: LostMessages;
   readonly #subscribers = new Map<string, Subscriber>();
-  /** Each subscription has a topic of its own, with its id as the name. */
+  /** Holds one local topic per subscription, named after the subscription's id. */
   readonly #topics = new MemoryTopics({ messagesMax: maxWaiting });
   readonly #local: TopicBroker;
 
@@ -67,7 +74,7 @@ export class DirectInbox implements CallHandler {
   ): Promise<DirectSubscription> {
     const { queue, manualAck: _, ...rest } = options;
     const subscriber = new Subscriber(place, queue, this.#topics);
-    const local = { ...rest, onError: () => {} }; // It is told here.
+    const local = { ...rest, onError: () => {} }; // `#handle` reports errors itself.
     const subscription = await this.#local.subscribe(
       place.id,
       (event) => this.#handle(subscriber, handler, options, event),
@@ -78,7 +85,7 @@ export class DirectInbox implements CallHandler {
       close: async () => {
         this.#subscribers.delete(place.id);
         await subscription.close();
-        // What was handled is still there: without it the topic can go.
+        // Remove the entries of handled messages, because only an empty topic can be freed.
         const kept = await this.#topics.read(place.id, { from: "beginning", limit: maxWaiting });
         await this.#topics.remove(
           place.id,
@@ -112,7 +119,7 @@ export class DirectInbox implements CallHandler {
     const attempt = Number(headers["message-attempt"]) || 1;
     const refusal = await subscriber.receive({ ...message, id, attempt });
     if (refusal === undefined) return nothing;
-    // Another one of a queue takes it, or the publisher hears of it.
+    // With a queue group nothing is lost: another member takes the message, or the publish fails.
     if (subscriber.queue === undefined) this.#lost.tell(subscriber.place.topic, refusal);
     throw new StatusError(Status.RESOURCE_EXHAUSTED, refusal);
   }
@@ -132,11 +139,12 @@ export class DirectInbox implements CallHandler {
     if (message === undefined) return;
     const { topic } = subscriber.place;
     const { id } = message;
-    // Copies: what the handler does with them does not go to others of the queue.
+    // Copy the message so that the handler's changes are not forwarded to other members of the
+    // queue group.
     const headers = { ...message.headers };
     const body = new Uint8Array(message.body);
     const attempt = message.attempt + event.attempt - 1;
-    // Nothing is kept, so there is nothing to acknowledge.
+    // This broker does not store messages, so `ack` does nothing.
     const given: BrokerEvent = { topic, id, attempt, headers, body, ack: async () => {} };
     try {
       await handler(given);
@@ -150,7 +158,7 @@ export class DirectInbox implements CallHandler {
         !isLast && queue !== undefined && (await this.#passOn(subscriber.place, queue, next));
       if (isLast || isTaken) subscriber.forget(key);
       else subscriber.end(key);
-      if (!isTaken) throw error; // It is tried here again.
+      if (!isTaken) throw error; // Rethrowing makes the local broker retry the message.
     }
   }
 
@@ -178,7 +186,7 @@ class Subscriber {
     this.#topics = topics;
   }
 
-  /** Those that no handler is at work on. */
+  /** Returns the buffered messages that no handler is processing. */
   waiting(): readonly DirectMessage[] {
     return [...this.#messages].flatMap(([key, message]) => (this.#running.has(key) ? [] : message));
   }
@@ -192,9 +200,10 @@ class Subscriber {
     this.#running.delete(key);
   }
 
-  /** Resolves to the reason when there is no room for it. */
+  /** Buffers a message. If the buffer is full, resolves to the reason for rejecting it. */
   async receive(message: DirectMessage): Promise<string | undefined> {
-    // It may come back from others of the queue while it is still here.
+    // The key includes the attempt, because another member may forward the message back while it is
+    // still buffered here.
     const key = `${message.id}/${message.attempt}`;
     if (this.#messages.has(key)) return undefined;
     const bytes = this.#bytes + message.body.length;

@@ -1,4 +1,5 @@
-// Sends messages straight to subscribers: to each one, and to one of each queue, another one when that can not take it.
+// Sends messages directly to subscribers. Each subscriber without a queue group gets a copy. Each
+// queue group gets one copy, with failover between its members.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -9,7 +10,7 @@ import type { Registry, ServiceNode } from "../registry/registry.ts";
 import type { Transport, TransportTls } from "../transport/transport.ts";
 
 export interface DirectSenderOptions {
-  /** For one message to one subscriber. */
+  /** Timeout for sending one message to one subscriber. */
   readonly timeoutMs: number;
   readonly tls?: TransportTls;
 }
@@ -20,16 +21,18 @@ export interface DirectSenderDependencies {
   readonly log: Logger;
 }
 
-/** A message on its way. */
+/** A message in transit. */
 export interface DirectMessage extends TopicMessage {
   readonly id: string;
   readonly attempt: number;
 }
 
-/** The service that all subscribers' listeners offer; its endpoints are the subscriptions. */
+/**
+ * The service name that every subscriber's listener serves. Its endpoints are the subscription ids.
+ */
 export const directService = "broker";
 
-/** The name under which a topic's subscribers are in the registry. */
+/** Returns the service name under which a topic's subscribers are registered. */
 export function serviceOf(topic: string): string {
   return `topic:${topic}`;
 }
@@ -50,7 +53,7 @@ export class DirectSender {
   }
 
   async publish(topic: string, { headers, body }: TopicMessage): Promise<void> {
-    // A copy: its owner may change it while the subscribers are looked up.
+    // Copy the body, because the caller may modify it while the subscribers are being looked up.
     const message = { headers, body: new Uint8Array(body), id: crypto.randomUUID(), attempt: 1 };
     const queues = new Map<string, ServiceNode[]>();
     const sending: Promise<void>[] = [];
@@ -72,7 +75,10 @@ export class DirectSender {
     if (failed?.status === "rejected") throw failed.reason;
   }
 
-  /** Gives a message to another subscriber of the queue than `self`. False when there is none that takes it. */
+  /**
+   * Forwards a message to a member of the queue group other than `self`. Resolves to false if none
+   * accepts it.
+   */
   async passOn(
     topic: string,
     queue: string,
@@ -109,12 +115,14 @@ export class DirectSender {
     return false;
   }
 
-  /** One subscriber that is gone must not keep the others from their messages. */
+  /**
+   * Sends a message and logs any failure, so that one dead subscriber does not fail the publish.
+   */
   async #sendAnyway(topic: string, node: ServiceNode, message: DirectMessage): Promise<void> {
     try {
       await this.#send(node, message);
     } catch (error) {
-      // One that is full says so itself.
+      // A full subscriber reports the loss itself, so a warning is enough here.
       const isFull = error instanceof StatusError && error.code === Status.RESOURCE_EXHAUSTED;
       this.#log[isFull ? "warn" : "error"]("a subscriber misses a message", {
         topic,

@@ -1,4 +1,5 @@
-// Who is told when a handler fails: the subscriber's `onError`, else the log, else whoever looks at the process.
+// Reports a handler's failure to the subscriber's `onError`. Without one, it uses the log, and
+// without a log it emits a process warning.
 
 import { inspect } from "node:util";
 import { invokeCallback } from "../../base/async/invoke-callback.ts";
@@ -22,7 +23,7 @@ export function tellOfFailure<Event extends Pick<BrokerEvent, "topic" | "id" | "
     );
 }
 
-/** Throws INVALID_ARGUMENT for what is no function: no message could ever be handled. */
+/** Throws INVALID_ARGUMENT if `handler` is not a function. */
 export function checkHandler(topic: string, handler: unknown): void {
   if (typeof handler === "function") return;
   const text = `Cannot subscribe to ${topic}: the handler is ${typeName(handler)}; give a function`;

@@ -25,7 +25,7 @@ function open(options: HttpBrokerOptions = {}, log?: Logger): HttpBroker {
   return broker;
 }
 
-/** A subscriber that died, and is still in the registry. */
+/** Registers a subscriber that is not running, as if it had crashed. */
 async function registerDead(queue?: string): Promise<void> {
   const metadata = queue === undefined ? {} : { queue };
   const nodes = [{ id: `dead-${queue}`, address: "127.0.0.1:1", metadata }];
@@ -73,7 +73,8 @@ it("refuses more than a subscriber can keep", async () => {
   const held = new Promise<void>((resolve) => {
     finish = resolve;
   });
-  const broker = open({}, silentLogger); // What waits in the end is lost.
+  // Closing loses the buffered messages, which would log a warning.
+  const broker = open({}, silentLogger);
   await broker.subscribe("a", () => held, { queue: "q" });
   const sent = await Promise.allSettled(
     Array.from({ length: 1_010 }, (_, i) => broker.publish("a", message(String(i)))),

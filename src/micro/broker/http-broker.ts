@@ -1,6 +1,8 @@
-// A broker without a server: subscribers listen and are found through the registry, publishers send to each of them, and
-// to one of each queue. Nothing is kept: who is away misses it, and what a subscriber had received when it died is lost.
-// What is to survive that belongs into a broker over Portal.
+// A broker without a server. Subscribers listen on a port and announce themselves in the registry.
+// Publishers send directly to each subscriber, and to one member of each queue group.
+//
+// Messages are not stored. An offline subscriber misses them, and a subscriber that crashes loses
+// the ones it had buffered. Use PortalBroker for durable delivery.
 
 import { randomBytes } from "node:crypto";
 import { inRootContext } from "../../base/async/call-context.ts";
@@ -27,20 +29,29 @@ import { subscribeRules } from "./subscribe-rules.ts";
 import type { EventHandler } from "./topic-broker.ts";
 
 export interface HttpBrokerOptions extends ConsumerOptions {
-  /** Where subscribers of this process listen. Default "127.0.0.1:0": others on this machine reach them. */
+  /**
+   * The address that this process's subscribers listen on. Default "127.0.0.1:0", which is
+   * reachable only from this machine.
+   */
   readonly listen?: string;
-  /** The host under which others reach this one. Default: that of `listen`. */
+  /** The host that publishers use to reach this process. Default: the host of `listen`. */
   readonly advertiseHost?: string;
-  /** For listening and for sending. With a `ca`, only who shows a certificate of it can send messages here. */
+  /**
+   * TLS settings for both listening and sending. With `ca`, publishers must present a certificate
+   * signed by it.
+   */
   readonly tls?: TransportTls;
-  /** How long a subscriber may take to receive a message. Default 5,000. */
+  /** Timeout for sending a message to a subscriber, in milliseconds. Default 5,000. */
   readonly timeoutMs?: number;
 }
 
 export interface HttpBrokerDependencies {
-  /** Asked for every message: a `CachedRegistry` spares that, and knows new subscribers a moment later. Stays open. */
+  /**
+   * The registry of subscribers, queried on every publish. A `CachedRegistry` avoids those queries
+   * but sees new subscribers slightly later. Closing the broker does not close it.
+   */
   readonly registry: Registry;
-  /** Default: HTTP. */
+  /** The transport that carries messages. Default: HTTP. */
   readonly transport?: Transport;
   readonly clock?: Clock;
   readonly log?: Logger;
@@ -101,9 +112,10 @@ export class HttpBroker implements Broker {
   }
 
   /**
-   * Resolves when all subscribers that can be reached and have room have received it: one without a queue that is slow keeps nobody from
-   * publishing, and its own process is told what it misses. Rejects with UNAVAILABLE when nobody of a queue could take it; others may have
-   * received it then.
+   * Resolves when every reachable subscriber with buffer space has received the message. A slow
+   * subscriber without a queue group does not block publishers, and its own process reports the
+   * lost messages. Rejects with UNAVAILABLE if no member of a queue group accepted the message.
+   * Other subscribers may still have received it.
    */
   publish(topic: string, message: BrokerMessage): Promise<void> {
     return this.#isClosed ? refuseLate(`publish to ${topic}`) : this.#publish(topic, message);
@@ -159,7 +171,7 @@ export class HttpBroker implements Broker {
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.all([...this.#subscriptions].map((subscription) => subscription.close()));
-    // Who subscribed was told if there is no listener.
+    // If listening failed, `subscribe` has already reported the error.
     const listener = await this.#listening?.catch(() => undefined);
     await listener?.close(1_000);
     await this.#sender.close();
@@ -173,7 +185,8 @@ export class HttpBroker implements Broker {
     try {
       const maxMessageBytes = 2 * 1024 * 1024;
       const { listen = "127.0.0.1:0", tls } = this.#options;
-      // Publishers send to this address what this process has subscribed to.
+      // The port cannot be shared, because messages sent to it are for this process's
+      // subscriptions.
       const options = { messageBytesMax: maxMessageBytes, exclusive: true, ...(tls && { tls }) };
       return await this.#transport.listen(listen, this.#inbox, options);
     } catch (error) {
@@ -189,7 +202,7 @@ export class HttpBroker implements Broker {
   ): Subscription {
     let closing: Promise<void> | undefined;
     const end = async () => {
-      // Nobody sends any more, then what has arrived is seen to.
+      // Deregister first so that publishers stop sending, then deal with the buffered messages.
       await deregister().catch((error: unknown) => {
         this.#log.warn("cannot deregister a subscriber", { topic, error });
       });

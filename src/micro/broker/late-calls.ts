@@ -1,9 +1,12 @@
-// What is asked of a broker that is closed, as by a service that is about to end.
+// Rejects calls on a closed broker, which are common while a service shuts down.
 
 import { markHandled } from "../../base/async/mark-handled.ts";
 import { Status, StatusError } from "../../base/status.ts";
 
-/** Rejects with CANCELLED. Nobody has to wait for it: a message that comes too late does not end the process. */
+/**
+ * Rejects with CANCELLED. The promise is marked as handled, so a late publish that is not awaited
+ * does not crash the process.
+ */
 export function refuseLate(action: string): Promise<never> {
   const error = new StatusError(Status.CANCELLED, `Cannot ${action}: the broker is closed`);
   return markHandled(Promise.reject(error));

@@ -1,5 +1,5 @@
-// Tells who runs a subscriber that it misses messages: in the log, else as a process warning. Once a second at most, since
-// there may be thousands, with the number of those since the last time.
+// Reports that a subscriber lost messages, in the log or else as a process warning. There may be
+// thousands, so it reports at most once per second, with the count since the last report.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { RateLimitedLogger } from "../../base/log/rate-limited-logger.ts";

@@ -1,4 +1,4 @@
-// The broker within one process. Everyone who is given the same `topics` shares the messages.
+// An in-process broker. Brokers that share a `topics` object share their messages.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { Kind } from "../../base/options/option-rules.ts";
@@ -10,7 +10,7 @@ import { PartRules, surroundings } from "../part-rules.ts";
 import { TopicBroker } from "./topic-broker.ts";
 
 export interface MemoryBrokerDependencies {
-  /** Default: its own. */
+  /** The topics that hold the messages. Default: a new `MemoryTopics`. */
   readonly topics?: MemoryTopics;
   readonly clock?: Clock;
   readonly log?: Logger;
@@ -23,11 +23,11 @@ const rules = new PartRules<ConsumerOptions & MemoryBrokerDependencies>("a Memor
 });
 
 /**
- * ```ts
- * const topics = new MemoryTopics();
- * const one = new MemoryBroker({ topics });
- * const other = new MemoryBroker({ topics }); // hears what `one` publishes
- * ```
+ * A broker that delivers messages within one process.
+ *
+ *     const topics = new MemoryTopics();
+ *     const one = new MemoryBroker({ topics });
+ *     const other = new MemoryBroker({ topics }); // receives what `one` publishes
  */
 export class MemoryBroker extends TopicBroker {
   constructor(

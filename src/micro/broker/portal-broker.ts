@@ -1,4 +1,4 @@
-// The broker over Portal or etcd: messages are kept there, and a queue goes on where it was.
+// A broker that stores messages in Portal or etcd. A queue group resumes from its last position.
 
 import type { KeyspaceClient } from "../../client/index.ts";
 import type { ConsumerOptions } from "../events/consumer.ts";

@@ -1,4 +1,5 @@
-// What the options of a subscription may be. A queue under another name would give every message to every subscriber.
+// Validates subscription options. Ignoring a misnamed `queue` option would deliver every message to
+// every subscriber.
 
 import { hint } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";

@@ -1,5 +1,6 @@
-// A broker over kept topics: a subscription is a consumer whose messages go to a handler, a queue is a group. What is
-// not acknowledged comes again, and what a slow subscriber has not read waits in the topic, not in memory of its own.
+// A broker built on stored topics. A subscription is a consumer that feeds a handler, and a queue
+// group is a consumer group. Unacknowledged messages are redelivered. A slow subscriber's backlog
+// stays in the topic, not in the subscriber's memory.
 
 import { markHandled } from "../../base/async/mark-handled.ts";
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
@@ -71,7 +72,8 @@ export class TopicBroker implements Broker {
     const group = options.queue === undefined ? {} : { group: options.queue };
     const reader = await this.#topics.open(topic, { ...group, from: "new" });
     const world = { clock: this.#clock, ...(this.#log && { log: this.#log }) };
-    // A handler that runs is at work, however long it takes.
+    // With automatic acknowledgement, a message is not redelivered while its handler is still
+    // running.
     const ackWaitMs = options.manualAck ? this.#options.ackWaitMs : Number.POSITIVE_INFINITY;
     const consumer = new Consumer(
       { topic, ...group, reader },
@@ -87,7 +89,7 @@ export class TopicBroker implements Broker {
     return subscription;
   }
 
-  /** Closes the subscriptions that were made through it. The topics stay open for others. */
+  /** Closes this broker's subscriptions. The topics stay open. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.all([...this.#subscriptions].map((subscription) => subscription.close()));
@@ -126,7 +128,10 @@ class TopicSubscription implements Subscription {
     this.#loop = new DeliveryLoop(consumer, { handlersMax, handle, onError }, dependencies);
   }
 
-  /** From within a handler it resolves at once: that handler could not finish otherwise. */
+  /**
+   * Resolves immediately when called from one of its own handlers, because waiting for that handler
+   * would deadlock.
+   */
   close(): Promise<void> {
     this.#closing ??= markHandled(this.#close());
     if (handling.getStore() !== this) return this.#closing;

@@ -1,4 +1,5 @@
-// Messages of a broker as values: JSON, checked by the topic's schema where they arrive.
+// Converts between values and broker messages. Values are JSON by default, and the receiver
+// validates them against the topic's schema.
 
 import { isBytes, typeName } from "../../base/encoding/to-bytes.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -21,7 +22,7 @@ export function topicOf<Value>(topic: string | Topic<Value>): Topic<Value> {
   throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
 }
 
-/** Rejects with FAILED_PRECONDITION when there is no broker. */
+/** Encodes and publishes `value`. Rejects with FAILED_PRECONDITION if there is no broker. */
 export async function publishTo<Value>(
   broker: Broker | undefined,
   topic: string | Topic<Value>,
@@ -33,14 +34,20 @@ export async function publishTo<Value>(
   await needBroker(broker, name).publish(name, message);
 }
 
-/** Text and bytes go as they are unless the header "content-type" names JSON. All else is JSON under any type. */
+/**
+ * Encodes a value. Strings and bytes are sent unchanged unless the "content-type" header specifies
+ * JSON. Other values are always encoded as JSON.
+ */
 export function writeMessage(value: unknown, headers: Headers): BrokerMessage {
   const own = isBytes(value) ? bytesCodec : typeof value === "string" ? textCodec : jsonCodec;
   const codec = codecOf(headers) === jsonCodec ? jsonCodec : own;
   return { headers, body: codec.encode(value) };
 }
 
-/** What is of a type that no codec knows is given out as text or as bytes, not thrown away. */
+/**
+ * Returns the codec for the content type. An unknown type falls back to text or bytes, so that the
+ * message is not dropped.
+ */
 function codecOf({ "content-type": given = defaultType }: Headers): Codec {
   const type = String(given);
   const known = standardCodecs.find(type);
@@ -55,7 +62,10 @@ export function needBroker(broker: Broker | undefined, topic: string): Broker {
   throw new StatusError(Status.FAILED_PRECONDITION, text, { notExecuted: true });
 }
 
-/** Rejects with INVALID_ARGUMENT when it can not be read, or is not what the topic's schema allows. */
+/**
+ * Decodes and validates a message. Rejects with INVALID_ARGUMENT if it is malformed or does not
+ * match the topic's schema.
+ */
 export async function readMessage<Value>(
   topic: string | Topic<Value>,
   message: BrokerMessage,

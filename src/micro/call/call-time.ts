@@ -1,4 +1,4 @@
-// How long a call may go on: until its time is over, or somebody who wanted it has given up.
+// Combines a call's timeout and cancellation signals into one deadline and one abort signal.
 
 import { listenForAbort } from "../../base/async/listen-for-abort.ts";
 import { orAborted } from "../../base/async/or-aborted.ts";
@@ -6,17 +6,17 @@ import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
 
 export interface CallTimeOptions {
-  /** "greeter/hello", for errors. */
+  /** The call's name in error messages, such as "greeter/hello". */
   readonly what: string;
-  /** Infinity: no limit. */
+  /** The timeout, or Infinity for no limit. */
   readonly timeoutMs: number;
-  /** Whoever of them aborts first ends it. */
+  /** The call is cancelled as soon as any of these signals aborts. */
   readonly signals: readonly (AbortSignal | undefined)[];
 }
 
-/** Dispose of it when the call has ended. */
+/** The deadline of one call. Dispose of it when the call ends. */
 export class CallTime implements Disposable {
-  /** What has to answer next, for the error when the time is over. */
+  /** Describes what the call is currently waiting for. The timeout error includes it. */
   waitingFor = "";
   readonly #controller = new AbortController();
   readonly #clock: Clock;
@@ -32,7 +32,7 @@ export class CallTime implements Disposable {
     this.#parents = signals.filter((signal) => signal !== undefined);
     this.#onParent = () => {
       const cause = this.#parents.find((parent) => parent.aborted)?.reason;
-      // A call that this one is part of says itself why it ended.
+      // A StatusError comes from a parent call and already explains why it ended.
       const isOurs = cause instanceof StatusError;
       const text = `The call of ${what} was cancelled`;
       this.#controller.abort(isOurs ? cause : new StatusError(Status.CANCELLED, text, { cause }));
@@ -50,7 +50,7 @@ export class CallTime implements Disposable {
     }
   }
 
-  /** Its reason is the StatusError that the caller gets. */
+  /** Aborts on timeout or cancellation. Its reason is the StatusError for the caller. */
   get signal(): AbortSignal {
     return this.#controller.signal;
   }
@@ -59,14 +59,14 @@ export class CallTime implements Disposable {
     return Math.max(0, this.#deadlineMs - this.#clock.now());
   }
 
-  /** Throws the reason if the time is over. */
+  /** Throws if the call has timed out or been cancelled. */
   check(): void {
-    // Others who watch the same moment may have been a little earlier than the timer here.
+    // Another timer for the same deadline may have fired just before this one.
     if (this.leftMs() === 0) this.#onLate();
     if (this.signal.aborted) throw this.signal.reason;
   }
 
-  /** `work`, or the reason why the time is over, whichever comes first. */
+  /** Settles like `work`, but rejects early if the call times out or is cancelled. */
   limit<Result>(work: Promise<Result>): Promise<Result> {
     return orAborted(work, this.signal);
   }
@@ -77,7 +77,7 @@ export class CallTime implements Disposable {
   }
 }
 
-/** Why `signal` aborted, as a StatusError. */
+/** Returns the abort reason of `signal` as a StatusError. */
 export function abortReason(signal: AbortSignal): StatusError {
   const { reason } = signal;
   if (reason instanceof StatusError) return reason;

@@ -1,48 +1,65 @@
-// One call, as handlers and middleware see it, at whichever end. The call that a handler works on is found by whatever it
-// calls in turn (`currentCall`), so that deadlines shrink and cancellation reaches through nested calls without being
-// passed along.
+// A call as handlers and middleware see it, on the client or the server. Code that runs inside a
+// handler can get the call from `currentCall`. Nested calls use this to inherit its deadline and
+// cancellation automatically.
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { MethodKind } from "../../rpc/grpc/types.ts";
 import type { Account } from "../auth/auth.ts";
 
 export interface Call {
-  /** "client" where it is made, "server" where it is answered, "subscriber" for a message of a broker. */
+  /**
+   * "client" for an outgoing call, "server" for an incoming call, and "subscriber" for a broker
+   * message.
+   */
   readonly side: "client" | "server" | "subscriber";
-  /** For a subscriber, the topic stands here, and `endpoint` is "". */
+  /** The service's name. For a subscriber this is the topic, and `endpoint` is "". */
   readonly service: string;
   readonly endpoint: string;
   readonly kind: MethodKind;
-  /** The message, or an async iterable where the caller streams. Middleware may replace it. */
+  /** The request message, or an async iterable if the client streams. Middleware may replace it. */
   request: unknown;
-  /** Lower-case names. A client may add to them before the call is sent. */
+  /**
+   * The request headers, with lower-case names. Client middleware may add headers before the call
+   * is sent.
+   */
   readonly headers: Record<string, string>;
-  /** What the server says beside a single reply: set there, and here at the client after `next()`. */
+  /**
+   * The headers of a non-streaming reply. The server sets them, and the client can read them after
+   * `next()` resolves.
+   */
   readonly replyHeaders: Record<string, string>;
-  /** Aborts when the caller gave up, or its time is over. */
+  /** Aborts when the caller cancels or the deadline passes. */
   readonly signal: AbortSignal;
-  /** Infinity without a limit. */
+  /** Returns the time until the deadline, or Infinity if there is none. */
   timeLeftMs(): number;
-  /** Who calls; at a client, the node that was asked last. */
+  /**
+   * On a server, the caller's address. On a client, the address of the node that was tried last.
+   */
   peer: string;
-  /** Whose call it is, where `requireAccount` has made sure. */
+  /** The caller's account, once `requireAccount` has authenticated it. */
   account?: Account | undefined;
 }
 
-/** Not a state of the module: Node keeps the value with each chain of asynchronous work. */
+/**
+ * Holds the current call. This is not global state, because Node keeps a separate value for each
+ * asynchronous context.
+ */
 const calls = new AsyncLocalStorage<Call | undefined>();
 
-/** The call that the running code works on; undefined outside of handlers. */
+/** Returns the call being handled, or undefined outside a handler. */
 export function currentCall(): Call | undefined {
   return calls.getStore();
 }
 
-/** Runs `work` as part of `call`. */
+/** Runs `work` with `call` as the current call. */
 export function runWithin<Result>(call: Call, work: () => Result): Result {
   return calls.run(call, work);
 }
 
-/** Runs `work` on its own: it may go on after the handler has answered, and has its own time. */
+/**
+ * Runs `work` outside the current call. It does not inherit the deadline or cancellation, so it can
+ * outlive the handler.
+ */
 export function detached<Result>(work: () => Result): Result {
   return calls.run(undefined, work);
 }

@@ -1,4 +1,4 @@
-// Async iterables of messages, on their way through a call.
+// Helpers for the async iterables that carry the messages of streaming calls.
 
 import { AsyncResource } from "node:async_hooks";
 import { typeName } from "../../base/encoding/to-bytes.ts";
@@ -13,7 +13,7 @@ export async function* mapEach<From, To>(
   for await (const message of messages) yield await map(message);
 }
 
-/** `messages`, with each step of producing them as part of `call`. */
+/** Wraps `messages` so that its producer runs with `call` as the current call. */
 export function iterateWithin<Message>(
   call: Call,
   messages: AsyncIterable<Message>,
@@ -21,7 +21,9 @@ export function iterateWithin<Message>(
   return runWithin(call, () => iterateHere(messages));
 }
 
-/** `messages`, with each step of producing them in the context of who calls this, whoever reads them. */
+/**
+ * Wraps `messages` so that its producer runs in the current async context instead of the reader's.
+ */
 export function iterateHere<Message>(messages: AsyncIterable<Message>): AsyncIterable<Message> {
   if (!(Symbol.asyncIterator in Object(messages) || Symbol.iterator in Object(messages))) {
     const advice = "give an array or an async iterable, such as what an async function* returns";
@@ -42,14 +44,14 @@ export function iterateHere<Message>(messages: AsyncIterable<Message>): AsyncIte
   };
 }
 
-/** Programs without types also give arrays. */
+/** Returns an async iterator. Also accepts arrays, which JavaScript callers pass. */
 function iteratorOf<Message>(messages: AsyncIterable<Message>): AsyncIterator<Message> {
   return messages[Symbol.asyncIterator]?.() ?? mapEach(messages, (message) => message);
 }
 
 /**
- * `messages` until `signal` aborts; then it throws the signal's StatusError, also when the producer is in the middle of a wait of its
- * own: it is told to end, and not waited for.
+ * Yields `messages` until `signal` aborts, then throws the signal's StatusError. The producer may
+ * be blocked at that point, so it is asked to stop but not awaited.
  */
 export function untilAborted<Message>(
   messages: AsyncIterable<Message>,
@@ -62,7 +64,7 @@ export function untilAborted<Message>(
         next: () =>
           new Promise((resolve, reject) => {
             const onAbort = () => {
-              // The call has its error already.
+              // The call already fails with the abort reason.
               iterator.return?.()?.catch(() => undefined);
               reject(abortReason(signal));
             };

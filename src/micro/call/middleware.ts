@@ -1,15 +1,17 @@
-// What is wrapped around calls: one shape for clients, servers and subscribers.
+// The middleware type shared by clients, servers and subscribers, and helpers for running
+// middleware.
 
 import { Status, StatusError, statusName } from "../../base/status.ts";
 import { type Call, repliesAreStreamed } from "./call.ts";
 
 /**
- * Does its part before and after `next()`, which resolves to the reply (an async iterable where the server streams). May
- * answer by itself, throw a StatusError to refuse, or call `next` again.
+ * Wraps a call. `next()` resolves to the reply, which is an async iterable if the server streams.
+ * Middleware may also return its own reply, reject the call by throwing a StatusError, or call
+ * `next` more than once.
  */
 export type Middleware = (call: Call, next: () => Promise<unknown>) => Promise<unknown>;
 
-/** The first of `middleware` is the outermost; `last` does the call itself. */
+/** Runs `call` through `middleware`, outermost first. `last` performs the call itself. */
 export function runThrough(
   middleware: readonly Middleware[],
   call: Call,
@@ -23,8 +25,8 @@ export function runThrough(
 }
 
 /**
- * `next()`, with `onEnd` called once when the call has ended: with its reply, its last message, or its error. For middleware that
- * measures or counts.
+ * Calls `next()` and invokes `onEnd` once when the call ends with a reply, the end of its stream or
+ * an error. Use it in middleware that measures or counts calls.
  */
 export async function untilEnded(
   call: Call,
@@ -55,7 +57,10 @@ async function* tellEnd(messages: AsyncIterable<unknown>, onEnd: (error: unknown
   }
 }
 
-/** "OK", "NOT_FOUND" ... for what `untilEnded` tells. */
+/**
+ * Returns the status name, such as "OK" or "NOT_FOUND", for the value that `untilEnded` passes to
+ * `onEnd`.
+ */
 export function codeNameOf(error: unknown): string {
   if (error === undefined) return "OK";
   return statusName(error instanceof StatusError ? error.code : Status.INTERNAL);

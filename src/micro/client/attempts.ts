@@ -1,5 +1,8 @@
-// Where a call goes, and where next when that fails. A node that certainly has not acted on the call costs no retry: the next one is
-// asked at once. Everything else is tried again only when doing it twice does no harm, after a pause, and on another node if there is one.
+// Selects a node for a call and handles failover and retries.
+//
+// If a node certainly did not execute the call, the next node is tried immediately, and this does
+// not count as a retry. Any other failure is retried only for an idempotent call, after a backoff
+// and on another node if possible.
 
 import { errorText } from "../../base/error-text.ts";
 import { Status, type StatusCode, StatusError } from "../../base/status.ts";
@@ -17,23 +20,29 @@ import type { Connections, Route } from "./connections.ts";
 import type { DirectNodes } from "./direct-nodes.ts";
 
 export interface AttemptsOptions {
-  /** After the first attempt; asking a node that refused to connect is not counted. Default 5. */
+  /**
+   * Maximum number of retries after the first attempt. A refused connection does not count. Default
+   * 5.
+   */
   readonly retries?: number;
 }
 
 export interface AttemptsDependencies {
-  /** Undefined: calls have to give an address. */
+  /** If undefined, every call must specify an address. */
   readonly selector: Selector | undefined;
-  /** Where the selector looks, for errors: "the portal registry at 127.0.0.1:2379". */
+  /**
+   * Describes the selector's source for error messages, such as "the portal registry at
+   * 127.0.0.1:2379".
+   */
   readonly place: string;
   readonly direct: DirectNodes;
   readonly connections: Connections;
-  /** Undefined: none. */
+  /** Undefined if circuit breakers are disabled. */
   readonly breakers: CircuitBreakers | undefined;
   readonly clock?: Clock;
 }
 
-/** Worth another try, where that does no harm. */
+/** The status codes on which an idempotent call is retried. */
 const retryableCodes: ReadonlySet<StatusCode> = new Set([
   Status.UNAVAILABLE,
   Status.DEADLINE_EXCEEDED,
@@ -43,7 +52,10 @@ const retryableCodes: ReadonlySet<StatusCode> = new Set([
 
 const backoff = { initialMs: 100, maxMs: 10_000, jitter: "half" } as const;
 
-/** One attempt. Calls `ended` once, when it is over; when it rejects that has happened, or does then. */
+/**
+ * Makes one attempt, and calls `ended` when the attempt is over. If it rejects, `Attempts` calls
+ * `ended` for it.
+ */
 export type Attempt<Result> = (
   route: Route,
   ended: (error?: unknown) => void,
@@ -68,7 +80,10 @@ export class Attempts {
     this.#clock = dependencies.clock ?? systemClock;
   }
 
-  /** `canRepeat` is asked after a failure. `time` is the call's, and told what is waited for. */
+  /**
+   * Runs attempts until one succeeds or no retry is allowed. `canRepeat` is checked after each
+   * failure. Keeps `time.waitingFor` up to date for the timeout error.
+   */
   async run<Result>(
     call: Call,
     time: CallTime,
@@ -114,7 +129,7 @@ export class Attempts {
       const foundNobody = notExecuted || error.code === Status.UNIMPLEMENTED;
       if (foundNobody) this.#direct.doubt(node.address);
       retries ??= new Retries(this.#rule, { clock: this.#clock });
-      // Transports of programs may give any code to a call that they could not begin.
+      // A custom transport may use any code for a call that it could not start.
       const code = notExecuted ? Status.UNAVAILABLE : error.code;
       if (!retries.allows({ code, notExecuted }, options.isIdempotent) || !canRepeat())
         throw failure;
@@ -123,7 +138,10 @@ export class Attempts {
     }
   }
 
-  /** Gives each node once, without those whose circuit is open; then undefined. */
+  /**
+   * Returns a function that yields each node once and then undefined. It skips nodes whose circuit
+   * is open.
+   */
   async #nodesFor(call: Call, options: StreamOptions): Promise<() => ServiceNode | undefined> {
     const next = await this.#select(call, options);
     const given = new Set<string>();
@@ -185,7 +203,7 @@ export class Attempts {
   }
 }
 
-/** Why a transport could not connect: no further attempt mends the address. */
+/** Reports whether a connection failed because the address is malformed, which no retry can fix. */
 function isMalformed(cause: unknown): boolean {
   return cause instanceof StatusError && cause.code === Status.INVALID_ARGUMENT;
 }

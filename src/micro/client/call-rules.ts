@@ -1,4 +1,4 @@
-// What the options of a call may be.
+// Validates the options of calls and publishes.
 
 import { hint, insteadOf } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";

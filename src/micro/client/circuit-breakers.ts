@@ -1,5 +1,6 @@
-// Leaves an endpoint of a node alone while most calls of it fail: closed at first; open when, within the window, at least `callsMin`
-// calls ended and the given part of them failed; after a pause one call is let through, and decides.
+// Circuit breakers, one for each endpoint of each node. A breaker starts closed. It opens when the
+// window holds at least `callsMin` completed calls and the configured fraction of them failed.
+// After `pauseMs` it is half-open and admits one trial call, whose result closes or reopens it.
 
 import { Kind } from "../../base/options/option-rules.ts";
 import { Status, type StatusCode, type StatusError } from "../../base/status.ts";
@@ -7,17 +8,17 @@ import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { PartRules } from "../part-rules.ts";
 
 export interface BreakerOptions {
-  /** Part of the calls, from 0 to 1. Default 0.5. */
+  /** The fraction of failed calls, from 0 to 1, that opens the circuit. Default 0.5. */
   readonly failures?: number;
-  /** Fewer calls than this in the window prove nothing. Default 20. */
+  /** Minimum number of calls in the window before the circuit can open. Default 20. */
   readonly callsMin?: number;
-  /** Default 60,000. */
+  /** Length of the sliding window in which calls are counted, in milliseconds. Default 60,000. */
   readonly windowMs?: number;
-  /** How long it stays open. Default 10,000. */
+  /** How long the circuit stays open, in milliseconds. Default 10,000. */
   readonly pauseMs?: number;
 }
 
-/** The node's fault, or its trouble; all others are answers to what was asked. */
+/** The codes that indicate an unhealthy node. Other codes are normal application errors. */
 const failureCodes: ReadonlySet<StatusCode> = new Set([
   Status.UNKNOWN,
   Status.DEADLINE_EXCEEDED,
@@ -27,9 +28,9 @@ const failureCodes: ReadonlySet<StatusCode> = new Set([
   Status.DATA_LOSS,
 ]);
 
-/** The window is counted in so many parts, the oldest of which is let go at a time. */
+/** Number of buckets in the sliding window. Counts expire one bucket at a time. */
 const parts = 6;
-/** Of breakers; the one that was used longest ago goes. */
+/** Maximum number of breakers. The least recently used one is evicted. */
 const maxBreakers = 10_000;
 
 const rules = new PartRules<BreakerOptions>("breaker", {
@@ -50,7 +51,10 @@ export class CircuitBreakers {
     this.#clock = clock;
   }
 
-  /** Whether a call may go there now. Every yes is followed by one `ended`. */
+  /**
+   * Reports whether the named circuit admits a call. If it does, the caller must call `ended` once
+   * afterwards.
+   */
   allows(name: string): boolean {
     return this.#byName.get(name)?.allows(this.#clock.now()) ?? true;
   }
@@ -73,7 +77,7 @@ class Breaker {
   readonly #options: Required<BreakerOptions>;
   #state: "closed" | "open" | "trying" = "closed";
   #openedMs = 0;
-  /** The newest part is the last. */
+  /** The window's buckets, oldest first. */
   #counts: { readonly sinceMs: number; calls: number; failures: number }[] = [];
 
   constructor(options: Required<BreakerOptions>) {
@@ -83,7 +87,7 @@ class Breaker {
   allows(nowMs: number): boolean {
     if (this.#state === "closed") return true;
     if (nowMs - this.#openedMs < this.#options.pauseMs) return false;
-    // Also when the call that was let through has never ended.
+    // This also admits a new trial call if the previous one never ended.
     this.#state = "trying";
     this.#openedMs = nowMs;
     return true;
@@ -92,7 +96,7 @@ class Breaker {
   ended(hasFailed: boolean, provesNothing: boolean, nowMs: number): void {
     if (provesNothing) return;
     if (this.#state !== "closed") {
-      // Calls from before it opened may still end while it is open.
+      // Ignore calls that started before the circuit opened.
       if (this.#state === "open") return;
       this.#state = hasFailed ? "open" : "closed";
       this.#openedMs = nowMs;

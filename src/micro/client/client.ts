@@ -1,5 +1,5 @@
-// What makes calls. Programs use a contract's endpoints as functions (`createClient`); tools that learn of a service while they run
-// use the Client itself.
+// The Client interface. Applications usually call a contract's endpoints as functions, through
+// `createClient`. Tools that discover services at run time use a Client directly.
 
 import type { StatusError } from "../../base/status.ts";
 import { repliesAreStreamed } from "../call/call.ts";
@@ -9,26 +9,40 @@ import type { SelectOptions } from "../selector/selector.ts";
 import type { Headers } from "../transport/transport.ts";
 
 export interface StreamOptions {
-  /** Cancels the call, at the server too. */
+  /** Cancels the call, on the server too. */
   readonly signal?: AbortSignal;
-  /** In total, whatever is tried in it; never more than the call has left that this one is part of. */
+  /**
+   * Total timeout, including retries. Inside a handler, it is capped by the deadline of the call
+   * being handled.
+   */
   readonly timeoutMs?: number;
   readonly headers?: Headers;
-  /** "host:port" of the one instance to ask. It is reached as the registry says, or else by the first of the client's `transports`. */
+  /**
+   * Sends the call to the instance at this "host:port". The call uses the transport that the
+   * registry lists for it, or else the first of the client's `transports`.
+   */
   readonly address?: string;
-  /** With a selector by hash: calls with the same key go to the same node. */
+  /** The routing key for the hash strategy. Calls with the same key go to the same node. */
   readonly key?: string;
   readonly filters?: SelectOptions["filters"];
-  /** Overrides the contract's word: whether it may be tried again when it is not known if it was done. */
+  /**
+   * Whether the call may be retried when its outcome is unknown. Overrides the contract's setting.
+   */
   readonly idempotent?: boolean;
 }
 
 export interface CallOptions<Result = unknown> extends StreamOptions {
-  /** For each attempt: an instance that hangs is given up, and an idempotent call goes to another one. Default: the time of the call. */
+  /**
+   * Timeout for each attempt. When it expires, an idempotent call is retried on another instance.
+   * Default: the call's timeout.
+   */
   readonly attemptMs?: number;
-  /** An equal request with equal headers, to the same `address`, gets the same reply for so long, without a call. Not with `filters`. */
+  /**
+   * Caches the reply for this many milliseconds. A call with the same request, headers and
+   * `address` gets the cached reply. Ignored if `filters` is set.
+   */
   readonly cacheMs?: number;
-  /** Answers instead when the call has failed. Not asked when the caller has given up. */
+  /** Supplies the result if the call fails. It is not called if the caller aborted `signal`. */
   readonly fallback?: (error: StatusError) => Result | Promise<Result>;
 }
 
@@ -36,13 +50,18 @@ export interface PublishOptions {
   readonly headers?: Headers;
 }
 
-/** Failures are StatusErrors. */
+/** Makes calls and publishes messages. Failures are StatusErrors. */
 export interface Client {
-  /** One reply, for a message or for an async iterable of them. */
+  /**
+   * Makes a call that has a single reply. `request` is a message, or an async iterable of messages.
+   */
   call(endpoint: Endpoint, request: unknown, options?: CallOptions): Promise<unknown>;
-  /** Many replies. The call begins with the loop, and leaving the loop cancels it. */
+  /**
+   * Makes a call with a stream of replies. The call starts when iteration starts, and leaving the
+   * loop cancels it.
+   */
   stream(endpoint: Endpoint, request: unknown, options?: StreamOptions): AsyncIterable<unknown>;
-  /** Resolves when the broker has it. */
+  /** Publishes a value. Resolves when the broker has accepted it. */
   publish<Value>(
     topic: string | Topic<Value>,
     value: Value,
@@ -55,7 +74,7 @@ export type CallArguments<Sent, Options> = undefined extends Sent
   ? [request?: Sent, options?: Options]
   : [request: Sent, options?: Options];
 
-/** An endpoint as a function. */
+/** The function type that calls an endpoint. */
 export type ClientMethod<Types extends EndpointTypes> = Types["kind"] extends "unary"
   ? (
       ...call: CallArguments<Types["sent"], CallOptions<Types["result"]>>
@@ -76,7 +95,10 @@ export type ClientMethods<Types extends TypesByEndpoint> = {
   readonly [Name in keyof Types]: ClientMethod<Types[Name]>;
 };
 
-/** The endpoints of `contract` as functions that call by `client`, which stays the caller's to close. */
+/**
+ * Returns the endpoints of `contract` as functions that use `client`. The caller remains
+ * responsible for closing `client`.
+ */
 export function methodsOf<Types extends TypesByEndpoint>(
   contract: Contract<Types>,
   client: Client,

@@ -1,5 +1,5 @@
-// One connection to each address that is called, by the transport that reaches it. Those that nobody has used for a while are
-// closed: nodes come back under new addresses.
+// A pool with one connection per transport and address. Idle connections are closed, because
+// restarted nodes get new addresses.
 
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
@@ -15,7 +15,7 @@ interface Entry {
   running: number;
 }
 
-/** A way to a node, for one call. Let go of it when the call has ended. */
+/** A connection borrowed for one call. Dispose of it when the call ends. */
 export interface Route extends Disposable {
   readonly transport: Transport;
   readonly connection: Connection;
@@ -28,14 +28,20 @@ export class Connections {
   readonly #entries = new Map<string, Entry>();
   #sweptMs = 0;
 
-  /** `transports` has at least one; the first reaches nodes that do not say what does. */
+  /**
+   * `transports` must not be empty. The first one is used for nodes that do not specify a
+   * transport.
+   */
   constructor(transports: readonly Transport[], dialOptions: DialOptions, clock = systemClock) {
     this.#transports = transports;
     this.#dialOptions = dialOptions;
     this.#clock = clock;
   }
 
-  /** Throws a StatusError when the node is reached by a transport that this client does not have. */
+  /**
+   * Returns a route to `node`. Throws a StatusError if the node uses a transport that this client
+   * does not have.
+   */
   to(node: ServiceNode): Route {
     const transport = this.#transportOf(node);
     const key = `${transport.name} ${node.address}`;
@@ -85,7 +91,7 @@ export class Connections {
     for (const [key, entry] of this.#entries) {
       if (entry.running > 0 || nowMs - entry.usedMs < idleMs) continue;
       this.#entries.delete(key);
-      // No call is on it that could be told of a failure.
+      // The connection has no calls, so a failure to close it affects nothing.
       void entry.connection.close().catch(() => undefined);
     }
   }

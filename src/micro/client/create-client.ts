@@ -1,22 +1,24 @@
-// The way most programs call a service: its endpoints as functions.
+// Creates a typed client whose methods are the endpoints of a contract.
 
 import type { Contract, TypesByEndpoint } from "../contract/contract.ts";
 import { type Client, type ClientMethods, methodsOf } from "./client.ts";
 import { NetworkClient, type NetworkClientOptions } from "./network-client.ts";
 
-/** The endpoints as functions, and what ends the connections behind them. */
+/** A typed client that owns its connections and must be closed. */
 export type OwnClient<Types extends TypesByEndpoint> = ClientMethods<Types> &
   AsyncDisposable & { close(): Promise<void> };
 
 /**
- * ```ts
- * const greeter = createClient(greeterContract, { registry });
- * const { text } = await greeter.hello({ name: "Ann" }, { timeoutMs: 1_000 });
- * await greeter.close();
- * ```
- * Without a `registry` every call has to give an `address`.
+ * Creates a client whose methods are the endpoints of `contract`.
  *
- * Given a `Client` instead of options, it calls by that one, which several contracts can share and which is closed by itself.
+ *     const greeter = createClient(greeterContract, { registry });
+ *     const { text } = await greeter.hello({ name: "Ann" }, { timeoutMs: 1_000 });
+ *     await greeter.close();
+ *
+ * Without a `registry`, every call must specify an `address`.
+ *
+ * To share connections between contracts, pass a `Client` instead of options. You must then close
+ * that client yourself.
  */
 export function createClient<Types extends TypesByEndpoint>(
   contract: Contract<Types>,

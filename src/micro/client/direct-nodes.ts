@@ -1,5 +1,6 @@
-// The nodes that calls name by their address. The registry is asked what reaches each: once, and again after a call has
-// found nobody there. Such calls need no registry, so one that does not know or does not answer fails none of them.
+// Resolves the transport for calls that specify an address. The registry is queried once per
+// address, and again after a call finds no service there. These calls do not depend on the
+// registry, so they proceed if it is unresponsive or does not list the address.
 
 import { LRUCache } from "lru-cache";
 import { inRootContext } from "../../base/async/call-context.ts";
@@ -9,13 +10,16 @@ import type { Registry, ServiceNode } from "../registry/registry.ts";
 
 const maxAddresses = 10_000;
 const answerMs = 1_000;
-/** That are searched for an instance which is called by a contract that no registry lists. */
+/**
+ * Maximum number of services to search for an address when the called service is not in the
+ * registry.
+ */
 const maxServices = 1_000;
 
 interface Entry {
   node: ServiceNode;
   isInDoubt: boolean;
-  /** While it is worth waiting for the registry. */
+  /** The pending registry lookup. Cleared once a call has waited for it. */
   answer: Promise<void> | undefined;
 }
 
@@ -28,14 +32,17 @@ export class DirectNodes {
     sizeCalculation: () => 1,
   });
 
-  /** `transports`: the names of those that the client has. */
+  /** `transports` lists the names of the client's transports. */
   constructor(registry: Registry | undefined, transports: readonly string[], clock: Clock) {
     this.#registry = transports.length > 1 ? registry : undefined;
     this.#transports = transports;
     this.#clock = clock;
   }
 
-  /** Leaves the call half of its time at least. */
+  /**
+   * Returns the node at `address`. Waits for the registry for at most half of the call's remaining
+   * time.
+   */
   async at(address: string, service: string, timeLeftMs: number): Promise<ServiceNode> {
     const node = { id: address, address, metadata: {} };
     const registry = this.#registry;
@@ -53,14 +60,14 @@ export class DirectNodes {
     return entry.node;
   }
 
-  /** Another process may have the address by now. */
+  /** Marks the cached transport as stale, because another process may now own the address. */
   doubt(address: string): void {
     const entry = this.#entries.peek(address);
     if (entry !== undefined) entry.isInDoubt = true;
   }
 
   async #ask(registry: Registry, service: string, entry: Entry): Promise<void> {
-    // Without the registry the first transport is tried, and the call tells how that went.
+    // If the lookup fails, the call tries the first transport and reports its own error.
     const found = await findNode(registry, service, entry.node.address).catch(() => undefined);
     const { transport = "" } = found?.metadata ?? {};
     if (this.#transports.includes(transport))
@@ -78,7 +85,7 @@ async function findNode(
   const isThere = (node: ServiceNode) => plain(node.address) === plain(address);
   const nodes = await nodesOf(service);
   if (nodes.length > 0) return nodes.find(isThere);
-  // Health and debug are served by instances of other services.
+  // The health and debug services are not registered. Instances of other services serve them.
   for (const name of (await registry.listServices()).slice(0, maxServices)) {
     const found = (await nodesOf(name)).find(isThere);
     if (found !== undefined) return found;

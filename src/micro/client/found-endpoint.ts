@@ -1,4 +1,5 @@
-// Endpoints of which there is no contract here, only what the registry tells: for gateways and tools. Their messages are JSON.
+// Builds endpoints from registry records, for gateways and tools that do not have the contract.
+// These endpoints use JSON.
 
 import { Status, StatusError } from "../../base/status.ts";
 import type { MethodKind } from "../../rpc/grpc/types.ts";
@@ -13,7 +14,7 @@ const kinds: ReadonlySet<string | undefined> = new Set<MethodKind>([
   "bidi",
 ]);
 
-/** Rejects with NOT_FOUND, naming what there is instead. */
+/** Looks up an endpoint in the registry. Rejects with NOT_FOUND, listing the available names. */
 export async function findEndpoint(
   registry: Registry,
   service: string,
@@ -40,7 +41,7 @@ export function endpointIn(
   return {
     service,
     name,
-    // Services of go-micro do not tell.
+    // go-micro services do not register the kind.
     kind: kinds.has(kind) ? (kind as MethodKind) : "unary",
     idempotent: idempotent === "true",
     contentType: "application/json",

@@ -1,4 +1,4 @@
-// An instance that has as many calls under way as it takes refuses more. Others may have room.
+// Tests failover from an instance that has reached its limit of in-flight calls.
 import { expect, test, vi } from "vitest";
 import { patience } from "../../base/testing/patience.ts";
 import { defineService } from "../contract/contract.ts";
@@ -29,7 +29,7 @@ test.each([new MemoryTransport(), new HttpTransport(), new TcpTransport(), new G
       transports: [transport],
       selector: "roundRobin",
     });
-    // Not idempotent; but it is certain that nobody has begun to work on what was refused.
+    // The endpoint is not idempotent, but a rejected call was certainly not executed.
     const calls = Array.from({ length: 10 }, () => client.run());
     const outcome = Promise.allSettled(calls);
     await vi.waitFor(() => expect(finish).toHaveLength(10), patience);

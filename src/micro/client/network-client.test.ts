@@ -15,7 +15,7 @@ import type { NetworkClientOptions } from "./network-client.ts";
 ignoreStalls();
 
 const contract = defineService("jobs", {
-  /** Tells which instance answers. */
+  /** Returns the id of the instance that handles the call. */
   who: { request: z.object({ n: z.number() }).optional(), response: z.string() },
   look: { response: z.string(), idempotent: true },
   collect: { request: z.string(), response: z.string(), stream: "both" },
@@ -199,7 +199,7 @@ test("an equal request can be answered from memory", async () => {
   await who({ n: 1 }, { cacheMs, headers: { authorization: "someone else" } });
   await who({ n: 1 });
   expect(calls.length).toBe(4);
-  // What one instance said is not what another one would say.
+  // Different instances may reply differently.
   const { address } = await serve("b");
   expect(await who({ n: 1 }, { cacheMs, address })).toBe("b");
   expect(await who({ n: 1 }, { cacheMs, filters: [byLabel("zone", "b")] })).toBe("b");
@@ -220,7 +220,7 @@ test("any number of calls may end with one signal", async () => {
   const { serve, client } = enter();
   await serve("a", async (name, call) => {
     if (call.headers.depth === "2") return name;
-    // These end with the call that they are made for.
+    // These nested calls all listen to the parent call's signal.
     await Promise.all(
       Array.from({ length: 20 }, () => who(undefined, { headers: { depth: "2" } })),
     );

@@ -1,4 +1,4 @@
-// The client that finds instances by a registry and calls them over a transport.
+// The Client that discovers instances in a registry and calls them over a transport.
 
 import { hint, insteadOf } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
@@ -32,24 +32,39 @@ import { ReplyCache } from "./reply-cache.ts";
 import { StreamAttempt } from "./stream-attempt.ts";
 
 export interface NetworkClientOptions extends OutgoingOptions {
-  /** Where services are found. Not needed where every call gives an `address`. It stays the caller's to close. */
+  /**
+   * The registry for service discovery. It is not needed if every call specifies an `address`.
+   * Closing the client does not close it.
+   */
   readonly registry?: Registry;
-  /** Which node a call goes to: a strategy by its name, or a selector that is closed with the client. Default "leastLoaded". */
+  /**
+   * The load-balancing strategy by name, or a custom selector, which the client closes when it is
+   * closed. Default "leastLoaded".
+   */
   readonly selector?: Selector | StrategyName;
-  /** What nodes are reached by. Default: http, grpc and tcp. */
+  /** The transports that the client can use. Default: http, grpc and tcp. */
   readonly transports?: readonly Transport[];
   readonly codecs?: Pick<Codecs, "of">;
-  /** For `publish`. It stays the caller's to close. */
+  /** The broker that `publish` uses. Closing the client does not close it. */
   readonly broker?: Broker;
-  /** After the first attempt; asking a node that refused to connect is not counted. Default 5. */
+  /**
+   * Maximum number of retries after the first attempt. A refused connection does not count. Default
+   * 5.
+   */
   readonly retries?: number;
-  /** Default: an endpoint of a node is left alone for 10 s when half of at least 20 calls in 60 s failed. False: never. */
+  /**
+   * Circuit breaker settings, or false to disable it. By default, a node's endpoint is skipped for
+   * 10 s when half of at least 20 calls in 60 s have failed.
+   */
   readonly breaker?: BreakerOptions | false;
   readonly dial?: DialOptions;
   readonly clock?: Clock;
 }
 
-/** Headers that differ from call to call and say nothing about the reply. */
+/**
+ * Headers that are left out of the cache key, because they differ for every call and do not affect
+ * the reply.
+ */
 const unlikeHeaders: ReadonlySet<string> = new Set(["traceparent", "tracestate"]);
 
 const clientRules = new PartRules<NetworkClientOptions>(
@@ -161,7 +176,8 @@ export class NetworkClient implements Client {
   ): Promise<unknown> {
     const codec = this.#codecs.of(endpoint.contentType);
     const body = codec.encode(call.request, endpoint.requestType);
-    // Other instances may answer otherwise, and of a filter nobody knows whether it is the same.
+    // Filters select instances that may reply differently, and functions cannot be part of a cache
+    // key.
     const cacheMs = options.filters === undefined ? (options.cacheMs ?? 0) : 0;
     const key = cacheMs > 0 ? keyOf(call, body, options.address) : "";
     const kept = cacheMs > 0 ? this.#cache.get(key) : undefined;
@@ -179,7 +195,7 @@ export class NetworkClient implements Client {
       kept ?? (await this.#attempts.run(call, time, withHarm(endpoint, options), attempt));
     if (kept === undefined && cacheMs > 0) this.#cache.set(key, reply, cacheMs);
     Object.assign(call.replyHeaders, reply.headers);
-    // Bytes in a message may share their memory with the body, which is kept for others.
+    // Decode a copy, because the decoded message may share memory with the cached body.
     return codec.decode(cacheMs > 0 ? Buffer.from(reply.body) : reply.body, endpoint.responseType);
   }
 
@@ -197,7 +213,7 @@ export class NetworkClient implements Client {
   ): Promise<unknown> {
     const replies: unknown[] = [];
     for await (const reply of this.#openStream(endpoint, call, time, options)) {
-      // To the end, where the status is.
+      // Keep reading after the first reply, because the status arrives at the end of the stream.
       if (replies.push(reply) > 1) break;
     }
     if (replies.length === 1) return replies[0];
@@ -238,7 +254,9 @@ export class NetworkClient implements Client {
   }
 }
 
-/** Undefined when there is nothing to select from. */
+/**
+ * Returns the client's selector, or undefined if it has neither a registry nor a custom selector.
+ */
 function selectorOf(options: NetworkClientOptions, clock: Clock): Selector | undefined {
   const { registry, selector = "leastLoaded" } = options;
   if (typeof selector !== "string") return selector;

@@ -1,5 +1,5 @@
-// What every call has, however it travels: a time that is over at some point, headers, what it takes over from the call that is
-// being handled, middleware, the check of its reply, and a fallback.
+// The transport-independent part of an outgoing call: the deadline, headers, values inherited from
+// the current call, middleware, reply validation and the fallback.
 
 import { inOwnContext } from "../../base/async/call-context.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -16,16 +16,25 @@ import type { Headers } from "../transport/transport.ts";
 import type { CallOptions, StreamOptions } from "./client.ts";
 
 export interface OutgoingOptions {
-  /** For a call that gives none, whatever is tried in it. Streams have no limit of their own. Default 30,000. */
+  /**
+   * Default timeout of a call, including retries. It does not apply to calls with streamed replies.
+   * Default 30,000.
+   */
   readonly timeoutMs?: number;
   readonly middleware?: readonly Middleware[];
-  /** Names of headers that are handed on from the call that is being handled, such as "authorization". Default: none. */
+  /**
+   * Names of headers to forward from the call being handled, such as "authorization". Default:
+   * none.
+   */
   readonly forwardHeaders?: readonly string[];
-  /** False trusts servers to keep the contract, and gives replies as they come. Default true. */
+  /** Whether to validate replies against the contract. Default true. */
   readonly checkReplies?: boolean;
 }
 
-/** Handed on always, so that a trace holds together where some services on the way do not trace. */
+/**
+ * These headers are always forwarded, so that a trace stays connected across services that do not
+ * trace.
+ */
 const traceHeaders = ["traceparent", "tracestate"];
 
 export class OutgoingCalls {
@@ -83,7 +92,7 @@ export class OutgoingCalls {
     }
   }
 
-  /** What a published message takes over from the call that is being handled. */
+  /** Returns the outgoing headers, including the ones forwarded from the call being handled. */
   headersFor(given: Headers = {}): Record<string, string> {
     const headers: Record<string, string> = {};
     const handled = currentCall()?.headers;
@@ -131,7 +140,10 @@ export class OutgoingCalls {
   }
 }
 
-/** A request that breaks the contract has reached no handler. The wire does not say so, but the contract here does. */
+/**
+ * Marks the error as `notExecuted` if the request violates the contract, since no handler can have
+ * run. The server does not send that flag, so the request is validated again locally.
+ */
 async function markRefused(endpoint: Endpoint, call: Call, error: unknown): Promise<unknown> {
   const isRefusal = error instanceof StatusError && error.code === Status.INVALID_ARGUMENT;
   if (!isRefusal || error.notExecuted || requestsAreStreamed(endpoint.kind) || !endpoint.request)

@@ -1,5 +1,5 @@
-// What a caller streams, kept from its beginning until the first reply comes, so that the call can begin again at another node.
-// At most `maxKeptBytes` are kept; after more it can not be repeated.
+// Buffers a request stream until the first reply arrives, so that the call can be replayed on
+// another node. A stream that exceeds `maxKeptBytes` cannot be replayed.
 
 const maxKeptBytes = 256 * 1024;
 
@@ -7,12 +7,15 @@ export class RepeatableMessages {
   readonly #source: AsyncIterator<Uint8Array>;
   #kept: Uint8Array[] = [];
   #keptBytes = 0;
-  /** How many came before the first one that is kept. */
+  /** Number of messages dropped from the front of the buffer. */
   #dropped = 0;
   #isKeeping = true;
   #hasEnded = false;
   #failure: unknown;
-  /** Asked of the source by whoever reads at the moment: an attempt that failed may have left it behind. */
+  /**
+   * The pending read from the source. It is shared because a failed attempt may have left it in
+   * flight.
+   */
   #coming: Promise<void> | undefined;
 
   constructor(source: AsyncIterable<Uint8Array>) {
@@ -23,17 +26,17 @@ export class RepeatableMessages {
     return this.#dropped === 0 && this.#failure === undefined;
   }
 
-  /** Why the caller's messages ended early. */
+  /** The error that the caller's request stream threw, if any. */
   get failure(): unknown {
     return this.#failure;
   }
 
-  /** Lets go of what was read. */
+  /** Stops buffering, so that messages are dropped once they have been read. */
   stopKeeping(): void {
     this.#isKeeping = false;
   }
 
-  /** From the beginning. Who reads earlier has to stop by then. */
+  /** Yields the messages from the beginning. Any previous reader must have stopped. */
   async *read(): AsyncGenerator<Uint8Array> {
     for (let at = 0; ; at++) {
       while (at >= this.#dropped + this.#kept.length) {
@@ -51,9 +54,9 @@ export class RepeatableMessages {
     }
   }
 
-  /** The source is told that nobody wants the rest; not waited for, since it may be in a wait of its own. */
+  /** Asks the source to stop. It does not wait, because the source may be blocked. */
   close(): void {
-    // The call is over, so nobody is left to hear of a failure.
+    // The call is over, so there is nowhere to report a failure.
     if (!this.#hasEnded) this.#source.return?.()?.catch(() => undefined);
   }
 

@@ -1,11 +1,11 @@
-// Replies that are given again for a while. Bounded in bytes; the one that was used longest ago goes first.
+// An LRU cache of replies, bounded in bytes, with a TTL for each entry.
 
 import { LRUCache } from "lru-cache";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { Reply } from "../transport/transport.ts";
 
 const maxBytes = 32 << 20;
-/** What an entry takes beside its texts. */
+/** Estimated overhead of an entry, excluding its key and body. */
 const entryBytes = 256;
 
 export class ReplyCache {

@@ -1,4 +1,5 @@
-// A streaming call at one node after another, until the first reply: then it belongs to that node.
+// Runs the attempts of a streaming call. The call can move to another node until the first reply
+// arrives.
 
 import { asBegun } from "../transport/calls/call-error.ts";
 import type { CallHead, Connection, Socket } from "../transport/transport.ts";
@@ -15,12 +16,15 @@ export class StreamAttempt {
     return this.#requests.canRepeat;
   }
 
-  /** Nobody wants more of the caller's messages. */
+  /** Stops reading the caller's request stream. */
   close(): void {
     this.#requests.close();
   }
 
-  /** Resolves with the first reply, or the end without one. Rejects with the error of the caller's own messages, too. */
+  /**
+   * Starts an attempt, and resolves at the first reply or at the end of an empty stream. Also
+   * rejects if the caller's request stream throws.
+   */
   async open(
     connection: Connection,
     head: CallHead,
@@ -50,7 +54,8 @@ export class StreamAttempt {
       }
       socket.end();
     } catch {
-      // Of the socket: its messages tell. Of the caller's messages: they are kept, and the call can not go on without.
+      // A socket error surfaces through `socket.messages`. An error from the request stream is
+      // stored in `failure`, and the call must be cancelled.
       if (this.#requests.failure !== undefined) socket.cancel();
     }
   }

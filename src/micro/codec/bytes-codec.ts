@@ -1,4 +1,4 @@
-// Bytes as they are.
+// A codec that passes bytes through unchanged.
 
 import { viewAsBytes } from "../../base/encoding/to-bytes.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -7,7 +7,7 @@ import type { Codec } from "./codec.ts";
 export const bytesCodec: Codec = {
   contentType: "application/octet-stream",
 
-  /** Copies: the value's owner may change it while the bytes are on their way. */
+  /** Returns a copy, because the caller may modify the value while it is being sent. */
   encode(value) {
     const bytes = viewAsBytes(value);
     if (bytes !== undefined) return Buffer.from(bytes);

@@ -1,4 +1,4 @@
-// Which codec a content type means. The table never changes; `with` makes a larger one.
+// An immutable table of codecs by content type.
 
 import { Status, StatusError } from "../../base/status.ts";
 import { bytesCodec } from "./bytes-codec.ts";
@@ -10,12 +10,14 @@ import { textCodec } from "./text-codec.ts";
 export class Codecs {
   readonly #byType: ReadonlyMap<string, Codec>;
 
-  /** Of two codecs with one content type the later one counts. */
+  /** If two codecs have the same content type, the later one wins. */
   constructor(codecs: Iterable<Codec>) {
     this.#byType = new Map([...codecs].map((codec) => [codec.contentType, codec]));
   }
 
-  /** This table and `codecs`, which come before its own. */
+  /**
+   * Returns a new table with `codecs` added. They replace existing codecs of the same content type.
+   */
   with(...codecs: readonly Codec[]): Codecs {
     return new Codecs([...this.#byType.values(), ...codecs]);
   }
@@ -24,12 +26,12 @@ export class Codecs {
     return [...this.#byType.keys()];
   }
 
-  /** In any case and with any parameters, such as "application/json; charset=utf-8". */
+  /** Looks up a codec, ignoring case and parameters such as "; charset=utf-8". */
   find(contentType: string): Codec | undefined {
     return this.#byType.get(contentType) ?? this.#byType.get(plainType(contentType));
   }
 
-  /** As `find`; throws a StatusError INVALID_ARGUMENT where there is none. */
+  /** Like `find`, but throws a StatusError with INVALID_ARGUMENT if there is no such codec. */
   of(contentType: string): Codec {
     const codec = this.find(contentType);
     if (codec !== undefined) return codec;
@@ -44,7 +46,7 @@ function plainType(contentType: string): string {
   return (contentType.split(";", 1)[0] as string).trim().toLowerCase();
 }
 
-/** What every client and server of the toolkit understands. */
+/** The codecs that every client and server supports by default. */
 export const standardCodecs: Codecs = new Codecs([
   jsonCodec,
   ...["application/protobuf", "application/proto", "application/grpc+proto"].map(createProtoCodec),

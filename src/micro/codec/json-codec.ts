@@ -1,5 +1,5 @@
-// Messages as JSON, readable by anything that speaks HTTP. No bytes at all stand for `undefined`. Keys that change
-// prototypes are refused.
+// The JSON codec. An empty body represents `undefined`. The key "__proto__" is rejected to prevent
+// prototype pollution.
 
 import { isUtf8 } from "node:buffer";
 import { asBuffer } from "../../base/bytes.ts";
@@ -9,7 +9,7 @@ import { Status, StatusError } from "../../base/status.ts";
 import type { Codec, ProtoType } from "./codec.ts";
 import { refusePromises } from "./proto-codec.ts";
 
-/** What code generation for protobuf adds to a type that also has a JSON form. */
+/** The JSON conversion methods of a generated protobuf type. */
 interface JsonForm {
   toJSON(message: unknown): unknown;
   fromJSON(value: unknown): unknown;
@@ -30,7 +30,7 @@ export const jsonCodec: Codec = {
     if (bytes.length === 0) return undefined;
     if (!isUtf8(bytes)) throw invalid("Cannot read the message as JSON: it is not UTF-8");
     const text = asBuffer(bytes).utf8Slice(0, bytes.length);
-    // A file that an editor has saved, sent as it is, may begin with a byte-order mark.
+    // A body that was read from a file may start with a byte order mark.
     const value = parse(text.charCodeAt(0) === 0xfeff ? text.slice(1) : text);
     return jsonFormOf(type)?.fromJSON(value) ?? value;
   },
@@ -38,7 +38,7 @@ export const jsonCodec: Codec = {
 
 function parse(text: string): unknown {
   try {
-    // An escape could hide the letters of a name.
+    // A Unicode escape could disguise "__proto__".
     const isSuspect = text.includes("__proto__") || text.includes("\\u");
     return isSuspect ? JSON.parse(text, refusePrototype) : JSON.parse(text);
   } catch (error) {
@@ -48,7 +48,10 @@ function parse(text: string): unknown {
   }
 }
 
-/** JSON.parse itself is harmless; the first `Object.assign` of what it made is not. */
+/**
+ * Rejects "__proto__". JSON.parse handles that key safely, but a later `Object.assign` of the
+ * result would not.
+ */
 function refusePrototype(key: string, value: unknown): unknown {
   if (key === "__proto__") throw invalid('Cannot read the message as JSON: a key is "__proto__"');
   return value;

@@ -1,4 +1,5 @@
-// Messages as protobuf, by the type that the contract names. The same bytes go by several content types.
+// The protobuf codec, which uses the message types from the contract. Several content types name
+// this encoding.
 
 import { isThenable } from "../../base/encoding/strict-json.ts";
 import { errorText } from "../../base/error-text.ts";
@@ -30,7 +31,10 @@ export function createProtoCodec(contentType: string): Codec {
   };
 }
 
-/** Throws INVALID_ARGUMENT for a promise, which generated code would take for a message without fields. */
+/**
+ * Throws INVALID_ARGUMENT if `message` contains a promise, which generated code would encode as an
+ * empty message.
+ */
 export function refusePromises(message: unknown): void {
   if (!holdsPromise(message, 0)) return;
   throw invalid(
@@ -40,7 +44,10 @@ export function refusePromises(message: unknown): void {
   );
 }
 
-/** Not deep: rows of a database hold much that is no part of the message, each other too. */
+/**
+ * Searches only a few levels deep, because values such as database rows can reference large or
+ * cyclic structures.
+ */
 function holdsPromise(value: unknown, depth: number): boolean {
   if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) return false;
   if (isThenable(value)) return true;

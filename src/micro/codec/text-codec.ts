@@ -1,4 +1,4 @@
-// Strings as UTF-8, and nothing else.
+// A codec for strings, encoded as UTF-8.
 
 import { isUtf8 } from "node:buffer";
 import { asBuffer } from "../../base/bytes.ts";

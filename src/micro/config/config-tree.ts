@@ -1,5 +1,6 @@
-// Configuration as a tree of plain objects, and how layers are put on top of each other. Names in variables and flags
-// have no capitals and no certain separators: they are found among the names that the layers below have.
+// Represents configuration as a tree of plain objects, and merges its layers. Names of environment
+// variables and flags have no reliable case or separators, so they are matched against the names in
+// the lower layers.
 
 import { isThenable } from "../../base/encoding/strict-json.ts";
 
@@ -7,27 +8,30 @@ export interface ConfigTree {
   readonly [name: string]: unknown;
 }
 
-/** What one source says; a function where that depends on the layers below. */
+/** The values from one source. It is a function if they depend on the lower layers. */
 export type ConfigLayer = ConfigTree | ((below: ConfigTree) => ConfigTree);
 
-/** A value given as text, and the words of its name. */
+/** A string value, with its name split into words. */
 export interface NamedText {
   readonly words: readonly string[];
   readonly text: string;
 }
 
-/** No configuration is deeper; what is, is cut off. */
+/** Maximum nesting depth. Deeper values are dropped. */
 const maxDepth = 32;
 
 export function isTree(value: unknown): value is ConfigTree {
   if (typeof value !== "object" || value === null || Array.isArray(value)) return false;
-  // A date, a URL or bytes have no names to merge: each is a value.
+  // A date, URL or byte array is a single value and is not merged.
   if (ArrayBuffer.isView(value)) return false;
   const prototype: unknown = Object.getPrototypeOf(value);
   return prototype === null || prototype === Object.prototype || Object.keys(value).length > 0;
 }
 
-/** Why `value` is no configuration, if so. What an instance within it holds, such as a logger or a pool, is its own affair. */
+/**
+ * Returns the reason why `value` is not valid configuration, if any. Nested class instances, such
+ * as a logger or a pool, are not inspected.
+ */
 export function flawIn(
   value: unknown,
   path = "",
@@ -45,7 +49,7 @@ export function flawIn(
   return undefined;
 }
 
-/** Objects are merged name by name; everything else is replaced, lists too. */
+/** Merges objects recursively. Any other value, including an array, replaces the lower one. */
 export function merge(
   below: ConfigTree,
   above: ConfigTree,
@@ -54,10 +58,10 @@ export function merge(
   const within = [...outer, above];
   const merged: Record<string, unknown> = { ...below };
   for (const [name, value] of Object.entries(above)) {
-    // It would change what every object of the process is.
+    // Skip "__proto__" to prevent prototype pollution.
     if (name === "__proto__" || outer.length >= maxDepth || value === undefined) continue;
     const known = childOf(below, name);
-    // A circle would be followed to the greatest depth, on each of its ways.
+    // Do not follow a cycle, which would be expanded to the maximum depth along every path.
     const isMerged = isTree(value) && !within.includes(value);
     merged[name] = isMerged ? merge(isTree(known) ? known : {}, value, within) : value;
   }
@@ -70,14 +74,17 @@ export function mergeAll(layers: readonly ConfigLayer[]): ConfigTree {
   return tree;
 }
 
-/** The value at "http.port"; the whole tree at "". */
+/** Returns the value at a dotted path such as "http.port", or the whole tree for "". */
 export function valueAt(tree: ConfigTree, path: string): unknown {
   let value: unknown = tree;
   for (const name of path === "" ? [] : path.split(".")) value = childOf(value, name);
   return value;
 }
 
-/** A layer of texts, each where the layers below have that name, and of the type that they have there. */
+/**
+ * Builds a layer from strings. Each string takes the name and type of the matching value in the
+ * lower layers.
+ */
 export function layerOf(texts: readonly NamedText[]): ConfigLayer {
   return (below) => {
     let layer: ConfigTree = {};
@@ -94,7 +101,10 @@ export function layerOf(texts: readonly NamedText[]): ConfigLayer {
   };
 }
 
-/** ["http", "max", "size"] is http.maxSize where there is such a name, else http.max.size. */
+/**
+ * Maps words to a path. For example, ["http", "max", "size"] becomes http.maxSize if that name
+ * exists, and otherwise http.max.size.
+ */
 function findPath(below: ConfigTree, words: readonly string[]): string[] {
   const path: string[] = [];
   let node: unknown = below;
@@ -113,7 +123,10 @@ function findPath(below: ConfigTree, words: readonly string[]): string[] {
   return path;
 }
 
-/** `text` as the kind of value that `known` is. Without one, only lists and objects in JSON are no text. */
+/**
+ * Converts `text` to the type of `known`. Without a known type, it parses only JSON arrays, objects
+ * and quoted strings.
+ */
 function read(text: string, known: unknown): unknown {
   if (typeof known === "number")
     return text.trim() === "" || Number.isNaN(Number(text)) ? text : Number(text);

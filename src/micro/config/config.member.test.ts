@@ -114,7 +114,8 @@ describe("live updates", () => {
     writeFileSync(path, "port: no number");
     await vi.waitFor(() => expect(config.get("port")).toBe("no number"), patience);
     expect(config.get("port", port)).toBe(1);
-    expect(config.get("port", z.number())).toBe(1); // Another schema.
+    // The last valid value also applies to a new schema object.
+    expect(config.get("port", z.number())).toBe(1);
     writeFileSync(path, "port: 2");
     await vi.waitFor(() => expect(seen).toEqual([1, 2]), patience);
     expect(config.get("port", port)).toBe(2);

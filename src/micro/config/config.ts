@@ -1,5 +1,6 @@
-// The configuration of a service: layers from several sources, each over the ones before it, that may change while the
-// service runs. What is not valid is told and not taken over: the last good value stays.
+// A service's configuration, merged from several sources that may change at run time. Later sources
+// override earlier ones. An invalid change is logged and ignored, so the last valid value stays in
+// effect.
 
 import { isDeepStrictEqual } from "node:util";
 import type { StandardSchemaV1 } from "@standard-schema/spec";
@@ -17,34 +18,34 @@ import { type ConfigLayer, type ConfigTree, isTree, mergeAll, valueAt } from "./
 import { type ConfigSource, fromObject } from "./sources.ts";
 
 export interface ConfigOptions {
-  /** Of all of it: a change that does not pass is not taken over. */
+  /** The schema of the whole configuration. A change that violates it is ignored. */
   readonly schema?: StandardSchemaV1;
-  /** Is told of changes that are not taken over. */
+  /** The logger that reports ignored changes. */
   readonly log?: Logger;
 }
 
-/** Of which the last good value is remembered. */
+/** Maximum number of paths whose last valid value is remembered. */
 const maxPaths = 10_000;
 
 const rules = new PartRules<ConfigOptions>("Config.open", { schema: Kind.any, log: Kind.object });
 
 /**
- * ```ts
- * const config = await Config.open([
- *   { http: { port: 8080 } },
- *   fromFile("greeter.yaml", { isOptional: true }),
- *   fromEnvironment("GREETER_"),
- *   fromKeys(client, { prefix: "/config/greeter/" }),
- * ]);
- * const port = config.get("http.port", z.number());
- * ```
+ * Layered configuration that follows changes in its sources.
+ *
+ *     const config = await Config.open([
+ *       { http: { port: 8080 } },
+ *       fromFile("greeter.yaml", { isOptional: true }),
+ *       fromEnvironment("GREETER_"),
+ *       fromKeys(client, { prefix: "/config/greeter/" }),
+ *     ]);
+ *     const port = config.get("http.port", z.number());
  */
 export class Config implements AsyncDisposable {
   readonly #schema: StandardSchemaV1 | undefined;
   readonly #log: Logger;
   readonly #stop = new AbortController();
   readonly #changed = new Wakeup();
-  /** By path what was last valid there, as it was before the schema. */
+  /** The last valid value of each path, before the schema transformed it. */
   readonly #good = new Map<string, unknown>();
   #layers: ConfigLayer[] = [];
   #tree: ConfigTree = {};
@@ -56,7 +57,10 @@ export class Config implements AsyncDisposable {
     this.#log = log;
   }
 
-  /** Reads all sources, later ones over earlier ones. Rejects when one can not be read, or the whole is not valid. */
+  /**
+   * Reads and merges the sources. Later sources override earlier ones. Rejects if a source cannot
+   * be read or the result is invalid.
+   */
   static async open(
     sources: readonly (ConfigSource | ConfigTree)[],
     given: ConfigOptions = {},
@@ -72,7 +76,7 @@ export class Config implements AsyncDisposable {
     const log = (options.log ?? dependencies.log ?? warningLog(systemClock)).named("config");
     const config = new Config(options, log);
     try {
-      // `isLive ? fromKeys(...) : undefined` says that there is none.
+      // Skip absent sources, as in `isLive ? fromKeys(...) : undefined`.
       const there = sources.filter(Boolean);
       await config.#read(there.map((source) => (isSource(source) ? source : fromObject(source))));
       return config;
@@ -83,8 +87,9 @@ export class Config implements AsyncDisposable {
   }
 
   /**
-   * The value at "http.port", "" for all of it, as the schema gives it. When it is not valid any more, the last one
-   * that was when it was asked for; throws FAILED_PRECONDITION when there was none.
+   * Returns the value at a dotted path such as "http.port", or the whole tree for "", as parsed by
+   * `schema`. If the current value is invalid, returns the last valid value that was read from this
+   * path. Throws FAILED_PRECONDITION if there is none.
    */
   get<Schema extends StandardSchemaV1>(
     path: string,
@@ -106,7 +111,10 @@ export class Config implements AsyncDisposable {
     }
   }
 
-  /** The value now, and every other one that it gets; what is not valid is left out. Ends with `signal`, or `close`. */
+  /**
+   * Yields the current value and then each new value, skipping invalid ones. Ends when `signal`
+   * aborts or the Config is closed.
+   */
   async *watch<Schema extends StandardSchemaV1>(
     path: string,
     schema?: Schema,
@@ -129,7 +137,7 @@ export class Config implements AsyncDisposable {
     }
   }
 
-  /** Follows the sources no more; the values stay. */
+  /** Stops watching the sources. The current values remain readable. */
   async close(): Promise<void> {
     this.#stop.abort();
     this.#changed.wake();
@@ -161,7 +169,9 @@ export class Config implements AsyncDisposable {
     for (const replace of early) replace();
   }
 
-  /** One change after the other: a schema may take its time. */
+  /**
+   * Replaces a layer. Changes are applied one at a time, because validation may be asynchronous.
+   */
   #replace(at: number, layer: ConfigLayer, source: ConfigSource): void {
     this.#last = this.#last.then(async () => {
       this.#layers[at] = layer;

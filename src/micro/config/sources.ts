@@ -1,5 +1,5 @@
-// Where configuration comes from: files, environment variables, flags, and keys of Portal or etcd. A plain object is a
-// source too, for defaults.
+// Configuration sources: files, environment variables, flags, and keys in Portal or etcd. A plain
+// object can supply defaults.
 
 import { isUtf8 } from "node:buffer";
 import { fileURLToPath } from "node:url";
@@ -29,26 +29,26 @@ import {
   type NamedText,
 } from "./config-tree.ts";
 
-/** Hears of a source. */
+/** Receives updates from a source. */
 export interface SourceListener {
   changed(layer: ConfigLayer): void;
-  /** It can not be used; what it said before stays. */
+  /** Reports that the source cannot be read. Its previous values stay in effect. */
   failed(error: unknown): void;
-  /** It is used, but may not say what was meant. */
+  /** Reports a value that was accepted but may not be what the user intended. */
   warned?(text: string): void;
 }
 
 export interface ConfigSource {
-  /** As in "the file app.yaml". */
+  /** Describes the source in log lines, such as "the file app.yaml". */
   readonly name: string;
-  /** Resolves to its layer now, and tells of every change until `signal` aborts. */
+  /** Resolves to the current layer, and reports each change to `listener` until `signal` aborts. */
   open(listener: SourceListener, signal: AbortSignal): Promise<ConfigLayer>;
 }
 
 export interface FileSourceOptions {
-  /** It need not be there. */
+  /** If true, a missing file counts as empty. */
   readonly isOptional?: boolean;
-  /** How often it is looked whether it has changed. Default 5,000. */
+  /** Interval between checks for changes, in milliseconds. Default 5,000. */
   readonly checkMs?: number;
 }
 
@@ -57,7 +57,10 @@ const fileRules = new PartRules<FileSourceOptions>("fromFile", {
   checkMs: Kind.timeout,
 });
 
-/** A file in JSON or YAML, as its name says. Read again when it changes. */
+/**
+ * Returns a source that reads a JSON or YAML file, depending on its extension, and reloads it when
+ * it changes.
+ */
 export function fromFile(
   file: string | URL,
   given: FileSourceOptions = {},
@@ -70,7 +73,7 @@ export function fromFile(
   const { disk = systemDisk, clock = systemClock } = dependencies;
   const read = async () => {
     const bytes = await readSmallFile(disk, path).catch((error: unknown) => {
-      // The system does not name a file that it has opened, such as a folder.
+      // Errors that occur after opening, such as reading a directory, do not include the path.
       if (error instanceof Error && !("path" in error)) error.message += ` '${path}'`;
       throw error;
     });
@@ -90,12 +93,12 @@ export function fromFile(
       isLooking = true;
       try {
         const bytes = await read();
-        // A file that is being saved is empty, or missing, for a moment.
+        // A file is briefly empty or missing while an editor saves it.
         const mayBeSaved = bytes.length === 0 && !wasEmpty;
         wasEmpty = bytes.length === 0;
         if (mayBeSaved) return;
         const isNews = !bytes.equals(last) && !signal.aborted;
-        last = bytes; // Also when it is wrong: that is told once.
+        last = bytes; // Remember invalid content too, so that it is reported only once.
         if (isNews) listener.changed(parseFile(path, bytes, listener));
         told = undefined;
       } catch (error) {
@@ -112,7 +115,10 @@ export function fromFile(
   return { name: `the file ${path}`, open };
 }
 
-/** Variables that begin with `prefix`: with "APP_", APP_HTTP_PORT is http.port. */
+/**
+ * Returns a source for the environment variables that start with `prefix`. With the prefix "APP_",
+ * APP_HTTP_PORT sets http.port.
+ */
 export function fromEnvironment(
   prefix: string,
   variables: Readonly<Record<string, string | undefined>> = process.env,
@@ -124,7 +130,7 @@ export function fromEnvironment(
   const texts: NamedText[] = [];
   for (const [name, value] of Object.entries(variables)) {
     if (!name.startsWith(prefix) || value === undefined || value === null) continue;
-    // A shell leaves that of a file with the line ends of Windows.
+    // A shell that sources a file with Windows line endings leaves a carriage return in the value.
     const text = String(value).replace(/\r$/, "");
     const words = name.slice(prefix.length).toLowerCase().split("_").filter(Boolean);
     if (words.length > 0) texts.push({ words, text });
@@ -132,7 +138,10 @@ export function fromEnvironment(
   return { name: "the environment", open: async () => layerOf(texts) };
 }
 
-/** `--http.port=80`, `--http-port 80`, `--verbose`. Default: those of the process. What is no flag is left alone. */
+/**
+ * Returns a source for flags such as `--http.port=80`, `--http-port 80` and `--verbose`. Other
+ * arguments are ignored. `args` defaults to the process's arguments.
+ */
 export function fromFlags(args: readonly string[] = process.argv.slice(2)): ConfigSource {
   const texts: NamedText[] = [];
   for (let i = 0; i < args.length && args[i] !== "--"; i++) {
@@ -148,9 +157,11 @@ export function fromFlags(args: readonly string[] = process.argv.slice(2)): Conf
 }
 
 export interface KeySourceOptions {
-  /** "/config/greeter/": the key "/config/greeter/http/port" is http.port. */
+  /**
+   * The key prefix. With "/config/greeter/", the key "/config/greeter/http/port" sets http.port.
+   */
   readonly prefix: string;
-  /** How long the first reading may take. Default 10,000. */
+  /** Timeout for the initial read, in milliseconds. Default 10,000. */
   readonly timeoutMs?: number;
   readonly clock?: Clock;
 }
@@ -161,7 +172,10 @@ const rules = new PartRules<KeySourceOptions & Surroundings>("fromKeys", {
   ...surroundings,
 });
 
-/** Keys of Portal or etcd; changes count at once. The client stays open. */
+/**
+ * Returns a source that watches keys in Portal or etcd. Closing the Config does not close the
+ * client.
+ */
 export function fromKeys(client: KeyspaceClient, options: KeySourceOptions): ConfigSource;
 /** @deprecated Use `fromKeys(client, options)`. */
 export function fromKeys(
@@ -221,14 +235,20 @@ export function fromKeys(first: object, second: object): ConfigSource {
   return { name, open };
 }
 
-/** None for "/config/shopping/a" under "/config/shop": that is another program's. */
+/**
+ * Splits a key into path segments. Returns none for "/config/shopping/a" under the prefix
+ * "/config/shop", because that key belongs to another program.
+ */
 function wordsOf(key: string, prefix: string): readonly string[] {
   const rest = key.slice(prefix.length);
   const isWithinWord = /[\p{L}\p{N}]$/u.test(prefix) && /^[\p{L}\p{N}]/u.test(rest);
   return isWithinWord ? [] : rest.split("/").filter(Boolean);
 }
 
-/** Values are often put from files. Throws EncodingError. */
+/**
+ * Decodes a value like a text file, because values are often uploaded from files. Throws
+ * EncodingError.
+ */
 function textOf(key: string, value: Uint8Array): string {
   const text = Buffer.from(value).toString();
   const isPlain = isUtf8(value) && !text.startsWith("\uFEFF");
@@ -250,13 +270,13 @@ function parseFile(path: string, bytes: Buffer, listener: SourceListener): Confi
   const formatAdvice = /\.(json|ya?ml)$/i.test(path) ? "" : " (only JSON and YAML are read)";
   let tree: unknown;
   try {
-    // JSON is YAML as well, but its errors are told better by its own parser.
+    // The YAML parser accepts JSON too, but JSON.parse has better error messages.
     const isJson = path.endsWith(".json");
     tree = parseTextFile(bytes, path, (text): unknown => {
       const parsed: unknown =
         isJson && text.trim() !== "" ? JSON.parse(text) : parseYaml(text, { merge: true });
       const rounded = roundedIntegerIn(text);
-      // No refusal: such a number often stands for "no limit".
+      // This is only a warning, because such a number often means "no limit".
       if (rounded !== undefined)
         listener.warned?.(
           `${rounded} is too large for a number, and is rounded; in quotes it keeps its digits`,
@@ -276,7 +296,10 @@ function parseFile(path: string, bytes: Buffer, listener: SourceListener): Confi
   throw new StatusError(Status.INVALID_ARGUMENT, what);
 }
 
-/** The first integer in JSON or YAML that no number holds exactly. */
+/**
+ * Returns the first integer in a JSON or YAML text that a JavaScript number cannot represent
+ * exactly.
+ */
 function roundedIntegerIn(text: string): bigint | undefined {
   if (!/\d{16}/.test(text)) return undefined;
   let found: bigint | undefined;

@@ -1,13 +1,16 @@
-// Messages against the schemas of their contract. Whoever receives a message checks it; what comes out is what the schema
-// makes of it, with its defaults and conversions.
+// Validates messages against the schemas of their contract. The receiver validates, and uses the
+// schema's output, with defaults and conversions applied.
 
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { type StatusCode, StatusError } from "../../base/status.ts";
 
-/** Of the things that are wrong, told in an error. */
+/** Maximum number of validation issues listed in an error. */
 const maxIssues = 10;
 
-/** The message as the schema gives it. Throws a StatusError with `code` that names each path, after `what`. */
+/**
+ * Returns the message as parsed by `schema`. If it is invalid, throws a StatusError with `code`,
+ * whose text is `what` followed by the issues.
+ */
 export async function checkMessage(
   schema: StandardSchemaV1 | undefined,
   message: unknown,
@@ -18,7 +21,7 @@ export async function checkMessage(
   return validValue(await schema["~standard"].validate(message), code, what);
 }
 
-/** Throws a TypeError for what could check no message. */
+/** Throws a TypeError if `schema` is defined but is not a Standard Schema. */
 export function checkSchema(what: string, schema: StandardSchemaV1 | undefined): void {
   if (schema === undefined || typeof schema?.["~standard"]?.validate === "function") return;
   throw new TypeError(
@@ -26,7 +29,7 @@ export function checkSchema(what: string, schema: StandardSchemaV1 | undefined):
   );
 }
 
-/** What a schema has found valid. Throws as `checkMessage` does. */
+/** Returns the value of a validation result, or throws like `checkMessage`. */
 export function validValue<Value>(
   result: StandardSchemaV1.Result<Value>,
   code: StatusCode,
@@ -39,7 +42,7 @@ export function validValue<Value>(
   throw new StatusError(code, `${what}: ${told.join("; ")}`);
 }
 
-/** "address.lines[2]: expected string". */
+/** Formats an issue, for example "address.lines[2]: expected string". */
 function describe(issue: StandardSchemaV1.Issue): string {
   let path = "";
   for (const segment of issue.path ?? []) {

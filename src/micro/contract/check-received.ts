@@ -1,22 +1,31 @@
-// Messages that have come as JSON, against their schema. Dates, bigints and bytes have travelled as texts, and only the
-// schema knows which texts those are. Standard Schema has no way to ask it, so they are taken from its complaints.
+// Validates messages that arrived as JSON. Dates, bigints and bytes are sent as strings, and only
+// the schema knows which strings to convert back. Standard Schema has no introspection, so the
+// expected types are inferred from the validation issues.
 
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import type { StatusCode } from "../../base/status.ts";
 import { validValue } from "./check-message.ts";
 
-/** What zod, valibot and arktype say beside the standard's fields. `errors`: zod's, for each choice of a union. */
+/**
+ * An issue with the non-standard fields of zod, valibot and arktype. In zod, `errors` holds the
+ * issues of each union member.
+ */
 interface Issue extends StandardSchemaV1.Issue {
   readonly expected?: unknown;
   readonly errors?: unknown;
 }
 
-/** A schema may come to further parts once the first ones pass. */
+/**
+ * Maximum number of conversion rounds. A schema may report further issues only after the first ones
+ * are fixed.
+ */
 const maxRounds = 3;
 const isoDate = /^((?:\d{4}|[+-]\d{6})-\d\d-\d\d)(T\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d))?$/;
 const wantedType = /(?:^|[(|] ?|an? |of |or )(date|bigint|uint8array|buffer)\b(?! string)/i;
 
-/** As `checkMessage`; changes `message` in place. */
+/**
+ * Like `checkMessage`, but first restores dates, bigints and bytes. Modifies `message` in place.
+ */
 export async function checkReceived(
   schema: StandardSchemaV1 | undefined,
   message: unknown,
@@ -33,7 +42,10 @@ export async function checkReceived(
   }
 }
 
-/** The issues are about `parent[name]`. False when nothing was changed. */
+/**
+ * Converts the strings that `issues` point to, with paths relative to `parent[name]`. Returns
+ * whether anything changed.
+ */
 function restore(parent: object, name: PropertyKey, issues: readonly Issue[]): boolean {
   let hasChanged = false;
   for (const { path = [], expected, message, errors } of issues) {
@@ -59,9 +71,11 @@ function fieldOf(holder: unknown, key: PropertyKey): unknown {
   return isOwn ? Reflect.get(holder, key) : undefined;
 }
 
-/** Undefined unless the text is how a value of the wanted type is written. */
+/**
+ * Parses `text` as the expected type. Returns undefined if it is not a valid encoding of that type.
+ */
 function fromText(text: string, wanted: string): unknown {
-  // Of a date in a union, arktype says no more than that it is an object.
+  // When a union contains a date, arktype reports only that it expected an object.
   const type = /an object or|or an object/.test(wanted)
     ? "date"
     : wantedType.exec(wanted)?.[1]?.toLowerCase();
@@ -69,7 +83,7 @@ function fromText(text: string, wanted: string): unknown {
   if (type === "bigint") return /^-?\d{1,4096}$/.test(text) ? BigInt(text) : undefined;
   if (type === "date") {
     const day = isoDate.exec(text)?.[1];
-    // The 30th of February would be read as a day in March.
+    // Reject a date such as February 30, which `Date` would roll over into March.
     return day !== undefined && new Date(day).toJSON()?.startsWith(day)
       ? new Date(text)
       : undefined;

@@ -1,5 +1,6 @@
-// What a service offers: its name, and for each endpoint the messages that go in and out. A contract is made once, from
-// schemas or from a protobuf service, and shared by the service and its callers, whose types follow from it.
+// A contract describes a service: its name, and the request and response of each endpoint. It is
+// defined once, from schemas or a protobuf service. The service and its callers share it and derive
+// their types from it.
 
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { Kind } from "../../base/options/option-rules.ts";
@@ -14,37 +15,43 @@ import type { ProtoType } from "../codec/codec.ts";
 import { PartRules } from "../part-rules.ts";
 import { checkSchema } from "./check-message.ts";
 
-/** How an endpoint is described by schemas of zod, valibot or any library that follows Standard Schema. */
+/** Describes an endpoint with schemas from zod, valibot or any other Standard Schema library. */
 export interface EndpointSpec {
-  /** Left out: the endpoint takes nothing. */
+  /** The schema of the request. Omit it if the endpoint takes no request. */
   readonly request?: StandardSchemaV1;
-  /** Left out: it answers nothing. */
+  /** The schema of the response. Omit it if the endpoint returns nothing. */
   readonly response?: StandardSchemaV1;
-  /** Who sends any number of messages instead of one. */
+  /** The direction that carries a stream of messages instead of a single one. */
   readonly stream?: "request" | "response" | "both";
-  /** Doing it twice is the same as doing it once: a call whose outcome is unknown is tried again. Default false. */
+  /**
+   * Whether executing a call twice has the same effect as executing it once. If so, a call with an
+   * unknown outcome is retried. Default false.
+   */
   readonly idempotent?: boolean;
 }
 
-/** The types of one endpoint. Who receives a message checks it, so the two ends may see different types. */
+/**
+ * The message types of one endpoint. The receiver's schema may transform a message, so the two
+ * sides can see different types.
+ */
 export interface EndpointTypes {
   readonly kind: MethodKind;
-  /** What callers send, and what the handler gets of it. */
+  /** The request as the caller sends it. The handler gets it as `received`. */
   readonly sent: unknown;
   readonly received: unknown;
-  /** What the handler returns, and what callers get of it. */
+  /** The response as the handler returns it. The caller gets it as `result`. */
   readonly returned: unknown;
   readonly result: unknown;
 }
 
-/** One endpoint, as clients and servers work with it. */
+/** The run-time description of an endpoint, used by clients and servers. */
 export interface Endpoint {
   readonly service: string;
-  /** As it is called on the wire. */
+  /** The endpoint's name on the wire. */
   readonly name: string;
   readonly kind: MethodKind;
   readonly idempotent: boolean;
-  /** Callers write their messages so; a server takes what it knows. */
+  /** The content type that clients send. A server accepts any type that it has a codec for. */
   readonly contentType: string;
   readonly request?: StandardSchemaV1 | undefined;
   readonly response?: StandardSchemaV1 | undefined;
@@ -57,7 +64,7 @@ export type TypesByEndpoint = Readonly<Record<string, EndpointTypes>>;
 export interface Contract<Types extends TypesByEndpoint = TypesByEndpoint> {
   readonly name: string;
   readonly endpoints: { readonly [Name in keyof Types]: Endpoint };
-  /** Never there; carries the types. */
+  /** Carries the types at compile time. It is never set. */
   readonly types?: Types;
 }
 
@@ -105,12 +112,13 @@ export type TypesOfDefinition<Service extends ServiceDefinition> = {
 };
 
 /**
- * ```ts
- * const greeter = defineService("greeter", {
- *   hello: { request: z.object({ name: z.string() }), response: z.object({ text: z.string() }) },
- * });
- * ```
- * Or from what code generation writes for a protobuf service: `defineService(GreeterDefinition)`.
+ * Defines a service's contract.
+ *
+ *     const greeter = defineService("greeter", {
+ *       hello: { request: z.object({ name: z.string() }), response: z.object({ text: z.string() }) },
+ *     });
+ *
+ * For a protobuf service, pass its generated definition: `defineService(GreeterDefinition)`.
  */
 export function defineService<const Specs extends Readonly<Record<string, EndpointSpec>>>(
   name: string,
@@ -133,7 +141,7 @@ export function defineService(
       endpoints[key] = fromMethod(name, method);
     }
   }
-  // An object with `then` would be taken for a promise where it is awaited.
+  // `await` would treat a client with a `then` method as a promise.
   if (Object.hasOwn(endpoints, "then")) throw new TypeError('An endpoint can not be named "then"');
   return { name, endpoints };
 }
@@ -157,7 +165,7 @@ function fromSpec(service: string, name: string, spec: EndpointSpec): Endpoint {
   if (stranger !== undefined && !spec.request && !spec.response) {
     throw new TypeError(`${service}/${name} would drop its messages: give { request, response }`);
   }
-  // Under a misspelt name a schema would be missing, and its messages with it.
+  // A missing schema may be a misspelled option, which would silently drop the messages.
   if (!spec.request || !spec.response) specRules.read({ ...spec });
   return {
     service,
@@ -184,7 +192,7 @@ function fromMethod(service: string, method: MethodDefinition): Endpoint {
   };
 }
 
-/** Names are parts of keys, paths and header lines. */
+/** Restricts names to characters that are safe in keys, URL paths and headers. */
 function checkName(what: string, name: string): void {
   if (/^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$/.test(name)) return;
   throw new TypeError(`"${name}" can not name ${what === "service" ? "a" : "an"} ${what}: \

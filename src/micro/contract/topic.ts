@@ -1,15 +1,17 @@
-// What is published: a name, and the schema of its messages where there is one.
+// A topic is a name with an optional schema for its messages.
 
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import { checkSchema } from "./check-message.ts";
 
 export interface Topic<Value = unknown> {
   readonly name: string;
-  /** Whoever receives a message checks it. */
+  /** The schema that receivers validate messages against. */
   readonly schema?: StandardSchemaV1<unknown, Value>;
 }
 
-/** `defineTopic("user.created", z.object({ id: z.string() }))`. */
+/**
+ * Defines a typed topic, for example `defineTopic("user.created", z.object({ id: z.string() }))`.
+ */
 export function defineTopic<Schema extends StandardSchemaV1>(
   name: string,
   schema: Schema,

@@ -1,4 +1,4 @@
-// What came in: how many calls and messages, how they ended, and the last of them one by one.
+// Counts incoming calls and messages, and keeps a span for each of the most recent ones.
 
 import { parseTraceParent } from "../../base/text/trace-parent.ts";
 import type { Clock } from "../../io/time/clock.ts";
@@ -7,7 +7,7 @@ import { codeNameOf, type Middleware, untilEnded } from "../call/middleware.ts";
 import type { DebugSpan } from "./debug-contract.ts";
 import { Recent } from "./recent.ts";
 
-/** Who looks on does not want to see himself. */
+/** Monitoring calls are not recorded, because they would clutter the results. */
 const unrecorded: ReadonlySet<string> = new Set(["debug", "grpc.health.v1.Health"]);
 
 export class CallRecord {
@@ -22,7 +22,10 @@ export class CallRecord {
     this.#clock = clock;
   }
 
-  /** The outermost, so that it sees what others refuse. */
+  /**
+   * Records each call. Install it outermost, so that it also sees calls that other middleware
+   * rejects.
+   */
   readonly middleware: Middleware = (call, next) => {
     if (unrecorded.has(call.service)) return next();
     const startedAt = new Date(this.#clock.wallNow()).toISOString();

@@ -1,35 +1,36 @@
-// What an instance tells whoever looks after it. It is not in the registry: an instance is asked by its address.
+// The contract of the debug service, which exposes an instance's statistics, recent calls and log.
+// It is not registered, so callers specify the instance's address.
 
 import { z } from "zod";
 import { defineService } from "../contract/contract.ts";
 
 const stats = z.object({
   upSeconds: z.number(),
-  /** Of the whole process, as the system counts it. */
+  /** Resident memory of the whole process. */
   memoryBytes: z.number(),
   heapBytes: z.number(),
   cpuSeconds: z.number(),
-  /** Where the system tells. */
+  /** Number of threads, if the operating system reports it. */
   threads: z.number().optional(),
-  /** Spent on collecting garbage. */
+  /** Time spent in garbage collection. */
   gcSeconds: z.number(),
-  /** Calls and messages that have ended, and how many of them with an error. */
+  /** Number of completed calls and messages. `errors` counts the ones that failed. */
   requests: z.number(),
   errors: z.number(),
   running: z.number(),
 });
 
 const span = z.object({
-  /** "greeter/hello", or a topic. */
+  /** The endpoint, such as "greeter/hello", or the topic. */
   name: z.string(),
   startedAt: z.string(),
   durationMs: z.number(),
-  /** "OK", "NOT_FOUND" ... */
+  /** The status name, such as "OK" or "NOT_FOUND". */
   code: z.string(),
   peer: z.string(),
-  /** Of the account that called, where one was required. */
+  /** The caller's account id, if the call was authenticated. */
   account: z.string().optional(),
-  /** From the caller's `traceparent`. */
+  /** The trace id from the caller's `traceparent` header. */
   traceId: z.string().optional(),
   parentId: z.string().optional(),
 });
@@ -41,9 +42,12 @@ export type DebugSpan = z.output<typeof span>;
 
 export const debugContract = defineService("debug", {
   stats: { response: stats, idempotent: true },
-  /** The last `count` calls, the oldest first. */
+  /** Returns the last `count` calls, oldest first. */
   trace: { request: z.object({ count }), response: z.array(span), idempotent: true },
-  /** The last `count` lines that are not older than `sinceMs`; with `follow`, those that come as well. */
+  /**
+   * Streams the last `count` log lines that are at most `sinceMs` old. With `follow`, it also
+   * streams new lines.
+   */
   log: {
     request: z.object({
       count,

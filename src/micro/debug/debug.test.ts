@@ -112,7 +112,7 @@ test("a log can be followed, by its age and its number of lines", async () => {
 });
 
 test("who leaves a log that is followed is not waited for", async () => {
-  // Longer than a test may take.
+  // The drain timeout is longer than the test's timeout.
   const world = await enter({ debug: new Debug(), drainMs: 3_600_000 });
   const { address } = world;
   for await (const line of world.debug.log({ follow: true }, { address })) {

@@ -1,4 +1,4 @@
-// What a service remembers of itself for whoever looks after it: figures, its last calls, its last log lines.
+// Collects a service's statistics, recent calls and recent log lines for operators.
 
 import { PerformanceObserver } from "node:perf_hooks";
 import { createLogger, type Logger } from "../../base/log/logger.ts";
@@ -13,11 +13,13 @@ import type { DebugSpan, DebugStats, LogRequest } from "./debug-contract.ts";
 import { RecentLines } from "./recent-lines.ts";
 
 export interface DebugOptions {
-  /** Log lines that are remembered. Default 1,000. */
+  /** Number of log lines to keep. Default 1,000. */
   readonly linesMax?: number;
-  /** Calls that are remembered. Default 1,000. */
+  /** Number of calls to keep. Default 1,000. */
   readonly spansMax?: number;
-  /** Gets every log line as well, with its line feed. Default: they are only remembered. */
+  /**
+   * Also receives every log line, including its newline. Default: lines are only kept in memory.
+   */
   readonly write?: (line: string) => void;
 }
 
@@ -28,16 +30,18 @@ const rules = new PartRules<DebugOptions>("a Debug", {
 });
 
 /**
- * Make one for a process, and give it to its services: `portal services stats`, `logs` and `trace` ask for what it has. Whoever may call the
- * service sees it all, unless `requireAccount` stands before it.
- * ```ts
- * const debug = new Debug({ write: (line) => process.stdout.write(line) });
- * const service = new Service(greeter, handlers, { registry, debug });
- * debug.log.info("the menu has changed", { dishes: 12 });
- * ```
+ * Collects the data that `portal services stats`, `logs` and `trace` show. Create one per process
+ * and pass it to each service. Any caller of the service can read the data unless `requireAccount`
+ * protects it.
+ *
+ *     const debug = new Debug({ write: (line) => process.stdout.write(line) });
+ *     const service = new Service(greeter, handlers, { registry, debug });
+ *     debug.log.info("the menu has changed", { dishes: 12 });
  */
 export class Debug {
-  /** For the program's own lines. Services that have no other `log` write here as well. */
+  /**
+   * The logger for the application's own lines. Services without a `log` option also write to it.
+   */
   readonly log: Logger;
   readonly #calls: CallRecord;
   readonly #lines: RecentLines;
@@ -64,7 +68,7 @@ export class Debug {
     );
   }
 
-  /** Remembers the calls that go through it. A service that is given this object has it already. */
+  /** Middleware that records calls. A service with the `debug` option installs it automatically. */
   get middleware(): Middleware {
     return this.#calls.middleware;
   }
@@ -89,13 +93,13 @@ export class Debug {
     return this.#calls.spans.last(count);
   }
 
-  /** Ends with the last line or, where lines are followed, with the call. */
+  /** Yields log lines. With `follow`, it continues until `signal` aborts. */
   readLog(request: LogRequest, { signal }: Pick<Call, "signal">): AsyncGenerator<string> {
     return this.#lines.read(request, signal);
   }
 }
 
-/** From now on. Node has no total of its own. */
+/** Starts summing the time spent in garbage collection, because Node does not keep a total. */
 function observeGc(): { readonly ms: number } {
   const total = { ms: 0 };
   const observer = new PerformanceObserver((list) => {

@@ -1,4 +1,5 @@
-// The last lines of a log, and those that come while somebody reads. Who reads slower than lines come is told how many were left out.
+// Keeps the most recent log lines and lets readers follow new ones. A reader that falls behind gets
+// a line with the number of lines it skipped.
 
 import { Status, StatusError } from "../../base/status.ts";
 import type { Clock } from "../../io/time/clock.ts";
@@ -16,7 +17,7 @@ interface Line {
 export class RecentLines {
   readonly #lines: Recent<Line>;
   readonly #clock: Clock;
-  /** Wake those who wait for the next line. */
+  /** Callbacks that wake the readers waiting for a new line. */
   readonly #waiting = new Set<() => void>();
 
   constructor(maxLines: number, clock: Clock) {
@@ -31,7 +32,7 @@ export class RecentLines {
     for (const wake of [...this.#waiting]) wake();
   }
 
-  /** Ends with the last line, or when `signal` aborts. */
+  /** Yields the requested lines. With `follow`, it continues until `signal` aborts. */
   async *read(request: LogRequest, signal: AbortSignal): AsyncGenerator<string> {
     const { count, sinceMs = Number.POSITIVE_INFINITY, follow } = request;
     const lines = this.#lines;

@@ -1,10 +1,10 @@
-// The last items of something that goes on, for whoever asks afterwards. The oldest makes room for the newest.
+// A ring buffer of the most recent items, addressed by sequence number.
 
 import { BoundedQueue } from "../../base/collections/bounded-queue.ts";
 
 export class Recent<Item> {
   readonly #items: BoundedQueue<Item>;
-  /** How many there ever were: the number of the next one. */
+  /** Total number of items pushed, which is the next item's sequence number. */
   #end = 0;
 
   constructor(maxItems: number) {
@@ -15,7 +15,7 @@ export class Recent<Item> {
     return this.#end;
   }
 
-  /** The number of the oldest that is still here. */
+  /** The sequence number of the oldest retained item. */
   get start(): number {
     return this.#end - this.#items.length;
   }
@@ -26,7 +26,10 @@ export class Recent<Item> {
     this.#end++;
   }
 
-  /** Undefined when it is gone, or has not come yet. */
+  /**
+   * Returns the item with this sequence number, or undefined if it was evicted or does not exist
+   * yet.
+   */
   at(number: number): Item | undefined {
     return this.#items.peek(number - this.start);
   }

@@ -1,6 +1,6 @@
-// One consumer of a topic: gives out messages, takes acknowledgements, and sees to what is not acknowledged: it comes
-// again, later each time, and after too many attempts it goes to the dead letters of its group. At most `pendingMax`
-// messages are given out and not acknowledged; beyond that `next` waits.
+// A consumer of a topic, which delivers messages and tracks their acknowledgements. An
+// unacknowledged message is redelivered with exponential backoff. After too many attempts it moves
+// to the group's dead-letter topic. `next` waits while `pendingMax` messages are unacknowledged.
 
 import { backoffDelayMs } from "../../base/async/backoff.ts";
 import { markHandled } from "../../base/async/mark-handled.ts";
@@ -17,13 +17,19 @@ import type { StoredMessage, TakenMessage, TopicReader, Topics } from "./topics.
 import { isDeadLetterTopic } from "./topics.ts";
 
 export interface ConsumerOptions {
-  /** What is not acknowledged in this time comes again. Default 30,000; Infinity waits for as long as this process lives. */
+  /**
+   * A message that is not acknowledged within this time is redelivered. Default 30,000. With
+   * Infinity, it is redelivered only if the consumer closes or its process exits.
+   */
   readonly ackWaitMs?: number;
-  /** How often a message is given out before it is a dead letter. Default 10. */
+  /** Maximum number of deliveries before a message becomes a dead letter. Default 10. */
   readonly attemptsMax?: number;
-  /** Between a failure and the next attempt: doubles from `minMs` to `maxMs`. Default 200 to 60,000. */
+  /**
+   * The backoff before a failed message is redelivered. It doubles from `minMs` up to `maxMs`.
+   * Default 200 to 60,000.
+   */
   readonly retryDelay?: { readonly minMs: number; readonly maxMs: number };
-  /** Default 100. */
+  /** Maximum number of delivered but unacknowledged messages. Default 100. */
   readonly pendingMax?: number;
 }
 
@@ -33,16 +39,24 @@ export interface ConsumerDependencies {
   readonly log?: Logger;
 }
 
-/** A message that was given out. */
+/** A message delivered to a consumer. */
 export interface Delivery extends StoredMessage {
   readonly topic: string;
-  /** 1 at first; higher when it is delivered again. */
+  /** The delivery attempt. It starts at 1 and increases with each redelivery. */
   readonly attempt: number;
-  /** It is done. False: too late, it comes again or did already. */
+  /**
+   * Acknowledges the message. Resolves to false if it is too late, in which case the message is
+   * redelivered.
+   */
   ack(): Promise<boolean>;
-  /** It did not work: it comes again after a while. The error is kept with a dead letter. */
+  /**
+   * Reports a failure, so that the message is redelivered after a backoff. After the last attempt,
+   * `error` is stored with the dead letter.
+   */
   retry(error?: unknown): Promise<void>;
-  /** It never will: it goes to the dead letters of the group at once. */
+  /**
+   * Reports a permanent failure, which moves the message to the group's dead letters immediately.
+   */
   reject(error: unknown): Promise<void>;
 }
 
@@ -94,23 +108,26 @@ export class Consumer implements AsyncDisposable {
     };
   }
 
-  /** Waits for a message; undefined when the consumer was stopped. */
+  /** Waits for the next message. Resolves to undefined once the consumer is stopped. */
   next(): Promise<Delivery | undefined> {
     return this.#turns.run(() => this.#next());
   }
 
-  /** What is given out from now on does not come again because it takes long. */
+  /** Disables the acknowledgement timeout for subsequent deliveries. */
   waitWithoutLimit(): void {
     this.#options = { ...this.#options, ackWaitMs: Number.POSITIVE_INFINITY };
   }
 
-  /** Gives out nothing more. What was given out can still be acknowledged, until `close`. */
+  /** Stops delivering messages. Delivered messages can still be acknowledged until `close`. */
   stop(): void {
     this.#stop.abort();
     this.#room.wake();
   }
 
-  /** What is not acknowledged comes again to others of the group at once. */
+  /**
+   * Closes the consumer. Unacknowledged messages are immediately redelivered to other members of
+   * the group.
+   */
   close(): Promise<void> {
     this.#closing ??= markHandled(this.#close());
     return this.#closing;
@@ -132,12 +149,13 @@ export class Consumer implements AsyncDisposable {
     const { signal } = this.#stop;
     while (!signal.aborted) {
       if (this.#pending.size >= this.#options.pendingMax) {
-        // Nothing is read meanwhile, so no call keeps the process alive.
+        // No read is in flight during this wait, so nothing else keeps the process alive.
         await this.#processHold.during(this.#room.wait());
         continue;
       }
       const taken = await this.#take(signal);
-      // Whoever had it last died with it: it must not go on killing.
+      // The last allowed attempt was never acknowledged. The message may be crashing its consumers,
+      // so stop delivering it.
       if (taken && this.#isLast(taken.attempt - 1)) await this.#bury(taken, "never acknowledged");
       else if (taken) return this.#deliver(taken);
     }
@@ -159,17 +177,19 @@ export class Consumer implements AsyncDisposable {
       void this.#giveBack(taken);
     });
     const { id, headers, body, publishedAtMs } = taken.message;
-    // It stays ours until its next attempt, but an `ack` in a `finally` must not take that away.
+    // This consumer keeps the message during the backoff. An `ack` in a `finally` block must not
+    // cancel the retry.
     let isRetried = false;
     return {
       topic: this.topic,
       id,
-      // Copies: what is done with them changes neither what comes again nor what others get.
+      // Deliver copies, so that changes by the handler do not affect redeliveries or other
+      // consumers.
       headers: { ...headers },
       body: new Uint8Array(body),
       publishedAtMs,
       attempt: taken.attempt,
-      // What the store has not heard of comes again, whether somebody waits for it or not.
+      // The caller need not await `ack`. If it fails, the message is simply redelivered.
       ack: () => (isRetried ? Promise.resolve(false) : markHandled(this.#ack(taken))),
       retry: async (error) => {
         isRetried = true;
@@ -187,7 +207,7 @@ export class Consumer implements AsyncDisposable {
 
   async #retry(taken: TakenMessage, error: unknown): Promise<void> {
     if (this.#isLast(taken.attempt)) return this.#bury(taken, error);
-    // It stays ours meanwhile: nobody else tries it too early.
+    // Keep the claim during the backoff, so that no other consumer retries the message early.
     this.#hold(taken, this.#delayMs(taken.attempt), () => void this.#giveBack(taken));
   }
 
@@ -239,13 +259,13 @@ export class Consumer implements AsyncDisposable {
   }
 
   #hold(taken: TakenMessage, ms: number, then: () => void): void {
-    if (this.#closing) return; // The reader gives everything back.
+    if (this.#closing) return; // Closing the reader releases all messages.
     const isTimed = ms !== Number.POSITIVE_INFINITY;
     const timer = isTimed ? this.#clock.setTimer(ms, then, { unref: true }) : { cancel: () => {} };
     this.#pending.set(taken, timer);
   }
 
-  /** False when it is not ours any more. */
+  /** Removes a message from the pending set. Returns false if it was no longer pending. */
   #release(taken: TakenMessage): boolean {
     const timer = this.#pending.get(taken);
     timer?.cancel();
@@ -255,7 +275,7 @@ export class Consumer implements AsyncDisposable {
   }
 }
 
-/** Programs without types give one of the two, or a number for both. */
+/** Normalizes `retryDelay`. JavaScript callers may pass only one bound, or one number for both. */
 function delaysOf(given: number | { readonly minMs?: number; readonly maxMs?: number }) {
   if (typeof given === "number") return { minMs: given, maxMs: given };
   const { minMs = 200, maxMs = Math.max(minMs, 60_000) } = delayRules.read(given);

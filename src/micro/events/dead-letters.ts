@@ -1,5 +1,6 @@
-// Messages that failed too often: each group of a topic has a topic for them, which is read like any other. They carry
-// in their headers where they come from and why.
+// Dead letters are messages that failed too often. Each consumer group has its own dead-letter
+// topic, which can be read like any other topic. Headers record each message's original id,
+// attempts and error.
 
 import { errorText } from "../../base/error-text.ts";
 import type { TakenMessage, TopicMessage, Topics } from "./topics.ts";
@@ -25,14 +26,15 @@ export function deadLetter(
   return { topic: deadLetterTopic(topic, group), message: { headers, body: message.body } };
 }
 
-/** Gives the dead letters of a group to the group again, and to no other. Resolves to how many there were. */
+/** Republishes a group's dead letters to that group only. Resolves to the number replayed. */
 export async function replayDeadLetters(
   topics: Topics,
   topic: string,
   group: string,
 ): Promise<number> {
   const from = deadLetterTopic(topic, group);
-  // Only those that are there now: what fails again comes back, and would go round for ever.
+  // Replay only the current dead letters. A message that fails again returns to this topic and
+  // would otherwise loop forever.
   const ids = new Set<string>();
   for (let start: StartAt = "beginning"; ; ) {
     const page = await topics.read(from, { from: start, limit: pageLetters });

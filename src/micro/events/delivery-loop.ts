@@ -1,5 +1,6 @@
-// Gives what a consumer delivers to a handler, so many at a time and each in a context of its own, until it is stopped.
-// A store that fails is asked again; only a client that is closed ends the loop early.
+// Feeds a consumer's messages to a handler, with bounded concurrency and a separate async context
+// for each message. Store failures are retried. The loop ends when it is stopped or the store's
+// client is closed.
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { inOwnContext } from "../../base/async/call-context.ts";
@@ -14,7 +15,10 @@ import type { Consumer, Delivery } from "./consumer.ts";
 
 export interface DeliveryLoopOptions {
   readonly handlersMax: number;
-  /** Acknowledges what is done. When it rejects, `onError` is told and the message comes again. */
+  /**
+   * Handles and acknowledges a message. If it rejects, `onError` is called and the message is
+   * redelivered.
+   */
   readonly handle: (delivery: Delivery) => Promise<void>;
   readonly onError: (error: unknown, delivery: Delivery) => void;
 }
@@ -22,13 +26,15 @@ export interface DeliveryLoopOptions {
 const retryMs = 1_000;
 
 /**
- * The subscription or stream whose handler the running code belongs to. One for all of them: each makes every promise of the process
- * slower, for good.
+ * Identifies the subscription or stream whose handler is running. All loops share one instance,
+ * because each AsyncLocalStorage permanently slows down every promise in the process.
  */
 export const handling = new AsyncLocalStorage<object>();
 
 export class DeliveryLoop {
-  /** Resolves when no more messages are taken: to the failure, if one is the reason. */
+  /**
+   * Resolves when the loop stops taking messages. The value is the error that stopped it, if any.
+   */
   readonly ended: Promise<unknown>;
   readonly #consumer: Consumer;
   readonly #options: DeliveryLoopOptions;
@@ -50,11 +56,14 @@ export class DeliveryLoop {
     this.#options = options;
     this.#clock = clock;
     this.#log = log;
-    // The call that subscribes ends, and its time with it.
+    // The loop must not inherit the deadline of the call that subscribed.
     this.ended = detached(() => this.#run());
   }
 
-  /** Resolves when the handlers that run have finished; the consumer stays open. To be called once. */
+  /**
+   * Stops the loop and waits for the running handlers. The consumer stays open. Call this only
+   * once.
+   */
   async stop(): Promise<void> {
     this.#consumer.stop();
     this.#stopped.abort();

@@ -1,4 +1,5 @@
-// The events of a topic for one consumer, as values: read by a loop that acknowledges them, or given to a handler.
+// One consumer's stream of decoded events. The application either iterates and acknowledges them,
+// or passes a handler to `run`.
 
 import { setMaxListeners } from "node:events";
 import { callAbortController } from "../../base/async/call-signal.ts";
@@ -22,11 +23,14 @@ export interface EventsDependencies {
 }
 
 export interface ConsumeOptions extends ConsumerOptions {
-  /** Consumers of one group share the events; the group goes on where it was. Default: this consumer gets all. */
+  /**
+   * The consumer group to join. Its members share the events, and it resumes from its last
+   * position. Default: this consumer receives all events.
+   */
   readonly group?: string;
-  /** Where a new group, or a consumer without one, begins. Default "new". */
+  /** The start position of a new group, or of a consumer without a group. Default "new". */
   readonly from?: StartAt;
-  /** Ends the loop. */
+  /** Closes the stream when it aborts. */
   readonly signal?: AbortSignal;
 }
 
@@ -40,17 +44,19 @@ export type ConsumeHandler<Value> = (
 ) => unknown;
 
 export interface RunOptions {
-  /** Stops it, as SIGTERM does. */
+  /** Stops `run` when it aborts, as SIGTERM does. */
   readonly signal?: AbortSignal;
-  /** How many handlers run side by side. Default 1. */
+  /** Maximum number of concurrent handlers. Default 1. */
   readonly handlersMax?: number;
-  /** How long handlers may go on at a stop. Default 5,000. */
+  /** How long to wait for running handlers when stopping, in milliseconds. Default 5,000. */
   readonly drainMs?: number;
-  /** Told when the handler throws. Default: logged, or a process warning. */
+  /**
+   * Called when the handler throws. Default: the error is logged, or emitted as a process warning.
+   */
   readonly onError?: (error: unknown, event: Delivery) => void;
 }
 
-/** At a stop, for a consumer that is still being opened. */
+/** How long a stop waits for a consumer that is still opening. */
 const openingMs = 1_000;
 
 const runRules = new OptionRules<RunOptions>("run", {
@@ -60,9 +66,9 @@ const runRules = new OptionRules<RunOptions>("run", {
   onError: Kind.function,
 });
 
-/** Read it with one loop, or `run` it. Leaving the loop closes it. */
+/** A stream of events. Iterate over it once, or call `run`. Leaving the loop closes the stream. */
 export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, AsyncDisposable {
-  /** Resolves when it is certain where it begins: what is published from then on will come. */
+  /** Resolves when the start position is fixed. Every event published after that is delivered. */
   readonly ready: Promise<void>;
   readonly #topic: string | Topic<Value>;
   readonly #opening: Promise<Consumer>;
@@ -70,7 +76,7 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
   readonly #dependencies: EventsDependencies;
   readonly #hasAckWait: boolean;
 
-  /** Once `run` was called: what stops it, and resolves when it has ended. */
+  /** Set by `run`. Stops it and resolves when it has finished. */
   #stopRun: (() => Promise<void>) | undefined;
   readonly #onAbort = () => void this.close();
 
@@ -86,7 +92,7 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
 
     this.#opening = open(topicOf(topic).name, options, dependencies);
     this.ready = this.#opening.then(() => undefined);
-    this.ready.catch(() => undefined); // Nobody has to wait for it.
+    this.ready.catch(() => undefined); // Awaiting `ready` is optional.
     this.#signal = options.signal;
     if (this.#signal?.aborted) this.#onAbort();
     else this.#signal?.addEventListener("abort", this.#onAbort, { once: true });
@@ -104,7 +110,7 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
     }
   }
 
-  /** The next event; undefined when it is closed. */
+  /** Waits for the next event. Resolves to undefined once the stream is closed. */
   async next(): Promise<ConsumedEvent<Value> | undefined> {
     const consumer = await this.#opening;
     for (;;) {
@@ -116,9 +122,10 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
   }
 
   /**
-   * Gives every event to `handler`, until SIGTERM, SIGINT, a signal of the options, or `close`. An event is acknowledged when
-   * the handler resolves, and comes again later when it throws. At the end handlers get `drainMs`; then their signal aborts,
-   * and their events go to others of the group.
+   * Passes each event to `handler` until SIGTERM, SIGINT, an abort signal or `close`. An event is
+   * acknowledged when the handler resolves, and redelivered later if it throws. On stopping,
+   * handlers have `drainMs` to finish. Their signal then aborts, and their events go to other
+   * members of the group.
    */
   async run(handler: ConsumeHandler<Value>, options: RunOptions = {}): Promise<void> {
     checkHandler(topicOf(this.#topic).name, handler);
@@ -130,13 +137,16 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
     const running = this.#runUntil(ending, handler, options).finally(() => stop.abort());
     this.#stopRun = () => {
       stop.abort();
-      // A handler that waited for the end would wait for itself.
+      // A handler that closes its own stream would deadlock if it waited.
       return handling.getStore() === this ? Promise.resolve() : running;
     };
     await running;
   }
 
-  /** What is not acknowledged comes again to others of the group at once. After `run` it waits for the handlers. */
+  /**
+   * Closes the stream, first waiting for any handlers started by `run`. Unacknowledged events are
+   * immediately redelivered to other members of the group.
+   */
   close(): Promise<void> {
     this.#signal?.removeEventListener("abort", this.#onAbort);
     return markHandled(this.#stopRun?.() ?? this.#closeConsumer());
@@ -146,7 +156,10 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
     return this.close();
   }
 
-  /** Of one that could not be opened, `ready`, `next` and `run` tell. */
+  /**
+   * Closes the consumer. A failure to open it is ignored here, because `ready`, `next` and `run`
+   * report it.
+   */
   async #closeConsumer(): Promise<void> {
     const consumer = await this.#opening.catch(() => undefined);
     await consumer?.close();
@@ -161,11 +174,11 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
     const { clock = systemClock, log } = this.#dependencies;
     await using consumer = await Promise.race([this.#opening, ending.then(() => undefined)]);
     if (consumer === undefined) {
-      // A store that does not answer holds up no stop.
+      // An unresponsive store must not block the stop.
       await waitAtMost(clock, openingMs, this.#closeConsumer());
       return;
     }
-    // A handler that runs is at work, however long it takes.
+    // By default, an event is not redelivered while its handler is still running.
     if (!this.#hasAckWait) consumer.waitWithoutLimit();
     const late = callAbortController();
     setMaxListeners(0, late.signal);
@@ -185,7 +198,7 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
     if (failure !== undefined) throw failure;
   }
 
-  /** Undefined when it was no valid event, and is a dead letter now. */
+  /** Decodes a delivery. An invalid event becomes a dead letter, and the result is undefined. */
   async #read(delivery: Delivery): Promise<ConsumedEvent<Value> | undefined> {
     try {
       return { ...delivery, value: await readMessage(this.#topic, delivery) };

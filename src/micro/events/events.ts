@@ -1,5 +1,6 @@
-// Events for services: values that are published to a topic, kept there, and consumed with acknowledgement by any number
-// of groups, now or later. The topics may be in memory, Portal or etcd.
+// Durable events for services. Published values are stored in a topic, and any number of groups
+// consume and acknowledge them, immediately or later. Topics can be stored in memory, Portal or
+// etcd.
 
 import { isBytes } from "../../base/encoding/to-bytes.ts";
 import { insteadOf } from "../../base/options/lenient-rules.ts";
@@ -35,14 +36,14 @@ const consumeRules = new PartRules<ConsumeOptions>(
 const rules = new PartRules<EventsDependencies>("Events", { topics: Kind.object, ...surroundings });
 
 /**
- * ```ts
- * const events = new Events({ topics: new PortalTopics(client) });
- * await events.publish("orders", { id: 1 });
- * for await (const event of events.consume<Order>("orders", { group: "billing", from: "beginning" })) {
- *   await bill(event.value);
- *   await event.ack();
- * }
- * ```
+ * Publishes and consumes durable events.
+ *
+ *     const events = new Events({ topics: new PortalTopics(client) });
+ *     await events.publish("orders", { id: 1 });
+ *     for await (const event of events.consume<Order>("orders", { group: "billing", from: "beginning" })) {
+ *       await bill(event.value);
+ *       await event.ack();
+ *     }
  */
 export class Events {
   readonly #dependencies: EventsDependencies;
@@ -55,7 +56,10 @@ export class Events {
     this.#dependencies = rules.read(dependencies);
   }
 
-  /** Bytes are sent as they are, and so is text under a "content-type" of its own; all else as JSON. Resolves to the event's id when it is kept. */
+  /**
+   * Publishes a value and resolves to the event's id once it is stored. Bytes are sent unchanged,
+   * as are strings with a non-JSON "content-type" header. Other values are encoded as JSON.
+   */
   async publish<Value>(
     topic: string | Topic<Value>,
     value: Value,
@@ -72,7 +76,10 @@ export class Events {
     return this.#dependencies.topics.publish(topicOf(topic).name, message);
   }
 
-  /** What the topic's schema refuses is not given out: it goes to the dead letters. */
+  /**
+   * Starts consuming a topic. An event that violates the topic's schema becomes a dead letter
+   * instead of being delivered.
+   */
   consume<Value = unknown>(
     topic: string | Topic<Value>,
     options: ConsumeOptions = {},
@@ -80,7 +87,7 @@ export class Events {
     return new EventStream(topic, consumeRules.read(options), this.#dependencies);
   }
 
-  /** What is kept now, oldest first; changes nothing for those who consume. */
+  /** Returns stored events, oldest first, without affecting any consumer. */
   read(
     topic: string | Topic,
     from: StartAt = "beginning",
@@ -89,7 +96,9 @@ export class Events {
     return this.#dependencies.topics.read(topicOf(topic).name, { from, limit });
   }
 
-  /** What a group has given up, oldest first. Their headers say why: `dead-letter-error`. */
+  /**
+   * Returns a group's dead letters, oldest first. The `dead-letter-error` header holds the reason.
+   */
   async deadLetters(
     topic: string | Topic,
     group: string,
@@ -98,13 +107,13 @@ export class Events {
     return this.read(deadLetterTopic(topicOf(topic).name, group), "beginning", limit);
   }
 
-  /** For a group that will not come again. */
+  /** Deletes the stored position of a group that is no longer used. */
   async forgetGroup(topic: string | Topic, group: string): Promise<void> {
     checkName("group", group);
     return this.#dependencies.topics.forgetGroup(topicOf(topic).name, group);
   }
 
-  /** Gives its dead letters to a group again. Resolves to how many there were. */
+  /** Redelivers a group's dead letters to that group. Resolves to the number replayed. */
   replayDeadLetters(topic: string | Topic, group: string): Promise<number> {
     return replayDeadLetters(this.#dependencies.topics, topicOf(topic).name, group);
   }

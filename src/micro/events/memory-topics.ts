@@ -1,5 +1,6 @@
-// Topics in the memory of one process. Each keeps its latest messages, bounded in number, bytes and age; who reads more
-// slowly than that misses the oldest ones. Groups stay, with what they have not read, as long as the topic does.
+// In-memory topics. Each topic retains its latest messages, limited by count, size and age, so a
+// slow reader misses the oldest ones. Consumer groups keep their position for as long as the topic
+// exists.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { warningLog } from "../../base/log/text-log.ts";
@@ -23,19 +24,19 @@ import {
 } from "./topics.ts";
 
 export interface MemoryTopicsOptions {
-  /** Of one topic. Default 10,000. */
+  /** Maximum number of messages per topic. Default 10,000. */
   readonly messagesMax?: number;
-  /** Of one topic. Default 16 MiB. */
+  /** Maximum total size of a topic's messages. Default 16 MiB. */
   readonly bytesMax?: number;
-  /** Default: one day. */
+  /** Maximum age of a message, in milliseconds. Default: one day. */
   readonly ageMsMax?: number;
-  /** Default 10,000. */
+  /** Maximum number of topics. Default 10,000. */
   readonly topicsMax?: number;
 }
 
 interface Kept extends StoredMessage {
   readonly sequence: number;
-  /** By the clock that never jumps: how old it is. */
+  /** The monotonic time when the message was stored, used to compute its age. */
   readonly keptAtMs: number;
   readonly group: string | undefined;
 }
@@ -129,13 +130,13 @@ class MemoryTopic {
   readonly #options: Required<MemoryTopicsOptions>;
   readonly #clock: Clock;
   readonly #log: Logger;
-  /** By sequence, oldest first. */
+  /** The messages by sequence number, oldest first. */
   readonly #messages = new Map<number, Kept>();
   readonly #groups = new Map<string, MemoryGroup>();
   readonly #waiting = new Set<() => void>();
   #bytes = 0;
   #last = 0;
-  /** The last one that had to go for a limit. */
+  /** The sequence number of the last message dropped by a retention limit. */
   #trimmed = 0;
 
   constructor(options: Required<MemoryTopicsOptions>, clock: Clock, log: Logger) {
@@ -152,7 +153,7 @@ class MemoryTopic {
   publish({ headers, body }: TopicMessage, group: string | undefined): string {
     const sequence = ++this.#last;
     const id = String(sequence);
-    // Copies: what the caller does with its own afterwards changes nothing here.
+    // Store a copy, so that the caller can reuse its headers and body.
     const message = { headers: { ...headers }, body: new Uint8Array(body) };
     const publishedAtMs = this.#clock.wallNow();
     const keptAtMs = this.#clock.now();
@@ -163,7 +164,9 @@ class MemoryTopic {
     return id;
   }
 
-  /** A group of its own, which nobody else can join, when `name` is undefined. */
+  /**
+   * Returns the named group, creating it if needed. Without a name, returns a new private group.
+   */
   group(name: string | undefined, from: StartAt): MemoryGroup {
     const found = name === undefined ? undefined : this.#groups.get(name);
     if (found) return found;
@@ -191,7 +194,10 @@ class MemoryTopic {
     for (const id of ids) this.#drop(this.#messages.get(Number(id)));
   }
 
-  /** Where a reader that was at `sequence` goes on. It is told when it has missed something. */
+  /**
+   * Returns the position from which a reader at `sequence` continues. Logs an error if retention
+   * dropped unread messages.
+   */
   catchUp(sequence: number, group: string | undefined): number {
     this.#trim();
     const count = this.#trimmed - sequence;
@@ -203,7 +209,7 @@ class MemoryTopic {
     return this.#trimmed;
   }
 
-  /** The first message after `sequence` that is there and meant for `group`. */
+  /** Returns the first retained message after `sequence` that `group` should receive. */
   after(sequence: number, group: string | undefined): Kept | undefined {
     const [first] = this.#messages.keys();
     for (let next = Math.max(sequence + 1, first ?? 0); next <= this.#last; next++) {
@@ -213,7 +219,7 @@ class MemoryTopic {
     return undefined;
   }
 
-  /** Resolves at the next change; rejects when `signal` aborts. */
+  /** Resolves at the next change. Rejects when `signal` aborts. */
   changed(signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       const done = () => {
@@ -232,7 +238,7 @@ class MemoryTopic {
     for (const done of [...this.#waiting]) done();
   }
 
-  /** The sequence after which reading begins. */
+  /** Returns the sequence number just before the start position. */
   #before(from: StartAt): number {
     checkStart(from);
     if (from === "new") return this.#last;
@@ -260,12 +266,12 @@ class MemoryTopic {
   }
 }
 
-/** What who reads it does with its own changes nothing here. */
+/** Copies a message, so that a reader cannot modify the stored one. */
 function copyOf({ id, headers, body, publishedAtMs }: Kept): StoredMessage {
   return { id, headers: { ...headers }, body: new Uint8Array(body), publishedAtMs };
 }
 
-/** How far a group has come, and what was given back. */
+/** A consumer group's position and its messages awaiting redelivery. */
 class MemoryGroup {
   readonly #topic: MemoryTopic;
   readonly #name: string | undefined;

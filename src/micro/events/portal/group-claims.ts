@@ -1,5 +1,5 @@
-// How a member of a group says in the store which messages are its own: by compare-and-swap on a key for each message. A
-// claim holds as long as the member's key does, which hangs on a lease.
+// Lets a member of a consumer group claim messages, using compare-and-swap on one key per message.
+// A claim is valid while the member's own key exists, and that key is attached to a lease.
 
 import { compare, type KeyspaceClient, type KeyValue, op } from "../../../client/index.ts";
 import {
@@ -12,23 +12,26 @@ import {
 import { type GroupKeys, revisionText } from "./topic-keys.ts";
 
 export interface Claim {
-  /** Of the message's creation. */
+  /** The message's create revision. */
   readonly revision: number;
   readonly attempt: number;
-  /** Of the key that says whose the message is: it changes when somebody else takes it. */
+  /** The mod revision of the claim key. It changes when another member takes over the message. */
   readonly modRevision: number;
 }
 
-/** What has become of an attempt to claim a message. */
+/** The result of an attempt to claim a message. */
 export interface ClaimOutcome {
   readonly candidate: Candidate;
-  /** Undefined when it is not ours. */
+  /** Undefined if the claim failed. */
   readonly claim: Claim | undefined;
-  /** The message, when it is ours. */
+  /** The message, if the claim succeeded. */
   readonly kv?: KeyValue | undefined;
-  /** What is known of the message now. */
+  /** The message's current claim state. */
   readonly work: SeenWork | undefined;
-  /** Up to where the group has settled everything, where that was asked; undefined when nobody knows any more. */
+  /**
+   * The group's acknowledgement floor, read only if the claim failed. Undefined if its key no
+   * longer exists.
+   */
   readonly at?: number | undefined;
 }
 
@@ -43,13 +46,14 @@ export class GroupClaims {
     this.#client = client;
   }
 
-  /** Each for itself, in one step. */
+  /** Claims the candidates in one transaction. Each claim succeeds or fails independently. */
   async claim(candidates: readonly Candidate[]): Promise<readonly ClaimOutcome[]> {
     const steps = candidates.map((candidate) => this.#step(candidate));
     const { results, revision: modRevision } = await this.#client
       .txn()
       .do(...steps)
-      // Sent twice, the second one finds the message taken by this member and not held: it is claimed anew.
+      // Retrying is safe. The retry finds a claim by this member that it does not hold, so the
+      // message is claimed again.
       .commit({ repeatable: true });
     return candidates.flatMap((candidate, i) => {
       const result = results[i];
@@ -66,8 +70,8 @@ export class GroupClaims {
   }
 
   /**
-   * Says that a message is done, or free again. Resolves to what is known of it now, and whether it was ours; not when somebody else
-   * has it by now.
+   * Marks a message as done, or releases it. Resolves to its current claim state, and to whether
+   * this member still owned it.
    */
   async settle(
     { revision, attempt, modRevision }: Claim,
@@ -83,7 +87,7 @@ export class GroupClaims {
       .commit({ repeatable: true });
     if (result.succeeded) return { isOurs: true, work: { ...work, modRevision: result.revision } };
     const [seen] = result.results;
-    // When the answer to the first try was lost, what is there is ours.
+    // If the reply to the first try was lost, the stored value is this member's own write.
     const isOurs = seen?.text === encodeWork(work);
     return { isOurs, work: seen && decodeWork(seen.text, seen.modRevision) };
   }

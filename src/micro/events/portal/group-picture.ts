@@ -1,14 +1,14 @@
-// What a member of a group sees of it, and what follows from that: which message is free, whose turn it is, and how far
-// everything is settled. Pure: it is told of changes, and decides nothing for good; the store does that when a message
-// is claimed.
+// A member's local view of its consumer group. It determines which messages are unclaimed, which
+// member should claim each, and how far all messages are acknowledged. It does no I/O and is only
+// advisory, because the store decides each claim.
 
 import { isFor } from "./topic-keys.ts";
 
-/** What the group knows of one message. */
+/** The claim state of one message. */
 export interface Work {
-  /** How often it was given out. */
+  /** Number of deliveries so far. */
   readonly attempt: number;
-  /** The member that has it; "" when it was given back. */
+  /** The member that owns the message, or "" if it was released. */
   readonly by: string;
   readonly isDone: boolean;
 }
@@ -18,7 +18,7 @@ export interface SeenWork extends Work {
 }
 
 export interface Candidate {
-  /** Of the message's creation. */
+  /** The message's create revision. */
   readonly revision: number;
   readonly key: string;
   readonly work: SeenWork | undefined;
@@ -27,25 +27,27 @@ export interface Candidate {
 interface Waiting {
   readonly revision: number;
   readonly key: string;
-  /** When this member heard of it. */
+  /** When this member first saw the message. */
   readonly seenMs: number;
 }
 
-/** How long a member that is not the first for a message leaves it to the one before it. */
+/**
+ * How long a member waits, per rank, before it claims a message that is assigned to another member.
+ */
 const turnMs = 20;
-/** How far a member looks for a message that is its turn, for each member. */
+/** Number of messages, per group member, to scan for one that is assigned to this member. */
 const lookAhead = 16;
 
 export class GroupPicture {
   readonly #group: string;
   readonly #self: string;
   readonly #work = new Map<number, SeenWork>();
-  /** Keys of messages that the topic still has. */
+  /** The keys of the messages that still exist in the topic. */
   readonly #there = new Set<string>();
-  /** Revisions of the messages that this member has. */
+  /** The revisions of the messages that this member holds. */
   readonly #held = new Set<number>();
   #members: readonly string[] = [];
-  /** In the order of their revisions, once sorted. */
+  /** The messages above the acknowledgement floor. `#sort` orders them by revision. */
   #waiting: Waiting[] = [];
   #isSorted = true;
   #at: number;
@@ -56,7 +58,7 @@ export class GroupPicture {
     this.#at = at;
   }
 
-  /** Everything up to this revision is settled. */
+  /** The acknowledgement floor. Every message up to this revision is settled. */
   get at(): number {
     return this.#at;
   }
@@ -81,7 +83,7 @@ export class GroupPicture {
     this.#held.delete(revision);
   }
 
-  /** What is older than what is known changes nothing. */
+  /** Records a message's claim state, unless a newer state is already known. */
   noteWork(revision: number, work: SeenWork): void {
     if (revision <= this.#at) return;
     const known = this.#work.get(revision);
@@ -103,8 +105,8 @@ export class GroupPicture {
   }
 
   /**
-   * What to claim next, `max` at most and in order; or in how many milliseconds there may be something, Infinity when something
-   * must happen first.
+   * Returns up to `max` messages to claim, in order. If there are none, returns how long to wait,
+   * which is Infinity if only a change can produce one.
    */
   next(
     nowMs: number,
@@ -129,7 +131,10 @@ export class GroupPicture {
     return first ? { candidates: [first] } : { waitMs };
   }
 
-  /** The last revision up to which all is settled, `steps` messages ahead at most. */
+  /**
+   * Returns the highest revision up to which all messages are settled, looking at most `steps`
+   * messages ahead.
+   */
   settledUpTo(steps: number): number {
     this.#sort();
     let upTo = this.#at;
@@ -144,12 +149,15 @@ export class GroupPicture {
   #isFree(revision: number, work: SeenWork | undefined): boolean {
     if (this.#held.has(revision)) return false;
     if (work === undefined) return true;
-    // By itself and not held: a claim of which no answer came.
+    // A claim by this member that it does not hold means that the claim's reply was lost.
     const isLeft = work.by === "" || work.by === this.#self || !this.#members.includes(work.by);
     return !work.isDone && isLeft;
   }
 
-  /** 0 for the member whose turn a message is. They need not agree: it only keeps them from claiming the same. */
+  /**
+   * Returns this member's rank for a message, where 0 means it claims first. Members need not
+   * agree, because ranks only reduce contention.
+   */
   #rank(revision: number): number {
     const count = this.#members.length;
     const self = this.#members.indexOf(this.#self);
@@ -169,7 +177,7 @@ export function encodeWork(work: Work): string {
   return JSON.stringify(work);
 }
 
-/** Undefined for what is no work of ours. */
+/** Decodes a claim state. Returns undefined if the text is malformed. */
 export function decodeWork(text: string, modRevision: number): SeenWork | undefined {
   try {
     const { attempt, by, isDone } = JSON.parse(text) as Work;
