@@ -9,7 +9,7 @@ import { PortalAuth } from "./portal-auth.ts";
 const key = "a key of at least thirty-two bytes";
 const resource = { service: "shop", endpoint: "buy" };
 
-test("a key that holds no rule does not keep others from counting", async () => {
+test("ignores keys with malformed rules and applies the other rules", async () => {
   const portal = await Portal.start({ memory: true });
   const { client } = portal;
   const rules = "/micro/auth/rule/";
@@ -29,7 +29,7 @@ test("a key that holds no rule does not keep others from counting", async () => 
   await portal.close();
 });
 
-test("nobody is let in before the rules are known", async () => {
+test("rejects all callers until the rules are loaded", async () => {
   const clock = new ManualClock();
   // Nothing listens on port 1.
   const client = new Client({ endpoints: "127.0.0.1:1" });

@@ -19,7 +19,7 @@ const greeter = defineService("greeter", {
   open: { response: z.string() },
 });
 
-test("calls need an account, and what the rules ask for", async () => {
+test("requires an account that the rules allow", async () => {
   const registry = new MemoryRegistry();
   const auth = new MemoryAuth({ key });
   const { id, secret } = await auth.generate("shop", { scopes: ["greeted"] });
@@ -72,7 +72,7 @@ test("calls need an account, and what the rules ask for", async () => {
   await registry.close();
 });
 
-test("a token is shared by calls, renewed in time, and given up when it is refused", async () => {
+test("shares a token between calls, renews it early and discards it when it is rejected", async () => {
   const clock = new ManualClock();
   const auth = new MemoryAuth({ key, tokenTtlMs: 100_000 }, { clock });
   const { id, secret } = await auth.generate("shop");

@@ -4,7 +4,7 @@ import { encodeMessage } from "../events/message-bytes.ts";
 import { DirectInbox } from "./direct-inbox.ts";
 import { type DirectSender, directService } from "./direct-sender.ts";
 
-test("subscribers may come and go without end", async () => {
+test("does not leak topics when subscribers are repeatedly added and closed", async () => {
   const sender = {} as DirectSender; // The sender is used only for queue groups.
   const inbox = new DirectInbox({}, { sender, clock: systemClock, log: undefined });
   const body = encodeMessage({ headers: {}, body: Buffer.from("news") });

@@ -33,7 +33,7 @@ async function registerDead(queue?: string): Promise<void> {
   await new MemoryRegistry({ services }).register(record);
 }
 
-it("goes on past subscribers that are dead", async () => {
+it("skips dead subscribers", async () => {
   await registerDead();
   await registerDead("q");
   const broker = open();
@@ -44,7 +44,7 @@ it("goes on past subscribers that are dead", async () => {
   await vi.waitFor(() => expect(seen).toEqual(["1", "2", "3"]), patience);
 });
 
-it("hands what waits to others of the queue when a subscriber closes", async () => {
+it("forwards buffered messages to the queue group when a subscriber closes", async () => {
   let finish = () => {};
   const seen: string[] = [];
   const first = await open().subscribe(
@@ -68,7 +68,7 @@ it("hands what waits to others of the queue when a subscriber closes", async () 
   expect(seen).toEqual(["1"]);
 });
 
-it("refuses more than a subscriber can keep", async () => {
+it("rejects a publish when the subscriber's buffer is full", async () => {
   let finish = () => {};
   const held = new Promise<void>((resolve) => {
     finish = resolve;
@@ -83,7 +83,7 @@ it("refuses more than a subscriber can keep", async () => {
   finish();
 });
 
-it("tells the process whose subscriber is too slow to get every message", async () => {
+it("warns in the subscriber's process when a slow subscriber loses messages", async () => {
   let finish = () => {};
   const held = new Promise<void>((resolve) => {
     finish = resolve;
@@ -102,7 +102,7 @@ it("tells the process whose subscriber is too slow to get every message", async 
   }
 });
 
-it("encrypts, and hears only whom it should", async () => {
+it("with TLS, accepts messages only from publishers that use TLS", async () => {
   const authority = await TestAuthority.create("authority");
   const { cert, key } = await authority.issue("broker", ["127.0.0.1"]);
   const tls = { cert, key, ca: authority.cert };

@@ -23,7 +23,7 @@ async function serve(options: ServiceOptions) {
 }
 
 test.each(standardTransports())(
-  "an address is reached by $name where the registry says so",
+  "calls an address over $name when the registry lists that transport",
   async (transport) => {
     const registry = new MemoryRegistry();
     const { address } = await serve({ registry, transport, debug: new Debug() });
@@ -36,7 +36,7 @@ test.each(standardTransports())(
   },
 );
 
-test("an address is reached when it has gone over to another transport", async () => {
+test("calls an address after it switches to another transport", async () => {
   const registry = new MemoryRegistry();
   const first = await serve({ registry });
   const { address } = first;
@@ -47,7 +47,7 @@ test("an address is reached when it has gone over to another transport", async (
   expect(await caller.hello(undefined, { address })).toBe("hi");
 });
 
-test("an address is reached while the registry does not answer", async () => {
+test("calls an address while the registry is unresponsive", async () => {
   const registry = new MemoryRegistry();
   vi.spyOn(registry, "getService").mockReturnValue(new Promise(() => {}));
   const { address } = await serve({});
@@ -55,13 +55,10 @@ test("an address is reached while the registry does not answer", async () => {
   expect(await caller.hello(undefined, { address })).toBe("hi");
 });
 
-test.each(["", "127.0.0.1:99999", "127.0.0.1 80"])(
-  "%j is refused as an address",
-  async (address) => {
-    await using caller = createClient(greeter);
-    await expect(caller.hello(undefined, { address })).rejects.toMatchObject({
-      code: Status.INVALID_ARGUMENT,
-      message: expect.stringContaining(JSON.stringify(address)),
-    });
-  },
-);
+test.each(["", "127.0.0.1:99999", "127.0.0.1 80"])("rejects the address %j", async (address) => {
+  await using caller = createClient(greeter);
+  await expect(caller.hello(undefined, { address })).rejects.toMatchObject({
+    code: Status.INVALID_ARGUMENT,
+    message: expect.stringContaining(JSON.stringify(address)),
+  });
+});

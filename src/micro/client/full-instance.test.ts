@@ -13,7 +13,7 @@ import { createClient } from "./create-client.ts";
 const jobs = defineService("jobs", { run: {} });
 
 test.each([new MemoryTransport(), new HttpTransport(), new TcpTransport(), new GrpcTransport()])(
-  "a call that a full instance refuses goes to another one ($name)",
+  "fails over when an instance is at its call limit ($name)",
   async (transport) => {
     const registry = new MemoryRegistry();
     const finish: (() => void)[] = [];

@@ -74,7 +74,7 @@ function failing(code: (typeof Status)[keyof typeof Status]): Answer {
   };
 }
 
-test("a node that refuses to connect is passed over, also without retries", async () => {
+test("skips a node that refuses the connection, even with retries disabled", async () => {
   const { serve, client, transport, calls } = enter();
   const dead = await serve("a");
   await serve("b");
@@ -84,7 +84,7 @@ test("a node that refuses to connect is passed over, also without retries", asyn
   expect(calls).toEqual(["b", "b", "b", "b", "b", "b"]);
 });
 
-test("what may have been done is done again only where that does no harm", async () => {
+test("retries a call with an unknown outcome only if it is idempotent", async () => {
   const { serve, client, calls } = enter();
   await serve("a", failing(Status.UNAVAILABLE));
   const { who, look } = client({ retries: 1 });
@@ -97,14 +97,14 @@ test("what may have been done is done again only where that does no harm", async
   expect(await who(undefined, { idempotent: true })).toBe("b");
 });
 
-test("an answer that will not change is not asked for again", async () => {
+test("does not retry a permanent error", async () => {
   const { serve, client, calls } = enter();
   await serve("a", failing(Status.NOT_FOUND));
   await expect(client().look()).rejects.toMatchObject({ code: Status.NOT_FOUND });
   expect(calls.length).toBe(1);
 });
 
-test("a wait between two attempts ends with the caller's patience", async () => {
+test("interrupts the backoff on cancellation or timeout", async () => {
   const { serve, client, calls } = enter();
   await serve("a", failing(Status.UNAVAILABLE));
   const caller = new AbortController();
@@ -116,7 +116,7 @@ test("a wait between two attempts ends with the caller's patience", async () => 
   await expect(late).rejects.toMatchObject({ code: Status.DEADLINE_EXCEEDED });
 });
 
-test("an instance that hangs is given up for another one", async () => {
+test("fails over from a hung instance after attemptMs", async () => {
   const { serve, client } = enter();
   await serve("a", (_, { signal }) => {
     const hanging = new Promise<string>((_resolve, reject) => {
@@ -129,7 +129,7 @@ test("an instance that hangs is given up for another one", async () => {
   for (let i = 0; i < 4; i++) expect(await look(undefined, { attemptMs: 300 })).toBe("b");
 });
 
-test("a call that is late names what it waited for", async () => {
+test("says in a timeout error what the call was waiting for", async () => {
   const { serve, client, registry } = enter();
   const { address } = await serve("hangs", () => new Promise(() => {}));
   const { who } = client({ timeoutMs: 50 });
@@ -140,7 +140,7 @@ test("a call that is late names what it waited for", async () => {
   );
 });
 
-test("a stream begins again at another node, with what was sent", async () => {
+test("replays a stream's requests on another node", async () => {
   const { serve, client, transport } = enter();
   const dead = await serve("a");
   await serve("b");
@@ -157,7 +157,7 @@ test("a stream begins again at another node, with what was sent", async () => {
   }
 });
 
-test("the caller's own error ends a stream, and reaches the caller", async () => {
+test("propagates an error from the request stream to the caller", async () => {
   const { serve, client } = enter();
   await serve("a");
   async function* words() {
@@ -169,7 +169,7 @@ test("the caller's own error ends a stream, and reaches the caller", async () =>
   }).rejects.toThrow("mine");
 });
 
-test("a circuit opens when most calls fail, and closes when one passes", async () => {
+test("opens the circuit when most calls fail and closes it after a success", async () => {
   const { serve, client, calls } = enter();
   let isBroken = true;
   await serve("a", () => {
@@ -188,7 +188,7 @@ test("a circuit opens when most calls fail, and closes when one passes", async (
   expect(await who()).toBe("well");
 });
 
-test("an equal request can be answered from memory", async () => {
+test("serves an identical request from the cache", async () => {
   const { serve, client, calls } = enter();
   await serve("a");
   const { who } = client();
@@ -206,7 +206,7 @@ test("an equal request can be answered from memory", async () => {
   expect(await who({ n: 1 }, { cacheMs })).toBe("a");
 });
 
-test("a call can say where it goes: by address, label or key", async () => {
+test("routes a call by address, label or key", async () => {
   const { serve, client } = enter();
   const servers = [await serve("a"), await serve("b"), await serve("c")];
   const { who } = client({ selector: "hash" });
@@ -216,7 +216,7 @@ test("a call can say where it goes: by address, label or key", async () => {
   for (let i = 0; i < 5; i++) expect(await who(undefined, { key: "ann" })).toBe(first);
 });
 
-test("any number of calls may end with one signal", async () => {
+test("lets many calls share a signal without a listener warning", async () => {
   const { serve, client } = enter();
   await serve("a", async (name, call) => {
     if (call.headers.depth === "2") return name;
@@ -237,7 +237,7 @@ test("any number of calls may end with one signal", async () => {
   }
 });
 
-test("a closed client says so, and one without a registry what it lacks", async () => {
+test("rejects calls when the client is closed or has no registry", async () => {
   const closed = enter().client();
   await closed.close();
   await expect(closed.who()).rejects.toMatchObject({ code: Status.CANCELLED });

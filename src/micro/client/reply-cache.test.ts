@@ -4,7 +4,7 @@ import { ReplyCache } from "./reply-cache.ts";
 
 const replyOf = (bytes: number) => ({ headers: {}, body: new Uint8Array(bytes) });
 
-test("a reply is given for its time", () => {
+test("returns a reply until its TTL expires", () => {
   const clock = new ManualClock();
   const cache = new ReplyCache(clock);
   const reply = replyOf(1);
@@ -15,7 +15,7 @@ test("a reply is given for its time", () => {
   expect(cache.get("a")).toBeUndefined();
 });
 
-test("the replies that were used longest ago make room", () => {
+test("evicts the least recently used replies", () => {
   const cache = new ReplyCache();
   const forMs = 3_600_000;
   const part = 10 << 20;

@@ -19,7 +19,7 @@ function gatherLog() {
 }
 
 describe("layers", () => {
-  it("reads a file however an editor has saved it, or says what is wrong", async () => {
+  it("reads UTF-8 and UTF-16 files with a byte order mark and rejects Latin-1", async () => {
     const path = join(folder, "saved.json");
     for (const encoding of ["utf8", "utf16le"] as const) {
       writeFileSync(path, '\ufeff{"name":\r\n"Zoë"}', encoding);
@@ -30,7 +30,7 @@ describe("layers", () => {
     await expect(Config.open([fromFile(path)])).rejects.toThrow("UTF-8");
   });
 
-  it("tells when keys can not be followed any more, and keeps what they said", async () => {
+  it("logs an error and keeps the last values when the keys can no longer be watched", async () => {
     await using portal = await Portal.start({ memory: true });
     await portal.client.put("/app/name", "shop");
     const { lines, log } = gatherLog();
@@ -40,7 +40,7 @@ describe("layers", () => {
     expect(config.get("name")).toBe("shop");
   });
 
-  it("puts later sources over earlier ones, name by name", async () => {
+  it("merges later sources over earlier ones", async () => {
     const path = join(folder, "layers.yaml");
     writeFileSync(path, "http:\n  port: 81\n  hosts: [a, b]\nname: from the file\n");
     const config = await Config.open([
@@ -67,7 +67,7 @@ describe("layers", () => {
     await config.close();
   });
 
-  it("says what is wrong with a source", async () => {
+  it("explains why a source is invalid", async () => {
     const path = join(folder, "wrong.json");
     writeFileSync(path, "{");
     await expect(Config.open([fromFile(path)])).rejects.toThrow(/wrong.json: /);
@@ -78,7 +78,7 @@ describe("layers", () => {
     await expect(Config.open([{ port: "x" }], { schema })).rejects.toThrow(/port: /);
   });
 
-  it("keeps values that are objects without names", async () => {
+  it("preserves dates, URLs and buffers as values", async () => {
     const values = { since: new Date(5), home: new URL("http://a.example"), key: Buffer.from("k") };
     const config = await Config.open([{ ...values, none: {} }, { none: { port: 1 } }]);
     expect(config.get("since")).toEqual(new Date(5));
@@ -88,7 +88,7 @@ describe("layers", () => {
     await config.close();
   });
 
-  it("changes no object but its own", async () => {
+  it("is not vulnerable to prototype pollution", async () => {
     const path = join(folder, "evil.json");
     writeFileSync(path, '{"__proto__": {"evil": 1}, "constructor": {"prototype": {"evil": 1}}}');
     const config = await Config.open([fromFile(path)]);
@@ -98,7 +98,7 @@ describe("layers", () => {
 });
 
 describe("live updates", () => {
-  it("follows a file, and keeps the last good value when it is wrong", async () => {
+  it("reloads a file and keeps the last valid value", async () => {
     const path = join(folder, "live.yaml");
     writeFileSync(path, "port: 1");
     const { lines, log } = gatherLog();
@@ -123,7 +123,7 @@ describe("live updates", () => {
     await watching;
   });
 
-  it("follows keys, and takes over nothing that the schema of the whole refuses", async () => {
+  it("watches keys and ignores changes that violate the top-level schema", async () => {
     const portal = await Portal.start({ memory: true });
     const { client } = portal;
     await client.put("/config/app/http/port", "81");

@@ -19,7 +19,7 @@ async function read(...sources: unknown[]): Promise<unknown> {
   return config.get("");
 }
 
-test("a file may be named by its URL, be blank, or merge YAML's anchors", async () => {
+test("accepts a file URL, a blank file and YAML merge keys", async () => {
   expect(await read(fromFile(pathToFileURL(saved("a.json", '{"a":1}'))))).toEqual({ a: 1 });
   expect(await read(fromFile(saved("a.json", "\r\n")))).toEqual({});
   const merging = saved("a.yaml", "base: &base { a: 1 }\nlive: { <<: *base, b: 2 }");
@@ -31,16 +31,16 @@ test.each([
   ["a.yaml", "- a", "but an Array"],
   [".env", "A=1\nB=2", "only JSON and YAML"],
   ["a.toml", "[http]\nport = 1", "only JSON and YAML"],
-])("%s with %j is refused: %s", async (name, text, why) => {
+])("rejects %s containing %j: %s", async (name, text, why) => {
   await expect(read(fromFile(saved(name, text)))).rejects.toThrow(why);
 });
 
-test("a folder in the place of a file is named", async () => {
+test("names the path when it is a directory", async () => {
   const folder = dirname(saved("a.json", ""));
   await expect(read(fromFile(folder))).rejects.toThrow(folder);
 });
 
-test("variables may be numbers or end as lines do on Windows, and a source may be left out", async () => {
+test("accepts numeric variables, a trailing carriage return and an undefined source", async () => {
   const variables = fromEnvironment("A_", { A_PORT: 80 as never, A_HOST: "db\r" });
   expect(await read({ port: 1 }, undefined, variables)).toEqual({ port: 80, host: "db" });
 });
@@ -48,7 +48,7 @@ test("variables may be numbers or end as lines do on Windows, and a source may b
 test.each([
   ["a.json", '{"text":"9007199254740995","safe":9007199254740991,"id":9007199254740993}'],
   ["a.yaml", "# 9007199254740995\nid: 9007199254740993"],
-])("an integer that is rounded in %s is warned of", async (name, text) => {
+])("warns about an integer that loses precision in %s", async (name, text) => {
   const warn = vi.fn();
   const log = logTo({ warn, error: warn });
   await using config = await Config.open([fromFile(saved(name, text))], { log });
@@ -56,7 +56,7 @@ test.each([
   expect(warn.mock.calls).toEqual([[expect.stringContaining("9007199254740993 is too large")]]);
 });
 
-test("defaults may hold an instance with circles and promises of its own", async () => {
+test("accepts defaults with a class instance that contains cycles and promises", async () => {
   class Pool {
     readonly ready = Promise.resolve();
     readonly owners = { first: this, second: this, third: this };

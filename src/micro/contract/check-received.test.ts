@@ -17,25 +17,22 @@ test.each<[string, z.ZodType, unknown]>([
   ["a text that looks like a date", z.tuple([z.string(), z.date()]), [at.toISOString(), at]],
   ["a bigint", z.record(z.string(), z.bigint()), { id: -(2n ** 70n) }],
   ["bytes", z.instanceof(Uint8Array), Buffer.from([0, 255])],
-])("what was sent arrives, both ways: %s", async (_, schema, value) => {
+])("round-trips %s", async (_, schema, value) => {
   expect(await echo(schema, value)).toEqual(value);
 });
 
 test.each(["soon", "5", "2030-02-30", "2030-13-01", "2030-02-28T10:00"])(
-  "%s is no date",
+  "rejects %s as a date",
   async (text) => {
     await expect(echo(z.date(), text)).rejects.toThrow("expected date, received string");
   },
 );
 
-test("the schema's own rules hold for what is restored", async () => {
+test("applies the schema's constraints to a restored value", async () => {
   await expect(echo(z.date().max(new Date(0), "too late"), at)).rejects.toThrow("valid: too late");
 });
 
-test.each([8.64e15, -8.64e15])(
-  "the date at %d, which programs use for never, arrives",
-  async (ms) => {
-    const date = new Date(ms);
-    expect(await echo(z.date(), date)).toEqual(date);
-  },
-);
+test.each([8.64e15, -8.64e15])("round-trips the extreme date %d", async (ms) => {
+  const date = new Date(ms);
+  expect(await echo(z.date(), date)).toEqual(date);
+});

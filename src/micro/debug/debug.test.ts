@@ -35,7 +35,7 @@ async function enter(options: ServiceOptions) {
   return { greeter: createClient(greeter, client), debug, service, address, close };
 }
 
-test("a service tells its figures, its last calls and its log", async () => {
+test("reports a service's statistics, recent calls and log", async () => {
   const written: string[] = [];
   const broker = new MemoryBroker();
   const debug = new Debug({ spansMax: 3, write: (line) => written.push(line) });
@@ -73,7 +73,7 @@ test("a service tells its figures, its last calls and its log", async () => {
   await world.close();
 });
 
-test("a log can be followed, by its age and its number of lines", async () => {
+test("filters the log by age and count, and follows new lines", async () => {
   const clock = new ManualClock();
   const debug = new Debug({ linesMax: 3 }, { clock });
   const texts = async (request: { count: number; sinceMs?: number }) => {
@@ -111,7 +111,7 @@ test("a log can be followed, by its age and its number of lines", async () => {
   expect((await last).done).toBe(true);
 });
 
-test("who leaves a log that is followed is not waited for", async () => {
+test("does not delay shutdown for a log follower that has left", async () => {
   // The drain timeout is longer than the test's timeout.
   const world = await enter({ debug: new Debug(), drainMs: 3_600_000 });
   const { address } = world;
@@ -122,7 +122,7 @@ test("who leaves a log that is followed is not waited for", async () => {
   await world.close();
 });
 
-test("nothing is told without the option, or to whom the rules do not let in", async () => {
+test("exposes debug data only if enabled, and only to authorized callers", async () => {
   const silent = await enter({});
   const asking = silent.debug.stats(undefined, { address: silent.address });
   await expect(asking).rejects.toMatchObject({ code: Status.UNIMPLEMENTED });
