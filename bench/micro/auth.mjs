@@ -18,7 +18,8 @@ const readWrite = 2;
 
 const rows = { stage() {} };
 const auth = AuthStore.open({ rows, tables: new MemoryBackend() });
-const lessor = new Lessor({ minTtlSeconds: 1 }, rows);
+const readClocks = () => ({ memberId: 1n, nowMs: 0, wallMs: 0, uptimeMs: 0 });
+const lessor = new Lessor({ minTtlSeconds: 1 }, { rows, backend: new MemoryBackend(), readClocks });
 const gate = new AuthGate(auth, lessor);
 
 addUser("root", "root");
