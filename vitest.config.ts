@@ -1,4 +1,4 @@
-// The tests that need only Node; docs/testing.md tells of them. By itself vitest runs the sources, each file in a
+// The tests that need only Node; docs/internals/testing.md tells of them. By itself vitest runs the sources, each file in a
 // process of its own. With `--mode=compiled`, as `npm test` calls it after a build, it is several times as fast.
 import { availableParallelism } from "node:os";
 import { join } from "node:path";

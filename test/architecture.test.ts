@@ -42,7 +42,7 @@ test("the map names every folder", () => {
 
 test("the list of planted bugs is the one that is looked for", () => {
   const listed = { cluster: new Map<string, number>(), raft: new Map<string, number>() };
-  const rows = /^\| In a cluster .*?\n\n/ms.exec(read("docs/simulator.md"))?.[0] ?? "";
+  const rows = /^\| In a cluster .*?\n\n/ms.exec(read("docs/internals/simulator.md"))?.[0] ?? "";
   for (const line of rows.split("\n").slice(2)) {
     const cells = line.split("|").map((cell) => cell.trim());
     for (const [kind, at] of [["cluster", 1] as const, ["raft", 3] as const]) {

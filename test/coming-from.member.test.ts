@@ -1,4 +1,4 @@
-// The files of docs/coming-from.md are taken as the page shows.
+// The files of docs/scheduler/migrate.md are taken as the page shows.
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,7 +9,7 @@ import { testIo } from "../src/cli/testing/test-io.ts";
 import { Portal } from "../src/portal.ts";
 
 test("each file, with the command below it, prints what the page says", async () => {
-  const page = readFileSync(new URL("../docs/coming-from.md", import.meta.url), "utf8");
+  const page = readFileSync(new URL("../docs/scheduler/migrate.md", import.meta.url), "utf8");
   const examples = [
     ...page.matchAll(/```\w+\n\W+ (\S+)\n(.*?)```\n\n```\n\$ portal (.*?)\n(.*?)```/gs),
   ];

@@ -1,5 +1,5 @@
 // What the documentation shows is run: the programs in examples/ (those that need a server: store-examples.process.test.ts), and the JavaScript blocks of
-// docs/client.md and docs/grpc.md, whose comments `// -> ...` say what they print.
+// docs/clients/node.md and docs/grpc/README.md, whose comments `// -> ...` say what they print.
 import { execFile } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -27,7 +27,7 @@ test("examples/cluster.mjs loses its leader and nothing else", async () => {
   expect(await runExample("cluster.mjs")).toBe("members: m1,m2,m3\nstill here\nstill here\n");
 });
 
-test.each([["docs/client.md", 6]])("%s prints what it says", async (name, minBlocks) => {
+test.each([["docs/clients/node.md", 6]])("%s prints what it says", async (name, minBlocks) => {
   const portal = await portalKv.Portal.start({ memory: true });
   const page = readFileSync(join(root, name), "utf8");
   try {

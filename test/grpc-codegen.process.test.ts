@@ -1,4 +1,4 @@
-// The ways from a .proto file to typed services that docs/grpc.md shows, each tried as its reader would: in a project of
+// The ways from a .proto file to typed services that docs/grpc/README.md shows, each tried as its reader would: in a project of
 // its own, with the page's own files, compiled with every check, and run.
 
 import { execFile } from "node:child_process";
@@ -35,7 +35,7 @@ export async function check(): Promise<void> {
 test.each(["With ts-proto", "With protoc-gen-es"])(
   "%s: generated, compiled and run",
   async (heading) => {
-    const page = readFileSync(join(root, "docs/grpc.md"), "utf8");
+    const page = readFileSync(join(root, "docs/grpc/README.md"), "utf8");
     const project = join(folder, heading.replaceAll(" ", "-"));
     const write = (name: string, text: string) => {
       mkdirSync(dirname(join(project, name)), { recursive: true });

@@ -1,4 +1,4 @@
-// The ways to put portal-kv/grpc-js in the place of @grpc/grpc-js, as docs/coming-from-grpc-js.md shows them.
+// The ways to put portal-kv/grpc-js in the place of @grpc/grpc-js, as docs/grpc/migrate-from-grpc-js.md shows them.
 import { exec } from "node:child_process";
 import {
   cpSync,
@@ -42,7 +42,7 @@ function run(name: string, program: string, flags = ""): Promise<string> {
 }
 
 test("the page prints what it says", async () => {
-  const page = readFileSync(join(root, "docs/coming-from-grpc-js.md"), "utf8");
+  const page = readFileSync(join(root, "docs/grpc/migrate-from-grpc-js.md"), "utf8");
   const steps = [...page.matchAll(/^\$ (.*)\n((?:[^$`].*\n)*)/gm)];
   expect(steps).toHaveLength(4);
   for (const [, command = "", printed] of steps) expect(await type(command)).toBe(printed);

@@ -1,4 +1,4 @@
-// docs/learn.md is run: what stands below a command of its ```console blocks is what the program prints, and the code that it shows is in
+// docs/start/tutorial.md is run: what stands below a command of its ```console blocks is what the program prints, and the code that it shows is in
 // the examples.
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -11,7 +11,7 @@ import { expect, test } from "vitest";
 import { codeBlocks } from "./support/code-blocks.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
-const blocks = codeBlocks(readFileSync(join(root, "docs/learn.md"), "utf8"));
+const blocks = codeBlocks(readFileSync(join(root, "docs/start/tutorial.md"), "utf8"));
 const outputs = new Map(
   blocks
     .filter(({ language }) => language === "console")

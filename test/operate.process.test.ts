@@ -1,4 +1,4 @@
-// The blocks of docs/operate.md that begin with ```console tested are typed into one shell, in order: each command must
+// The blocks of docs/operate/README.md that begin with ```console tested are typed into one shell, in order: each command must
 // print what stands below it.
 // Lines of dots stand for any lines. Numbers, ids and times may differ; the ports are other ones, so that nothing on
 // this machine is in the way. PORTAL_DOCS_OUTPUT=FILE writes the page with the output that was really seen.
@@ -13,10 +13,10 @@ import { freePorts } from "./support/free-ports.mjs";
 import { measureStretch } from "./support/stretch.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
-const page = join(root, "docs/operate.md");
+const page = join(root, "docs/operate/README.md");
 const elsewhere: Readonly<Record<string, string>> = {
-  "cluster.md": join(root, "docs/cluster.md"),
-  "cli.md": join(root, "docs/cli.md"),
+  "cluster.md": join(root, "docs/operate/cluster.md"),
+  "cli.md": join(root, "docs/clients/command-line.md"),
 };
 /** What hangs ends here, and no slow machine does. */
 const commandTimeoutMs = 600_000;
@@ -143,7 +143,7 @@ class Shell {
   }
 }
 
-test("docs/operate.md does what it says", { timeout: 3_600_000 }, async () => {
+test("docs/operate/README.md does what it says", { timeout: 3_600_000 }, async () => {
   const folder = mkdtempSync(join(tmpdir(), "portal-operate-"));
   const text = wholeGuide();
   const wanted = [...new Set(text.match(/\b2[34]\d\d\b/g))];

@@ -1,5 +1,5 @@
 // `npm test` and its relatives: installs and builds what is missing, checks the sources and runs tests that need only
-// Node. The last line says it all, also of a run that is interrupted. docs/testing.md tells what runs when.
+// Node. The last line says it all, also of a run that is interrupted. docs/internals/testing.md tells what runs when.
 import { constants } from "node:os";
 import { ensureBuilt } from "./build.mjs";
 import { fail, formatDuration, requireNode, root, say } from "./support.mjs";

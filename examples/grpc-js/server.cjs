@@ -1,4 +1,4 @@
-// A stock keeper's server, written for grpc-js. docs/coming-from-grpc-js.md moves it to Portal.
+// A stock keeper's server, written for grpc-js. docs/grpc/migrate-from-grpc-js.md moves it to Portal.
 const grpc = require("@grpc/grpc-js");
 const { loadSync } = require("@grpc/proto-loader");
 

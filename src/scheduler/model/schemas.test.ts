@@ -8,7 +8,7 @@ import { plannerElection, prefixes } from "./keys.ts";
 import { jsonSchemaOf, recordSchemas } from "./schemas.ts";
 import { workerSpecSchema } from "./worker-spec.ts";
 
-const page = readFileSync(new URL("../../../docs/scheduler-keys.md", import.meta.url), "utf8");
+const page = readFileSync(new URL("../../../docs/scheduler/keys.md", import.meta.url), "utf8");
 const rows = page.split("\n").filter((line) => line.startsWith("| `scheduler"));
 
 test("the page about keys has a row for each kind, which names all its fields", () => {

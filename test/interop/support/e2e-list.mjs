@@ -4,7 +4,9 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
 const listFile = fileURLToPath(new URL("../e2e-list.json", import.meta.url));
-export const pageFile = fileURLToPath(new URL("../../../docs/etcd-e2e.md", import.meta.url));
+export const pageFile = fileURLToPath(
+  new URL("../../../docs/internals/etcd-e2e.md", import.meta.url),
+);
 
 /** Name -> { verdict: "pass" | "skipped" | "n/a" | "open", seconds?, ci?: true, reason? }. */
 export function readList() {

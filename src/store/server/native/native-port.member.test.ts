@@ -156,8 +156,11 @@ test("returns an error in place of each invalid request, and keeps serving", asy
   expect(texts(replies.slice(-1))).toEqual(["3 \n\x01k\x12\x06before"]);
 });
 
-test("docs/native.md shows the actual bytes on the wire", async () => {
-  const page = await readFile(new URL("../../../../docs/native.md", import.meta.url), "utf8");
+test("docs/clients/native-protocol.md shows the actual bytes on the wire", async () => {
+  const page = await readFile(
+    new URL("../../../../docs/clients/native-protocol.md", import.meta.url),
+    "utf8",
+  );
   const lines = [...page.matchAll(/^(to|from) the server +([0-9a-f ]+)$/gm)];
   expect(lines).toHaveLength(4);
   const peer = await connect();
@@ -171,8 +174,11 @@ test("docs/native.md shows the actual bytes on the wire", async () => {
   }
 });
 
-test("docs/native.md lists every message type", async () => {
-  const page = await readFile(new URL("../../../../docs/native.md", import.meta.url), "utf8");
+test("docs/clients/native-protocol.md lists every message type", async () => {
+  const page = await readFile(
+    new URL("../../../../docs/clients/native-protocol.md", import.meta.url),
+    "utf8",
+  );
   for (const [name, type] of Object.entries(MessageType)) {
     if (type < 0 || (name.endsWith("Rsp") && type > 3 && type < 100)) continue;
     expect(page, name).toMatch(new RegExp(`\\b${type} (\\| )?\`${name}\``));

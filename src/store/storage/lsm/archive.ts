@@ -1,5 +1,5 @@
 // Packs one version of a database into a single archive file, for a lagging member or a backup.
-// docs/storage.md describes the format.
+// docs/internals/storage-format.md describes the format.
 //
 // Files are copied block by block without decoding any rows. Both the writer and the reader verify
 // every block's checksum, so corruption does not spread to other members.

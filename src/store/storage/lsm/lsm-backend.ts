@@ -1,5 +1,5 @@
 // The storage engine: a log-structured merge (LSM) tree with size-tiered compaction.
-// docs/storage.md describes the file format.
+// docs/internals/storage-format.md describes the file format.
 //
 // Structure. Each table is a list of sorted runs, newest first. A sorted run is a sequence of
 // non-overlapping SSTables, each with an index and a Bloom filter, in files that are never
