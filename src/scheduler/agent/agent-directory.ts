@@ -13,7 +13,7 @@ import { basename, dirname, join } from "node:path";
 import { SerialQueue } from "../../base/async/serial-queue.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
-import { scrubRunRecord } from "../instance/run-files.ts";
+import { scrubRunRecord } from "../instance/compat/scrub-run-record.ts";
 import { runFileName } from "../instance/run-record.ts";
 import { instancesFolderName } from "./orphan-reaper.ts";
 

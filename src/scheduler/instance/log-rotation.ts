@@ -16,13 +16,13 @@ import type { Disk, DiskFile } from "../../io/disk/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import { blockBytes, type CollapseRange, canCollapseRange } from "./collapse-range.ts";
+import { recoverLogPart } from "./compat/recover-log-part.ts";
 import {
   cutFileName,
   isSkipName,
   type LogListing,
   listLogs,
   logFileName,
-  partFileName,
   rotatedName,
   skipName,
   withFile,
@@ -265,14 +265,7 @@ export class LogRotation {
       const isAsItWas = size >= cut.bytes && (await hashFirstBlock(log)) === cut.begin;
       await (isAsItWas ? this.#abort() : this.#finish(log, cut));
     } else await this.#removeNew();
-    // Earlier releases copied the log to `log.part`. Keep that copy only if the log was truncated
-    // afterwards.
-    const part = this.#path(partFileName);
-    const copied = await withFile(this.#disk, part, "read", (copy) => copy.size());
-    if (copied === undefined) return;
-    const { next } = await listLogs(this.#disk, this.#folder);
-    if (copied > size) await this.#disk.rename(part, this.#path(rotatedName(next)));
-    else await this.#remove(partFileName);
+    await recoverLogPart(this.#disk, this.#folder, size);
   }
 
   async #removeNew(): Promise<void> {

@@ -7,23 +7,8 @@ import { SerialQueue } from "../../base/async/serial-queue.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import { type ExitStatus, parseStatus } from "../../io/process/processes.ts";
-import { parseRunRecord, type RunRecord, runFileName } from "./run-record.ts";
+import { formatRunRecord, parseRunRecord, type RunRecord, runFileName } from "./run-record.ts";
 import type { InstanceOptions, InstanceOutcome } from "./types.ts";
-
-/**
- * Rewrites a run.json from an earlier release, which stored the whole environment, including
- * secrets. Also removes a partial file left by a crash. Nothing else may write to the directory
- * during the call.
- */
-export async function scrubRunRecord(folder: string, disk: Disk): Promise<void> {
-  const path = join(folder, runFileName);
-  await disk.remove(`${path}.part`);
-  const text = await readTextFile(disk, path);
-  const record = text === undefined ? undefined : parseRunRecord(text);
-  if (record !== undefined && text !== lineOf(record)) {
-    await writeTextFile(disk, path, lineOf(record));
-  }
-}
 
 type Order = Pick<InstanceOptions, "generation" | "fencingToken" | "restartsAsked">;
 
@@ -48,7 +33,7 @@ export class RunFiles {
 
   writeRun(record: RunRecord): Promise<void> {
     return this.#queue.run(() => {
-      return writeTextFile(this.#disk, this.#runPath, lineOf(record));
+      return writeTextFile(this.#disk, this.#runPath, formatRunRecord(record));
     });
   }
 
@@ -92,8 +77,4 @@ export class RunFiles {
   removeOutcome(): Promise<void> {
     return this.#queue.run(() => this.#disk.remove(this.#outcomePath));
   }
-}
-
-function lineOf(record: RunRecord): string {
-  return `${JSON.stringify(record)}\n`;
 }

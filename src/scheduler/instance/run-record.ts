@@ -37,6 +37,10 @@ export interface RunRecord {
 
 export const runFileName = "run.json";
 
+export function formatRunRecord(record: RunRecord): string {
+  return `${JSON.stringify(record)}\n`;
+}
+
 /**
  * Parses run.json. Returns undefined if the record is invalid or incomplete, for example after a
  * crash during the write.

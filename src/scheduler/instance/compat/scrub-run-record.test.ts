@@ -1,7 +1,8 @@
 import { expect, test } from "vitest";
-import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
-import { MemoryDisk } from "../../io/testing/memory-disk.ts";
-import { RunFiles, scrubRunRecord } from "./run-files.ts";
+import { readTextFile, writeTextFile } from "../../../io/disk/text-file.ts";
+import { MemoryDisk } from "../../../io/testing/memory-disk.ts";
+import { RunFiles } from "../run-files.ts";
+import { scrubRunRecord } from "./scrub-run-record.ts";
 
 const record = {
   worker: "demo",
