@@ -12,24 +12,24 @@ test("updates the guard's deadline on a full disk", async () => {
   const disk = new MemoryDisk(1);
   const processes = new MemoryProcesses({ clock, disk });
   await disk.makeFolder("/data");
-  const keeper = new GuardSupervisor({ dataFolder: "/data" }, { clock, disk, processes });
+  const supervisor = new GuardSupervisor({ dataFolder: "/data" }, { clock, disk, processes });
   const killAtMs = async () =>
     parseDeadline(await readTextFile(disk, `/data/${deadlineFileName}`))?.killAtMs ?? 0;
-  await keeper.watch({ stopAtMs: 10_000, killAtMs: 20_000 });
+  await supervisor.watch({ stopAtMs: 10_000, killAtMs: 20_000 });
   const before = await killAtMs();
   disk.capacityBytes = 0;
-  await keeper.watch({ stopAtMs: 50_000, killAtMs: 60_000 });
+  await supervisor.watch({ stopAtMs: 50_000, killAtMs: 60_000 });
   expect(Math.round((await killAtMs()) - before)).toBeGreaterThanOrEqual(39_000);
 });
 
 test("retries a failed update of the guard before anything may start, and reports it once", async () => {
   const clock = new ManualClock();
-  const told: WorkDeadline[] = [];
+  const deadlines: WorkDeadline[] = [];
   let failures = 2;
   const guard = {
     watch: async (deadline: WorkDeadline) => {
       if (failures-- > 0) throw new Error("no room for a process");
-      told.push(deadline);
+      deadlines.push(deadline);
     },
     release: async () => undefined,
   };
@@ -55,6 +55,6 @@ test("retries a failed update of the guard before anything may start, and report
   }
   await isGuarded;
   watch.close();
-  expect(told).toHaveLength(1);
+  expect(deadlines).toHaveLength(1);
   expect(complaints).toHaveLength(1);
 });

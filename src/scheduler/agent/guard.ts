@@ -78,13 +78,13 @@ async function findLiving(dataFolder: string, trees: Trees) {
   const runs = (await readRuns(systemDisk, dataFolder)).map((run) => {
     const leader = `${run.pid} ${run.startTime}`;
     return {
-      founder: leader,
+      leader: leader,
       whenCutOff: run.whenCutOff,
       tree: trees.get(leader) ?? treeOf(run, machine),
     };
   });
   trees.clear();
-  for (const { founder: leader, tree } of runs) trees.set(leader, tree);
+  for (const { leader, tree } of runs) trees.set(leader, tree);
   const living = await Promise.all(runs.map(({ tree }) => tree.find()));
   return runs.filter((_, at) => living[at]?.length);
 }

@@ -31,10 +31,10 @@ test("keeps the record of a run that starts while orphans are still being killed
   processes.add(5_000_011);
   const { signal } = processes;
   let written: Promise<void> | undefined;
-  processes.signal = (...given) => {
+  processes.signal = (...args) => {
     // Meanwhile the agent gets a new order for web/0, whose previous run was already dead.
     written ??= write(files.first, "0", 5_000_012);
-    void written.then(() => signal(...given));
+    void written.then(() => signal(...args));
     return true;
   };
   await orphans.killAllExcept((run) => run.fencingToken === 5_000_012);

@@ -41,19 +41,19 @@ async function otherAgent(world: AgentWorld, user: string): Promise<void> {
 }
 
 const pids = (world: AgentWorld) => world.processes.living.map(({ pid }) => pid);
-const isHeard = (world: AgentWorld) => world.json(keys.agent("one")) !== undefined;
+const isRegistered = (world: AgentWorld) => world.json(keys.agent("one")) !== undefined;
 const ownerOf = (world: AgentWorld) => world.json(keys.claim("demo", "0"))?.agent;
-const refusals = ({ lines }: RunningAgent) => lines.filter((line) => line.includes("rejects"));
+const rejections = ({ lines }: RunningAgent) => lines.filter((line) => line.includes("rejects"));
 
 test("workers keep running and are not reassigned while authentication locks out an anonymous agent", async () => {
   const { world, running, token, pid } = await worldWith();
   await otherAgent(world, "somebody");
   world.store.users = new Set(["planner"]);
-  await world.clock.until(() => !isHeard(world));
+  await world.clock.until(() => !isRegistered(world));
   await world.clock.advance(60_000);
   expect(pids(world)).toEqual([pid]);
   expect(ownerOf(world)).toBe("one");
-  expect(refusals(running)).toEqual([expect.stringContaining("--user")]);
+  expect(rejections(running)).toEqual([expect.stringContaining("--user")]);
   world.store.users = undefined;
   await world.clock.until(() => world.json(keys.state("one", "demo", "0")) !== undefined);
   await world.clock.advance(40_000);
@@ -65,7 +65,7 @@ test("a rejected agent that is restarted with a user adopts its workers", async 
   const { world, running, pid } = await worldWith();
   await otherAgent(world, "somebody");
   world.store.users = new Set(["planner", "agent"]);
-  await world.clock.until(() => !isHeard(world));
+  await world.clock.until(() => !isRegistered(world));
   await world.clock.advance(60_000);
   running.kill();
   await world.clock.advance(5_000);
@@ -79,10 +79,10 @@ test("workers keep running when the user that all agents share is deleted", asyn
   await otherAgent(world, "agents");
   world.store.users = new Set(["planner"]);
   world.store.commit([], [{ delete: keys.agent("two") }]);
-  await world.clock.until(() => !isHeard(world));
+  await world.clock.until(() => !isRegistered(world));
   await world.clock.advance(60_000);
   expect(pids(world)).toEqual([pid]);
-  expect(refusals(running)).toHaveLength(1);
+  expect(rejections(running)).toHaveLength(1);
   // The other agent gets a new user first. The first agent's claims must still be kept.
   const [record, access] = [{ name: "two" }, { user: "new", refusedAs: "agents" }];
   world.store.commit(
@@ -95,7 +95,7 @@ test("workers keep running when the user that all agents share is deleted", asyn
   await world.clock.advance(30_000);
   expect(ownerOf(world)).toBe("one");
   world.store.users = new Set(["planner", "agents"]);
-  await world.clock.until(() => isHeard(world));
+  await world.clock.until(() => isRegistered(world));
   await world.clock.advance(5_000);
   expect(pids(world)).toEqual([pid]);
 });
@@ -103,11 +103,11 @@ test("workers keep running when the user that all agents share is deleted", asyn
 test("the only agent keeps its workers and claims while it is rejected", async () => {
   const { world, pid } = await worldWith("agent");
   world.store.users = new Set(["planner"]);
-  await world.clock.until(() => !isHeard(world));
+  await world.clock.until(() => !isRegistered(world));
   await world.clock.advance(60_000);
   expect(pids(world)).toEqual([pid]);
   world.store.users = new Set(["planner", "agent"]);
-  await world.clock.until(() => isHeard(world));
+  await world.clock.until(() => isRegistered(world));
   await world.clock.advance(5_000);
   expect(pids(world)).toEqual([pid]);
   expect(ownerOf(world)).toBe("one");
@@ -118,10 +118,10 @@ test("a rejected agent stops its workers before an agent with another user takes
   await otherAgent(world, "two");
   world.store.users = new Set(["planner", "two"]);
   await world.clock.until(() => world.processes.living.length === 0);
-  expect(isHeard(world)).toBe(true);
+  expect(isRegistered(world)).toBe(true);
   expect(ownerOf(world)).toBe("one");
   await world.clock.until(() => ownerOf(world) === "two");
-  expect(refusals(running)[0]).toContain("stop before they are reassigned");
+  expect(rejections(running)[0]).toContain("stop before they are reassigned");
 });
 
 test("reassigns a dead agent's work with or without authentication", async () => {
@@ -140,7 +140,7 @@ test("draining a rejected agent that has died reassigns its work", async () => {
   await otherAgent(world, "somebody");
   world.store.users = new Set(["planner"]);
   running.kill();
-  await world.clock.until(() => !isHeard(world));
+  await world.clock.until(() => !isRegistered(world));
   await world.clock.advance(30_000);
   expect(ownerOf(world)).toBe("one");
   const store = world.store.client({ user: "planner" });
@@ -150,15 +150,15 @@ test("draining a rejected agent that has died reassigns its work", async () => {
 });
 
 test("shutting down a rejected agent stops or leaves its workers, as requested", async () => {
-  for (const [ending, left] of [
+  for (const [mode, left] of [
     ["stop-workers", 0],
     ["leave-workers", 1],
   ] as const) {
     const { world, running } = await worldWith();
     world.store.users = new Set(["planner"]);
-    await world.clock.until(() => !isHeard(world));
+    await world.clock.until(() => !isRegistered(world));
     let hasEnded = false;
-    void running.agent.end(ending).then(() => {
+    void running.agent.end(mode).then(() => {
       hasEnded = true;
     });
     await world.clock.until(() => hasEnded);

@@ -14,12 +14,12 @@ test("ignores invalid messages, and closes overlong lines and excess connections
     },
     connect: () => Promise.reject(new Error("not here")),
   };
-  const heard: WorkerMessage[] = [];
+  const received: WorkerMessage[] = [];
   const open = channelsIn({ folder: "/c", secret: "s" }, { network, disk: new MemoryDisk(1) });
   const channel = await open({
     name: "web/0/7",
     isForOthers: false,
-    onMessage: (message) => heard.push(message),
+    onMessage: (message) => received.push(message),
   });
   const connect = () => {
     const [worker, agent] = MemoryConnection.pair();
@@ -32,7 +32,7 @@ test("ignores invalid messages, and closes overlong lines and excess connections
   const long = { type: "progress", value: 0.5, text: "x".repeat(1_001) };
   const lines = ["{", "[]", '{"type":"stop"}', JSON.stringify(long), '{"type":"ready"}', ""];
   first.worker.write(Buffer.from(lines.join("\n")));
-  await expect.poll(() => heard).toEqual([{ type: "ready" }]);
+  await expect.poll(() => received).toEqual([{ type: "ready" }]);
   first.worker.write(Buffer.alloc(65_537, "x"));
   await expect.poll(() => first.onEnd).toHaveBeenCalled();
 

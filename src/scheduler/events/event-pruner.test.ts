@@ -9,11 +9,11 @@ test("keeps the newest events and deletes the rest, across several transactions"
   const store = new MemoryStore(systemClock);
   const written = Array.from({ length: 250 }, (_, at) => keys.event(at, "x"));
   for (const put of written) store.commit([], [{ put, value: "{}" }]);
-  const keeper = new EventPruner(
+  const pruner = new EventPruner(
     { kept: 10, intervalMs: 5 },
     { store: store.client(), clock: systemClock },
   );
   const left = () => store.read([prefixes.events]).entries.map(({ key }) => key);
   await vi.waitFor(() => expect(left()).toEqual(written.slice(-10)), patience);
-  keeper.close();
+  pruner.close();
 });

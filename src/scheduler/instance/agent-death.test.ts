@@ -41,7 +41,7 @@ async function run(seed: number): Promise<void> {
   let agent = begin();
 
   function begin(): { instance: Promise<Instance>; die: () => void } {
-    const { create, die } = world.mortal();
+    const { create, die } = world.killableAgent();
     const live = async (): Promise<Instance> => {
       const { instance } = await create(spec, { fencingToken });
       if (!(await instance.adopt())) instance.start();

@@ -265,8 +265,8 @@ test("a crash at any step of a rotation loses and duplicates no lines", async ()
         return true;
       };
       const options = { folder: "/i", rules: { maxBytes: 20_000, files: 9 } };
-      const mortal = dyingAfter(steps, { disk, collapseRange });
-      isKilled = await new LogRotation(options, mortal).rotate().then(
+      const wrapped = dyingAfter(steps, { disk, collapseRange });
+      isKilled = await new LogRotation(options, wrapped).rotate().then(
         () => false,
         () => true,
       );
@@ -286,21 +286,21 @@ test("a crash at any step of a rotation loses and duplicates no lines", async ()
 /** Wraps the dependencies so that every call fails after the first `steps` calls. */
 function dyingAfter<World extends { readonly disk: Disk }>(steps: number, world: World): World {
   let left = steps;
-  const mortal = <Value extends object>(value: Value): Value =>
+  const wrapped = <Value extends object>(value: Value): Value =>
     new Proxy(value, {
       get(target, name) {
         const member = Reflect.get(target, name);
         if (typeof member !== "function") {
-          return typeof member === "object" && member !== null ? mortal(member) : member;
+          return typeof member === "object" && member !== null ? wrapped(member) : member;
         }
-        return async (...given: unknown[]) => {
+        return async (...args: unknown[]) => {
           if (left-- <= 0) throw new Error("killed");
-          const result: unknown = await member.apply(target, given);
+          const result: unknown = await member.apply(target, args);
           return typeof result === "object" && result !== null && !Array.isArray(result)
-            ? mortal(result)
+            ? wrapped(result)
             : result;
         };
       },
     });
-  return mortal(world);
+  return wrapped(world);
 }

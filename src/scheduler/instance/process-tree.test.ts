@@ -71,9 +71,9 @@ test("wholeGroup signals the whole group, but not processes started during clean
 });
 
 test.each<[string, Partial<RunRecord>, Parameters<TableMachine["add"]>]>([
-  ["who has the founder's pid now", {}, [main, { startTime: "later" }]],
+  ["a process that reuses the leader's pid", {}, [main, { startTime: "later" }]],
   ["a daemon whose session has that number", {}, [stranger, { session: main }]],
-  ["anybody after a start of the machine", { bootId: "earlier" }, [main, { marks: ["ours"] }]],
+  ["any process after a reboot", { bootId: "earlier" }, [main, { marks: ["ours"] }]],
   ["a control group that is not the run's", { cgroup: "/groups/system.slice" }, [daemon]],
   ["the agent itself", {}, [process.pid, { marks: ["ours"] }]],
 ])("no signal goes to %s", async (_, record, row) => {

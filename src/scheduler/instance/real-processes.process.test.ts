@@ -27,8 +27,8 @@ afterEach(async () => {
 });
 afterAll(() => rmSync(root, { recursive: true, force: true }));
 
-function create(shell: string, more: Partial<WorkerSpecInput> = {}, given?: string) {
-  const folder = given ?? mkdtempSync(join(root, "i-"));
+function create(shell: string, more: Partial<WorkerSpecInput> = {}, existingFolder?: string) {
+  const folder = existingFolder ?? mkdtempSync(join(root, "i-"));
   const order = { worker: "demo", slot: "0", generation: 1, fencingToken: 5, restartsAsked: 0 };
   const spec = workerSpecSchema.parse({ name: "demo", run: { shell }, ...more });
   const left = new AbortController();
@@ -163,8 +163,8 @@ const isLinux = process.platform === "linux";
 /** A grace period longer than the test timeout, so that no process is killed. */
 const patient = { timeoutMs: 600_000 };
 
-async function begun(...given: Parameters<typeof create>) {
-  const made = create(...given);
+async function begun(...args: Parameters<typeof create>) {
+  const made = create(...args);
   made.instance.start();
   await vi.waitFor(() => expect(made.log()).toMatch(/\n$/), patience);
   return made;

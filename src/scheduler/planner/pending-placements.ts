@@ -149,8 +149,8 @@ function preempt(builder: PlanBuilder, request: PlacementRequest): boolean {
  * stopping free enough, and undefined if preemption cannot free enough.
  */
 function victimsOn(machine: Machine, request: PlacementRequest): Reservation[] | undefined {
-  let { stoppingCpu: endingCpu, stoppingMemoryBytes: endingMemoryBytes } = machine;
-  if (machine.hasCapacity(request, endingCpu, endingMemoryBytes)) return [];
+  let { stoppingCpu, stoppingMemoryBytes } = machine;
+  if (machine.hasCapacity(request, stoppingCpu, stoppingMemoryBytes)) return [];
   const lowerPriority = [...machine.reservations]
     .filter(({ priority, isStopping }) => !isStopping && priority < request.priority)
     .sort((a, b) => a.priority - b.priority);
@@ -159,9 +159,9 @@ function victimsOn(machine: Machine, request: PlacementRequest): Reservation[] |
     // Preempting an instance without reservations would free nothing.
     if (reservation.cpu === 0 && reservation.memoryBytes === 0) continue;
     victims.push(reservation);
-    endingCpu += reservation.cpu;
-    endingMemoryBytes += reservation.memoryBytes;
-    if (machine.hasCapacity(request, endingCpu, endingMemoryBytes)) return victims;
+    stoppingCpu += reservation.cpu;
+    stoppingMemoryBytes += reservation.memoryBytes;
+    if (machine.hasCapacity(request, stoppingCpu, stoppingMemoryBytes)) return victims;
   }
   return undefined;
 }

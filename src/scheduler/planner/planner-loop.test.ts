@@ -47,19 +47,19 @@ test("the leader commits a large plan and writes events, and another takes over 
   for (const planner of planners) planner.start();
   const orders = () => store.read([prefixes.orders]).entries.length;
   await vi.waitFor(() => expect(orders()).toBe(120), patience);
-  const told = () =>
+  const eventText = () =>
     store
       .read([prefixes.events])
       .entries.map(({ value }) => Buffer.from(value).toString())
       .join();
-  await vi.waitFor(() => expect(told()).toContain("and 20 more events"), patience);
+  await vi.waitFor(() => expect(eventText()).toContain("and 20 more events"), patience);
   const leading = planners.findIndex((planner) => planner.isLeading);
   clients[leading]?.cut();
   worker(store, "later");
   await vi.waitFor(() => expect(orders()).toBe(121), patience);
   await vi.waitFor(() => expect(planners[leading]?.isLeading).toBe(false), patience);
   clients[leading]?.heal();
-  await vi.waitFor(() => expect(told()).toContain("later/0 is placed on agent one"), patience);
+  await vi.waitFor(() => expect(eventText()).toContain("later/0 is placed on agent one"), patience);
   await Promise.all(planners.map((planner) => planner.stop()));
   expect(store.read(["scheduler/planner/"]).entries).toEqual([]);
 });

@@ -66,22 +66,22 @@ test("accepts an unknown host only with credentials that the store verifies", as
   let enabled = true;
   const header = { revision: 1 } as never;
   const auth = { status: async () => ({ header, enabled, authRevision: 1 }) };
-  const asker = (client?: { auth: typeof auth }) => {
+  const checker = (client?: { auth: typeof auth }) => {
     const guard = new HostGuard({ hosts: ["portal.example"], client });
     return async (host: string, headers = {}) =>
       (await guard.refuse({ method: "GET", headers: { host, ...headers } }))?.code;
   };
-  const ask = asker({ auth });
+  const check = checker({ auth });
   for (const host of ["127.0.0.1:2377", "[::1]:2377", "localhost", "Portal.example:80"]) {
-    expect(await ask(host)).toBeUndefined();
+    expect(await check(host)).toBeUndefined();
   }
-  expect(await ask("evil.example:2377")).toBe("unknown-host");
-  expect(await ask("evil.example", { cookie: "portal-session=abc.1" })).toBeUndefined();
+  expect(await check("evil.example:2377")).toBe("unknown-host");
+  expect(await check("evil.example", { cookie: "portal-session=abc.1" })).toBeUndefined();
 
   // With authentication off the store accepts any token, so a malicious page could forge these.
   enabled = false;
-  for (const askOpen of [asker({ auth }), asker()]) {
-    expect(await askOpen("evil.example", { authorization: "Bearer x" })).toBe("unknown-host");
-    expect(await askOpen("evil.example", { cookie: "portal-session=x" })).toBe("unknown-host");
+  for (const checkOpen of [checker({ auth }), checker()]) {
+    expect(await checkOpen("evil.example", { authorization: "Bearer x" })).toBe("unknown-host");
+    expect(await checkOpen("evil.example", { cookie: "portal-session=x" })).toBe("unknown-host");
   }
 });

@@ -26,8 +26,8 @@ async function open() {
 test("resends readiness and progress to a restarted agent", async () => {
   const first = await open();
   const link = new SocketLink(first.channel.path, world);
-  const heard: AgentMessage[] = [];
-  link.listen((message) => heard.push(message));
+  const received: AgentMessage[] = [];
+  link.listen((message) => received.push(message));
   link.send({ type: "ready" });
   for (let step = 0; step <= 1_000; step++) link.send({ type: "progress", value: step / 1_000 });
   const done = { type: "progress", value: 1 };
@@ -41,6 +41,6 @@ test("resends readiness and progress to a restarted agent", async () => {
   const all = [{ type: "ready" }, { type: "progress", value: 1, text: "on my own" }];
   await vi.waitFor(() => expect(second.messages).toEqual(all), patience);
   second.channel.send({ type: "stopping", graceMs: 5 });
-  await vi.waitFor(() => expect(heard).toEqual([{ type: "stopping", graceMs: 5 }]), patience);
+  await vi.waitFor(() => expect(received).toEqual([{ type: "stopping", graceMs: 5 }]), patience);
   await second.channel.close();
 });

@@ -50,14 +50,14 @@ export class Configuration implements AsyncIterable<ConfigurationChange> {
    */
   async *[Symbol.asyncIterator](): AsyncGenerator<ConfigurationChange, void> {
     let waiting: ConfigurationChange | undefined;
-    const news = new Wakeup();
+    const changed = new Wakeup();
     const end = this.onChange((change) => {
       waiting = { ...waiting, ...change };
-      news.wake();
+      changed.wake();
     });
     try {
       for (;;) {
-        if (waiting === undefined) await news.wait();
+        if (waiting === undefined) await changed.wait();
         const change: ConfigurationChange = waiting ?? {};
         waiting = undefined;
         yield change;

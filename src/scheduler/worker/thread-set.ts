@@ -41,7 +41,7 @@ interface ThreadSlot {
   readonly index: number;
   readonly policy: RestartPolicy;
   thread: NodeThread | undefined;
-  tell: (message: AgentMessage) => void;
+  send: (message: AgentMessage) => void;
   startedMs: number;
   listens: boolean;
   isReady: boolean;
@@ -69,7 +69,7 @@ export class ThreadSet {
       index,
       policy: new RestartPolicy(options.restart, dependencies.random),
       thread: undefined,
-      tell: () => undefined,
+      send: () => undefined,
       startedMs: 0,
       listens: false,
       isReady: false,
@@ -79,7 +79,7 @@ export class ThreadSet {
     }));
     dependencies.link?.listen((message) => {
       if (message.type === "stopping") this.stop(message.graceMs);
-      else for (const slot of this.#slots) slot.tell(message);
+      else for (const slot of this.#slots) slot.send(message);
     });
     for (const slot of this.#slots) this.#start(slot);
   }
@@ -91,7 +91,7 @@ export class ThreadSet {
   stop(graceMs: number): void {
     this.#isStopping = true;
     for (const slot of this.#slots) {
-      if (slot.listens) slot.tell({ type: "stopping", graceMs });
+      if (slot.listens) slot.send({ type: "stopping", graceMs });
       else void slot.thread?.terminate();
     }
     this.#exitWhenDone();
@@ -110,7 +110,7 @@ export class ThreadSet {
     });
     const startedMs = this.#dependencies.clock.now();
     Object.assign(slot, { thread, startedMs, listens: false, heartbeatMs: undefined });
-    slot.tell = (message) => port1.postMessage(message);
+    slot.send = (message) => port1.postMessage(message);
     port1.on("message", (message: ThreadMessage) => this.#receive(slot, message));
     port1.unref();
     let failure: string | undefined;

@@ -54,10 +54,10 @@ export class InstanceWorld {
    * Returns an instance factory for an agent that can be killed. After `die`, its instances receive
    * no more events.
    */
-  mortal(): { readonly create: InstanceWorld["create"]; readonly die: () => void } {
+  killableAgent(): { readonly create: InstanceWorld["create"]; readonly die: () => void } {
     const { clock, disk, processes, network } = this;
-    const { mortal, die } = killable({ clock, disk, processes, network });
-    return { create: (spec, more) => this.create(spec, more, mortal), die };
+    const { wrapped, die } = killable({ clock, disk, processes, network });
+    return { create: (spec, more) => this.create(spec, more, wrapped), die };
   }
 
   async create(

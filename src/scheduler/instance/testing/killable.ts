@@ -7,11 +7,11 @@
  */
 export function killable<World extends Readonly<Record<string, object>>>(
   world: World,
-): { readonly mortal: World; readonly die: () => void } {
+): { readonly wrapped: World; readonly die: () => void } {
   const life = { isOver: false };
   const entries = Object.entries(world).map(([name, one]) => [name, wrap(one, life)]);
   return {
-    mortal: Object.fromEntries(entries),
+    wrapped: Object.fromEntries(entries),
     die: () => {
       life.isOver = true;
     },
