@@ -271,8 +271,9 @@ export class Assignment {
   }
 
   /**
-   * Whether the planner has recorded a final exit of this order. An agent that returns under the same name with an
-   * empty data directory inherits the order, but has no record of its own that the program has already run.
+   * Whether the planner has recorded a final exit of this order. An agent that returns under the
+   * same name with an empty data directory inherits the order, but has no record of its own that
+   * the program has already run.
    */
   async #hasExitedBefore({ worker, slot, generation, spec }: OrderRecord): Promise<boolean> {
     if (spec.kind === "job" || restartPolicy(spec) === "always") return false;

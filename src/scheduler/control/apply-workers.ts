@@ -1,8 +1,9 @@
 // Creates or changes the workers of one file.
 //
-// Each worker is written in its own transaction, so the planner can see any prefix of the writes. Dependencies are
-// therefore written before their dependents. In the opposite order the planner could see a service's new generation
-// beside its migration's old success, and start the service. The order also keeps an interrupted deploy safe.
+// Each worker is written in its own transaction, so the planner can see any prefix of the writes.
+// Dependencies are therefore written before their dependents. In the opposite order the planner
+// could see a service's new generation beside its migration's old success, and start the service.
+// The order also keeps an interrupted deploy safe.
 
 import { prefixes } from "../model/keys.ts";
 import { workerRecordSchema } from "../model/records.ts";
@@ -61,7 +62,10 @@ export async function readSpecs(store: Store): Promise<Map<string, WorkerSpec>> 
   return specs;
 }
 
-/** Sorts topologically, also along chains that lead through stored workers outside the file. Cycles are tolerated. */
+/**
+ * Sorts topologically, also along chains that lead through stored workers outside the file. Cycles
+ * are tolerated.
+ */
 function inDependencyOrder(
   workers: readonly WorkerToApply[],
   stored: ReadonlyMap<string, WorkerSpec>,

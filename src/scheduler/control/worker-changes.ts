@@ -24,7 +24,7 @@ import { recordOf } from "../store/record.ts";
 import { type Change, type Entry, maxCommitSteps, type Store } from "../store/store.ts";
 import { ControlError } from "./control-error.ts";
 
-/** The user who makes a change, and the store to make it in. */
+/** The author of a change, and the store to make it in. */
 export interface Author {
   readonly store: Store;
   /** User name or client address, recorded in the history. */
@@ -115,8 +115,8 @@ export async function createWorker(
 }
 
 /**
- * Replaces the whole specification of the worker that it names. An omitted count keeps the current one. With `again`, a
- * new generation starts even if the specification is unchanged.
+ * Replaces the whole specification of the worker that it names. An omitted count keeps the current
+ * one. With `again`, a new generation starts even if the specification is unchanged.
  */
 export function replaceWorker(
   author: Author,
@@ -208,7 +208,10 @@ export async function rollBackWorker(
   });
 }
 
-/** Deletes the worker with its history. Its instances stop afterwards. Returns the record that was deleted. */
+/**
+ * Deletes the worker with its history. Its instances stop afterwards. Returns the record that was
+ * deleted.
+ */
 export async function deleteWorker(
   author: Author,
   name: string,

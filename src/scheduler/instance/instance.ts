@@ -270,7 +270,10 @@ export class ProcessInstance implements Instance {
     );
   }
 
-  /** Supervises one run until it exits. The third argument is present for a new run, whose process is still held. */
+  /**
+   * Supervises one run until it exits. The third argument is present for a new run, whose process
+   * is still held.
+   */
   async #monitor(
     record: RunRecord,
     context: CommandContext,

@@ -27,7 +27,9 @@ export interface LaunchDependencies {
 export interface Launched {
   readonly record: RunRecord;
   readonly held: HeldProcess;
-  /** A message for the user if the process runs outside the control group that was created for it. */
+  /**
+   * A message for the user if the process runs outside the control group that was created for it.
+   */
   readonly warning: string | undefined;
 }
 
@@ -91,8 +93,8 @@ export function hasFinalExits(spec: WorkerSpec): boolean {
 }
 
 /**
- * Moves the process into a control group with the worker's limits. A failure does not prevent the start, because the
- * agent can still enforce the memory limit by polling.
+ * Moves the process into a control group with the worker's limits. A failure does not prevent the
+ * start, because the agent can still enforce the memory limit by polling.
  */
 async function joinControlGroup(
   { spec, worker, slot }: InstanceOptions,

@@ -86,7 +86,10 @@ export const deploymentRecordSchema = z.object({
   halted: z.enum(["stopped", "waiting"]).optional(),
   /** The generation of each direct and indirect dependency when this deployment began. */
   dependencies: z.record(z.string(), generation).optional(),
-  /** For a service with dependencies: the oldest generation that had instances most recently. Null after a stop. */
+  /**
+   * The oldest generation that had instances most recently, or null after a stop. Only services
+   * with dependencies have it.
+   */
   serving: generation.nullable().optional(),
   /**
    * Last log lines of the instance that caused this deployment to fail, or that caused this
@@ -127,8 +130,9 @@ const finalExitSchema = z.object({
 });
 
 /**
- * Records that an agent has stopped restarting a service's instance. Unless the record is `final`, the planner places
- * the slot again after a delay, preferably on another agent. Written by the planner.
+ * Records that an agent has stopped restarting a service's instance. Unless the record is `final`,
+ * the planner places the slot again after a delay, preferably on another agent. Written by the
+ * planner.
  */
 export const setbackRecordSchema = z.object({
   generation,
@@ -245,11 +249,17 @@ export const stateRecordSchema = z.object({
   lastLines,
   /** During `backoff`: the time of the next start. */
   restartAt: time.optional(),
-  /** During `backoff`: why the last process exited. Unlike `message`, it omits the delay. Earlier agents do not write it. */
+  /**
+   * During `backoff`: why the last process exited. Unlike `message`, it omits the delay. Earlier
+   * agents do not write it.
+   */
   backoffCause: z.string().optional(),
   /** True if the process exited with code 0 and will not be restarted. */
   isDone: z.boolean().optional(),
-  /** With phase `failed`: the machine lacked the memory or disk space to start it, so the program did not run. */
+  /**
+   * With phase `failed`: the machine lacked the memory or disk space to start it, so the program
+   * did not run.
+   */
   lacksResources: z.boolean().optional(),
   /** Free text that explains why the instance is not ready, or what went wrong. */
   message: z.string().default(""),

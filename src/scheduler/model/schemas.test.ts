@@ -44,8 +44,8 @@ test("the page about the worker file names every field", () => {
   expect(fields.filter((field) => !text.includes(`\`${field}\``))).toEqual([]);
 });
 
-// Planners of earlier releases ignore a worker whose record has an unknown field. A new default would put that field into
-// every record, so this list must not grow.
+// Planners of earlier releases ignore a worker whose record has an unknown field. A new default
+// would put that field into every record, so this list must not grow.
 test("only the released fields have a default", () => {
   const schedule = { cron: "* * * * *" };
   const checks = { ready: { probe: { message: "ready" } } };

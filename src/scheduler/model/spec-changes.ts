@@ -4,12 +4,16 @@ import { isDeepStrictEqual } from "node:util";
 import type { RequestedSpec, WorkerSpec } from "./worker-spec.ts";
 
 /**
- * `restart` starts a new generation, which replaces the instances. `in-place` only rewrites the worker's record. Orders
- * keep the specification that they were created with, so `in-place` suits only a field that agents never read.
+ * `restart` starts a new generation, which replaces the instances. `in-place` only rewrites the
+ * worker's record. Orders keep the specification that they were created with, so `in-place` suits
+ * only a field that agents never read.
  */
 type ChangeEffect = "restart" | "in-place";
 
-/** The effect of changing each field. A group such as `resources` has one effect for all its members. */
+/**
+ * The effect of changing each field. A group such as `resources` has one effect for all its
+ * members.
+ */
 const changeEffects: Readonly<Record<keyof WorkerSpec, ChangeEffect>> = {
   name: "restart",
   kind: "restart",

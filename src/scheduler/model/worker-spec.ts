@@ -116,7 +116,7 @@ export const scheduleSchema = z.strictObject({
   /** Cron expression with five fields, or six with seconds first. */
   cron: z.string().min(1).max(256),
   timeZone: z.string().max(64).default("UTC"),
-  /** What to do if a run is due while the previous one is still running. */
+  /** Policy for a run that is due while the previous one is still running. */
   overlap: z.enum(["skip", "allow", "replace"]).default("skip"),
   /** The latest missed run is started late if it is overdue by no more than this. */
   makeUpMs: milliseconds.default(3_600_000),
@@ -213,8 +213,8 @@ export const workerSpecSchema = z.strictObject({
   update: updateSchema.prefault({}),
   logs: logsSchema.prefault({}),
   /**
-   * What the Agent does when it has lost contact with the cluster for so long that the slot may be
-   * reassigned. `stop` guarantees at most one running copy. `run-on` prefers two copies to none.
+   * The Agent's behaviour when it has lost contact with the cluster for so long that the slot may
+   * be reassigned. `stop` guarantees at most one running copy. `run-on` prefers two copies to none.
    */
   whenCutOff: z.enum(["stop", "run-on"]).default("stop"),
 });
@@ -228,7 +228,9 @@ export type WorkerSpecInput = z.input<typeof workerSpecSchema>;
 export type Probe = z.output<typeof probeSchema>;
 export type Check = z.output<typeof checkSchema>;
 
-/** Fills in an omitted count with that of the `current` specification, or with 1 for a new worker. */
+/**
+ * Fills in an omitted count with that of the `current` specification, or with 1 for a new worker.
+ */
 export function withCount(requested: RequestedSpec, current?: WorkerSpec): WorkerSpec {
   const { name, kind, run, count = current?.count ?? 1, ...others } = requested;
   return { name, kind, run, count, ...others };

@@ -1,12 +1,14 @@
 // Decides whether a worker has to wait for the workers in its `dependsOn`.
 //
-// Invariant: no generation starts, and no instance of an older generation is updated, unless the *current* generation
-// of every direct and indirect dependency is ready or has succeeded. An earlier generation's success does not count.
-// A service's generation that is already serving has passed this check. If it loses all its instances, it waits only for
-// the services that it uses directly, so that a restarted machine brings them up in order.
+// Invariant: no generation starts, and no instance of an older generation is updated, unless the
+// *current* generation of every direct and indirect dependency is ready or has succeeded. An
+// earlier generation's success does not count. A service's generation that is already serving has
+// passed this check. If it loses all its instances, it waits only for the services that it uses
+// directly, so that a restarted machine brings them up in order.
 //
-// The planner sees changes in the order of their commits. A deploy of several workers is therefore safe as long as each
-// dependency is written before its dependents, which control/apply-workers.ts ensures.
+// The planner sees changes in the order of their commits. A deploy of several workers is therefore
+// safe as long as each dependency is written before its dependents, which control/apply-workers.ts
+// ensures.
 
 import { isCurrent, type WorkerRecord } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
@@ -28,14 +30,20 @@ const failed = (text: string): UnmetDependency => ({ text, hasFailed: true });
 /** Limits the walk through the dependencies of one worker. */
 const maxDependencies = 1_000;
 
-/** Whether the plan must not start or replace instances of the worker. If so, adds the reason to the plan. */
+/**
+ * Whether the plan must not start or replace instances of the worker. If so, adds the reason to the
+ * plan.
+ */
 export function waitsForDependency(builder: PlanBuilder, worker: WorkerState): boolean {
   const unmet = blockingDependency(builder.cluster, worker);
   if (unmet) builder.addReason(worker.name, `Waiting: ${unmet.text}.`);
   return unmet !== undefined;
 }
 
-/** Returns the dependency that keeps the worker from starting instances. A failed one is preferred to a pending one. */
+/**
+ * Returns the dependency that keeps the worker from starting instances. A failed one is preferred
+ * to a pending one.
+ */
 export function blockingDependency(
   cluster: ClusterState,
   worker: WorkerState,
@@ -67,8 +75,8 @@ export function blockingDependency(
 }
 
 /**
- * Returns the service that a serving generation waits for after it has lost all its instances. Instances of any
- * generation count, because the dependency's own update may be blocked.
+ * Returns the service that a serving generation waits for after it has lost all its instances.
+ * Instances of any generation count, because the dependency's own update may be blocked.
  */
 export function awaitedService(
   cluster: ClusterState,
@@ -100,7 +108,10 @@ function hasScheduleRun({ results }: WorkerState, record: WorkerRecord): boolean
   return [...results.values()].some(({ generation }) => isCurrent(record, generation));
 }
 
-/** Whether the current generation has had instances since the last stop. Earlier planners do not write `serving`. */
+/**
+ * Whether the current generation has had instances since the last stop. Earlier planners do not
+ * write `serving`.
+ */
 function isServing(worker: WorkerState, record: WorkerRecord): boolean {
   const deployment = worker.deployment?.value;
   if (!deployment || deployment.serving === null) return false;
@@ -108,7 +119,10 @@ function isServing(worker: WorkerState, record: WorkerRecord): boolean {
   return isCurrent(record, deployment.serving ?? (isDeployed ? deployment.generation : undefined));
 }
 
-/** Returns the generation of each dependency, for the deployment record. Undefined if there are none. */
+/**
+ * Returns the generation of each dependency, for the deployment record. Undefined if there are
+ * none.
+ */
 export function dependencyGenerations(
   cluster: ClusterState,
   name: string,
@@ -120,7 +134,10 @@ export function dependencyGenerations(
   return entries.length > 0 ? Object.fromEntries(entries) : undefined;
 }
 
-/** Whether the worker is at a point where dependencies apply. For a schedule they apply to every run. */
+/**
+ * Whether the worker is at a point where dependencies apply. For a schedule they apply to every
+ * run.
+ */
 function needsDependencies(worker: WorkerState): boolean {
   const record = worker.record?.value;
   if (!record || record.stopped) return false;
@@ -151,8 +168,9 @@ export function dependenciesOf(cluster: ClusterState, name: string): Map<string,
 }
 
 /**
- * A dependency that was rolled back, by the planner or by a user, is met again with its old version. That must not
- * release an update that was waiting for the new version. An update that began after the rollback is not affected.
+ * A dependency that was rolled back, by the planner or by a user, is met again with its old
+ * version. That must not release an update that was waiting for the new version. An update that
+ * began after the rollback is not affected.
  */
 function rolledBack(worker: WorkerState, dependency: WorkerRecord): UnmetDependency | undefined {
   const own = worker.deployment?.value;

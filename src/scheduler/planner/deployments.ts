@@ -83,14 +83,15 @@ export function reviewDeployment(builder: PlanBuilder, replicaSet: ReplicaSet): 
 /** Whether the record has to be written only to update its `serving` field. */
 function needsServingUpdate(replicaSet: ReplicaSet, { state, serving }: DeploymentRecord): boolean {
   const next = servingGeneration(replicaSet);
-  // `--wait` takes any write of a failed deployment for a new failure, except while it waits for a stop.
+  // `--wait` takes any write of a failed deployment for a new failure, except while it waits for a
+  // stop.
   if (state === "failed" && next !== null) return false;
   return next !== serving && replicaSet.failure === undefined;
 }
 
 /**
- * An instance that its agent has given up is visible to one plan only, because that plan stops it. The revision to
- * roll back to must already be known by then.
+ * An instance that its agent has given up is visible to one plan only, because that plan stops it.
+ * The revision to roll back to must already be known by then.
  */
 function prefetchGoodRevision(builder: PlanBuilder, replicaSet: ReplicaSet): void {
   const { name } = replicaSet.worker;
@@ -121,7 +122,10 @@ function begin(builder: PlanBuilder, replicaSet: ReplicaSet): void {
   });
 }
 
-/** Whether all earlier instances had exited for good. A rollback would run them again, against their restart policy. */
+/**
+ * Whether all earlier instances had exited for good. A rollback would run them again, against their
+ * restart policy.
+ */
 function wasDown({ worker, record, fresh, stale }: ReplicaSet): boolean {
   const hasExit = [...worker.setbacks.values()].some(
     ({ value }) => value.final && !isCurrent(record, value.generation),

@@ -1,12 +1,13 @@
-// Service instances that have exited and must stay down: after any exit with `restart.policy: never`, and after a
-// clean exit with `on-failure`.
+// Service instances that have exited and must stay down: after any exit with `restart.policy:
+// never`, and after a clean exit with `on-failure`.
 //
-// Invariant: a slot that has exited gets no new process until the worker has a new generation, or until the slot was
-// removed (by a stop or by scaling down) and is wanted again.
+// Invariant: a slot that has exited gets no new process until the worker has a new generation, or
+// until the slot was removed (by a stop or by scaling down) and is wanted again.
 //
-// The agent's report cannot uphold this alone, because it is deleted with the agent's lease. The planner therefore
-// copies each exit into the slot's setback record and marks it `final`. The exited instance also keeps its claim for as
-// long as its agent can keep it, because earlier planners know nothing of `final` and would fill an empty slot.
+// The agent's report cannot uphold this alone, because it is deleted with the agent's lease. The
+// planner therefore copies each exit into the slot's setback record and marks it `final`. The
+// exited instance also keeps its claim for as long as its agent can keep it, because earlier
+// planners know nothing of `final` and would fill an empty slot.
 
 import { keys } from "../model/keys.ts";
 import { instanceId } from "../model/names.ts";
@@ -48,13 +49,18 @@ export function exitsOf(worker: WorkerState, record: WorkerRecord): Exit[] {
   return [...exits.values()];
 }
 
-/** Whether the slot was given a new instance after the exit, for example by an earlier version of the planner. */
+/**
+ * Whether the slot was given a new instance after the exit, for example by an earlier version of
+ * the planner.
+ */
 function isReused(allocation: Allocation | undefined, generation: number): boolean {
   if (!allocation?.order) return false;
   return allocation.order.value.generation !== generation || allocation.state?.pid !== undefined;
 }
 
-/** Stores the given exits, deletes the records of all others, and releases slots on drained agents. */
+/**
+ * Stores the given exits, deletes the records of all others, and releases slots on drained agents.
+ */
 export function recordExits(
   builder: PlanBuilder,
   worker: WorkerState,
@@ -78,7 +84,10 @@ export function recordExits(
   }
 }
 
-/** For example: "demo/0 failed on agent a (exit code 3) and stays down, as its restart policy requires". */
+/**
+ * For example: "demo/0 failed on agent a (exit code 3) and stays down, as its restart policy
+ * requires".
+ */
 export function describeExit(worker: string, exit: Exit): string {
   return `${instanceId(worker, exit.slot)} ${exitPredicate(exit)}`;
 }

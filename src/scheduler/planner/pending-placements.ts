@@ -15,7 +15,7 @@ export interface PendingPlacement {
   readonly slot: string;
   /** An agent on which this slot has failed. */
   readonly avoid?: string | undefined;
-  /** For a job, the key of its result. The slot is placed only if that key does not exist. */
+  /** The key of a job's result. The slot is placed only if that key does not exist. */
   readonly resultKey?: string;
 }
 

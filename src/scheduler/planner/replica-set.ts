@@ -76,7 +76,10 @@ export function replicaSetOf(
   return { worker, record, spec, fresh, stale, exits, ...none };
 }
 
-/** Returns a job's results of the current generation by slot, without those of slots beyond its count. */
+/**
+ * Returns a job's results of the current generation by slot, without those of slots beyond its
+ * count.
+ */
 export function currentResults(worker: WorkerState, record: WorkerRecord): Map<string, Result> {
   const results = new Map<string, Result>();
   for (const result of worker.results.values()) {
@@ -87,7 +90,10 @@ export function currentResults(worker: WorkerState, record: WorkerRecord): Map<s
   return results;
 }
 
-/** Returns the second at which a schedule's run was due. "at-1767225600-2" is an instance of the run 1767225600. */
+/**
+ * Returns the second at which a schedule's run was due. "at-1767225600-2" is an instance of the run
+ * 1767225600.
+ */
 export function runOf(slot: string): number {
   return Number(slot.split("-")[1]);
 }

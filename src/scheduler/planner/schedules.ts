@@ -81,7 +81,8 @@ function decide(builder: PlanBuilder, replicaSet: ReplicaSet, schedule: Schedule
     return;
   }
   const runs = stored.value.runs.filter((run) => !isFinished(replicaSet, run));
-  // Runs that are due while a dependency is unmet count as missed, so only the latest one is made up afterwards.
+  // Runs that are due while a dependency is unmet count as missed, so only the latest one is made
+  // up afterwards.
   const nextMs = replicaSet.isWaiting ? Number.POSITIVE_INFINITY : times.nextMs;
   builder.wakeAt(ms + Math.min(clockCheckMs, Math.max(1, nextMs - wallMs)));
   if (nextMs <= wallMs) {

@@ -51,8 +51,8 @@ export function failedExits({ exits, record }: ReplicaSet): Exit[] {
 }
 
 /**
- * Counts the new instances that are not healthy. One that has failed and stays down halts an update, but it does not
- * keep the other instances of its generation from leaving a drained agent.
+ * Counts the new instances that are not healthy. One that has failed and stays down halts an
+ * update, but it does not keep the other instances of its generation from leaving a drained agent.
  */
 function countUnhealthy(builder: PlanBuilder, replicaSet: ReplicaSet): number {
   const { fresh, stale, spec, record } = replicaSet;

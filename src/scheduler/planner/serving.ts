@@ -1,13 +1,15 @@
 // Keeps a service at its count while its update waits for a dependency.
 //
-// The new generation must not start during the wait, so the planner plans the old one in its place: it replaces lost
-// instances, follows drains and scaling, and honours the old restart policy. The specification comes from the old
-// generation's revision, because the last order disappears with the last instance.
+// The new generation must not start during the wait, so the planner plans the old one in its place:
+// it replaces lost instances, follows drains and scaling, and honours the old restart policy. The
+// specification comes from the old generation's revision, because the last order disappears with
+// the last instance.
 //
-// Invariant: an old generation is started only if it had instances and the worker has not been stopped since. The
-// deployment record's `serving` field remembers this across lost agents and planners. `goodGeneration` cannot replace
-// that field. It survives a stop, so it would bring back a version that a user has stopped for a migration, and it is
-// missing if the next deploy arrives within `update.healthyMs`.
+// Invariant: an old generation is started only if it had instances and the worker has not been
+// stopped since. The deployment record's `serving` field remembers this across lost agents and
+// planners. `goodGeneration` cannot replace that field. It survives a stop, so it would bring back
+// a version that a user has stopped for a migration, and it is missing if the next deploy arrives
+// within `update.healthyMs`.
 
 import { keys } from "../model/keys.ts";
 import { type DeploymentRecord, isCurrent, type WorkerRecord } from "../model/records.ts";
@@ -17,8 +19,8 @@ import { type ReplicaSet, replicaSetOf } from "./replica-set.ts";
 import { desiredCount } from "./services.ts";
 
 /**
- * Returns the instances to plan: `staff` itself, or the same instances under the serving generation if the update has
- * to wait. Returns undefined if that generation's revision must be read first.
+ * Returns the instances to plan: `staff` itself, or the same instances under the serving generation
+ * if the update has to wait. Returns undefined if that generation's revision must be read first.
  */
 export function replicaSetToPlan(
   builder: PlanBuilder,
@@ -45,7 +47,10 @@ export function replicaSetToPlan(
   return serving;
 }
 
-/** Returns the value for the deployment record's `serving` field. Only services with dependencies need one. */
+/**
+ * Returns the value for the deployment record's `serving` field. Only services with dependencies
+ * need one.
+ */
 export function servingGeneration(replicaSet: ReplicaSet): DeploymentRecord["serving"] {
   const { worker, record, fresh, stale } = replicaSet;
   if (record.spec.dependsOn.length === 0) return undefined;

@@ -31,7 +31,10 @@ export function remedyFor({ reason }: PortalError, process: string): string {
 
 const againMs = 600_000;
 
-/** For what may go on for hours: tells when it is time to say it, at first and then every ten minutes. */
+/**
+ * For what may go on for hours: tells when it is time to say it, at first and then every ten
+ * minutes.
+ */
 export class Reminder {
   readonly #clock: Clock;
   #said: { readonly text: string; readonly atMs: number } | undefined;

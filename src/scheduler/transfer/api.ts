@@ -222,17 +222,17 @@ export const workerViewSchema = z
      */
     problems: z.array(z.string()),
     /**
-     * The entries of `problems` that are about instances in `backoff`, for clients that show a countdown. `index` is the
-     * position in `problems`, and `text` is that entry without the delay.
+     * The entries of `problems` that are about instances in `backoff`, for clients that show a
+     * countdown. `index` is the position in `problems`, and `text` is that entry without the delay.
      */
     backoffs: z
       .array(z.object({ index: z.number().int(), text: z.string(), restartAt: time }))
       .optional(),
     /** Last log lines of the failure behind `problems`, or of the last run if it failed. */
     lastWords: lastWordsSchema.optional(),
-    /** For jobs and schedules: the last 20 runs, newest first. */
+    /** The last 20 runs of a job or schedule, newest first. */
     runs: z.array(runViewSchema).optional(),
-    /** For a schedule: when the next run is due. */
+    /** When a schedule's next run is due. */
     nextRunAt: time.optional(),
   })
   .meta({ id: "Worker" });

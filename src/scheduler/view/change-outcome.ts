@@ -1,7 +1,8 @@
 // Decides whether a change to a worker has reached its final outcome, and what that outcome is.
 //
-// A worker's status cannot answer this. A job is "running" before it fails, a service is "running" while its update can
-// still be rolled back, and after a later change the status describes that change instead.
+// A worker's status cannot answer this. A job is "running" before it fails, a service is "running"
+// while its update can still be rolled back, and after a later change the status describes that
+// change instead.
 
 import type { Changed } from "../control/worker-changes.ts";
 import { isCurrent, type WorkerRecord } from "../model/records.ts";
@@ -21,7 +22,9 @@ const pending = { state: "pending" } as const;
 const succeeded = { state: "succeeded" } as const;
 const failed = { state: "failed" } as const;
 
-/** `picture` must include the change. `nowMs` is read from the clock with which the picture is kept. */
+/**
+ * `picture` must include the change. `nowMs` is read from the clock with which the picture is kept.
+ */
 export function outcomeOf(
   cluster: ClusterState,
   change: AwaitedChange,
@@ -52,7 +55,10 @@ function deletionOutcome(cluster: ClusterState, { spec, generation }: WorkerReco
   return worker && placedIn(worker).some(isLeft) ? pending : succeeded;
 }
 
-/** Returns the outcome if a later change has overridden this one. Scaling does not override an update. */
+/**
+ * Returns the outcome if a later change has overridden this one. Scaling does not override an
+ * update.
+ */
 function replacedOutcome(
   worker: WorkerState,
   record: WorkerRecord,
@@ -87,8 +93,9 @@ function jobOutcome(worker: WorkerState, record: WorkerRecord): ChangeOutcome {
 }
 
 /**
- * A service has succeeded when its deployment has, and each instance has been ready for `update.healthyMs` or has
- * finished cleanly. The second condition covers `start` and `scale`, which begin no deployment.
+ * A service has succeeded when its deployment has, and each instance has been ready for
+ * `update.healthyMs` or has finished cleanly. The second condition covers `start` and `scale`,
+ * which begin no deployment.
  */
 function serviceOutcome(
   worker: WorkerState,
