@@ -1,9 +1,9 @@
-// Makes Go's way of writing flags readable to commander: `--prefix=true`, `--hex=false`, `-w=json`.
-// What follows a bare `--` is left alone.
+// Translates Go-style flags (`--prefix=true`, `--hex=false`, `-w=json`) into the forms that
+// commander parses. Arguments after a bare `--` are left unchanged.
 
 import type { Command } from "commander";
 
-/** `argv` without the program's name. */
+/** Returns the arguments in commander's syntax. `argv` excludes the program name. */
 export function normalizeArguments(argv: readonly string[], program: Command): string[] {
   const switches = new Set<string>();
   collectSwitches(program, switches);
@@ -28,7 +28,7 @@ export function normalizeArguments(argv: readonly string[], program: Command): s
   return end < 0 ? normalized : [...normalized, ...argv.slice(end)];
 }
 
-/** Every flag that takes no value, long and short. */
+/** Collects the long and short names of all flags that take no value. */
 function collectSwitches(command: Command, into: Set<string>): void {
   for (const option of command.options) {
     if (!option.isBoolean() && !option.negate) continue;

@@ -1,11 +1,11 @@
-// Asks for passwords on the terminal without showing them.
+// Prompts for passwords on the terminal without echoing them.
 
 import { createInterface } from "node:readline/promises";
 import { Writable } from "node:stream";
 import type { CliIo } from "./cli-io.ts";
 import { badArguments } from "./exit-code.ts";
 
-/** Who a command is run as. */
+/** Prompts for the password of the user that the command authenticates as. */
 export async function askPassword(io: CliIo): Promise<string> {
   if (!io.stdin.isTTY) {
     throw badArguments("--user has no password", "give it as --user=name:password or --password");
@@ -13,7 +13,7 @@ export async function askPassword(io: CliIo): Promise<string> {
   return ask(io, "Password: ");
 }
 
-/** A new password, asked for twice. */
+/** Prompts for a new password and its confirmation. */
 export async function askNewPassword(io: CliIo, user: string): Promise<string> {
   if (!io.stdin.isTTY) {
     throw badArguments(

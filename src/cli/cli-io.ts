@@ -1,4 +1,4 @@
-// The world as commands see it, so that tests can take its place.
+// The environment and standard streams that commands use. Tests substitute in-memory versions.
 
 import { CommandError, ExitCode } from "./exit-code.ts";
 
@@ -14,19 +14,28 @@ export interface CliIo {
   readonly stdin: AsyncIterable<string | Uint8Array> & { readonly isTTY?: boolean };
   readonly stdout: OutputStream;
   readonly stderr: OutputStream;
-  /** How the command is called from here; asked only when it is printed. Default "portal". */
+  /**
+   * Returns the command that invokes this program, "portal" by default. It is called only when a
+   * message needs it.
+   */
   readonly tool?: () => string;
-  /** For commands that serve: from now on output that can not be written is lost, and does not end the command. */
+  /**
+   * Makes later write errors non-fatal. Long-running commands call it so that they survive the loss
+   * of their log output.
+   */
   readonly treatOutputAsLog?: () => void;
 }
 
-/** Writes and waits while the other side is behind, so that large output does not pile up. */
+/**
+ * Writes a chunk and waits for backpressure to clear, so that large output is not buffered in
+ * memory.
+ */
 export async function writeOut(stream: OutputStream, chunk: string | Uint8Array): Promise<void> {
   if (stream.write(chunk)) return;
   await new Promise<void>((resolve) => stream.once("drain", resolve));
 }
 
-/** All of standard input. */
+/** Reads standard input to the end. */
 export async function readAll(stdin: CliIo["stdin"]): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   for await (const chunk of stdin) {
@@ -35,7 +44,10 @@ export async function readAll(stdin: CliIo["stdin"]): Promise<Uint8Array> {
   return Buffer.concat(chunks);
 }
 
-/** Standard input line by line, without the line ends. A file in UTF-16 is read; an old code page is refused. */
+/**
+ * Yields the lines of standard input without line endings. Accepts UTF-8, and UTF-16 with a byte
+ * order mark. Throws a CommandError for other encodings.
+ */
 export async function* readLines(stdin: CliIo["stdin"]): AsyncGenerator<string, void> {
   let decoder: InstanceType<typeof TextDecoder> | undefined;
   const decode = (bytes: Uint8Array, stream: boolean): string => {

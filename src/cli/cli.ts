@@ -1,5 +1,5 @@
-// Runs one command line of `portal`, client commands and help, and tells failures in one form:
-// "Error: what happened" and, where there is something to do about it, a hint.
+// Runs one `portal` command line, for client commands and help. Every failure is printed as "Error:
+// ...", followed by "Hint: ..." if there is a remedy.
 
 import { CommanderError } from "commander";
 import { normalizeArguments } from "./arguments.ts";
@@ -9,11 +9,13 @@ import { CommandError, ExitCode } from "./exit-code.ts";
 import { mainCommand } from "./main-command.ts";
 import { spellQuotedCommands } from "./tool-name.ts";
 
-/** Runs `argv` (without the program's name) in this process, and ends it with the exit code. */
+/**
+ * Runs `argv`, which excludes the program name, and exits the process with the command's exit code.
+ */
 export async function runCli(argv: readonly string[], tool: () => string): Promise<void> {
   let isOutputLog = false;
   for (const stream of [process.stdout, process.stderr]) {
-    // The reader left, as `head` does: nothing more to say.
+    // EPIPE means that the reader closed the pipe, as `head` does. That is not a failure.
     stream.on("error", (error: NodeJS.ErrnoException) => {
       if (isOutputLog) return;
       process.exit(error.code === "EPIPE" ? ExitCode.success : ExitCode.error);
@@ -28,17 +30,17 @@ export async function runCli(argv: readonly string[], tool: () => string): Promi
     treatOutputAsLog: () => {
       isOutputLog = true;
     },
-    // Node sets it up at the first look, and few commands read it.
+    // Node initializes stdin on first access, and few commands need it.
     get stdin() {
       return process.stdin;
     },
   });
-  // What was written to a pipe may still be on its way.
+  // Flush pending output before exiting, because writes to a pipe can be asynchronous.
   await new Promise<void>((resolve) => stdout.write("", () => resolve()));
   process.exit(exitCode);
 }
 
-/** Runs `argv` in the world `io`. Returns the exit code. */
+/** Runs `argv` with the streams and environment in `io`, and returns the exit code. */
 export async function runCommandLine(argv: readonly string[], io: CliIo): Promise<number> {
   const isVersion = argv[0] === "--version" || argv[0] === "-v";
   return runIn(new Cli(io, isVersion ? ["version"] : argv));
@@ -59,7 +61,10 @@ async function runIn(cli: Cli): Promise<number> {
   }
 }
 
-/** What people type who know etcd v2, Redis or Consul. By its letters, `set` would be taken for `get`. */
+/**
+ * Suggestions for commands known from etcd v2, Redis or Consul. Matching by edit distance would
+ * suggest `get` for `set`.
+ */
 const commandsByHabit: ReadonlyMap<string, string> = new Map([
   ["set", "put"],
   ["rm", "del"],
@@ -73,7 +78,7 @@ const commandsByHabit: ReadonlyMap<string, string> = new Map([
 function report(cli: Cli, error: unknown): number {
   const { red, dim } = cli.colors(cli.io.stderr);
   const say = (message: string, hint?: string) => {
-    // An empty message: the command has told it already.
+    // An empty message means that the command has already printed the failure.
     if (message !== "") cli.note(`${red("Error:")} ${spellQuotedCommands(message, cli.name)}`);
     if (hint) cli.note(`${dim("Hint:")} ${cli.spell(hint)}`);
   };
@@ -101,12 +106,15 @@ function report(cli: Cli, error: unknown): number {
   return ExitCode.error;
 }
 
-/** An unknown flag behind a worker's name and a further word is most likely one of the worker's own command. */
+/**
+ * Returns a hint if an unknown flag follows a worker's name and another argument. The flag then
+ * probably belongs to the worker's own command.
+ */
 function hintForCommand(argv: readonly string[], flag: string): string | undefined {
   const [group, action = ""] = argv.slice(Math.max(0, argv.indexOf("worker")));
   if (group !== "worker" || !["create", "exec"].includes(action) || argv.includes("--")) return;
   const words = argv.slice(argv.indexOf("worker") + 2, argv.indexOf(flag));
-  // A word right behind a flag may be its value.
+  // Ignore an argument that directly follows a flag, because it may be the flag's value.
   const bare = words.filter((word, at) => !word.startsWith("-") && !words[at - 1]?.startsWith("-"));
   if (bare.length < 2) return;
   return `the command and its flags go after '--': \`portal worker ${action} NAME -- COMMAND ${flag}\``;

@@ -1,4 +1,5 @@
-// portal backup: chooses what to make, makes it, and says what there is now.
+// Implements `portal backup`: decides between a full backup and an increment, takes it, and prints
+// the result.
 
 import { basename, join } from "node:path";
 import { StatusError } from "../../base/status.ts";
@@ -32,12 +33,12 @@ export interface BackupFlags {
   readonly every?: string;
 }
 
-/** What an increment goes on from. */
+/** The backup or revision that an increment continues from. */
 type From = Pick<IncrementRequest, "since" | "previous" | "clusterId" | "samples">;
 
 interface RoundOptions {
   readonly quiet?: boolean;
-  /** What to go on from, when it is known. */
+  /** The base of the next increment, if the previous round determined it. */
   readonly from?: From;
 }
 
@@ -71,7 +72,7 @@ export async function backUpFully(run: CommandRun, words: readonly string[]): Pr
   await full(run, target);
 }
 
-/** A folder of backups, brought up to date once or again and again. */
+/** Updates a directory of backups once, or periodically with --every. */
 async function backUpFolder(run: CommandRun, folder: string, flags: BackupFlags): Promise<void> {
   if (!(await isFolderLike(folder))) {
     throw badArguments(
@@ -93,10 +94,11 @@ async function backUpFolder(run: CommandRun, folder: string, flags: BackupFlags)
   let from: From | undefined;
   for (let rounds = 0; !signal.aborted; rounds++) {
     try {
-      // What was made here need not be read again.
+      // Passing the previous round's result avoids rereading the backups.
       from = await bringUpToDate(run, folder, { quiet: rounds > 0, ...(from && { from }) });
     } catch (error) {
-      // The first time it is a mistake; later the server may be gone for a while.
+      // A failure in the first round is probably a usage error. Later failures may be a temporary
+      // outage.
       if (rounds === 0 || !(error instanceof CommandError)) throw error;
       run.cli.note(`${new Date().toISOString()} no backup: ${error.message}; trying again`);
     }
@@ -104,7 +106,10 @@ async function backUpFolder(run: CommandRun, folder: string, flags: BackupFlags)
   }
 }
 
-/** One at a time: two would write the same files. */
+/**
+ * Adds a backup while holding the directory lock, because concurrent backups would write the same
+ * files.
+ */
 async function bringUpToDate(
   run: CommandRun,
   folder: string,
@@ -121,7 +126,10 @@ async function bringUpToDate(
   }
 }
 
-/** Resolves to what the next round goes on from; undefined: it looks what there is. */
+/**
+ * Adds a backup to the directory. Resolves to the base of the next increment, or to undefined if
+ * the next round must scan the directory for it.
+ */
 async function addToFolder(
   run: CommandRun,
   folder: string,
@@ -145,7 +153,10 @@ async function addToFolder(
   }
 }
 
-/** Somebody may have cleared the folder meanwhile. */
+/**
+ * Returns `from` if its file still exists. The directory may have been cleared since the previous
+ * round.
+ */
 async function stillThere(folder: string, from: From | undefined): Promise<From | undefined> {
   const file = from?.previous?.file;
   const isThere = file !== undefined && (await systemDisk.exists(join(folder, file)));
@@ -179,7 +190,7 @@ async function full(run: CommandRun, target: string): Promise<void> {
   await sayFull(run, { ...made, path: named });
 }
 
-/** Resolves to undefined when nothing has changed. */
+/** Takes an increment and prints the result. Resolves to undefined if nothing has changed. */
 async function increment(
   run: CommandRun,
   request: IncrementRequest,
@@ -206,7 +217,7 @@ async function sayNothing(run: CommandRun, since: number): Promise<void> {
   await run.cli.print(`Nothing has changed since revision ${since}: no increment is needed\n`);
 }
 
-/** `--since`: a backup's file, or a revision. */
+/** Resolves the value of --since, which is a backup file or a revision. */
 async function predecessor(text: string): Promise<From> {
   const isThere = await systemDisk.exists(text);
   if (!isThere && /^\d+$/.test(text)) return { since: Number(text) };
@@ -280,11 +291,11 @@ function oneEndpoint(run: CommandRun): void {
 async function isFolderLike(path: string): Promise<boolean> {
   if (await isDirectory(path)) return true;
   if (path.endsWith("/")) return true;
-  // A name that is not there yet and has no suffix is a folder to make.
+  // A path that does not exist and has no extension names a directory to create.
   return !(await systemDisk.exists(path)) && !/\.\w+$/.test(basename(path));
 }
 
-/** What is wrong with a backup, as the command tells it. */
+/** Runs `act`, and converts a BackupError or a system error into a CommandError. */
 export async function tellBackupErrors<Result>(act: () => Promise<Result>): Promise<Result> {
   try {
     return await act();

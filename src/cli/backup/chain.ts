@@ -1,5 +1,6 @@
-// Which backups belong together: a full one and the increments that go on from it, each from the one before. An
-// increment names its predecessor by its SHA-256, so that backups of other servers or other times never mix.
+// Groups backups into chains. A chain is a full backup followed by increments, each of which
+// continues from the previous backup. An increment identifies its predecessor by SHA-256, so
+// backups from different servers or histories are never mixed.
 
 import { join } from "node:path";
 import { isDirectory } from "../../io/disk/directory-access.ts";
@@ -26,15 +27,16 @@ export interface Chain {
   readonly increments: readonly IncrementFacts[];
 }
 
-/** A moment that a chain knows the state of. */
+/** A point in time at which the store's revision is known. */
 export interface KnownMoment {
   readonly time: string;
   readonly revision: number;
 }
 
 /**
- * Reads what lies at `paths`, files or folders of them. Increments are read and checked whole; full backups only with
- * `verify`. Rejects with a BackupError for a path that is not there.
+ * Reads the backups at `paths`, which are files or directories. Increments are always verified in
+ * full, and full backups only if `verify` is set. Files that cannot be used are listed in
+ * `damaged`.
  */
 export async function readBackups(
   disk: Disk,
@@ -71,7 +73,10 @@ async function filesOf(disk: Disk, paths: readonly string[]): Promise<string[]> 
   return files;
 }
 
-/** From each full backup as far as increments lead; where they part, the way that leads further. */
+/**
+ * Builds one chain for each full backup. At a fork, the chain follows the branch that reaches the
+ * highest revision.
+ */
 export function chainsOf(backups: Backups): Chain[] {
   return backups.fulls.map((full) => ({
     full,
@@ -88,7 +93,7 @@ function longest(
   for (const next of all) {
     const { since, previous } = next.header;
     const follows = previous ? previous.sha256 === sha256 : since === revision;
-    // Each one ends above where it begins, so this comes to an end.
+    // The recursion terminates because every accepted increment advances the revision.
     if (!follows || since !== revision || next.end.revision <= since) continue;
     const rest = [next, ...longest(next.sha256, next.end.revision, all)];
     if (lastOf(rest) > lastOf(best)) best = rest;
@@ -104,7 +109,7 @@ export function endRevision({ full, increments }: Chain): number {
   return Math.max(full.revision, lastOf(increments));
 }
 
-/** The moments whose state is known, the earliest first. */
+/** Returns the time and revision of each backup in the chain, earliest first. */
 export function knownMoments({ full, increments }: Chain): KnownMoment[] {
   const fullTime = increments[0]?.header.previous?.time ?? full.time;
   return [
@@ -113,7 +118,7 @@ export function knownMoments({ full, increments }: Chain): KnownMoment[] {
   ];
 }
 
-/** The chain that ends last. */
+/** Returns the chain that reaches the highest revision. */
 export function latestChain(chains: readonly Chain[]): Chain | undefined {
   let latest: Chain | undefined;
   for (const chain of chains) {
@@ -122,9 +127,9 @@ export function latestChain(chains: readonly Chain[]): Chain | undefined {
   return latest;
 }
 
-/** A chain that has the store at `revision`, with as few increments as possible. */
+/** Returns a chain that can restore `revision`, with as few increments as possible. */
 export function chainFor(chains: readonly Chain[], revision: number): Chain | undefined {
-  // A store begins at revision 1.
+  // The first revision of a store is 1.
   const able = chains.filter(
     (chain) =>
       Math.max(1, chain.full.compactRevision) <= revision && endRevision(chain) >= revision,

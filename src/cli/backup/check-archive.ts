@@ -1,5 +1,6 @@
-// Checks an archive, by the sum of every block and by its SHA-256, and says what it holds. Memory does not grow with
-// its keys. Damage is a BackupError that names the file and the place.
+// Verifies an archive's block checksums and SHA-256, and reports its contents. Memory use does not
+// depend on the number of keys. Corruption is reported as a BackupError that names the file and the
+// offset.
 
 import { stat } from "node:fs/promises";
 import { latin1Bytes } from "../../base/bytes.ts";
@@ -27,7 +28,7 @@ export interface ArchiveReport extends SnapshotContents {
 
 export async function checkArchive(disk: Disk, path: string): Promise<ArchiveReport> {
   try {
-    // Blocks first: they tell where the damage is.
+    // Check the blocks before the SHA-256, because a block checksum locates the corruption.
     const contents = await inspectArchive({ disk, path }, contentsOf);
     checkStartRevision(contents.revision);
     const sha256 = await storedHash(disk, path);

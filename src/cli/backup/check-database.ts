@@ -1,5 +1,6 @@
-// Checks a database file as far as it can be: every page, every row, the order of revisions, and that each key's
-// revisions and versions follow from one another. Damage is a BackupError that names the file and the place.
+// Verifies a bbolt database file: every page, every row, the order of revisions, and the
+// consistency of each key's revisions and versions. Corruption is reported as a BackupError that
+// names the file and the location.
 
 import { StatusError } from "../../base/status.ts";
 import type { Disk } from "../../io/disk/disk.ts";
@@ -12,7 +13,7 @@ import { onDatabase } from "./full-backup.ts";
 import { decodeRowKey } from "./increment-format.ts";
 import { BackupError } from "./increment-reader.ts";
 
-/** Whatever its format. */
+/** A summary of a snapshot, independent of its format. */
 export interface SnapshotContents {
   readonly sizeBytes: number;
   readonly revision: number;
@@ -28,11 +29,17 @@ export interface DatabaseReport extends SnapshotContents {
   readonly freePages: number;
   readonly records: number;
   readonly changes: number;
-  /** Keys whose lease is not there: etcd and Portal keep them for ever. */
+  /**
+   * Number of keys attached to a lease that does not exist. Such keys never expire, in etcd or in
+   * Portal.
+   */
   readonly keysWithoutTheirLease: number;
 }
 
-/** What is known of a key after its last change. One Map holds at most 2^24 keys. */
+/**
+ * The state of a key after its latest change. These are sharded over `keyMaps` maps, because a Map
+ * holds at most 2^24 entries.
+ */
 interface KeyState {
   readonly createRevision: number;
   readonly version: number;
@@ -120,7 +127,7 @@ class DatabaseCheck {
       this.#main = at.main;
       this.#sub = at.sub;
       this.#changes += 1;
-      if (keyEnd === end) continue; // stands for a revision that was raised
+      if (keyEnd === end) continue; // An empty row marks a bumped revision.
       this.#change(bytes, keyEnd, end, at.isTombstone, where);
     }
   }
@@ -138,7 +145,7 @@ class DatabaseCheck {
     const { createRevision, modRevision, version, lease } = kv;
     if (modRevision !== this.#main) throw this.#damaged(`${where} says it is of ${modRevision}`);
     const created = version === 1 ? modRevision : (before?.createRevision ?? createRevision);
-    // Below the compaction the versions before are gone.
+    // Compaction may have removed the key's earlier versions.
     const isKnown = before !== undefined || this.#main > this.#compactRevision;
     const expected = before === undefined ? 1 : before.version + 1;
     const follows = !isKnown || version === expected || (before === undefined && version > 1);

@@ -1,5 +1,6 @@
-// A full backup: a database file as etcd's `snapshot save` and ours write it. What a chain of increments has to know
-// of it: its last revision, what was compacted, its hash, and its last changes to recognise the server by.
+// Reads a full backup, which is a database file as written by `snapshot save` in etcd or Portal. A
+// chain of increments needs its revision, its compaction revision and its hash, and a sample of its
+// latest changes to identify the server.
 
 import { stat } from "node:fs/promises";
 import { readUint64 } from "../../base/bytes.ts";
@@ -22,19 +23,19 @@ import { BackupError, openBackup } from "./increment-reader.ts";
 
 export interface FullBackup {
   readonly path: string;
-  /** The store's revision in it. */
+  /** The store's revision at the time of the backup. */
   readonly revision: number;
-  /** What lies before this is compacted; 0 when nothing is. */
+  /** The revision before which history is compacted, or 0 if there was no compaction. */
   readonly compactRevision: number;
   readonly authRevision: number;
-  /** Of the database; what stands behind it in the file. */
+  /** SHA-256 of the database, as stored at the end of the file. */
   readonly sha256: string;
-  /** When the file was last changed. */
+  /** Modification time of the file, in ISO 8601 format. */
   readonly time: string;
   readonly sizeBytes: number;
 }
 
-/** One of the last changes: the value of a key at a revision; undefined when it was deleted. */
+/** A recent change in a backup. `value` is undefined if the change deleted the key. */
 export interface Sample {
   readonly revision: number;
   readonly key: Buffer;
@@ -44,7 +45,10 @@ export interface Sample {
 const SAMPLE_REVISIONS = 100;
 const maxSamples = 8;
 
-/** With `verify` the whole file is read and its hash checked. Rejects with a BackupError. */
+/**
+ * Reads a full backup's metadata. With `verify`, it also hashes the whole file. Rejects with a
+ * BackupError.
+ */
 export async function readFullBackup(
   disk: Disk,
   path: string,
@@ -81,8 +85,8 @@ export async function readFullBackup(
 }
 
 /**
- * The last changes in it that are the last of their key. Those that wrote something come before deletions, which say
- * little: on another server the key is not there either.
+ * Samples the latest change of some recently changed keys. Puts are preferred to deletions, which
+ * identify a server poorly because an unrelated server lacks the key too.
  */
 export async function lastChanges(disk: Disk, path: string, revision: number): Promise<Sample[]> {
   return onDatabase(disk, path, async (file) => {
@@ -99,7 +103,7 @@ export async function lastChanges(disk: Disk, path: string, revision: number): P
   });
 }
 
-/** Where each key that changed since `revision` was changed last, in that order. */
+/** Returns the last row key of each key that changed at or after `revision`, in revision order. */
 async function lastPlaces(
   file: BboltFile,
   revision: number,
@@ -111,7 +115,7 @@ async function lastPlaces(
       const keyEnd = bounds[i + 1] as number;
       const at = decodeRowKey(bytes, bounds[i] as number, keyEnd);
       const kv = view.read(bytes, keyEnd, bounds[i + 2] as number);
-      // A row without a key stands for a revision that was raised.
+      // A row without a key marks a bumped revision.
       if (at === undefined || kv.keyEnd === kv.keyStart) continue;
       const key = bytes.latin1Slice(kv.keyStart, kv.keyEnd);
       places.delete(key);
@@ -126,7 +130,7 @@ function storedValue(row: Buffer): Buffer {
   return row.subarray(kv.valueStart, kv.valueEnd);
 }
 
-/** Opens the database for `use`, and tells what is wrong with it as a BackupError. */
+/** Opens the database, calls `use` and closes it. A StatusError is rethrown as a BackupError. */
 export async function onDatabase<Result>(
   disk: Disk,
   path: string,

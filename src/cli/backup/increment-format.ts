@@ -1,10 +1,22 @@
-// The file of an incremental backup: all changes of a store after one revision up to another, whole and in order.
+// The file format of an incremental backup, which holds every change in a range of revisions, in
+// order.
 //
-//   "PTLINC1\n", then blocks, then the SHA-256 of everything before it.
-//   A block: length of the payload (uint32 LE), CRC-32C of kind and payload (uint32 LE), kind (1 byte), payload.
-//   Kinds: 1 header, JSON, first; 2 rows; 3 leases, JSON, those that lived at the end; 4 end, JSON, last.
-//   A row is what etcd keeps of a change: length of its key (1 byte), the key (revision, "_", sub revision, and "t"
-//   when a key was deleted), length of the KeyValue (uint32 LE), the encoded KeyValue.
+// A file consists of the magic "PTLINC1\n", a sequence of blocks, and the SHA-256 of all preceding
+// bytes. A block is:
+//
+//     payload length (uint32 LE) | CRC-32C of kind and payload (uint32 LE) | kind (1 byte) | payload
+//
+// The block kinds are:
+//
+// 1. Header (JSON), always the first block.
+// 2. Rows.
+// 3. Leases (JSON) that were alive at the end of the increment.
+// 4. End (JSON), always the last block.
+//
+// A row stores one change as etcd does. Its key is the revision, "_", the sub revision, and "t" for
+// a tombstone:
+//
+//     key length (1 byte) | key | KeyValue length (uint32 LE) | encoded KeyValue
 
 import { readUint64, writeUint64 } from "../../base/bytes.ts";
 import { updateCrc32c } from "../../base/encoding/crc32c.ts";
@@ -14,7 +26,9 @@ import { KeyValue as WireKeyValue } from "../../wire/generated/kv.ts";
 export const MAGIC = Buffer.from("PTLINC1\n");
 export const blockHeaderBytes = 9;
 export const sha256Bytes = 32;
-/** Rows are gathered to about this much; one change is never larger than a few MiB. */
+/**
+ * Target size of a block of rows. A block can exceed it, but a single change is at most a few MiB.
+ */
 export const blockBytes = 256 * 1024;
 export const maxBlockBytes = 64 * 1024 * 1024;
 
@@ -24,42 +38,42 @@ const rowKeyBytes = 17;
 const UNDERSCORE = 0x5f;
 const TOMBSTONE_MARK = 0x74;
 
-/** The backup that an increment goes on from. */
+/** The backup that an increment continues from. */
 export interface Predecessor {
   readonly kind: "full" | "increment";
-  /** Its name when the increment was made, without the folder. */
+  /** Base name of the predecessor's file when the increment was taken. */
   readonly file: string;
   readonly sha256: string;
-  /** When it was made; of a full backup, when its file was last changed. */
+  /** When the predecessor was taken. For a full backup, this is the file's modification time. */
   readonly time: string;
 }
 
 export interface IncrementHeader {
   readonly format: 1;
-  /** Of the server, in hexadecimal. */
+  /** The server's cluster ID, in hexadecimal. */
   readonly clusterId: string;
-  /** The last revision that is not in here. */
+  /** The increment holds the changes after this revision. */
   readonly since: number;
-  /** Absent when only a revision was given to go on from. */
+  /** Absent if --since named a revision instead of a backup. */
   readonly previous?: Predecessor;
 }
 
 export interface BackupLease {
-  /** Hexadecimal. */
+  /** The lease ID, in hexadecimal. */
   readonly id: string;
   readonly ttlSeconds: number;
 }
 
 export interface IncrementEnd {
-  /** The last revision in here: the store as it was at `time`. */
+  /** The last revision in the increment, which was the store's revision at `time`. */
   readonly revision: number;
   readonly time: string;
   readonly changes: number;
-  /** Counts changes of users and roles, which are in full backups only. */
+  /** The auth revision. It reveals changes to users and roles, which only full backups contain. */
   readonly authRevision: number;
 }
 
-/** The place of a change in history. */
+/** The position of a change in the store's history. */
 export interface RowKey {
   readonly main: number;
   readonly sub: number;
@@ -74,7 +88,7 @@ export function encodeRowKey({ main, sub, isTombstone }: RowKey): Buffer {
   return key;
 }
 
-/** Undefined for what is no revision. */
+/** Decodes a row key. Returns undefined if the bytes are not a valid revision. */
 export function decodeRowKey(bytes: Buffer, start: number, end: number): RowKey | undefined {
   const length = end - start;
   const isTombstone = length === rowKeyBytes + 1;
@@ -87,7 +101,7 @@ export function decodeRowKey(bytes: Buffer, start: number, end: number): RowKey 
   return { main, sub, isTombstone };
 }
 
-/** What etcd keeps of an event: of a deletion only the key. */
+/** Encodes an event as etcd stores it. A deletion stores only the key. */
 export function encodeEvent(event: WatchEvent, sub: number): { key: Buffer; value: Uint8Array } {
   const { kv, revision } = event;
   const isTombstone = event.type === "delete";
@@ -112,7 +126,7 @@ export function encodeBlock(kind: number, payload: Uint8Array): Buffer {
   return block;
 }
 
-/** Over the kind and the payload. */
+/** Computes a block's checksum. The range must cover the kind and the payload. */
 export function blockCrc(bytes: Uint8Array, start: number, end: number): number {
   return updateCrc32c(0, bytes, start, end) >>> 0;
 }

@@ -1,5 +1,6 @@
-// Reads the file of an incremental backup from front to back and checks all of it: checksums, that changes follow
-// one another without a gap, and that the end says what was there. Damage is a BackupError that says where.
+// Reads an incremental backup sequentially and verifies its checksums, that its revisions have no
+// gaps, and that its end block matches its contents. Corruption is reported as a BackupError that
+// names the offset.
 
 import { createHash } from "node:crypto";
 import type { Disk, DiskFile } from "../../io/disk/disk.ts";
@@ -18,7 +19,7 @@ import {
   sha256Bytes,
 } from "./increment-format.ts";
 
-/** A backup can not be used; the message names the file and says what to do. */
+/** A backup cannot be taken or used. The message gives the cause and the hint suggests a remedy. */
 export class BackupError extends Error {
   override readonly name: string = "BackupError";
   readonly hint: string | undefined;
@@ -29,12 +30,14 @@ export class BackupError extends Error {
   }
 }
 
-/** The server has dropped history that no backup has: only a full backup can go on. */
+/**
+ * The server has compacted history that no backup contains, so the next backup must be a full one.
+ */
 export class HistoryGoneError extends BackupError {
   override readonly name = "HistoryGoneError";
 }
 
-/** One change. `bytes` are valid during the call only: key [keyStart, keyEnd), KeyValue [keyEnd + 4, end). */
+/** One change, given as offsets into `bytes`. The buffer is valid only during the callback. */
 export interface IncrementRow {
   readonly at: RowKey;
   readonly bytes: Buffer;
@@ -53,7 +56,10 @@ export interface IncrementFacts {
   readonly sizeBytes: number;
 }
 
-/** Whether the file says that it is an increment. Rejects with a BackupError when it can not be read. */
+/**
+ * Reports whether the file starts with an increment's magic. Rejects with a BackupError if it
+ * cannot be opened.
+ */
 export async function isIncrement(disk: Disk, path: string): Promise<boolean> {
   const file = await openBackup(disk, path);
   try {
@@ -65,7 +71,10 @@ export async function isIncrement(disk: Disk, path: string): Promise<boolean> {
   }
 }
 
-/** Hands each change to `onRow`, in order. Nothing is known to be sound until it resolves. */
+/**
+ * Calls `onRow` for each change, in order. The file is fully verified only when the promise
+ * resolves.
+ */
 export async function readIncrement(
   disk: Disk,
   path: string,
@@ -138,7 +147,7 @@ class IncrementReader {
     };
   }
 
-  /** Returns where the next block begins. */
+  /** Reads one block and returns the offset of the next. */
   async #readBlock(position: number, limit: number): Promise<number> {
     const head = await this.#bytes(position, blockHeaderBytes);
     const length = head.readUInt32LE(0);

@@ -1,5 +1,6 @@
-// Writes the file of an incremental backup. It has its name when it is whole and on the disk, until then it is
-// `<file>.part`. Refuses a change that does not follow on the one before: an increment has no gaps.
+// Writes an incremental backup. The data goes to `<file>.part`, which is renamed once it is
+// complete and durable. The writer rejects a change that skips a revision, so an increment never
+// has gaps.
 
 import { createHash } from "node:crypto";
 import { dirname } from "node:path";
@@ -35,7 +36,9 @@ export class IncrementWriter {
     this.#revision = since;
   }
 
-  /** Rejects with the operating system's error. */
+  /**
+   * Creates the temporary file and writes the header. Rejects with the operating system's error.
+   */
   static async create(disk: Disk, path: string, header: IncrementHeader): Promise<IncrementWriter> {
     await disk.remove(partOf(path));
     const file = await disk.open(partOf(path), "create-exclusive");
@@ -57,7 +60,10 @@ export class IncrementWriter {
     return this.#position;
   }
 
-  /** Takes the changes up to `lastRevision`; whole revisions only. Throws when one is missing before them. */
+  /**
+   * Appends the batch's changes up to and including `lastRevision`. Rejects with a
+   * MissingHistoryError if a revision is skipped.
+   */
   async add(batch: WatchBatch, lastRevision: number): Promise<void> {
     let sub = 0;
     for (const event of batch.events) {
@@ -77,7 +83,7 @@ export class IncrementWriter {
     if (this.#rowBytes >= blockBytes) await this.#flush();
   }
 
-  /** Resolves to the file's SHA-256 when it is durable under its name. */
+  /** Completes the file, and resolves to its SHA-256 once it is durable under its final name. */
   async finish(
     leases: readonly BackupLease[],
     facts: { readonly time: string; readonly authRevision: number },
@@ -96,7 +102,7 @@ export class IncrementWriter {
     return { sha256: sha256.toString("hex"), end };
   }
 
-  /** Gives up, and leaves nothing. */
+  /** Closes and removes the unfinished file. */
   async abort(): Promise<void> {
     await this.#file.close();
     await this.#disk.remove(partOf(this.#path));
@@ -132,7 +138,10 @@ export class IncrementWriter {
   }
 }
 
-/** History has a gap, which a watch never shows: the store was exchanged while it ran. */
+/**
+ * A revision is missing from the watched history. A watch never skips revisions, so the store must
+ * have been replaced during the backup.
+ */
 export class MissingHistoryError extends Error {
   override readonly name = "MissingHistoryError";
 

@@ -1,5 +1,6 @@
-// Makes one database file out of a full backup and its increments, with the store as it was at any revision that
-// they hold. Works in bounded memory. What comes out is a backup like any other: etcd's tools restore it, too.
+// Merges a full backup and its increments into one database file that holds the store at a chosen
+// revision. Rows are streamed rather than held in memory. The result is an ordinary snapshot, which
+// etcd's tools can also restore.
 
 import { dirname } from "node:path";
 import { latin1Bytes } from "../../base/bytes.ts";
@@ -17,31 +18,41 @@ import { BackupError, readIncrement } from "./increment-reader.ts";
 
 export interface MergedBackup {
   readonly revision: number;
-  /** Changes that were taken over, those of the full backup included. */
+  /** Number of changes copied, including those in the full backup. */
   readonly changes: number;
-  /** Leases that had ended before a backup noted how long they last: their keys get a minute. */
+  /** Number of leases that no backup recorded. They are recreated with `unknownLeaseTtlSeconds`. */
   readonly unknownLeases: number;
-  /** True when users or roles changed after the full backup, which alone has them. */
+  /**
+   * True if users or roles changed after the full backup. Increments do not contain those changes.
+   */
   readonly authIsOlder: boolean;
 }
 
-/** For leases that nobody noted: long enough for their holders to come back, and no key stays for ever. */
+/**
+ * TTL for a lease that no backup recorded. It gives the holder time to reconnect, and still lets
+ * the keys expire.
+ */
 export const unknownLeaseTtlSeconds = 60;
 
 export interface MergeRequest {
   readonly chain: Chain;
-  /** Between the full backup's compaction and the end of the chain. */
+  /**
+   * The target revision, between the full backup's compaction revision and the end of the chain.
+   */
   readonly revision: number;
-  /** Must not exist yet. */
+  /** The output file. An existing file is replaced. */
   readonly path: string;
   readonly onProgress?: (changes: number) => void;
 }
 
-/** Rejects with a BackupError when a backup is damaged; nothing is left then. */
+/**
+ * Writes the merged file. If a backup is damaged, it removes the output and rejects with a
+ * BackupError.
+ */
 export async function mergeBackups(disk: Disk, request: MergeRequest): Promise<MergedBackup> {
   const { chain, path } = request;
   return onDatabase(disk, chain.full.path, async (file) => {
-    // The result gets a new hash, which would vouch for any damage in the full backup.
+    // Verify the input first, because the new hash of the result would hide any corruption in it.
     await verifyFileHash(disk, chain.full.path, false);
     await disk.remove(path);
     const writer = await BboltWriter.create({ disk, path });
@@ -65,7 +76,7 @@ class Merge {
   readonly #file: BboltFile;
   readonly #writer: BboltWriter;
   readonly #view = new KeyValueView();
-  /** Keys that hang on a lease, as of the last row. */
+  /** The lease of each leased key, as of the last row copied. */
   readonly #leaseOfKey = new Map<string, bigint>();
   #changes = 0;
 
@@ -137,7 +148,7 @@ class Merge {
     else this.#leaseOfKey.set(key, lease);
   }
 
-  /** Returns how many leases nobody noted. */
+  /** Writes the lease bucket. Returns the number of leases that no backup recorded. */
   async #writeLeases(): Promise<number> {
     const { increments } = this.#request.chain;
     const ofFull = new Map<bigint, Buffer>();

@@ -1,5 +1,5 @@
-// portal restore: finds the backups that hold what is wanted, makes one database file of them, and of that a member's
-// data directory, or a backup that etcd's tools restore.
+// Implements `portal restore`: selects the backups that hold the requested revision and merges
+// them. The result becomes a member's data directory, or a snapshot that etcd's tools can restore.
 
 import { join } from "node:path";
 import { systemDisk } from "../../io/disk/disk.ts";
@@ -33,7 +33,7 @@ export interface ChainRestoreFlags extends RestoreFlags {
 interface Goal {
   readonly chain: Chain;
   readonly revision: number;
-  /** Given when a time was asked for. */
+  /** The time of the selected backup. It is set only if --to was a time. */
   readonly time?: string;
 }
 
@@ -79,7 +79,10 @@ export async function restoreBackups(
   await say(run, goal, merged as MergedBackup, { dataDir: options.dataDir, ...member });
 }
 
-/** The end of the backups is wanted: less than that only when it is asked for. */
+/**
+ * Throws if a backup is damaged or orphaned. Without --to the user expects the latest state, so the
+ * restore must not silently stop earlier.
+ */
 function refuseLess(backups: Backups): void {
   const chains = chainsOf(backups);
   const used = new Set(chains.flatMap(({ increments }) => increments));
@@ -129,7 +132,7 @@ function goalAt(chains: readonly Chain[], revision: number): Goal {
   );
 }
 
-/** The latest state that is known to have been there at the time. */
+/** Selects the latest backup that was taken at or before `timeMs`. */
 function goalAtTime(chains: readonly Chain[], timeMs: number): Goal {
   const moments = chains.flatMap((chain) => knownMoments(chain));
   moments.sort((a, b) => Date.parse(a.time) - Date.parse(b.time));

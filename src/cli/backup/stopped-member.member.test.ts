@@ -1,5 +1,5 @@
-// The snapshot commands on a data directory. A copy of an idle, running member stands for the files that kill -9
-// leaves: its flush interval is so long that the writes are in the log alone.
+// Tests the snapshot commands on a data directory. A copy of an idle, running member simulates the
+// files left by kill -9. Its flush interval is so long that the writes exist only in the log.
 
 import { createHash } from "node:crypto";
 import { existsSync } from "node:fs";

@@ -1,13 +1,15 @@
 // Makes a snapshot from the data directory of a stopped member, whether Portal or etcd wrote it.
 //
-// The database lags behind the log, so the snapshot needs the recovery of a normal start: finish an interrupted
-// snapshot installation, convert an older format, replay the log. Those steps write, so they run on a copy of the
-// database. Invariant: the source directory is only read. Hard links would not be a safe copy, because the storage
-// engine truncates large files before it removes them.
+// The database lags behind the log, so the snapshot needs the recovery of a normal start: finish an
+// interrupted snapshot installation, convert an older format, replay the log. Those steps write, so
+// they run on a copy of the database. Invariant: the source directory is only read. Hard links
+// would not be a safe copy, because the storage engine truncates large files before it removes
+// them.
 //
-// The whole log is replayed, including entries beyond the recorded commit index. That index is written lazily, so
-// after a crash the last acknowledged writes lie beyond it. A sole voter commits all of these entries when it restarts.
-// In a cluster, some of them may never have reached a quorum, and the caller is told how many are in doubt.
+// The whole log is replayed, including entries beyond the recorded commit index. That index is
+// written lazily, so after a crash the last acknowledged writes lie beyond it. A sole voter commits
+// all of these entries when it restarts. In a cluster, some of them may never have reached a
+// quorum, so the result reports how many are in doubt.
 
 import { constants } from "node:fs";
 import { copyFile, symlink } from "node:fs/promises";
@@ -157,7 +159,7 @@ async function copyDatabase(source: string, copy: string): Promise<void> {
     await copyTree(pathIn(source), pathIn(copy));
   }
   await copyTree(tablesFolderOf(databasePath(source)), tablesFolderOf(databasePath(copy)));
-  // An etcd's database is only read while it is converted, so a link is enough.
+  // Conversion only reads an etcd database, so a symbolic link is enough.
   await disk.makeFolder(dirname(etcdDatabasePath(copy)));
   await symlink(resolve(etcdDatabasePath(source)), etcdDatabasePath(copy));
 }
@@ -179,7 +181,8 @@ async function openCopy(
 ): Promise<{ readonly store: Store; readonly log: WalRecovered | undefined }> {
   const databases = new LsmDatabaseFiles();
   const path = databasePath(copy);
-  // The copy has no log of its own. Any name tells the adoption that the missing log is not an error.
+  // The copy has no log of its own. Passing any log path stops adoptEtcdData from treating the
+  // missing log as an error.
   await adoptEtcdData(copy, join(copy, "wal"), { disk, databases, clock, logger: undefined });
   const storeOptions = { heapBytes: oldHeapBytes() };
   let backend = await databases.open(path, { isDurable: false });
@@ -226,7 +229,7 @@ async function replay(store: Store, log: WalRecovered, source: string): Promise<
     changeVoters: () => confStateOf(membership.list()),
     onMembership: () => {},
   });
-  // No client waits for a reply, and that of a large delete can take gigabytes.
+  // No client is waiting, so skip building replies. The reply to a large delete can take gigabytes.
   stateMachine.isAwaited = () => false;
   const commit = log.hardState?.commit ?? 0;
   let index = store.consistentIndex;

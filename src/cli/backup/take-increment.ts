@@ -1,5 +1,6 @@
-// Makes an increment: asks a running server, Portal's or etcd's, for all changes after a revision up to now, by a
-// watch of all keys, and refuses when the server is not the one of the backup before, or has compacted what is missing.
+// Takes an increment from a running Portal or etcd server by watching all keys from the previous
+// backup's revision to the current one. It fails if the previous backup came from another server,
+// or if the needed history has been compacted.
 
 import { dirname, join } from "node:path";
 import type { Client } from "../../client/client.ts";
@@ -14,11 +15,11 @@ import { IncrementWriter, MissingHistoryError } from "./increment-writer.ts";
 export interface IncrementRequest {
   readonly since: number;
   readonly previous?: Predecessor;
-  /** Of the server that the predecessor is from; only increments know it. */
+  /** The predecessor's cluster ID. Only increments record it. */
   readonly clusterId?: string;
-  /** The predecessor's last changes. */
+  /** The latest changes in the predecessor, used to check that it came from the same server. */
   readonly samples?: readonly Sample[];
-  /** The file's path, once it is known how far it goes. */
+  /** Returns the output path for an increment that ends at `lastRevision`. */
   readonly path: (lastRevision: number) => string;
   readonly onProgress?: (revision: number, lastRevision: number) => void;
 }
@@ -36,14 +37,17 @@ const LEASES_AT_ONCE = 32;
 const patienceMs = 15_000;
 const FULL_HINT = "make a full backup to begin a new chain: portal backup full <file>";
 
-/** Undefined when nothing has changed since. Rejects with a BackupError, or the client's errors. */
+/**
+ * Takes an increment, or resolves to undefined if nothing has changed. Rejects with a BackupError
+ * or a client error.
+ */
 export async function takeIncrement(
   client: Client,
   request: IncrementRequest,
   disk: Disk = systemDisk,
 ): Promise<IncrementTaken | undefined> {
   const { since } = request;
-  // A read that goes through the leader: what it says is there, is there.
+  // A linearizable read returns the cluster's current revision.
   const { header } = await client.kv.count(allKeys);
   const time = new Date().toISOString();
   const last = header.revision;
@@ -91,7 +95,7 @@ async function copyChanges(
       if (batch.revision >= last) break;
     }
   } catch (error) {
-    // Not that it was given up, but why.
+    // If the reconnect timed out, report the connection error instead of the abort.
     throw patience.reason ?? error;
   } finally {
     patience.end();
@@ -99,7 +103,10 @@ async function copyChanges(
   if (writer.revision !== last) throw new MissingHistoryError(writer.revision + 1, last);
 }
 
-/** A watch comes back by itself when its server does; a backup does not wait for ever. */
+/**
+ * Aborts the watch if it stays disconnected for too long. Otherwise the client would try to
+ * reconnect forever.
+ */
 class Patience {
   readonly #abort = new AbortController();
   #timer: NodeJS.Timeout | undefined;
@@ -157,7 +164,7 @@ async function isThere(client: Client, sample: Sample, since: number): Promise<b
     if (sample.value === undefined) return found === undefined;
     return found?.modRevision === sample.revision && sample.value.equals(found.value);
   } catch (error) {
-    // The watch says whether what is needed is compacted, too.
+    // The sample cannot be checked. If the needed history is compacted too, the watch will fail.
     if (error instanceof CompactedError) return true;
     throw error;
   }
@@ -170,7 +177,7 @@ async function livingLeases(client: Client): Promise<BackupLease[]> {
     const some = ids.slice(at, at + LEASES_AT_ONCE);
     const found = await Promise.all(some.map((id) => client.leases.timeToLive(id)));
     for (const { id, ttlMs, grantedTtlMs } of found) {
-      if (ttlMs < 0) continue; // It has ended since.
+      if (ttlMs < 0) continue; // The lease ended after it was listed.
       leases.push({ id: id.toString(16), ttlSeconds: grantedTtlMs / 1000 });
     }
   }
@@ -192,7 +199,9 @@ function explained(error: unknown, since: number): unknown {
   return error;
 }
 
-/** Names that sort by revision. */
+/**
+ * Returns the path for a full backup. Revisions are zero-padded so that the names sort by revision.
+ */
 export function fullName(folder: string, revision: number): string {
   return join(folder, `full-${digits(revision)}.db`);
 }

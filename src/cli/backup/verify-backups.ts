@@ -1,4 +1,5 @@
-// portal backup verify: reads backups from end to end, and says which of them belong together and what they restore.
+// Implements `portal backup verify`: checks every backup, and prints the chains and the revisions
+// that each can restore.
 
 import { basename } from "node:path";
 import { systemDisk } from "../../io/disk/disk.ts";

@@ -1,4 +1,5 @@
-// portal check datascale: how much memory a server takes for many keys, by its own metrics.
+// Implements `portal check datascale`: writes many keys and reads the server's memory growth from
+// its metrics.
 
 import { randomBytes } from "node:crypto";
 import type { Client } from "../../client/client.ts";
@@ -101,7 +102,10 @@ async function writeAll(
   return times;
 }
 
-/** Of the first endpoint. Throws a CommandError when it does not say. */
+/**
+ * Returns the resident memory of the first endpoint, in bytes. Throws a CommandError if the metric
+ * is unavailable.
+ */
 async function memoryOf(run: CommandRun, when: string): Promise<number> {
   const [endpoint = ""] = run.globals.endpoints;
   const text = await metricsOf(run, endpoint).catch(() => "");

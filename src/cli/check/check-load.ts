@@ -1,4 +1,5 @@
-// What the two checks share: how large a load is, the clients that make it, and the times they took.
+// Code shared by `check perf` and `check datascale`: load sizes, connections, cleanup and latency
+// statistics.
 
 import type { Client } from "../../client/client.ts";
 import type { CommandRun } from "../commands/command-run.ts";
@@ -25,7 +26,9 @@ const SIZES: Readonly<Record<string, LoadSize>> = {
   xLarge: "xl",
 };
 
-/** So many connections at most; further clients share them, as they would behind one program. */
+/**
+ * Maximum number of connections. Additional clients share them, as they would within one process.
+ */
 const maxConnections = 50;
 
 export function loadSize(name: string): LoadSize {
@@ -34,7 +37,7 @@ export function loadSize(name: string): LoadSize {
   throw new CommandError(ExitCode.badFeature, `unknown load option ${name}`, "s, m, l or xl");
 }
 
-/** Runs `use` with so many connections at once. */
+/** Opens one connection per client, up to `maxConnections`, and passes them to `use`. */
 export async function withConnections<Result>(
   run: CommandRun,
   clients: number,
@@ -56,7 +59,7 @@ export async function refuseUsedPrefix(run: CommandRun, client: Client, prefix: 
   );
 }
 
-/** Deletes what the check wrote, and what else was asked for. */
+/** Deletes the keys that the check wrote, then compacts and defragments if the flags ask for it. */
 export async function cleanUp(run: CommandRun, client: Client, flags: CheckFlags): Promise<void> {
   const options = { timeoutMs: 30_000 };
   try {
@@ -79,7 +82,7 @@ export async function cleanUp(run: CommandRun, client: Client, flags: CheckFlags
   }
 }
 
-/** How long calls took, and how they failed. */
+/** Collects the latencies and errors of calls. */
 export class CallTimes {
   readonly errors = new Map<string, number>();
   #count = 0;
@@ -89,7 +92,7 @@ export class CallTimes {
   readonly #startedMs = performance.now();
   #endedMs = this.#startedMs;
 
-  /** Runs one call. */
+  /** Runs one call and records its latency or its error. */
   async measure(call: () => Promise<unknown>): Promise<void> {
     const startedMs = performance.now();
     try {

@@ -1,4 +1,4 @@
-// portal check perf: etcdctl's loads and verdicts.
+// Implements `portal check perf`, with the same workloads and pass criteria as etcdctl.
 
 import { randomBytes } from "node:crypto";
 import type { Client } from "../../client/client.ts";
@@ -64,7 +64,7 @@ export async function checkPerf(
   if (!verdict.passed) throw new CommandError(ExitCode.error, "");
 }
 
-/** Starts writes at the load's rate, no more at once than it has clients. */
+/** Issues writes at the workload's rate, with at most one write in flight per client. */
 async function writeSteadily(
   run: CommandRun,
   connections: readonly Client[],
@@ -100,7 +100,8 @@ async function writeSteadily(
         .finally(() => underWay.delete(call));
       underWay.add(call);
     }
-    // What could not be started because all clients wait is lost: the rate is then not reached.
+    // Drop the backlog that builds up while all clients are busy. The measured rate then misses the
+    // target.
     started = Math.max(started, due - load.clients);
     await delay(systemClock, tickMs);
   }

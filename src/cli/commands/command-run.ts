@@ -1,4 +1,5 @@
-// What commands share: the world, the flags that hold for all, a client, and printing.
+// The infrastructure shared by all commands: I/O, global options, client creation, printing and
+// command declaration.
 
 import type { Command } from "commander";
 import type { Client, ClientDependencies, ClientOptions } from "../../client/client.ts";
@@ -10,7 +11,7 @@ import { addGlobalFlags, type GlobalOptions, resolveGlobalOptions } from "./glob
 
 export class Cli {
   readonly io: CliIo;
-  /** As typed, after the program's name. */
+  /** The command-line arguments, without the program name. */
   readonly argv: readonly string[];
 
   constructor(io: CliIo, argv: readonly string[]) {
@@ -18,12 +19,12 @@ export class Cli {
     this.argv = argv;
   }
 
-  /** How the program is called from here, for messages. */
+  /** The command that invokes this program, for use in messages. */
   get name(): string {
     return this.io.tool?.() ?? "portal";
   }
 
-  /** A help or hint whose commands can be typed as they stand. */
+  /** Replaces "portal" with `name` in the commands that a help text or hint quotes. */
   spell(text: string): string {
     return spellCommands(text, this.name);
   }
@@ -43,7 +44,7 @@ export class Cli {
   }
 }
 
-/** How to get into a cluster. */
+/** The TLS settings and credentials for a cluster. */
 export type Access = Pick<
   GlobalOptions,
   | "caFile"
@@ -56,7 +57,7 @@ export type Access = Pick<
   | "flagNames"
 >;
 
-/** One run of one client command. */
+/** The context of one invocation of a client command. */
 export class CommandRun {
   readonly cli: Cli;
   readonly globals: GlobalOptions;
@@ -74,17 +75,19 @@ export class CommandRun {
     return new CommandRun(cli, resolveGlobalOptions(levels, cli.io.env));
   }
 
-  /** The same run towards another cluster: as whom and with which certificates is said anew. */
+  /**
+   * Returns a copy of this context for another cluster, with its own credentials and certificates.
+   */
   towards(endpoints: readonly string[], access: Access): CommandRun {
     return new CommandRun(this.cli, { ...this.globals, ...access, endpoints });
   }
 
-  /** Options for a call that should be over soon. */
+  /** Options for a short call, which is limited by --command-timeout. */
   get callOptions(): { readonly timeoutMs: number } {
     return { timeoutMs: this.globals.commandTimeoutMs };
   }
 
-  /** Options for a call that may rightly take long: limited only when a limit was asked for. */
+  /** Options for a call that may take long. It has a timeout only if the user set one. */
   get longCallOptions(): { readonly timeoutMs: number } {
     return { timeoutMs: this.globals.commandTimeoutGiven ? this.globals.commandTimeoutMs : 0 };
   }
@@ -95,7 +98,10 @@ export class CommandRun {
     return createPrinter(format, { hex, colors: this.cli.colors(this.cli.io.stdout) });
   }
 
-  /** Runs `use` with a client for all endpoints, or those given, and closes it. */
+  /**
+   * Creates a client for `endpoints`, calls `use` and closes the client. A failed call is rethrown
+   * as a CommandError with a hint.
+   */
   async withClient<Result>(
     use: (client: Client) => Promise<Result>,
     endpoints: readonly string[] = this.globals.endpoints,
@@ -127,7 +133,7 @@ export class CommandRun {
       endpoints,
       connectTimeoutMs: globals.dialTimeoutMs,
       timeoutMs: globals.commandTimeoutMs,
-      // A person waits: a few quick tries, then the reason.
+      // A user is waiting, so retry only briefly before reporting the error.
       retry: { attempts: 4, minDelayMs: 50, maxDelayMs: 400 },
       ...(tls && { tls }),
       ...(auth && { auth }),
@@ -144,19 +150,22 @@ export class CommandRun {
   }
 }
 
-/** What a command does with its words and flags. */
+/** Runs a command with its positional arguments and flags. */
 export type CommandAction<Options> = (
   run: CommandRun,
   words: string[],
   options: Options,
 ) => Promise<void>;
 
-/** How a client command is declared. */
+/** The declaration of a client command. */
 export interface CommandSpec {
-  /** e.g. "get <key> [range-end]": shown in the help; the action checks its words. */
+  /**
+   * The usage line for the help, such as "get <key> [range-end]". The action validates the
+   * arguments itself.
+   */
   readonly usage: string;
   readonly summary: string;
-  /** Lines under "Examples:", without the program's name. */
+  /** Complete command lines to show under "Examples:". */
   readonly examples: readonly string[];
   readonly details?: string;
   readonly aliases?: readonly string[];
@@ -188,13 +197,16 @@ export function clientCommand<Options>(
   return command;
 }
 
-/** Adds a command whose action is among `Actions`. */
+/** Adds a command whose action `choose` selects from the module `Actions`. */
 export type AddAction<Actions> = <Flags = object>(
   spec: CommandSpec,
   choose: (actions: Actions) => CommandAction<Flags>,
 ) => Command;
 
-/** For `group`: the code behind its commands is loaded when one runs; help and completion need none of it. */
+/**
+ * Returns a function that adds commands to `group`. Their actions are loaded only when one runs,
+ * because help and completion do not need them.
+ */
 export function addingActions<Actions>(
   cli: Cli,
   group: Command,
@@ -206,7 +218,7 @@ export function addingActions<Actions>(
     );
 }
 
-/** A command that only holds others, e.g. `lease`. */
+/** Adds a command that only groups subcommands, such as `lease`. */
 export function commandGroup(
   cli: Cli,
   parent: Command,

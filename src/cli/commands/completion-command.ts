@@ -1,4 +1,5 @@
-// portal completion: scripts for shells, made from the command tree so that they never lag behind it.
+// Defines `portal completion`. The shell scripts are generated from the command tree, so they
+// always match it.
 
 import type { Command } from "commander";
 import { bashScript } from "../completion/completion-bash.ts";

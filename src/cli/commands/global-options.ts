@@ -1,5 +1,5 @@
-// The flags that every client command takes, wherever they stand on the line, and the environment
-// variables behind them: a flag wins over PORTAL_X, which wins over ETCDCTL_X.
+// The global flags, which every client command accepts at any position, and their environment
+// variables. A flag overrides PORTAL_X, which overrides ETCDCTL_X.
 
 import { type Command, Option } from "commander";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
@@ -15,7 +15,9 @@ export interface GlobalOptions {
   readonly debug: boolean;
   readonly dialTimeoutMs: number;
   readonly commandTimeoutMs: number;
-  /** True when a flag or variable set it: commands that may take long only then have a limit. */
+  /**
+   * True if a flag or variable set the timeout. Long-running commands have no timeout otherwise.
+   */
   readonly commandTimeoutGiven: boolean;
   readonly caFile: string | undefined;
   readonly certFile: string | undefined;
@@ -24,11 +26,11 @@ export interface GlobalOptions {
   readonly user: string | undefined;
   readonly password: string | undefined;
   readonly token: string | undefined;
-  /** Where endpoints, user and certificates come from other flags than the global ones. */
+  /** Set if the endpoints, user and certificates come from flags other than the global ones. */
   readonly flagNames?: FlagNames;
 }
 
-/** For messages. */
+/** The flag names to mention in error messages. */
 export interface FlagNames {
   readonly endpoints: string;
   readonly user: string;
@@ -41,7 +43,10 @@ export const globalFlagNames: FlagNames = {
   tls: ["--cacert", "--cert", "--key"],
 };
 
-/** `default` is for the help text; values are resolved by `resolveGlobalOptions`. */
+/**
+ * A global flag. `default` only appears in the help, and `resolveGlobalOptions` applies the actual
+ * default.
+ */
 interface GlobalFlag {
   readonly flags: string;
   readonly name: string;
@@ -99,7 +104,10 @@ export const GLOBAL_FLAGS: readonly GlobalFlag[] = [
   { flags: "--debug", name: "debug", help: "say on standard error what the client does" },
 ];
 
-/** Accepts the global flags on `command`; they are shown in the help of the program only. */
+/**
+ * Adds the global flags to `command`. Subcommands hide them, so that only the top-level help lists
+ * them.
+ */
 export function addGlobalFlags(command: Command, options: { readonly hidden: boolean }): Command {
   for (const flag of GLOBAL_FLAGS) {
     const text = flag.default ? `${flag.help} (default: ${flag.default})` : flag.help;
@@ -112,7 +120,10 @@ export function addGlobalFlags(command: Command, options: { readonly hidden: boo
   return command;
 }
 
-/** `levels`: the parsed options of the program, its group and the command; the last one wins. */
+/**
+ * Resolves the global options from flags and the environment. `levels` holds the parsed options of
+ * the program, the group and the command, and later levels take precedence.
+ */
 export function resolveGlobalOptions(
   levels: readonly Readonly<Record<string, unknown>>[],
   env: Readonly<Record<string, string | undefined>>,
@@ -122,7 +133,7 @@ export function resolveGlobalOptions(
     const flag = given[camelCase(name)];
     if (typeof flag === "string") return flag;
     const variable = name.toUpperCase().replaceAll("-", "_");
-    // An environment file from Windows leaves a carriage return on each value.
+    // An environment file with Windows line endings leaves a carriage return on each value.
     const read = (prefix: string) => nonEmpty(env[prefix + variable]?.replace(/\r$/, ""));
     return read("PORTAL_") ?? read("ETCDCTL_");
   };
@@ -179,7 +190,7 @@ function file(name: string, path: string | undefined): string | undefined {
   return path;
 }
 
-/** `name:password`, or the password apart. */
+/** Splits `name:password`, unless the password was passed separately. */
 export function splitUser(
   user: string | undefined,
   password: string | undefined,
@@ -203,7 +214,10 @@ function camelCase(name: string): string {
   return name.replace(/-(\w)/g, (_, letter: string) => letter.toUpperCase());
 }
 
-/** The first word that is no global flag and no value of one. */
+/**
+ * Returns the command name, which is the first argument that is neither a global flag nor its
+ * value.
+ */
 export function commandWordOf(argv: readonly string[]): string {
   for (let at = 0; at < argv.length; at += 1) {
     const word = argv[at] as string;

@@ -1,4 +1,4 @@
-// What the commands for users, roles and authentication share: a change of one of them, and the name it is about.
+// Helpers shared by the `auth`, `user` and `role` commands.
 
 import type { Auth } from "../../../client/auth.ts";
 import type { Client } from "../../../client/client.ts";
@@ -13,13 +13,13 @@ export interface YesFlags {
   readonly yes?: boolean | undefined;
 }
 
-/** For `command.option`, of all that `withdraw`. */
+/** The --yes option of every command that calls `revokeAccess`. */
 export const yesOption = [
   "-y, --yes",
   "do not ask when it cuts off agents, Transfers or services",
 ] as const;
 
-/** Makes the change, then says the sentence in the chosen format. */
+/** Makes the change, then prints `sentence` in the selected output format. */
 export async function changeAuth(
   run: CommandRun,
   call: (auth: Auth, client: Client) => Promise<ResponseHeader>,
@@ -30,7 +30,10 @@ export async function changeAuth(
   await run.cli.print(printer.done(header, sentence));
 }
 
-/** The same for a change that may cut somebody off: says whom before, and on a terminal asks. Scripts go on, as with etcdctl. */
+/**
+ * Makes a change that may lock clients out. It first warns about the affected clients and, on a
+ * terminal, asks for confirmation. Scripts are not prompted, as with etcdctl.
+ */
 export function withdraw(
   run: CommandRun,
   what: Withdrawal & YesFlags,
@@ -41,7 +44,8 @@ export function withdraw(
     const { whoIsCutOff } = await import("../cluster/who-is-cut-off.ts");
     const lines = await whoIsCutOff(client, what).catch((error) => {
       if (isUnavailable(error) || isDeadlineExceeded(error)) throw error;
-      return []; // Who may not read that hears from the change itself what is wrong.
+      // The warning is best effort. If the user lacks permission, the change itself reports that.
+      return [];
     });
     for (const line of lines) run.cli.note(line);
     if (lines.length > 0 && !what.yes) await confirm(run);
@@ -61,7 +65,7 @@ async function confirm({ cli }: CommandRun): Promise<void> {
   throw new CommandError(ExitCode.error, "nothing was changed", "--yes goes on without asking");
 }
 
-/** The only word of e.g. `portal role delete`. */
+/** Returns the single name argument of a command such as `portal role delete`. */
 export function oneName(kind: "role" | "user", command: string, words: readonly string[]): string {
   const [name] = words;
   if (name !== undefined && words.length === 1) return name;

@@ -10,7 +10,7 @@ beforeAll(async () => {
 });
 afterAll(() => portal.close());
 
-/** Without an answer there is nobody to ask: as in a script. */
+/** Runs a command. With an `answer` it simulates a terminal, and without one a script. */
 async function run(line: string, answer?: string) {
   const isTTY = answer !== undefined;
   const { io, out, err } = testIo({

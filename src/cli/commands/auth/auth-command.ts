@@ -1,4 +1,4 @@
-// portal auth enable, disable, status
+// Defines `portal auth enable`, `disable` and `status`.
 
 import type { Command } from "commander";
 import type { Auth } from "../../../client/auth.ts";

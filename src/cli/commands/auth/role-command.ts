@@ -1,4 +1,4 @@
-// portal role add, delete, get, list, grant-permission, revoke-permission
+// Defines `portal role` and its subcommands.
 
 import type { Command } from "commander";
 import type { PermissionType } from "../../../client/auth.ts";
@@ -135,7 +135,10 @@ async function revoke(run: CommandRun, words: string[], flags: RangeFlags): Prom
   );
 }
 
-/** As etcdctl reads it: an empty key stands for the first one, and with a flag for all of them. */
+/**
+ * Builds the key range as etcdctl does. An empty key means the lowest key, or all keys with
+ * --prefix or --from-key.
+ */
 function permissionRange(words: readonly string[], flags: RangeFlags): WireRange {
   const [word = "", end, ...rest] = words;
   if (rest.length > 0) throw badArguments("too many arguments: a key and an optional endkey");

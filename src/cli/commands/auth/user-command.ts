@@ -1,4 +1,4 @@
-// portal user add, delete, get, list, passwd, grant-role, revoke-role
+// Defines `portal user` and its subcommands.
 
 import type { Command } from "commander";
 import type { NewUser } from "../../../client/auth.ts";
@@ -14,7 +14,10 @@ interface PasswordFlags extends YesFlags {
 
 interface AddFlags extends PasswordFlags {
   readonly newUserPassword?: string;
-  /** False with --no-password; text with the --password of all commands. */
+  /**
+   * False with --no-password. It is a string if the global --password flag is set, which shares
+   * this property.
+   */
   readonly password?: string | boolean;
 }
 

@@ -1,4 +1,4 @@
-// portal alarm list, disarm
+// Defines `portal alarm list` and `disarm`.
 
 import type { Command } from "commander";
 import type { Alarm } from "../../../client/maintenance.ts";

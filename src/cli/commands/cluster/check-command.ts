@@ -1,4 +1,5 @@
-// portal check perf, datascale: whether a cluster bears a load. `portal perf` is the first of them.
+// Defines `portal check perf` and `datascale`, which load-test a cluster. `portal perf` is an alias
+// of `check perf`.
 
 import type { Command } from "commander";
 import type { CheckFlags } from "../../check/check-load.ts";
@@ -28,7 +29,7 @@ export function checkCommand(cli: Cli, program: Command): Command {
   return group;
 }
 
-/** `name`: how it is called from where it is added to. */
+/** Adds the `perf` command to `parent`. `name` is the full command name, for the examples. */
 export function perfCommand(cli: Cli, parent: Command, name: string): Command {
   const perf = clientCommand<CheckFlags>(
     cli,

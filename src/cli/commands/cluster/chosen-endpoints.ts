@@ -1,4 +1,5 @@
-// Whom a command asks one by one: the endpoints that were given, or with --cluster those of all members.
+// Selects the endpoints that a per-member command contacts: those in --endpoints, or every member's
+// with --cluster.
 
 import type { CommandRun } from "../command-run.ts";
 

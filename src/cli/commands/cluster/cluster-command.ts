@@ -1,4 +1,4 @@
-// portal cluster status, health
+// Defines `portal cluster status` and `health`.
 
 import type { Command } from "commander";
 import type { Client } from "../../../client/client.ts";
@@ -72,7 +72,10 @@ async function health(run: CommandRun): Promise<void> {
   }
 }
 
-/** The names of voters that answer no linearizable read. One that lags for good may lag by a few entries only. */
+/**
+ * Returns the names of the voters that cannot serve a linearizable read. Lag does not reveal a
+ * stuck member, which may be only a few entries behind.
+ */
 async function findStuck({ members }: ClusterReport, run: CommandRun): Promise<string[]> {
   const voters = members.filter(({ role }) => role === "leader" || role === "follower");
   const reads = await Promise.all(
@@ -87,7 +90,10 @@ function askVia(run: CommandRun): AskEndpoint {
   return (endpoint, use) => run.withClient(use, [endpoint]);
 }
 
-/** A linearizable read goes through the leader and a quorum. Being refused it is as good as an answer. */
+/**
+ * Tries a linearizable read, which needs a leader and a quorum. Resolves to true or to the error
+ * message. "Permission denied" counts as success.
+ */
 async function tryRead(client: Client, run: CommandRun): Promise<true | string> {
   const { hasReason } = await import("../../../client/errors.ts");
   try {

@@ -1,5 +1,5 @@
-// What all members of a cluster say of themselves, gathered by asking each at its own address, and what that
-// means for the cluster's health. Asks nothing that changes anything.
+// Queries every member of a cluster directly for its status, and derives health checks from the
+// results. All calls are read-only.
 
 import type { Client } from "../../../client/client.ts";
 import type { Member } from "../../../client/cluster.ts";
@@ -12,13 +12,13 @@ export type MemberRole = "leader" | "follower" | "learner" | "unstarted" | "unre
 export interface MemberReport {
   readonly member: Member;
   readonly role: MemberRole;
-  /** The address that was asked; empty when it told none. */
+  /** The address that was queried. Empty if the member advertises no client URL. */
   readonly endpoint: string;
-  /** undefined when it did not answer. */
+  /** Undefined if the member did not respond. */
   readonly status: MemberStatus | undefined;
-  /** How long the quickest of a few answers took. */
+  /** The fastest round-trip time among a few status calls. */
   readonly roundTripMs: number | undefined;
-  /** Why it did not answer. */
+  /** The error message if the member did not respond, and otherwise empty. */
   readonly problem: string;
 }
 
@@ -36,9 +36,12 @@ export type AskEndpoint = <Result>(
 
 const roundTripSamples = 3;
 
-/** Rejects when none of the client's endpoints lists the members; a member that does not answer is reported. */
+/**
+ * Collects the status of all members. Rejects only if the member list is unavailable. An
+ * unreachable member is part of the report.
+ */
 export async function gatherReport(client: Client, ask: AskEndpoint): Promise<ClusterReport> {
-  // Without asking the leader, so that there is a report also when there is none.
+  // A serializable read works even when the cluster has no leader.
   const list = await client.cluster.memberList({ serializable: true });
   const members = await Promise.all(list.members.map((member) => askMember(member, ask)));
   const answered = members.find(({ status }) => status !== undefined);
@@ -70,7 +73,7 @@ async function askMember(member: Member, ask: AskEndpoint): Promise<MemberReport
 }
 
 async function timeStatus(client: Client) {
-  // The first answer pays for the connection.
+  // The first call is not timed, because it includes connecting.
   let status = await client.maintenance.status();
   let roundTripMs = Number.POSITIVE_INFINITY;
   for (let sample = 0; sample < roundTripSamples; sample += 1) {
@@ -86,18 +89,21 @@ function roleOf(member: Member, status: MemberStatus): MemberRole {
   return status.leader === member.id ? "leader" : "follower";
 }
 
-/** The member that the highest term's members follow. */
+/** Returns the member that is leader in the highest reported term. */
 export function leaderOf(report: ClusterReport): MemberReport | undefined {
   const terms = report.members.map(({ status }) => status?.raftTerm ?? 0);
   const term = Math.max(0, ...terms);
   return report.members.find(({ role, status }) => role === "leader" && status?.raftTerm === term);
 }
 
-/** Entries that a member has yet to apply of what the furthest has in its log; undefined when it is silent. */
+/**
+ * Returns how many entries of the longest log the member has not applied, or undefined if it did
+ * not respond.
+ */
 export function lagOf(report: ClusterReport, entry: MemberReport): number | undefined {
   if (entry.status === undefined) return undefined;
   const furthest = Math.max(...report.members.map(({ status }) => status?.raftIndex ?? 0));
-  // Members are asked one after the other while the log grows.
+  // The statuses are sampled at different times while the log grows.
   return Math.max(0, furthest - entry.status.raftAppliedIndex);
 }
 
@@ -105,17 +111,21 @@ export interface HealthCheck {
   readonly name: string;
   readonly verdict: "ok" | "warning" | "failed";
   readonly text: string;
-  /** More to read, a line each. */
+  /** Additional lines of explanation. */
   readonly details?: readonly string[];
 }
 
-/** From here on a member is so far behind that the next failure would hurt. */
+/**
+ * Lag, in entries, above which the check warns. A member this far behind is a risk if another
+ * member fails.
+ */
 const lagWarning = 10_000;
 const quotaWarning = 0.8;
 
 /**
- * `canCommit`: a linearizable read was answered; else why not. `stuck`: the names of members that tell their status but
- * answer no such read, as one that has no room for a snapshot.
+ * Runs the health checks on a report. `canCommit` is true if a linearizable read succeeded, and
+ * otherwise the error message. `stuck` names the members that report their status but cannot serve
+ * such a read, for example because they have no space for a snapshot.
  */
 export function checkHealth(
   report: ClusterReport,
@@ -180,7 +190,7 @@ function checkAlarms({ members, alarms }: ClusterReport): HealthCheck {
     const found = members.find(({ member }) => member.id === memberId);
     return `${alarm} at ${found?.member.name ?? memberId.toString(16)}`;
   });
-  // Only the member itself knows of that.
+  // A full disk raises no cluster-wide alarm. It appears only in the member's own status.
   for (const { member, status } of members) {
     if (hasFullDisk(status)) raised.push(`the disk of ${member.name} is full`);
   }

@@ -1,4 +1,4 @@
-// portal defrag
+// Defines `portal defrag`.
 
 import { type Command, Option } from "commander";
 import { formatDuration } from "../../../base/text/durations.ts";
@@ -58,7 +58,7 @@ async function defrag(run: CommandRun, words: string[], flags: DefragFlags): Pro
   if (results.some(({ error }) => error)) throw new CommandError(ExitCode.error, "");
 }
 
-/** Returns why it failed; undefined when it is done. */
+/** Defragments one member. Resolves to the error message, or to undefined on success. */
 async function defragOne(run: CommandRun, endpoint: string): Promise<string | undefined> {
   try {
     await run.withClient(

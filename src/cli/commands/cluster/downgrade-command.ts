@@ -1,4 +1,4 @@
-// portal downgrade validate, enable, cancel
+// Defines `portal downgrade validate`, `enable` and `cancel`.
 
 import type { Command } from "commander";
 import { badArguments } from "../../exit-code.ts";

@@ -1,4 +1,4 @@
-// portal endpoint health, status, hashkv
+// Defines `portal endpoint health`, `status` and `hashkv`.
 
 import { type Command, Option } from "commander";
 import type { Client } from "../../../client/client.ts";
@@ -95,7 +95,10 @@ async function checkHealth(run: CommandRun, endpoint: string): Promise<EndpointH
   return { endpoint, healthy: error === "", tookMs, error };
 }
 
-/** A linearizable read goes through the leader. Being refused it is as good as an answer. */
+/**
+ * Tries a linearizable read, which needs a leader. "Permission denied" counts as success, and other
+ * errors are thrown.
+ */
 async function readProblem(client: Client, run: CommandRun): Promise<string> {
   const { hasReason } = await import("../../../client/errors.ts");
   try {
@@ -135,7 +138,7 @@ async function hashKv(
   if (failures > 0) throw new CommandError(ExitCode.error, "");
 }
 
-/** Asks the endpoints one after the other. Returns how many failed, which it has then told. */
+/** Queries the endpoints one at a time and prints each failure. Returns the number of failures. */
 async function askEach(
   run: CommandRun,
   flags: EndpointFlags,

@@ -1,4 +1,4 @@
-// portal member list, add, remove, update, promote
+// Defines `portal member` and its subcommands.
 
 import type { Command } from "commander";
 import { badArguments } from "../../exit-code.ts";

@@ -1,4 +1,4 @@
-// portal move-leader
+// Defines `portal move-leader`.
 
 import type { Command } from "commander";
 import type { MemberStatus } from "../../../client/maintenance.ts";

@@ -1,5 +1,6 @@
-// Whom the store will refuse after a change of users or roles, as far as its keys tell. Agents and Transfers write down as
-// whom they come; of services and proxies only their registrations are known, and of other clients nothing.
+// Predicts which clients will lose access after a change to authentication, users or roles, using
+// the keys in the store. Agents and Transfers record the identity that they connect with. For
+// services and proxies only the registration is known, and other clients leave no trace.
 
 import type { Auth, Permission } from "../../../client/auth.ts";
 import type { Client } from "../../../client/client.ts";
@@ -10,7 +11,10 @@ import { plannerElection, prefixes } from "../../../scheduler/model/keys.ts";
 import { accessRecordSchema } from "../../../scheduler/model/records.ts";
 import { recordOf, textOf } from "../../../scheduler/store/record.ts";
 
-/** What is taken away: the way in without a user, a user, a password, or a role (of one user; one range of it). */
+/**
+ * The access being revoked: anonymous access ("anybody"), a user, a password or a role. A role
+ * revocation can be limited to one user or one key range.
+ */
 export type Withdrawal =
   | { readonly kind: "anybody" }
   | { readonly kind: "user" | "password"; readonly user: string }
@@ -23,17 +27,19 @@ export type Withdrawal =
 
 interface Caller {
   readonly name: string;
-  /** As in AccessRecord. */
+  /** The client's identity, in the format of AccessRecord's `user` field. */
   readonly access: string;
   readonly fate: string;
 }
 
 const maxNames = 20;
-/** Each costs a call. */
+/** Maximum number of leases to inspect. Each one takes an RPC. */
 const maxLeases = 200;
 const REGISTRY = "/micro/registry/";
 
-/** Lines for people; none when nobody is. */
+/**
+ * Returns the lines of a warning about the clients that will lose access, or no lines if none will.
+ */
 export async function whoIsCutOff(client: Client, withdrawal: Withdrawal): Promise<string[]> {
   const isTurnedOn = withdrawal.kind === "anybody";
   if ((await client.auth.status()).enabled === isTurnedOn) return [];
@@ -95,7 +101,10 @@ async function readCallers(client: Client): Promise<Caller[]> {
   return [...agents, ...transfers];
 }
 
-/** By the rules in scheduler/agent/lease-watchdog.ts. An agent that does not say as whom it comes does not know them. */
+/**
+ * Describes what happens to a locked-out agent's workers, following the rules in
+ * scheduler/agent/lease-watchdog.ts. An agent that records no identity predates those rules.
+ */
 function fateOfWorkers(access: string | undefined, areAllAlike: boolean): string {
   if (access === undefined)
     return "its workers end within seconds, since it is older than this command";
@@ -105,7 +114,7 @@ function fateOfWorkers(access: string | undefined, areAllAlike: boolean): string
 
 async function isRefused(auth: Auth, access: string, withdrawal: Withdrawal): Promise<boolean> {
   const [, by, user] = /^(user|certificate) (.*)$/s.exec(access) ?? [];
-  // Whose a token is can not be told.
+  // The user behind a token is unknown, so only anonymous clients can be judged here.
   if (user === undefined) return access === "" && withdrawal.kind === "anybody";
   if (withdrawal.kind === "anybody") return user !== "root" && !(await maySchedule(auth, user));
   if ((withdrawal.user ?? user) !== user) return false;
@@ -143,7 +152,10 @@ function hasAgents({ key, rangeEnd }: WireRange): boolean {
   return agents.compare(key) >= 0 && (isOpenEnded(rangeEnd) || agents.compare(rangeEnd) < 0);
 }
 
-/** Proxies and gRPC servers register under a prefix of their choice: a key on a lease that ends in their address. */
+/**
+ * Lists the registered services, proxies and gRPC servers. The last two choose their own prefix, so
+ * they are recognized as leased keys that end in an address.
+ */
 async function readRegistered(client: Client): Promise<string[]> {
   const [{ entries }, { ids }] = await Promise.all([
     new ClientKeySource(client).read([REGISTRY]),
@@ -164,7 +176,7 @@ async function readRegistered(client: Client): Promise<string[]> {
 function paragraph(head: string, names: readonly string[], advice: string): string[] {
   if (names.length === 0) return [];
   const more = names.length > maxNames ? [`and ${names.length - maxNames} more`] : [];
-  // Anybody may have written these keys.
+  // Any client can write these keys, so strip control characters before printing them.
   const shown = [...names.slice(0, maxNames), ...more].map(
     (name) => `  ${name.replace(/\p{Cc}/gu, "?")}`,
   );

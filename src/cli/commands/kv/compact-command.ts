@@ -1,4 +1,4 @@
-// portal compact
+// Defines `portal compact`.
 
 import type { Command } from "commander";
 import { badArguments } from "../../exit-code.ts";

@@ -1,4 +1,4 @@
-// portal del
+// Defines `portal del`.
 
 import type { Command } from "commander";
 import { systemClock } from "../../../io/time/clock.ts";
@@ -15,7 +15,7 @@ export interface DelFlags {
   readonly range?: boolean;
 }
 
-/** Time to think again before a range goes. */
+/** The delay before a range is deleted, which gives the user time to cancel. */
 const secondThoughtsMs = 2_000;
 
 export function addDelFlags(command: Command): Command {

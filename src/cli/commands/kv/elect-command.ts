@@ -1,4 +1,4 @@
-// portal elect: stand in an election, or watch one
+// Defines `portal elect`, which campaigns in a leader election or observes it.
 
 import type { Command } from "commander";
 import type { Client } from "../../../client/client.ts";

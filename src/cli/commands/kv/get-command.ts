@@ -1,4 +1,4 @@
-// portal get
+// Defines `portal get`.
 
 import type { Command } from "commander";
 import type { Client } from "../../../client/client.ts";
@@ -16,7 +16,7 @@ import { ProgressBar } from "../../progress-bar.ts";
 import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 import { addGetFlags, type GetFlags, type RangeCall, rangeCall } from "./range-flags.ts";
 
-/** Up to here a range comes in one reply. */
+/** Maximum number of keys in the first request. The rest of a larger range is streamed. */
 const FIRST_PAGE_KEYS = 512;
 
 export function getCommand(cli: Cli, program: Command): Command {
@@ -57,7 +57,9 @@ async function get(run: CommandRun, words: string[], flags: GetFlags): Promise<v
   });
 }
 
-/** The range in one piece where it must be, in chunks where it is large. */
+/**
+ * Reads the range. A large range is split into chunks unless its options require a single request.
+ */
 async function* readRange(
   run: CommandRun,
   client: Client,
@@ -80,7 +82,7 @@ async function* readRange(
   }
 }
 
-/** What comes after `lastKey`, as of the revision of the first page. */
+/** Reads the keys after `lastKey`, at the revision of the first page. */
 async function* readRest(
   run: CommandRun,
   client: Client,
@@ -94,7 +96,8 @@ async function* readRest(
   const pinned = { ...options, revision: options.revision ?? first.revision };
   let chunks = 0;
   try {
-    // One walk over the keys. For a page, etcd counts all that follow it, every time.
+    // Prefer a stream, which scans the keys once. With paging, etcd counts all remaining keys for
+    // every page.
     for await (const chunk of client.kv.stream(rest, { ...pinned, ...run.longCallOptions })) {
       chunks += 1;
       yield chunk;
@@ -106,7 +109,10 @@ async function* readRest(
   }
 }
 
-/** Bounds filter after the limit was applied, so pages would not fit together. */
+/**
+ * Reports whether the request filters by revision. Such a request cannot be paged, because the
+ * filter interacts with the page limit.
+ */
 function hasRevisionBounds(options: RangeCall["options"]): boolean {
   return Boolean(
     options.minCreateRevision ??
@@ -137,7 +143,7 @@ async function printRange(
     for await (const chunk of chunks) await run.cli.print(printer.range(chunk, shown));
     return;
   }
-  // The other formats are one document with the totals in it.
+  // The other formats print a single document that includes the totals.
   let whole: RangeResult | undefined;
   const kvs: RangeResult["kvs"][number][] = [];
   for await (const chunk of chunks) {

@@ -1,4 +1,4 @@
-// portal lease grant, revoke, timetolive, keep-alive, list
+// Defines `portal lease` and its subcommands.
 
 import type { Command } from "commander";
 import { hasReason, LeaseLostError } from "../../../client/errors.ts";

@@ -1,4 +1,4 @@
-// portal lock: a lock held until interrupted, or as long as a command runs
+// Defines `portal lock`, which holds a distributed lock until interrupted or while a command runs.
 
 import { spawn } from "node:child_process";
 import { type Command, Option } from "commander";
@@ -81,7 +81,10 @@ async function holdUntil(
   }
 }
 
-/** Throws a CommandError with the command's exit code when that is not 0. */
+/**
+ * Runs the command while the lock is held. If the command fails, throws a CommandError with its
+ * exit code.
+ */
 async function runHolding(
   run: CommandRun,
   held: Lock,
@@ -99,7 +102,8 @@ async function runHolding(
     },
   });
   const stop = () => child.kill("SIGTERM");
-  // Ctrl-C has reached the command by itself: it is in the same group of processes.
+  // Only SIGTERM is forwarded. The command is in the same process group, so it receives Ctrl-C
+  // directly.
   const onInterrupted = () => {
     if (interrupted.reason === "SIGTERM") stop();
   };

@@ -1,4 +1,4 @@
-// portal put
+// Defines `portal put`.
 
 import type { Command } from "commander";
 import type { Bytes } from "../../../client/bytes.ts";
@@ -62,7 +62,7 @@ async function put(run: CommandRun, words: string[], flags: PutFlags): Promise<v
   });
 }
 
-/** What the flags say; `words` are the key and perhaps the value. */
+/** Converts the flags to put options. `words` holds the key and, optionally, the value. */
 export function putOptions(words: readonly Bytes[], flags: PutFlags): PutOptions {
   if (flags.ignoreValue && words.length > 1) {
     throw badArguments("put command needs only 1 argument when 'ignore-value' is set");

@@ -1,4 +1,4 @@
-// The flags and words of `get`, on the command line and inside a transaction.
+// Parses the flags and arguments of `get`, both on the command line and inside a transaction.
 
 import { type Command, Option } from "commander";
 import type { Bytes } from "../../../client/bytes.ts";
@@ -86,7 +86,9 @@ export function rangeCall(words: readonly Bytes[], flags: GetFlags): RangeCall {
   };
 }
 
-/** `key`, `key range_end`, and what --prefix and --from-key make of it. */
+/**
+ * Builds a key selector from the arguments `key [range_end]` and the flags --prefix and --from-key.
+ */
 export function keySelector(
   command: string,
   words: readonly Bytes[],

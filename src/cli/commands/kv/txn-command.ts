@@ -1,4 +1,4 @@
-// portal txn
+// Defines `portal txn`.
 
 import type { Command } from "commander";
 import type { Operation } from "../../../client/kv/operation.ts";
@@ -65,7 +65,7 @@ async function txn(run: CommandRun, words: string[], flags: TxnFlags): Promise<v
   });
 }
 
-/** The parsed lines up to an empty one or the end. */
+/** Parses lines up to the next empty line or the end of the input. */
 async function readSection<Item>(
   lines: AsyncGenerator<string, void>,
   parse: (line: string) => Item,

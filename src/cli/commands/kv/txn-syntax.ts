@@ -1,10 +1,12 @@
-// The text form of a transaction, as etcdctl reads it:
-//   conditions, one a line:  mod("key") > "0"      version create mod value lease; = != > <
-//   an empty line
-//   steps when they hold:    put key "value"       with the flags of put, get and del
-//   an empty line
-//   steps when they do not
-// The end of the input ends all that is still open.
+// Parses etcdctl's text syntax for transactions. It has three sections, separated by empty lines:
+//
+// 1. Comparisons, one per line, such as `mod("key") > "0"`. The targets are version, create, mod,
+//    value and lease, and the operators are =, !=, > and <.
+// 2. Requests to run if all comparisons succeed, such as `put key "value"`. A request is a put, get
+//    or del with its usual flags.
+// 3. Requests to run otherwise.
+//
+// The end of the input ends all remaining sections.
 
 import { Command } from "commander";
 import type { Bytes } from "../../../client/bytes.ts";
@@ -70,7 +72,7 @@ function condition(
   }
 }
 
-/** One step: a put, get or del line. */
+/** Parses one request, which is a put, get or del line. */
 export function parseStep(line: string): ParsedStep {
   const words = splitWords(line);
   if (!words || words.length < 2) throw invalid(`invalid txn compare request: ${line}`);
@@ -80,7 +82,8 @@ export function parseStep(line: string): ParsedStep {
     .configureOutput({ writeErr: () => {}, writeOut: () => {} })
     .helpCommand(false);
   const step = (name: string) => program.command(name).argument("[words...]").helpOption(false);
-  // Escapes can make bytes that are no text: commander sees stand-ins for the words in quotes.
+  // Escapes can produce bytes that are not valid UTF-8, so commander is given placeholders for
+  // those arguments.
   const standIns = words.map((word, index) => standIn(word, index));
   const bytes = (given: readonly string[]) => given.map((text) => resolve(text, words));
   addPutFlags(step("put")).action((given: string[], flags: PutFlags) => {

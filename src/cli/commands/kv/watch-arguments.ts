@@ -1,4 +1,4 @@
-// What `watch` is asked for: on the command line, in the environment, or on a line of its interactive
+// Parses a watch request from the command line, the environment, or a line of input in interactive
 // mode.
 
 import { Command, Option } from "commander";
@@ -80,7 +80,10 @@ function optionsOf(flags: WatchFlags): WatchOptions {
   };
 }
 
-/** A line of the interactive mode. Any other string is what is wrong with it. */
+/**
+ * Parses a line of input in interactive mode. A string result other than "progress" is an error
+ * message.
+ */
 export function parseWatchLine(line: string, env: Env): WatchCall | "progress" | string {
   const words = splitWords(line)?.map((word) => Buffer.from(word).toString());
   const [name, ...rest] = words ?? [];
@@ -96,7 +99,7 @@ export function parseWatchLine(line: string, env: Env): WatchCall | "progress" |
     .configureOutput({ writeErr: () => {}, writeOut: () => {} })
     .helpOption(false)
     .action((given: string[], flags: WatchFlags) => {
-      // With --progress-notify off, an answer to `progress` would be shown to no one.
+      // Enable progress notifications, or the reply to a `progress` request would not be printed.
       call = watchCall({ words: given, exec }, { ...flags, progressNotify: true }, env);
     });
   try {

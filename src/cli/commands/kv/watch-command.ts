@@ -1,4 +1,4 @@
-// portal watch: events as they happen, printed, or handed to a command
+// Defines `portal watch`, which prints events as they happen and can run a command for each.
 
 import type { Command } from "commander";
 import type { Client } from "../../../client/client.ts";
@@ -62,7 +62,10 @@ async function watch(
   });
 }
 
-/** Each line may start another watch; all print to the same output. */
+/**
+ * Runs interactive mode. Each line can start another watch, and all watches print to the same
+ * output.
+ */
 async function watchLines(run: CommandRun, printer: Printer, client: Client): Promise<void> {
   const { env, stdin } = run.cli.io;
   let failed: (error: unknown) => void = () => {};
@@ -94,7 +97,7 @@ function open(run: CommandRun, client: Client, call: WatchCall): Watcher {
   return client.watch(call.selector, {
     ...call.options,
     onInterrupted: (error) => {
-      // Once is enough: trying goes on for as long as it takes.
+      // Report only the first interruption. The client keeps reconnecting indefinitely.
       if (!told) run.cli.note(`connection lost, trying again: ${(error as Error).message}`);
       told = true;
     },

@@ -1,4 +1,4 @@
-// Runs a command for an event of a watch, and waits for it.
+// Runs a command for a watch event and waits for it to exit.
 
 import { spawn } from "node:child_process";
 import type { WatchBatch, WatchEvent } from "../../../client/watch/watch-event.ts";
@@ -33,10 +33,10 @@ function eventVariables(event: WatchEvent, batch: WatchBatch): Record<string, st
   return {
     PORTAL_WATCH_REVISION: String(event.revision),
     PORTAL_WATCH_EVENT_TYPE: type,
-    // A variable ends at a zero byte.
+    // An environment variable cannot contain a NUL byte.
     PORTAL_WATCH_KEY: event.kv.keyText.replaceAll("\0", ""),
     PORTAL_WATCH_VALUE: event.kv.text.replaceAll("\0", ""),
-    // As etcdctl hands them over: in quotes.
+    // etcdctl passes these as quoted strings.
     ETCD_WATCH_REVISION: String(batch.header.revision),
     ETCD_WATCH_EVENT_TYPE: goQuote(type),
     ETCD_WATCH_KEY: goQuote(event.kv.key),

@@ -1,4 +1,4 @@
-// portal make-mirror: keys of one cluster copied to another, and kept up to date
+// Defines `portal make-mirror`, which continuously copies keys from one cluster to another.
 
 import { type Command, Option } from "commander";
 import type { MirrorFlags } from "../../mirror/mirror-run.ts";
@@ -39,7 +39,8 @@ export function makeMirrorCommand(cli: Cli, program: Command): Command {
         .argParser(integerOption("max-txn-ops"))
         .default(128),
     )
-    // Of etcdctl; here TLS is on when a certificate or https:// asks for it.
+    // This flag is accepted for etcdctl compatibility and ignored. A certificate or an https:// URL
+    // enables TLS.
     .addOption(new Option("--dest-insecure-transport").hideHelp());
   return addAccessFlags(command, "dest", "destination");
 }

@@ -1,4 +1,5 @@
-// portal migrate: a live etcd copied to Portal (or the other way round), up to the moment when clients move over
+// Defines `portal migrate`, which copies a live etcd cluster to Portal, or the reverse, until the
+// clients cut over.
 
 import type { Command } from "commander";
 import type { MigrateFlags } from "../../mirror/migrate-run.ts";
