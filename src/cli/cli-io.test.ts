@@ -5,7 +5,7 @@ import { readLines } from "./cli-io.ts";
 const linesOf = (bytes: Buffer) =>
   Readable.from(readLines(Readable.from([...bytes].map((byte) => Buffer.of(byte))))).toArray();
 
-test("piped lines may be UTF-16; an old code page is refused instead of naming other keys", async () => {
+test("reads piped lines in UTF-8 or UTF-16, and rejects a legacy code page", async () => {
   const text = "\uFEFFput clé 1\r\nget clé";
   const wide = Buffer.from(text, "utf16le");
   for (const bytes of [Buffer.from(text), wide, Buffer.from(wide).swap16()]) {

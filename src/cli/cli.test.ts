@@ -9,7 +9,7 @@ async function run(argv: readonly string[], options: Parameters<typeof testIo>[0
   return { exitCode, out: out(), err: err() };
 }
 
-test("version", async () => {
+test("prints the Portal, API and data format versions", async () => {
   for (const argv of [["version"], ["--version"]]) {
     const { exitCode, out } = await run(argv);
     expect(exitCode).toBe(0);
@@ -29,7 +29,7 @@ test("help lists every command, and every command has an example", async () => {
   }
 });
 
-test("a slip of the finger gets a suggestion", async () => {
+test("suggests a correction for a mistyped command or flag", async () => {
   const command = await run(["gett", "a"]);
   expect(command.exitCode).toBe(1);
   expect(command.err).toBe("Error: unknown command 'gett'\nHint: Did you mean get?\n");
@@ -58,19 +58,19 @@ test.each([
   [["completion", "fish"], 128, "known are bash and zsh"],
   [["get", "a", "--limit", "x"], 128, "not a whole number"],
   [["get", "a", "--cert", "x"], 128, "--cert and --key must be given together"],
-])("%j ends with %d", async (argv, exitCode, message) => {
+])("%j exits with code %d", async (argv, exitCode, message) => {
   const result = await run(argv);
   expect(result.err).toContain(message);
   expect(result.exitCode).toBe(exitCode);
 });
 
-test("an empty value from standard input is refused, with the way to mean it", async () => {
+test("rejects empty standard input as a value and explains how to store an empty value", async () => {
   const { exitCode, err } = await run(["put", "a"], { stdin: "" });
   expect(exitCode).toBe(128);
   expect(err).toContain("portal put key ''");
 });
 
-test("says where nobody listens, and what to do", async () => {
+test("names the endpoint that refused the connection and suggests a remedy", async () => {
   const { exitCode, err } = await run(["get", "a", "--endpoints=127.0.0.1:1"]);
   expect(exitCode).toBe(1);
   expect(err).toBe(
@@ -79,7 +79,7 @@ test("says where nobody listens, and what to do", async () => {
   );
 });
 
-test("does not blame an endpoint that is away when another one answers", async () => {
+test("does not blame an unreachable endpoint when another one accepts the connection", async () => {
   const hangsUp = createServer((socket) => socket.end());
   await new Promise<void>((resolve) => hangsUp.listen(0, "127.0.0.1", resolve));
   const { port } = hangsUp.address() as AddressInfo;
@@ -94,7 +94,7 @@ test("does not blame an endpoint that is away when another one answers", async (
   expect(err).not.toContain("nothing listens");
 });
 
-test("completion scripts know commands, flags and values", async () => {
+test("completion scripts include commands, flags and values", async () => {
   for (const shell of ["bash", "zsh"]) {
     const { out } = await run(["completion", shell]);
     for (const word of ["keep-alive", "--print-value-only", "simple json fields table"]) {
@@ -109,7 +109,7 @@ test("a group without a command shows its help", async () => {
   expect(out).toContain("keep-alive <lease-id>");
 });
 
-test("an endpoint that is none is refused with the reason", async () => {
+test("rejects an invalid endpoint with the reason", async () => {
   const { exitCode, err } = await run(["get", "a", "--endpoints=ftp://x"]);
   expect(exitCode).toBe(1);
   expect(err).toContain('its scheme "ftp" is none of http, https, unix');

@@ -55,7 +55,7 @@ async function save(disk: MemoryDisk, path: string, bytes: Buffer): Promise<void
   await file.close();
 }
 
-test("the place of a change is read as it was written", () => {
+test("row keys round-trip through encoding, and truncated ones are rejected", () => {
   for (const at of [
     { main: 1, sub: 0, isTombstone: false },
     { main: 2 ** 40, sub: 77, isTombstone: true },
@@ -67,7 +67,7 @@ test("the place of a change is read as it was written", () => {
 });
 
 describe("an increment", () => {
-  test("has what was written, in order, with sub revisions counted anew", async () => {
+  test("holds the changes in order, with sub revisions restarting at each revision", async () => {
     const disk = await newDisk();
     const { sha256, end } = await write(
       disk,
@@ -86,7 +86,7 @@ describe("an increment", () => {
     expect(await disk.list("/d")).toEqual(["a.inc"]);
   });
 
-  test("takes whole revisions up to the wanted one", async () => {
+  test("stops at the requested revision, and leaves no file when aborted", async () => {
     const disk = await newDisk();
     const header = { format: 1, clusterId: "1", since: 10 } as const;
     const writer = await IncrementWriter.create(disk, "/d/a.inc", header);
@@ -96,13 +96,13 @@ describe("an increment", () => {
     expect(await disk.list("/d")).toEqual([]);
   });
 
-  test("has no gaps", async () => {
+  test("rejects a gap in the revisions", async () => {
     const disk = await newDisk();
     const missing = write(disk, "/d/a.inc", 10, batch(event(12, "a", "1")));
     await expect(missing).rejects.toThrow(MissingHistoryError);
   });
 
-  test("that is damaged or cut anywhere is refused", async () => {
+  test("is rejected if any bit is flipped or the file is truncated", async () => {
     const disk = await newDisk();
     const events = Array.from({ length: 40 }, (_, i) => event(11 + i, `key ${i}`, `value ${i}`));
     await write(disk, "/whole.inc", 10, batch(...events));
@@ -165,7 +165,7 @@ describe("chains", () => {
       ...chain.increments.map(({ sha256 }) => sha256),
     ]);
 
-  test("follow from hash to hash, and go the longer way where they part", () => {
+  test("link backups by hash, and follow the longer branch at a fork", () => {
     const all = backups(
       full("f", 10),
       increment("a", "f", 10, 20),
@@ -178,7 +178,7 @@ describe("chains", () => {
     expect(endRevision(chainsOf(all)[0] as never)).toBe(35);
   });
 
-  test("the right one for a revision, with no more increments than it needs", () => {
+  test("are chosen for a revision so that the fewest increments are needed", () => {
     const chains = chainsOf(
       backups(
         full("early", 10, 5),
@@ -201,7 +201,7 @@ describe("chains", () => {
     expect(chosen(41)).toBeUndefined();
   });
 
-  test("know the moments of their backups", () => {
+  test("list the time and revision of each backup", () => {
     const [chain] = chainsOf(backups(full("f", 10), increment("a", "f", 10, 20)));
     expect(knownMoments(chain as never)).toEqual([
       { time: "2026-01-01T00:00:00Z", revision: 10 },

@@ -9,7 +9,7 @@ import { runCommandLine } from "../cli.ts";
 import { testIo } from "../testing/test-io.ts";
 import { lastChanges, readFullBackup } from "./full-backup.ts";
 
-test("a server is recognised by what was written, although the last changes are deletions", async () => {
+test("samples include a written key even if the latest changes are deletions", async () => {
   const folder = await mkdtemp(join(tmpdir(), "full-backup-"));
   const portal = await Portal.start({ dataDir: join(folder, "data") });
   try {

@@ -120,7 +120,7 @@ test("a missing log is refused unless --skip-wal accepts the loss", async () => 
   expect(err).toContain("may be missing");
 });
 
-test("the member directory and the placeholder in its place name the data directory", async () => {
+test("the member directory and the placeholder file are accepted in place of the data directory", async () => {
   const status = await snapshot("status", stopped);
   expect(await snapshot("status", join(stopped, "member"))).toBe(status);
   expect(await snapshot("status", join(stopped, "member/snap/db"))).toBe(status);
@@ -142,25 +142,28 @@ test("a running member is refused, and nothing is left behind", async () => {
   await portal.client.put("still", "serving");
 });
 
-test.each(["member/snap/db", "member/db"])("every command explains a copy of %s", async (name) => {
-  const [file, target] = [newPath(), newPath()];
-  await cp(join(stopped, name), file);
-  await using portal = await Portal.start({ memory: true });
-  for (const words of [
-    ["snapshot", "status", file],
-    ["snapshot", "verify", file],
-    ["snapshot", "restore", file, `--data-dir=${target}`],
-    ["snapshot", "restore", file, `--data-dir=${target}`, "--skip-hash-check"],
-    ["restore", file, `--data-dir=${target}`],
-    ["backup", "verify", file],
-    ["backup", "--since", file, target, `--endpoints=${portal.endpoints}`],
-  ]) {
-    expect(await refusal(...words)).toMatch(/holds no data.*whole data directory/);
-    expect(existsSync(target)).toBe(false);
-  }
-});
+test.each(["member/snap/db", "member/db"])(
+  "every command explains that a copy of %s holds no data",
+  async (name) => {
+    const [file, target] = [newPath(), newPath()];
+    await cp(join(stopped, name), file);
+    await using portal = await Portal.start({ memory: true });
+    for (const words of [
+      ["snapshot", "status", file],
+      ["snapshot", "verify", file],
+      ["snapshot", "restore", file, `--data-dir=${target}`],
+      ["snapshot", "restore", file, `--data-dir=${target}`, "--skip-hash-check"],
+      ["restore", file, `--data-dir=${target}`],
+      ["backup", "verify", file],
+      ["backup", "--since", file, target, `--endpoints=${portal.endpoints}`],
+    ]) {
+      expect(await refusal(...words)).toMatch(/holds no data.*whole data directory/);
+      expect(existsSync(target)).toBe(false);
+    }
+  },
+);
 
-test("a directory with the placeholder alone is explained, and can be restored into", async () => {
+test("a directory with only the placeholder is reported as empty and accepted as a restore target", async () => {
   const dataDir = newPath();
   await cp(join(stopped, "member/snap"), join(dataDir, "member/snap"), { recursive: true });
   expect(await refusal("snapshot", "status", dataDir)).toContain("which holds no data");
@@ -172,7 +175,7 @@ test("a directory with the placeholder alone is explained, and can be restored i
   expect(await contentOf(portal)).toEqual(wanted);
 });
 
-test("a running member that has not flushed yet is not restored into", async () => {
+test("refuses to restore into the directory of a running member that has not flushed yet", async () => {
   const dataDir = newPath();
   const flags = { "wal-dir": newPath(), "backend-batch-interval": "1h" };
   await using _ = await Portal.start({ dataDir, flags });

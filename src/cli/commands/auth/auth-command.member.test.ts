@@ -23,7 +23,7 @@ async function run(line: string, answer?: string) {
   return { exitCode, out: out(), err: err() };
 }
 
-test("turning users on names who is refused then, and asks nothing", async () => {
+test("auth enable lists the clients that will lose access, and does not prompt in a script", async () => {
   const { client } = portal;
   const comesAs = { known: "user root", nobody: "", deleted: "user ann", released: undefined };
   for (const [agent, user] of Object.entries(comesAs)) {
@@ -42,13 +42,13 @@ test("turning users on names who is refused then, and asks nothing", async () =>
   expect((await run("auth disable --user root:secret")).exitCode).toBe(0);
 });
 
-test("where nobody is refused, nothing is said", async () => {
+test("auth enable prints no warning if no client loses access", async () => {
   await portal.client.delete({ prefix: "scheduler/" });
   const { exitCode, err } = await run("auth enable");
   expect({ exitCode, err }).toEqual({ exitCode: 0, err: "" });
 });
 
-test("on a terminal, whatever cuts somebody off names them and waits for a yes", async () => {
+test("on a terminal, a change that locks clients out lists them and asks for confirmation", async () => {
   const asRoot = (line: string, answer?: string) => run(`${line} --user root:secret`, answer);
   await asRoot("auth disable");
   const { client } = portal;

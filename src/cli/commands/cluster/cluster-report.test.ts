@@ -45,11 +45,11 @@ const verdicts = (of: ClusterReport, canCommit: true | string = true) =>
   Object.fromEntries(checkHealth(of, canCommit).map(({ name, verdict }) => [name, verdict]));
 const well = { quorum: "ok", leader: "ok", reads: "ok", alarms: "ok", lag: "ok", space: "ok" };
 
-test("a whole cluster is well", () => {
+test("a healthy cluster passes every check", () => {
   expect(verdicts(report(member(1, {}), member(2, {}), member(3, {})))).toEqual(well);
 });
 
-test("one of three gone is a warning, two are a failure", () => {
+test("one unreachable member of three is a warning, and two are a failure", () => {
   const one = report(member(1, {}), member(2, {}), member(3, undefined));
   expect(verdicts(one)).toEqual({ ...well, quorum: "warning" });
   expect(checkHealth(one, true)[0]?.text).toContain("2 of 3 voting members answer, none of them");
@@ -59,20 +59,20 @@ test("one of three gone is a warning, two are a failure", () => {
   expect(found).toEqual({ ...well, quorum: "failed", leader: "failed", reads: "failed" });
 });
 
-test("a member that answers no read is a warning, however little it lags", () => {
+test("a member that cannot serve reads is a warning even if it does not lag", () => {
   const checks = checkHealth(report(member(1, {}), member(2, {}), member(3, {})), true, ["m3"]);
   expect(checks.filter(({ verdict }) => verdict !== "ok")).toMatchObject([
     { name: "reads", verdict: "warning", text: "a linearizable read was answered, but not by m3" },
   ]);
 });
 
-test("a full disk is seen at any member", () => {
+test("a full disk on any member fails the alarms check", () => {
   const full = member(2, { errors: ["the disk is full: no space left for the log"] });
   const check = { name: "alarms", verdict: "failed", text: "the disk of m2 is full" };
   expect(checkHealth(report(member(1, {}), full), true)).toContainEqual(check);
 });
 
-test("lag, alarms, space and another leader are seen", () => {
+test("reports lag, alarms, low space and disagreement about the leader", () => {
   const behind = member(2, { raftAppliedIndex: 980_000 });
   const astray = member(3, { leader: 2n, raftTerm: 3, dbSizeBytes: 2_000_000_000 });
   const sick = { ...report(member(1, {}), behind, astray), alarms: [] };
@@ -86,7 +86,7 @@ test("lag, alarms, space and another leader are seen", () => {
   });
 });
 
-test("the screens fit 80 columns", async () => {
+test("the output fits in 80 columns", async () => {
   const { io } = testIo();
   const colors = colorsFor(io.stdout, {});
   const bad = report(member(1, {}), member(2, { raftAppliedIndex: 7 }), member(3, undefined));
