@@ -1,12 +1,12 @@
-// How commands end. The numbers are etcdctl's, because scripts test them.
+// Exit codes and command errors. The codes match etcdctl's, because scripts depend on them.
 
 export const ExitCode = {
   success: 0,
   error: 1,
   badConnection: 2,
-  /** Of txn and watch: what was read from standard input makes no sense. */
+  /** `txn` or `watch` read invalid input from standard input. */
   invalidInput: 3,
-  /** A flag is fine and its value is not. */
+  /** A valid flag has an unsupported value. */
   badFeature: 4,
   interrupted: 5,
   badArguments: 128,
@@ -14,10 +14,10 @@ export const ExitCode = {
 
 export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];
 
-/** Ends the command: a message, perhaps with what to do about it, and the exit code. */
+/** A failure that ends the command, with a message, an optional hint and the exit code. */
 export class CommandError extends Error {
   override readonly name = "CommandError";
-  /** One of `ExitCode`, or that of a command that was run. */
+  /** An `ExitCode`, or the exit code of a child process. */
   readonly exitCode: number;
   readonly hint: string | undefined;
 

@@ -1,5 +1,5 @@
-// Turns a failed call into a message that says what to do next. A failure to reach anyone is looked
-// into: is nobody there, does nobody answer, or do both sides disagree about TLS?
+// Converts a failed call into an error with a hint. After a connection failure, it probes the
+// endpoints to distinguish a refused connection, a timeout, an unknown host and a TLS mismatch.
 
 import type { ConnectionOptions } from "node:tls";
 import { Status } from "../base/status.ts";
@@ -15,10 +15,15 @@ import { fullDiskHint, noSpaceHint } from "./explain-no-space.ts";
 type Finding = "refused" | "silent" | "unknown-host" | "speaks-tls" | "reachable";
 
 const probeMs = 1000;
-/** Servers in Node send no alert to a client whose certificate they refuse. */
+/**
+ * Matches a connection that the server closed immediately. A Node server rejects a client
+ * certificate this way, without a TLS alert.
+ */
 const closedAtOnce = /closed before the server's settings|ECONNRESET|EPIPE/;
 
-/** The error to show; what is not a failure of a call comes back as it is. */
+/**
+ * Returns the error to show to the user. Anything other than a PortalError is returned unchanged.
+ */
 export async function explainFailure(
   error: unknown,
   globals: GlobalOptions,
@@ -36,7 +41,7 @@ export async function explainFailure(
     (error.code === Status.UNAVAILABLE && error.reason === "unavailable") ||
     (error.code === Status.DEADLINE_EXCEEDED && !error.message.startsWith("etcdserver:"));
   if (!isConnection) {
-    // etcdctl says so too: without a name the connection is not made.
+    // etcdctl also treats failed authentication as a connection failure.
     const code = error.reason === "authFailed" ? ExitCode.badConnection : ExitCode.error;
     return new CommandError(code, error.message, hintFor(error, flags));
   }
@@ -49,7 +54,7 @@ export async function explainFailure(
       return describe(finding, formatEndpoint(endpoint), error, aboutTls, flags);
     }),
   );
-  // Where one of them answers, the others being away is not why the call failed.
+  // If any endpoint is reachable, the unreachable ones did not cause the failure.
   const isAnswered = found.includes(undefined);
   const first = isAnswered ? undefined : found[0];
   const mayBeRefused = globals.certFile && closedAtOnce.test(error.message);
@@ -183,7 +188,10 @@ async function tlsHint(
   return `check ${caFlag}, ${certFlag} and ${keyFlag}; https:// in ${flags.endpoints} asks for TLS`;
 }
 
-/** Knocks at `endpoint`; one that hears no cleartext (`mayBeTls`) is tried with TLS. */
+/**
+ * Opens a connection to `endpoint`. If that succeeds and `mayBeTls` is set, it also tries a TLS
+ * handshake.
+ */
 async function probe(endpoint: Endpoint, mayBeTls: boolean): Promise<Finding> {
   const target = endpoint.kind === "unix" ? { path: endpoint.path } : hostAndPort(endpoint);
   const knock = async (tls?: ConnectionOptions): Promise<Finding> => {

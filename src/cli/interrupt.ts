@@ -1,7 +1,10 @@
-// What Ctrl-C and SIGTERM mean to a command that has something to put in order before it ends.
+// Turns SIGINT and SIGTERM into an AbortSignal, for commands that must clean up before they exit.
 
 export interface Interruption extends Disposable {
-  /** Aborts with the first signal. A second one ends the process as usual. */
+  /**
+   * Aborts on the first signal, with the signal's name as the reason. A second signal terminates
+   * the process as usual.
+   */
   readonly signal: AbortSignal;
 }
 

@@ -1,4 +1,4 @@
-// The command tree of `portal`. Each command's code is loaded when the tree needs it.
+// Builds the command tree of `portal`. Each command's module is loaded on demand.
 
 import { Command } from "commander";
 import type { Cli } from "./commands/command-run.ts";
@@ -10,7 +10,7 @@ interface Entry {
   readonly register: (cli: Cli, program: Command) => Promise<unknown>;
 }
 
-/** In the order of the help. */
+/** All commands, in the order in which the help lists them. */
 const COMMANDS: readonly Entry[] = [
   ...servingCommands.map((name) => ({
     names: [name],
@@ -176,7 +176,7 @@ const COMMANDS: readonly Entry[] = [
       ),
   },
   {
-    // Not found by its name below: it needs all the others.
+    // `completion` has no name here, so that running it loads the whole tree, which it needs.
     names: [],
     register: async (cli, program) =>
       (await import("./commands/completion-command.ts")).completionCommand(cli, program),
@@ -189,8 +189,8 @@ const COMMANDS: readonly Entry[] = [
 ];
 
 /**
- * The tree for `cli.argv`: only the command that it names, so that it starts quickly; all of
- * them for help, completion and what is not known.
+ * Builds the tree for `cli.argv`. To start quickly, it loads only the named command. Help,
+ * completion and unknown commands load all of them.
  */
 export async function mainCommand(cli: Cli): Promise<Command> {
   const { bold, dim } = cli.colors(cli.io.stdout);
@@ -203,14 +203,16 @@ export async function mainCommand(cli: Cli): Promise<Command> {
     .exitOverride()
     .configureOutput({
       writeOut: (text) => cli.io.stdout.write(cli.spell(text)),
-      // Help for a group without a command; errors are told in one way, by `runCommandLine`.
+      // Commander writes here only the help for a group without a subcommand. `runCommandLine`
+      // prints all errors.
       writeErr: (text) => cli.io.stdout.write(cli.spell(text)),
       outputError: () => {},
       getOutHelpWidth: () => cli.io.stdout.columns ?? 100,
       getOutHasColors: () => cli.colors(cli.io.stdout).isColorSupported,
     })
     .configureHelp({
-      // Wraps on 80 columns too, where the names leave less than the library's usual 40.
+      // Wrap in an 80-column terminal too, where the names leave less than commander's default
+      // minimum of 40.
       minWidthToWrap: 30,
       styleTitle: (text) => bold(text),
       subcommandTerm: (command) => {
@@ -218,7 +220,7 @@ export async function mainCommand(cli: Cli): Promise<Command> {
         return words === "" ? command.name() : `${command.name()} ${words}`;
       },
     });
-  // Children take over the settings above, so they come first.
+  // Subcommands inherit the settings above when they are created, so register them afterwards.
   const wanted = COMMANDS.find(({ names }) => names.includes(commandWordOf(cli.argv)));
   for (const { register } of wanted ? [wanted] : COMMANDS) {
     await register(cli, program);

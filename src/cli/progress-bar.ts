@@ -1,5 +1,5 @@
-// A bar on standard error for what takes longer than a second. Shown only on a terminal, and gone when
-// the work is done.
+// A progress bar on standard error. It appears only on a terminal, after one second, and is erased
+// when the work is done.
 
 import type { Cli } from "./commands/command-run.ts";
 
@@ -19,7 +19,10 @@ export class ProgressBar implements Disposable {
   #total = 0;
   #frame = 0;
 
-  /** `sharesTerminal`: results go to the same terminal meanwhile, where a bar would be in the way. */
+  /**
+   * Set `sharesTerminal` to suppress the bar if results are printed to the same terminal in the
+   * meantime.
+   */
   constructor(
     cli: Cli,
     label: string,
@@ -36,7 +39,7 @@ export class ProgressBar implements Disposable {
     this.#timer.unref();
   }
 
-  /** Without a total, only time passing is shown. */
+  /** Sets the progress. If `total` is 0, the bar shows only a spinner and the elapsed time. */
   update(done: number, total: number): void {
     this.#done = done;
     this.#total = total;
@@ -77,7 +80,7 @@ export class ProgressBar implements Disposable {
   }
 }
 
-/** Shows that `work` goes on, and that it is over before its result is printed. */
+/** Shows a spinner while `work` is pending, and erases it before returning the result. */
 export async function withSpinner<Result>(
   cli: Cli,
   label: string,

@@ -1,5 +1,5 @@
-// The commands that serve, as help and completion show them. They run without the tree of client commands:
-// src/main.ts starts them by the first word of the command line.
+// Placeholders that make the server commands appear in help and completion. src/main.ts starts
+// those commands directly, based on the first argument, without loading the client command tree.
 
 import type { Command } from "commander";
 import { CommandError, ExitCode } from "./exit-code.ts";

@@ -1,4 +1,5 @@
-// The certificates that --cacert, --cert and --key name, and their likes.
+// Loads the TLS files named by --cacert, --cert and --key, or by the equivalent flags for a second
+// cluster.
 
 import type { TlsOptions } from "../client/connection/grpc-transport.ts";
 import { nodeTls } from "../io/node-modules.ts";
@@ -7,7 +8,7 @@ import type { TlsFiles, TlsFlags } from "../store/config/tls/pem-files.ts";
 import type { GlobalOptions } from "./commands/global-options.ts";
 import { badArguments } from "./exit-code.ts";
 
-/** Undefined when nothing asks for TLS. */
+/** Returns the client's TLS options, or undefined if no flag or endpoint requires TLS. */
 export async function loadTls(
   globals: GlobalOptions,
   endpoints: readonly string[],
@@ -19,16 +20,19 @@ export async function loadTls(
   return caFile || skipVerify ? tls : { ...tls, ...(await machineAuthorities()) };
 }
 
-/** A company's CA is installed on the machine, where etcdctl finds it and Node does not look. */
+/**
+ * Adds the system's CA certificates to Node's bundled ones. etcdctl trusts a private CA that is
+ * installed on the machine, but Node ignores it by default.
+ */
 async function machineAuthorities(): Promise<Pick<TlsOptions, "ca">> {
-  // Whoever has told Node what to trust keeps that.
+  // Respect an explicit trust configuration for Node.
   const { NODE_EXTRA_CA_CERTS, NODE_OPTIONS = "" } = process.env;
   if (NODE_EXTRA_CA_CERTS || /--use-\w+-ca/.test(NODE_OPTIONS)) return {};
   const own = (await import("../store/config/tls/pem-files.ts")).readSystemAuthorities();
   return own ? { ca: [...nodeTls().rootCertificates, own].join("\n") } : {};
 }
 
-/** `readTlsFiles`, with a command's errors. */
+/** Calls `readTlsFiles`, and converts a ConfigError into a CommandError. */
 export async function loadTlsFiles(files: TlsFiles, flags?: TlsFlags) {
   const { readTlsFiles } = await import("../store/config/tls/pem-files.ts");
   try {

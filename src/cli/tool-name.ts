@@ -1,31 +1,34 @@
-// What somebody has to type to run this very program again, from the folder where it was started. Texts are written
-// with "portal", and get that name when they are printed.
+// Determines the command that runs this program again from the user's working directory. Help texts
+// and hints are written with "portal", which is replaced by that command when they are printed.
 
 import { readFileSync, realpathSync, statSync } from "node:fs";
 import { delimiter, join, relative, resolve, sep } from "node:path";
 
 export interface Invocation {
-  /** The file that is the command. */
+  /** Path of the executable. */
   readonly path: string;
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** Default: that of the process. */
+  /** The working directory. Defaults to that of the process. */
   readonly folder?: string;
 }
 
 const projectCommands = join("node_modules", ".bin");
 const maxShimBytes = 16 * 1024;
 
-/** "portal", "npx portal", "bin/portal", "./portal", or a whole path; quoted for a shell. */
+/**
+ * Returns "portal", "npx portal", "bin/portal", "./portal" or an absolute path, quoted for a shell.
+ */
 export function toolName({ path, environment, folder = "." }: Invocation): string {
   if (environment.PORTAL_TOOL) return environment.PORTAL_TOOL;
   const found = lastingPath(environment).find((one) => realPathOf(join(one, "portal")));
   if (found !== undefined && leadsTo(join(found, "portal"), path)) return "portal";
-  // Package managers go to the project's folder, and say where the person is.
+  // Package managers change to the project directory and put the user's directory in INIT_CWD.
   const here = realPathOf(environment.INIT_CWD ?? folder);
   if (here === undefined) return shellWord(path);
   const installed = join(projectCommands, "portal");
   if (leadsTo(resolve(here, installed), path)) {
-    // Only here: anywhere else npx would fetch a stranger's package of that name.
+    // Suggest npx only inside the project. Elsewhere it would download an unrelated package named
+    // "portal".
     return environment.npm_command === "exec" ? "npx portal" : installed;
   }
   const near = relative(here, path);
@@ -33,12 +36,12 @@ export function toolName({ path, environment, folder = "." }: Invocation): strin
   return shellWord(near.includes(sep) ? near : `.${sep}${near}`);
 }
 
-/** Our own help or hint, with `tool` wherever a command begins. */
+/** Replaces "portal" with `tool` wherever it starts a command in a help text or hint. */
 export function spellCommands(text: string, tool: string): string {
   return text.replace(/(?<=^|`|\$ |\| |<\(|e\.g\. |(?<!Usage): )portal(?=\s+[a-z<-])/g, () => tool);
 }
 
-/** For a text that may cite what users wrote: only commands in backticks. */
+/** Replaces "portal" only in commands in backticks, for messages that may quote user input. */
 export function spellQuotedCommands(text: string, tool: string): string {
   return text.replace(/(?<=`)portal(?= [a-z-][^`\n]*`)/g, () => tool);
 }
@@ -47,12 +50,18 @@ export function shellWord(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }
 
-/** Without what a package manager adds for one run: the next terminal does not have it. */
+/**
+ * Returns the PATH entries without those that a package manager adds for one run, which a new shell
+ * will not have.
+ */
 function lastingPath({ PATH = "" }: Invocation["environment"]): string[] {
   return PATH.split(delimiter).filter((one) => one !== "" && !one.endsWith(projectCommands));
 }
 
-/** By a link, also to its twin for package managers, or by a short script such as pnpm writes. */
+/**
+ * Reports whether `file` runs the executable at `path`, through a symbolic link to it or its .cjs
+ * variant, or through a shim script such as pnpm's.
+ */
 function leadsTo(file: string, path: string): boolean {
   try {
     if (realpathSync(file).replace(/\.cjs$/, "") === realpathSync(path)) return true;

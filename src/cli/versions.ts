@@ -1,8 +1,8 @@
-// Which version this is.
+// The versions of Portal and of its API.
 
 import { installation } from "../io/installation.ts";
 
-/** Of the etcd API. */
+/** The version of the etcd API that Portal implements. */
 export const API_VERSION = "3.7";
 
 export const PORTAL_VERSION: string = JSON.parse(String(installation.read("package.json"))).version;

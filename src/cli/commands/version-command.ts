@@ -1,4 +1,4 @@
-// portal version
+// Defines `portal version`.
 
 import type { Command } from "commander";
 import { dataFormat } from "../../base/versions.ts";

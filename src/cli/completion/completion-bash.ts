@@ -1,4 +1,5 @@
-// The completion script for bash (3.2 or newer, with or without the bash-completion package).
+// Generates the completion script for bash 3.2 or newer. It works with or without the
+// bash-completion package.
 
 import { allNodes, type CompletionFlag, type CompletionNode } from "./completion-tree.ts";
 

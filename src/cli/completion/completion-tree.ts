@@ -1,28 +1,28 @@
-// The command tree as completion scripts need it: plain data.
+// Describes the command tree as plain data for the completion script generators.
 
 import type { Command } from "commander";
 
 export interface CompletionFlag {
-  /** "--write-out", "-w". */
+  /** The long and short names, such as "--write-out" and "-w". */
   readonly names: readonly string[];
   readonly help: string;
   readonly takesValue: boolean;
-  /** What the value may be; empty when it can be anything. */
+  /** The allowed values. Empty if any value is allowed. */
   readonly values: readonly string[];
-  /** The value is a file. */
+  /** True if the value is a path. */
   readonly isFile: boolean;
 }
 
 export interface CompletionNode {
-  /** "portal lease grant". */
+  /** The full command name, such as "portal lease grant". */
   readonly path: string;
   readonly name: string;
   readonly help: string;
   readonly flags: readonly CompletionFlag[];
   readonly children: readonly CompletionNode[];
-  /** What its words may be. */
+  /** Completions for the positional arguments. */
   readonly words: readonly string[];
-  /** Its words are files. */
+  /** True if the positional arguments are paths. */
   readonly takesFiles: boolean;
 }
 
@@ -84,7 +84,7 @@ function describeFlag(option: Command["options"][number]): CompletionFlag {
   };
 }
 
-/** All nodes, the root first. */
+/** Returns all nodes in pre-order. */
 export function allNodes(root: CompletionNode): CompletionNode[] {
   return [root, ...root.children.flatMap(allNodes)];
 }

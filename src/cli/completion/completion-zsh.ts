@@ -1,4 +1,5 @@
-// The completion script for zsh: one function for each command, on top of zsh's own _arguments.
+// Generates the completion script for zsh. It has one function per command, built on zsh's
+// `_arguments`.
 
 import { allNodes, type CompletionFlag, type CompletionNode } from "./completion-tree.ts";
 
@@ -50,7 +51,7 @@ ${node.children.map((child) => `        ${child.name}) ${functionName(child)} ;;
 `;
 }
 
-/** One `_arguments` spec for each name of the flag. */
+/** Returns one `_arguments` spec for each name of the flag. */
 function flagSpecs(flag: CompletionFlag): string[] {
   const help = `[${flag.help.replace(/[[\]]/g, "\\$&").replace(/:/g, "\\:")}]`;
   const action = flag.isFile

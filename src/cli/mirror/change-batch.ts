@@ -1,5 +1,5 @@
-// Changes on their way to another store, gathered into one transaction. Pure. Invariant: a batch changes no key
-// twice, which a transaction may not, and stays within the servers' limits.
+// Collects changes into one transaction for another store. A batch stays within the server's
+// limits, and never changes a key twice, which a transaction does not allow.
 
 import type { WatchEvent } from "../../client/watch/watch-event.ts";
 
@@ -14,14 +14,17 @@ export type Change =
 
 export interface BatchLimits {
   readonly operations: number;
-  /** Of keys and values. A server takes 1.5 MiB for a whole request. */
+  /**
+   * Maximum total size of the keys and values. By default, a server accepts requests of up to 1.5
+   * MiB.
+   */
   readonly bytes: number;
 }
 
-/** What both servers take without being told otherwise. */
+/** Limits that both etcd and Portal accept in their default configuration. */
 export const defaultLimits: BatchLimits = { operations: 128, bytes: 1024 * 1024 };
 
-/** About what an operation takes beside its key and value. */
+/** Approximate overhead of an operation, in addition to its key and value. */
 const operationBytes = 32;
 
 export class ChangeBatch {
@@ -41,7 +44,10 @@ export class ChangeBatch {
     return [...this.#changes.values()];
   }
 
-  /** False when it does not fit: send this batch first. A change alone always fits. */
+  /**
+   * Adds a change, or returns false if the batch must be sent first. An empty batch accepts any
+   * change.
+   */
   add(change: Change): boolean {
     const name = Buffer.from(change.key).toString("latin1");
     const bytes = sizeOf(change);
@@ -61,7 +67,7 @@ export class ChangeBatch {
   }
 }
 
-/** The event as a change of `key`, which may be another one in the other store. */
+/** Converts an event into a change. Pass `key` if the key differs at the destination. */
 export function changeOf(event: WatchEvent, key: Uint8Array = event.kv.key): Change {
   if (event.type === "delete") return { kind: "delete", key };
   return { kind: "put", key, value: event.kv.value, lease: event.kv.lease };

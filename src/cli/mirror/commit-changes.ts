@@ -1,5 +1,5 @@
-// Sends changes to a store in one transaction, or in smaller ones when its limits are below what is usual. Doing it
-// again does no harm.
+// Commits changes to a store in one transaction, and splits it if the server's limits are lower
+// than the defaults. Committing is idempotent.
 
 import type { Client } from "../../client/client.ts";
 import { hasReason } from "../../client/errors.ts";
@@ -7,7 +7,10 @@ import { op } from "../../client/kv/operation.ts";
 import type { Change } from "./change-batch.ts";
 import { at, SideError } from "./persist.ts";
 
-/** `leaseFor` says which lease a key hangs on there; undefined: none. Rejects with a SideError. */
+/**
+ * Commits the changes. `leaseFor` maps a source lease to the destination's lease, or to undefined
+ * for none. Rejects with a SideError.
+ */
 export async function commitChanges(
   destination: Client,
   changes: readonly Change[],
@@ -16,7 +19,8 @@ export async function commitChanges(
   const [only] = changes;
   try {
     await at("destination", () =>
-      // Alone, and not in a transaction: a value may be just as large as a request can be.
+      // Send a single change without a transaction, whose overhead could push a maximum-size value
+      // over the request limit.
       changes.length === 1 && only
         ? commitOne(destination, only, leaseFor)
         : destination
@@ -49,7 +53,7 @@ function step(change: Change, leaseFor: (lease: bigint) => bigint | undefined) {
   return op.put(change.key, change.value, lease === undefined ? {} : { lease });
 }
 
-/** --max-txn-ops and --max-request-bytes can be lower than is usual. */
+/** Reports whether the request exceeded the server's --max-txn-ops or --max-request-bytes. */
 function isOverLimit(error: unknown): boolean {
   if (!(error instanceof SideError)) return false;
   return hasReason(error.cause, "tooManyOperations") || hasReason(error.cause, "requestTooLarge");

@@ -1,5 +1,5 @@
-// Two stores side by side, key by key in order: what has to be changed in one to make it like the other, and whether
-// they are the same. Reads both in pages as of one revision each, in bounded memory.
+// Compares two stores, either key by key or by digest. Each store is read in pages at a fixed
+// revision, so memory use is bounded.
 
 import { createHash } from "node:crypto";
 import type { Client } from "../../client/client.ts";
@@ -17,7 +17,7 @@ export type Difference =
   | { readonly kind: "missing" | "different"; readonly key: Uint8Array; readonly change: Change }
   | { readonly kind: "extra"; readonly key: Uint8Array; readonly change: Change };
 
-/** What makes `right` like `left`. Both in key order. */
+/** Yields the changes that make `right` equal to `left`. Both inputs must be sorted by key. */
 export async function* differences(
   left: AsyncIterable<Pair>,
   right: AsyncIterable<Pair>,
@@ -52,11 +52,11 @@ export async function* differences(
 export interface StoreDigest {
   readonly revision: number;
   readonly keys: number;
-  /** Over every key, value and lease id, in key order. */
+  /** Hash of every key, value and lease ID, in key order. */
   readonly sha256: string;
 }
 
-/** Everything a store holds now, in one hash. */
+/** Hashes the current contents of a store. */
 export async function digestOf(
   client: Client,
   onKeys: (keys: number) => void = () => {},
@@ -84,7 +84,10 @@ function isEqual(a: Pair, b: Pair): boolean {
   return sameValue && BigInt.asIntN(64, a.lease) === BigInt.asIntN(64, b.lease);
 }
 
-/** All pairs as of one revision, which `onRevision` is told with the first page. */
+/**
+ * Yields all key-value pairs at one revision. Calls `onRevision` with that revision when the first
+ * page arrives.
+ */
 export async function* pairsOf(
   client: Client,
   onRevision: (revision: number, keys: number) => void = () => {},

@@ -1,8 +1,12 @@
-// Everything that has come meanwhile, at once: whoever is slower than what it reads catches up in larger steps.
+// Groups the items of an async iterable into batches of whatever has arrived, so that a slow
+// consumer catches up in larger steps.
 
 import { Wakeup } from "../../base/async/wakeup.ts";
 
-/** Reads ahead by `max` items at most. Ends, and throws, as `items` does, after what was read before. */
+/**
+ * Yields batches, reading at most `max` items ahead. The end or error of `items` is passed on after
+ * all earlier items.
+ */
 export async function* gathered<Item>(
   items: AsyncIterable<Item>,
   max: number,

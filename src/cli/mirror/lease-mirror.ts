@@ -1,6 +1,9 @@
-// The source's leases at the destination: the same ids, the whole TTL, kept alive from here as long as the source has
-// them. Invariant: a key that is put with a lease there finds it, or is put without one because the lease has ended
-// at the source, where its keys are deleted with it and the deletions are on their way.
+// Mirrors the source's leases at the destination, with the same IDs and their full TTL, and keeps
+// them alive while the source has them.
+//
+// Invariant: a key is written to the destination with its lease, unless that lease has already
+// ended at the source. In that case the source has deleted the key, and the watch will deliver the
+// deletion.
 
 import type { Client } from "../../client/client.ts";
 import { hasReason } from "../../client/errors.ts";
@@ -15,7 +18,10 @@ export class LeaseMirror {
   readonly #onLost: (id: bigint) => void;
   readonly #held = new Map<bigint, Lease>();
 
-  /** `onLost`: the destination ended a lease that the source still has, and deleted its keys. */
+  /**
+   * `onLost` is called if the destination ends a lease that the source still has, which deletes its
+   * keys there.
+   */
   constructor(source: Client, destination: Client, onLost: (id: bigint) => void) {
     this.#source = source;
     this.#destination = destination;
@@ -26,7 +32,10 @@ export class LeaseMirror {
     return this.#held.size;
   }
 
-  /** Takes over what is new, and ends what is gone at the source. */
+  /**
+   * Grants the source's new leases at the destination, and revokes those that the source no longer
+   * has.
+   */
   async synchronise(): Promise<void> {
     const { ids } = await at("source", () => this.#source.leases.list());
     const there = new Set(ids);
@@ -41,7 +50,10 @@ export class LeaseMirror {
     }
   }
 
-  /** Whether the destination has the lease now. False when it has ended at the source. */
+  /**
+   * Makes sure that the destination has the lease. Returns false if the lease has ended at the
+   * source.
+   */
   async ensure(id: bigint): Promise<boolean> {
     if (this.#held.get(id)?.held) return true;
     const { ttlMs, grantedTtlMs } = await at("source", () => this.#source.leases.timeToLive(id));
@@ -56,7 +68,10 @@ export class LeaseMirror {
     return true;
   }
 
-  /** Gives each its whole TTL once more, for its holder to come over. Then nobody keeps them alive from here. */
+  /**
+   * Renews every lease once more, so that its holder has a full TTL to reconnect, and stops keeping
+   * it alive.
+   */
   async handOver(): Promise<void> {
     const leases = [...this.#held.values()];
     this.#held.clear();
@@ -74,7 +89,7 @@ export class LeaseMirror {
     try {
       return await this.#destination.leases.grant({ ttlMs, id });
     } catch (error) {
-      // Of an earlier run, or of a try whose answer was lost.
+      // An earlier run, or an attempt whose response was lost, may have granted the lease already.
       if (!hasReason(error, "leaseExists")) throw error;
       return this.#destination.leases.keepAlive(id);
     }

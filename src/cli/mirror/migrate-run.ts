@@ -1,4 +1,4 @@
-// What `portal migrate` does: starts the copy, shows how far it is, and cuts over when it is told to.
+// Implements `portal migrate`: starts the copy, shows its progress, and cuts over on request.
 
 import type { Client } from "../../client/client.ts";
 import { allKeys } from "../../client/kv/key-range.ts";
@@ -23,7 +23,7 @@ export interface MigrateFlags {
   readonly fromUser?: string;
 }
 
-/** How long nothing may be written before the two sides are compared. */
+/** How long the source must be free of writes before the two sides are compared. */
 const quietMs = 1_000;
 const pollMs = 500;
 const SHOWN_DIFFERENCES = 5;
@@ -57,7 +57,7 @@ export async function migrate(
       const wish = wishes(run, flags);
       try {
         const running = migration.run();
-        running.catch(() => {}); // told by the race
+        running.catch(() => {}); // The race below reports the error.
         const cutOver = follow({ migration, source, destination, view, wish, signal });
         await Promise.race([cutOver, running.then(() => cutOver)]);
       } catch (error) {
@@ -79,7 +79,10 @@ export async function migrate(
   );
 }
 
-/** That both answer, and are what they should be. */
+/**
+ * Checks that both clusters respond, that they are distinct, and that the destination is empty
+ * unless --replace is set.
+ */
 async function checkBoth(
   from: CommandRun,
   to: CommandRun,
@@ -99,7 +102,7 @@ async function checkBoth(
   const destination = await facts(to);
   const isSame =
     source.clusterId === destination.clusterId && source.memberId === destination.memberId;
-  // Two clusters of one member each may have the same ids; the same address is another matter.
+  // Two single-member clusters can have the same IDs, so compare the addresses too.
   if (isSame && from.globals.endpoints.join() === to.globals.endpoints.join()) {
     throw badArguments("--from and --to are the same cluster");
   }
@@ -117,7 +120,10 @@ async function checkBoth(
   }
 }
 
-/** Whether the cut-over is wanted: by the flag at once, by a line "c" later. */
+/**
+ * Returns an object whose `cutOver` becomes true when the user requests the cutover, with
+ * --cut-over or by entering "c".
+ */
 function wishes(run: CommandRun, flags: MigrateFlags): { readonly cutOver: boolean } {
   const wish = { cutOver: flags.cutOver ?? false };
   if (wish.cutOver) return wish;
@@ -138,7 +144,9 @@ interface Dependencies {
   readonly signal: AbortSignal;
 }
 
-/** Resolves after the cut-over, or when the signal aborts. */
+/**
+ * Polls the lag and performs the cutover. Resolves after the cutover, or when the signal aborts.
+ */
 async function follow(parts: Dependencies): Promise<void> {
   const { migration, view, wish, signal } = parts;
   let quietSinceMs = 0;
@@ -160,7 +168,10 @@ async function follow(parts: Dependencies): Promise<void> {
   }
 }
 
-/** Compares both sides. False when the source was written meanwhile. */
+/**
+ * Compares both sides and completes the cutover if they match. Returns false if the source changed
+ * during the comparison.
+ */
 async function verified(parts: Dependencies, revision: number): Promise<boolean> {
   const { migration, source, destination, view } = parts;
   view.onVerifying();

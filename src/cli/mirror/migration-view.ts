@@ -1,5 +1,5 @@
-// What a migration shows: a line that lives on a terminal, plain lines elsewhere, one JSON document an event with
-// `-w json`.
+// Displays a migration's progress: a live status line on a terminal, plain lines otherwise, or one
+// JSON document per event with `-w json`.
 
 import type { Cli } from "../commands/command-run.ts";
 import { type GoJson, goJson } from "../output/go-json.ts";
@@ -8,7 +8,7 @@ import type { Migration, MigrationEvents } from "./migration.ts";
 import type { Side } from "./persist.ts";
 
 const redrawMs = 200;
-/** Where there is no terminal, how often it says how far it is. */
+/** Interval between progress reports when there is no terminal. */
 const reportMs = 10_000;
 const BAR_WIDTH = 24;
 
@@ -47,7 +47,7 @@ export class MigrationView implements MigrationEvents {
     this.#clear();
   }
 
-  /** A line that stays. */
+  /** Prints a permanent line above the status line. */
   note(text: string): void {
     this.#clear();
     if (this.#isJson) this.#event("note", { text });

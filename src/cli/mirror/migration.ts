@@ -1,7 +1,9 @@
-// Makes one store like another and keeps it so: a base copy as of one revision, then every change after it in order.
-// When the source has compacted what is missing, or the destination lost keys with a lease, it begins again with a
-// base that changes only what differs. Invariant: at `revision`, source and destination hold the same keys, values
-// and lease ids; what lies above is on its way.
+// Replicates one store into another. It makes a base copy at one revision, and then applies every
+// later change in order. If the source compacts changes that are still needed, or the destination
+// loses a lease and its keys, it makes a new base copy that writes only the differences.
+//
+// Invariant: the destination has every change to keys, values and lease IDs up to the source's
+// `revision`. Later changes may be in flight.
 
 import type { Client } from "../../client/client.ts";
 import { hasReason } from "../../client/errors.ts";
@@ -16,7 +18,7 @@ import { gathered } from "./gathered.ts";
 import { LeaseMirror } from "./lease-mirror.ts";
 import { at, eachAt, persist, type Side, SideError } from "./persist.ts";
 
-/** What the one who watches is told. All are called often; none may throw. */
+/** Progress callbacks. They are called frequently and must not throw. */
 export interface MigrationEvents {
   onBaseStarted(revision: number, keys: number, why: string | undefined): void;
   onBaseProgress(keys: number, changed: number): void;
@@ -34,7 +36,7 @@ export class Migration {
   readonly #events: MigrationEvents;
   readonly #signal: AbortSignal;
   readonly #leases: LeaseMirror;
-  /** Ends the watch, so that a new base begins. */
+  /** Cancels the watch, so that a new base copy starts. */
   #rebase = new AbortController();
   #rebaseReason: string | undefined;
   #revision = 0;
@@ -51,7 +53,10 @@ export class Migration {
     );
   }
 
-  /** Everything up to this revision of the source is at the destination; 0 before the first base is done. */
+  /**
+   * The source revision up to which all changes are copied, or 0 until the first base copy
+   * completes.
+   */
   get revision(): number {
     return this.#revision;
   }
@@ -64,15 +69,17 @@ export class Migration {
     return this.#leases.count;
   }
 
-  /** True once the base is copied, and changes are followed. */
+  /** True while the base copy is complete and changes are being followed. */
   get isFollowing(): boolean {
     return this.#isFollowing;
   }
 
-  /** Resolves when the signal aborts; rejects with a SideError when it can not go on. */
+  /**
+   * Runs the migration until the signal aborts. Rejects with a SideError on a permanent failure.
+   */
   async run(): Promise<void> {
     const leases = this.#followLeases();
-    leases.catch(() => {}); // told below
+    leases.catch(() => {}); // The race below reports the error.
     try {
       while (!this.#signal.aborted) {
         this.#rebase = new AbortController();
@@ -94,12 +101,12 @@ export class Migration {
     }
   }
 
-  /** The last act: leases get their whole TTL. */
+  /** Finishes the migration by renewing every lease for its full TTL. */
   handOver(): Promise<void> {
     return this.#persist(() => this.#leases.handOver());
   }
 
-  /** The source's revision now. */
+  /** Returns the source's current revision. */
   async sourceRevision(): Promise<number> {
     const { header } = await this.#persist(() => at("source", () => this.#source.kv.count("\0")));
     return header.revision;
@@ -180,7 +187,7 @@ export class Migration {
     const changes = batch.changes;
     batch.clear();
     await this.#persist(async () => {
-      // A lease may end between the question and the transaction, on either side: ask again then.
+      // A lease can end on either side between the check and the transaction. If so, check again.
       for (let tries = 0; ; tries++) {
         const alive = await this.#livingLeases(changes);
         try {
@@ -196,7 +203,7 @@ export class Migration {
     });
   }
 
-  /** Those of the changes' leases that the destination has now. */
+  /** Mirrors the leases that the changes use, and returns those that are still alive. */
   async #livingLeases(changes: readonly Change[]): Promise<ReadonlySet<bigint>> {
     const alive = new Set<bigint>();
     const asked = new Set([0n]);

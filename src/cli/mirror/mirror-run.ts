@@ -1,4 +1,5 @@
-// What `portal make-mirror` does. Prints counts as etcdctl does; what goes wrong meanwhile is told on standard error.
+// Implements `portal make-mirror`. It prints counts as etcdctl does, and reports transient errors
+// on standard error.
 
 import { concatBytes } from "../../client/bytes.ts";
 import type { Client } from "../../client/client.ts";
@@ -14,7 +15,7 @@ import { eachAt, type PersistOptions, persist, type Side, SideError } from "./pe
 
 export interface MirrorFlags {
   readonly prefix: string;
-  /** Text with --dest-prefix, false with --no-dest-prefix. */
+  /** A string with --dest-prefix, and false with --no-dest-prefix. */
   readonly destPrefix?: string | boolean;
   readonly rev: number;
   readonly maxTxnOps: number;
@@ -45,7 +46,7 @@ export async function makeMirror(
   }
   if (flags.maxTxnOps < 1) throw badArguments("--max-txn-ops is at least 1");
   const second = towardsSecond(run, destination, "dest", { ...flags });
-  // Each side is asked once by itself: then it is plain which of them does not answer.
+  // Probe the destination on its own first, so that a connection error names the right cluster.
   await second.withClient((client) => client.get("\0", run.callOptions));
   await run.withClient((source) =>
     second.withClient(async (target) => {
@@ -100,7 +101,7 @@ class Mirror {
     await this.#run.cli.print(`${this.#total}\n`);
   }
 
-  /** Resolves to the revision from which changes are still to come. */
+  /** Copies the existing keys, and resolves to the first revision to watch. */
   async #copyAll(): Promise<number> {
     let revision = 0;
     for await (const page of eachAt("source", this.#source.kv.pages(this.#keys))) {

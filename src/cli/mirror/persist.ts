@@ -1,4 +1,5 @@
-// Patience with a server that is out of reach for a while: it is asked again until it answers, or somebody says stop.
+// Retries calls to a temporarily unavailable cluster, and tags errors with the side of the copy
+// that failed.
 
 import { Backoff } from "../../base/async/backoff.ts";
 import { Status } from "../../base/status.ts";
@@ -8,7 +9,7 @@ import { delay } from "../../io/time/delay.ts";
 
 export type Side = "source" | "destination";
 
-/** A call failed; says on which side. */
+/** A failed call to the source or the destination. */
 export class SideError extends Error {
   override readonly name = "SideError";
   readonly side: Side;
@@ -20,7 +21,7 @@ export class SideError extends Error {
     this.cause = cause;
   }
 
-  /** Whether the server may answer later. */
+  /** True if a retry may succeed. */
   get isPassing(): boolean {
     const { code, reason } = this.cause;
     return (
@@ -37,12 +38,12 @@ export class SideError extends Error {
 
 export interface PersistOptions {
   readonly signal?: AbortSignal;
-  /** Told at the first failure, and when it answers again. */
+  /** Called on the first failure. `onRecovered` is called when a retry succeeds. */
   readonly onTrouble: (side: Side, error: Error) => void;
   readonly onRecovered: (side: Side) => void;
 }
 
-/** What fails in `act`, as a SideError. */
+/** Runs `act`, and wraps a PortalError in a SideError. */
 export async function at<Result>(side: Side, act: () => Promise<Result>): Promise<Result> {
   try {
     return await act();
@@ -51,7 +52,7 @@ export async function at<Result>(side: Side, act: () => Promise<Result>): Promis
   }
 }
 
-/** As `at`, for what comes one by one. */
+/** Yields `items`, and wraps a PortalError in a SideError. */
 export async function* eachAt<Item>(
   side: Side,
   items: AsyncIterable<Item>,
@@ -63,7 +64,10 @@ export async function* eachAt<Item>(
   }
 }
 
-/** `act` must do no harm when it is done twice. Rejects with what is no matter of patience, or when told to stop. */
+/**
+ * Retries the idempotent `act` with backoff. Rejects on a permanent error, or on any error after
+ * the signal aborts.
+ */
 export async function persist<Result>(
   act: () => Promise<Result>,
   options: PersistOptions,

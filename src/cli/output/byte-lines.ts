@@ -1,16 +1,16 @@
-// Lines of output that may hold any bytes, gathered into one chunk.
+// Collects lines of output, which may contain arbitrary bytes, into one buffer.
 
 export class ByteLines {
   readonly #parts: Uint8Array[] = [];
 
-  /** A line out of text and bytes. */
+  /** Appends the parts, followed by a newline. */
   line(...parts: (string | Uint8Array)[]): this {
     for (const part of parts) this.#parts.push(typeof part === "string" ? Buffer.from(part) : part);
     this.#parts.push(NEWLINE);
     return this;
   }
 
-  /** What another printer made. */
+  /** Appends already formatted output. */
   append(output: string | Uint8Array): this {
     this.#parts.push(typeof output === "string" ? Buffer.from(output) : output);
     return this;

@@ -1,4 +1,5 @@
-// The screens of `portal cluster`: a table of members that fits 80 columns, and a list of checks.
+// Formats the output of `portal cluster`: a table of members that fits in 80 columns, and a list of
+// health checks.
 
 import {
   type ClusterReport,
@@ -20,7 +21,7 @@ export const CLUSTER_COLUMNS = [
   "RTT",
 ] as const;
 
-/** Columns from here on are numbers. */
+/** Index of the first numeric column. Numeric columns are right-aligned. */
 export const CLUSTER_FIRST_NUMBER = 3;
 
 export function clusterRows(report: ClusterReport): string[][] {
@@ -39,7 +40,7 @@ export function clusterRows(report: ClusterReport): string[][] {
   });
 }
 
-/** "cluster 1a2b: 3 members, leader m1, term 2, version 3.7.3" */
+/** Returns a title such as "cluster 1a2b: 3 members, leader m1, term 2, version 3.7.3". */
 export function clusterTitle(report: ClusterReport): string {
   const leader = leaderOf(report);
   const count = report.members.length;
@@ -56,7 +57,7 @@ export function clusterTitle(report: ClusterReport): string {
   ].join(", ");
 }
 
-/** What went wrong at which member, a line each. */
+/** Returns one line for each member error and alarm. */
 export function clusterProblems(report: ClusterReport): string[] {
   return [
     ...report.members.flatMap(({ member, problem, status }) => [
@@ -116,7 +117,7 @@ export function clusterHealthText(checks: readonly HealthCheck[], colors: Colors
   return `${lines.join("\n")}\n`;
 }
 
-/** For programs: ids as numbers, as elsewhere. */
+/** Returns the report as JSON. IDs are numbers, as in the other JSON output. */
 export function clusterStatusJson(report: ClusterReport): GoJson {
   const leader = leaderOf(report);
   return {

@@ -1,4 +1,4 @@
-// Colours, only where they are seen: on a terminal, unless NO_COLOR says otherwise.
+// Enables colours on a terminal or with FORCE_COLOR, unless NO_COLOR is set.
 
 import picocolors from "picocolors";
 import type { CliIo, OutputStream } from "../cli-io.ts";

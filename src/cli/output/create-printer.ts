@@ -1,4 +1,4 @@
-// The printer for an output format; each format's code is loaded only when it is asked for.
+// Creates the printer for an output format, loading only that format's code.
 
 import { unreachable } from "../../base/assert.ts";
 import type { OutputFormat } from "../commands/global-options.ts";

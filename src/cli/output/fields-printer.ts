@@ -1,4 +1,4 @@
-// Every field on a line of its own, `"Name" : value`, as etcdctl prints it.
+// The `fields` output format, which prints one `"Name" : value` line per field, as etcdctl does.
 
 import { formatDuration } from "../../base/text/durations.ts";
 import type { AuthStatus, RolePermissions, UserRoles } from "../../client/auth.ts";
@@ -248,7 +248,7 @@ export class FieldsPrinter implements Printer {
     return [
       field("ClusterID", this.#id(header.clusterId)),
       field("MemberID", this.#id(header.memberId)),
-      // Answers that are not about keys have no revision.
+      // Responses that do not involve keys have no revision.
       header.revision > 0 ? field("Revision", header.revision) : "",
       field("RaftTerm", header.raftTerm),
     ].join("");

@@ -1,5 +1,5 @@
-// JSON as Go's encoder writes it: 64-bit integers as bare digits, bytes as base64, `<`, `>` and `&`
-// escaped in strings, fields in the given order, undefined fields left out.
+// Encodes JSON as Go's encoder does. 64-bit integers are bare digits, bytes are base64, and `<`,
+// `>` and `&` are escaped in strings. Fields keep their order, and undefined fields are omitted.
 
 export type GoJson =
   | string
@@ -38,7 +38,10 @@ function isList(value: object): value is readonly GoJson[] {
   return Array.isArray(value);
 }
 
-/** Go's `omitempty`: zero, false, empty strings, bytes and lists are left out. */
+/**
+ * Emulates Go's `omitempty` by returning undefined for zero, false, and empty strings, bytes and
+ * lists.
+ */
 export function nonEmpty<Value extends GoJson>(value: Value): Value | undefined {
   if (value === 0 || value === 0n || value === false || value === "") return undefined;
   if (value instanceof Uint8Array || Array.isArray(value)) {

@@ -1,4 +1,5 @@
-// One JSON document a result, with etcdctl's field names, order and omissions.
+// The `json` output format, which prints one document per result with etcdctl's field names, order
+// and omissions.
 
 import { formatDuration } from "../../base/text/durations.ts";
 import type { AuthStatus, PermissionType, RolePermissions, UserRoles } from "../../client/auth.ts";
@@ -36,7 +37,7 @@ import type {
 
 type Fields = { readonly [field: string]: GoJson };
 
-/** etcd's enums, which its encoder writes as numbers. */
+/** The numeric values of etcd's enums, which etcdctl's JSON uses instead of names. */
 const PERMISSION_NUMBERS: Readonly<Record<PermissionType, number>> = {
   read: 0,
   write: 1,

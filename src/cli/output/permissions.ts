@@ -1,15 +1,18 @@
-// How a role's permissions read.
+// Formats a role's permissions.
 
 import type { Permission } from "../../client/auth.ts";
 import { isOpenEnded, prefixEnd } from "../../client/kv/key-range.ts";
 
-/** As etcdctl writes them, in parts because keys may be any bytes; `type` is what is listed. */
+/**
+ * Formats the permissions that allow `type` as etcdctl does. Each line is a list of parts, because
+ * keys can be arbitrary bytes.
+ */
 export function permissionLines(
   role: string,
   permissions: readonly Permission[],
   type: "read" | "write",
 ): (string | Uint8Array)[][] {
-  // The role "root" may do everything without being told so.
+  // The root role has full access without explicit permissions.
   if (role === "root" && permissions.length === 0) return [["[, <open ended>"]];
   return permissions
     .filter((permission) => permission.type === type || permission.type === "readwrite")
@@ -32,7 +35,7 @@ export function isWholeKeyspace({ key, rangeEnd }: Permission): boolean {
   return isOpenEnded(rangeEnd) && (key.length === 0 || isOpenEnded(key));
 }
 
-/** The prefix that the range is all of; undefined when it is none. */
+/** Returns the prefix that the range covers exactly, or undefined if it is not a prefix range. */
 export function prefixOf({ key, rangeEnd }: Permission): Uint8Array | undefined {
   const isPrefix = key.length > 0 && Buffer.compare(prefixEnd(key), rangeEnd) === 0;
   return isPrefix ? key : undefined;

@@ -1,8 +1,8 @@
-// Columns without lines between them, for lists that are read, searched and cut with other tools.
+// Formats tables without borders, which suits tools such as grep and cut.
 
 import type { Colors } from "./colors.ts";
 
-/** The last column gets what is left of `width`, and is cut there. */
+/** Formats the rows. The last column is truncated to the remainder of `width`. */
 export function plainTable(
   columns: readonly string[],
   rows: readonly (readonly string[])[],

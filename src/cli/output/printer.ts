@@ -1,4 +1,5 @@
-// What every output format can print. A printer turns results into bytes and writes nothing itself.
+// The interface that every output format implements. A printer converts results to bytes and does
+// no I/O.
 
 import type { AuthStatus, RolePermissions, UserRoles } from "../../client/auth.ts";
 import type { Member, MemberAdded, MemberList } from "../../client/cluster.ts";
@@ -62,32 +63,32 @@ export type MemberChange =
     };
 
 export interface AlarmReport {
-  /** Absent when there was nothing to ask for. */
+  /** Undefined for `alarm disarm`, which combines any number of responses. */
   readonly header: ResponseHeader | undefined;
   readonly alarms: readonly Alarm[];
 }
 
 export interface Downgraded {
   readonly header: ResponseHeader;
-  /** Of the cluster. */
+  /** The cluster version. */
   readonly version: string;
 }
 
-/** The users or the roles that there are. */
+/** A list of user names or role names. */
 export interface NameList {
   readonly header: ResponseHeader;
   readonly kind: "users" | "roles";
   readonly names: readonly string[];
 }
 
-/** What a snapshot file holds. */
+/** A summary of a snapshot file. */
 export interface SnapshotStatus {
-  /** CRC-32C over all buckets' names, keys and values. */
+  /** CRC-32C of all bucket names, keys and values. */
   readonly hash: number;
   readonly revision: number;
   readonly totalKeys: number;
   readonly totalSizeBytes: number;
-  /** Of the storage; empty when it is from an etcd before 3.6. */
+  /** The storage version. Empty for a snapshot from etcd before 3.6. */
   readonly version: string;
 }
 
@@ -109,7 +110,7 @@ export interface Printer {
   endpointStatus(list: readonly EndpointStatus[]): Output;
   endpointHash(list: readonly EndpointHash[]): Output;
   snapshotStatus(status: SnapshotStatus): Output;
-  /** A change that was made; `sentence` says so. */
+  /** Formats a successful change. `sentence` is the confirmation for the human-readable formats. */
   done(header: ResponseHeader, sentence: string): Output;
   authStatus(status: AuthStatus): Output;
   nameList(list: NameList): Output;
@@ -128,7 +129,7 @@ export interface RangePrintOptions {
 
 export const PLAIN_RANGE: RangePrintOptions = { valueOnly: false, countOnly: false };
 
-/** Sixteen digits, as leases are shown and given. */
+/** Formats a lease ID as 16 hexadecimal digits. */
 export function leaseHex(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16).padStart(16, "0");
 }
@@ -137,7 +138,7 @@ export function memberStatusWord(member: Member): "started" | "unstarted" {
   return member.name === "" ? "unstarted" : "started";
 }
 
-/** Bytes as `\x61\x62`. */
+/** Formats bytes as `\x61\x62`. */
 export function hexBytes(bytes: Uint8Array): string {
   let text = "";
   for (const byte of bytes) text += `\\x${byte.toString(16).padStart(2, "0")}`;

@@ -1,4 +1,4 @@
-// The bytes that etcdctl 3.7.3 prints for the same results.
+// Checks the printers against the bytes that etcdctl 3.7.3 prints for the same results.
 
 import { createColors } from "picocolors";
 import { describe, expect, test } from "vitest";

@@ -1,4 +1,4 @@
-// The columns that the simple and the table format share.
+// The columns that the simple and table formats share.
 
 import { formatDuration } from "../../base/text/durations.ts";
 import type { Member } from "../../client/cluster.ts";

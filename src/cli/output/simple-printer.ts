@@ -1,5 +1,5 @@
-// The default format, byte for byte etcdctl's when no colours are on: keys and values on lines of their
-// own, one sentence for everything else.
+// The default output format. Without colours, it is byte-for-byte identical to etcdctl's: keys and
+// values on separate lines, and one sentence for other results.
 
 import { formatDuration } from "../../base/text/durations.ts";
 import type { AuthStatus, RolePermissions, UserRoles } from "../../client/auth.ts";
@@ -230,7 +230,7 @@ export class SimplePrinter implements Printer {
   }
 }
 
-/** What the new member must be started with. */
+/** Returns the environment variables to start the new member with. */
 function newMemberVariables(change: Extract<MemberChange, { kind: "added" }>): string {
   const { member, members } = change.result;
   const cluster = members.flatMap(({ id, name, peerUrls }) =>

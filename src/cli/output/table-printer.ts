@@ -1,4 +1,5 @@
-// Tables for people. etcdctl has them for members and endpoints only; here everything has one.
+// The `table` output format. etcdctl has tables only for members and endpoints, but Portal supports
+// this format for every result.
 
 import Table from "cli-table3";
 import type { AuthStatus, RolePermissions, UserRoles } from "../../client/auth.ts";
@@ -149,7 +150,7 @@ export class TablePrinter implements Printer {
   }
 
   endpointStatus(list: readonly EndpointStatus[]): Output {
-    // A row of all that is wider than any terminal, so members become columns.
+    // Transpose the table, because one row with all the fields would be wider than a terminal.
     const [endpoints, ...lines] = STATUS_COLUMNS.map((column, index) => [
       column,
       ...list.map((entry) => statusRow(entry)[index] ?? ""),
@@ -205,7 +206,7 @@ export class TablePrinter implements Printer {
               : `from ${this.#bytes(key)} to before ${this.#bytes(rangeEnd)}`;
       return [name, type, keys];
     });
-    // The role "root" may do everything without being told so.
+    // The root role has full access without explicit permissions.
     if (rows.length === 0) rows.push([name, name === "root" ? "readwrite" : "nothing", ""]);
     return this.#table(["ROLE", "MAY", "KEYS"], rows);
   }
@@ -274,13 +275,14 @@ export class TablePrinter implements Printer {
 
   #bytes(bytes: Uint8Array): string {
     if (this.#options.hex) return hexBytes(bytes);
-    // Control characters other than line ends would break the table, and may command the terminal.
+    // Escape control characters other than newline. They would break the table and could control
+    // the terminal.
     return Buffer.from(bytes)
       .toString()
       .replace(/[^\P{Cc}\n]/gu, (char) => `\\x${char.charCodeAt(0).toString(16).padStart(2, "0")}`);
   }
 
-  /** Columns from `firstNumber` on are aligned to the right. */
+  /** Renders a table. Columns from index `firstNumber` onwards are right-aligned. */
   #table(
     columns: readonly string[],
     rows: readonly (readonly string[])[],

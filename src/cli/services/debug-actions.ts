@@ -1,4 +1,5 @@
-// What `portal services stats`, `logs` and `trace` do: they ask every instance of a service, each by its address.
+// Implements `portal services stats`, `logs` and `trace`, which query every instance of a service
+// directly.
 
 import { Status, StatusError, statusName } from "../../base/status.ts";
 import { formatDuration } from "../../base/text/durations.ts";
@@ -33,7 +34,7 @@ export interface TraceFlags extends DebugFlags {
 interface Instance {
   readonly id: string;
   readonly debug: ClientMethods<NonNullable<(typeof debugContract)["types"]>>;
-  /** For every call to it. */
+  /** Options for every call to this instance. */
   readonly options: {
     readonly address: string;
     readonly headers: Readonly<Record<string, string>>;
@@ -88,7 +89,10 @@ export async function trace(run: CommandRun, words: string[], flags: TraceFlags)
   await run.cli.print(plainTable(columns, spans.map(row), screenOf(run)));
 }
 
-/** Of one instance as they are; of several with the instance in front, one after the other or, when they are followed, as they come. */
+/**
+ * Prints the instances' logs. With several instances, each line is prefixed with the instance ID.
+ * The logs are printed one after another, or interleaved with --follow.
+ */
 export async function logs(run: CommandRun, words: string[], flags: LogFlags): Promise<void> {
   const { follow = false, lines: count = 100, since } = flags;
   const request = { count, follow, ...(since !== undefined && { sinceMs: since }) };
@@ -131,7 +135,7 @@ interface Answered<Answer> {
   readonly answer: Answer;
 }
 
-/** Says which instances do not answer; throws when none does. */
+/** Queries all instances concurrently and prints the failures. Throws if no instance responds. */
 async function fromEach<Answer>(
   run: CommandRun,
   instances: readonly Instance[],
@@ -177,7 +181,8 @@ async function withInstances(
     const clientFor = ({ metadata: { transport = "http" } }: ServiceNode) => {
       const known = clients.get(transport);
       if (known !== undefined) return known;
-      // An address alone does not say what reaches it: this client has nothing else.
+      // An address does not identify its transport, so give the client only the transport that the
+      // node registered.
       const all = standardTransports();
       const transports = all.filter(({ name }) => name === transport);
       const client = new NetworkClient({

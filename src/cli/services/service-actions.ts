@@ -1,4 +1,4 @@
-// What `portal services ...` does.
+// Implements `portal services list`, `call`, `watch` and `repl`.
 
 import { StatusError, statusName } from "../../base/status.ts";
 import { PortalError } from "../../client/errors.ts";
@@ -48,7 +48,7 @@ export async function call(run: CommandRun, words: string[], flags: CallFlags): 
 export async function watch(run: CommandRun, words: string[]): Promise<void> {
   const [service] = words;
   await withRegistry(run, async (registry) => {
-    // A watch waits for a store that is not there, without a word.
+    // Read first to detect an unreachable store, because a watch would wait for it silently.
     await (service === undefined ? registry.listServices() : registry.getService(service));
     using interruption = onInterrupt();
     const { signal } = interruption;
@@ -141,7 +141,10 @@ export async function withRegistry(
   });
 }
 
-/** The store's own failure is explained as for every other command; anything else would be printed with its stack. */
+/**
+ * Converts an error for display. A store error is unwrapped so that it gets the usual hint. Any
+ * other StatusError becomes a CommandError, which prints without a stack trace.
+ */
 function forPeople(error: unknown): unknown {
   if (!(error instanceof StatusError) || error instanceof PortalError) return error;
   if (error.cause instanceof PortalError) return error.cause;
@@ -179,7 +182,7 @@ function parseJson(text: string): unknown {
   }
 }
 
-/** Of `--header`. */
+/** Parses the `name=value` arguments of --header. */
 export function parseHeaders(texts: readonly string[] = []): Record<string, string> {
   return Object.fromEntries(texts.map(parseHeader));
 }

@@ -125,7 +125,7 @@ test("instances are shown as they come and go", async () => {
   const { io, out } = testIo();
   const argv = ["services", "watch", "greeter", `--endpoints=${portal.endpoints.join(",")}`];
   const watching = runCommandLine(argv, io);
-  // The watch may begin after the first of them has come and gone.
+  // Retry, because the watch may start after the first instance has already stopped.
   await vi.waitFor(async () => {
     await (await startGreeter("greeter-2")).stop();
     expect(out()).toContain("create greeter latest greeter-2");

@@ -1,4 +1,4 @@
-// portal services list, call, watch, repl; stats, logs, trace
+// Defines `portal services` and its subcommands.
 
 import { type Command, Option } from "commander";
 import { addingActions, type Cli, commandGroup } from "../commands/command-run.ts";
@@ -63,7 +63,7 @@ export function servicesCommand(cli: Cli, program: Command): Command {
   return group;
 }
 
-/** What instances tell of themselves. */
+/** Adds the commands that query the instances' debug endpoints. */
 function debugCommands(cli: Cli, group: Command): void {
   const add = addingActions(cli, group, () => import("./debug-actions.ts"));
   const details =

@@ -1,4 +1,4 @@
-// For tests: the world of a command line, in memory.
+// An in-memory CliIo for tests.
 
 import type { CliIo } from "../cli-io.ts";
 

@@ -1,4 +1,4 @@
-// Durations in command-line flags.
+// Parses durations in command-line flags.
 
 import { parseDuration } from "../../base/text/durations.ts";
 

@@ -1,4 +1,4 @@
-// Strings as Go writes them in source: what etcdctl prints with %q and reads in transactions.
+// Go string literals, which etcdctl prints with %q and parses in transactions.
 
 const SHORT: Readonly<Record<number, string>> = {
   7: "\\a",
@@ -15,7 +15,7 @@ const SHORT: Readonly<Record<number, string>> = {
 const decoder = new TextDecoder("utf-8", { fatal: true });
 const printable = /^[\p{L}\p{M}\p{N}\p{P}\p{S}]$/u;
 
-/** `bytes` in double quotes; what is not printable or not UTF-8 is escaped. */
+/** Returns `input` in double quotes, escaping unprintable characters and invalid UTF-8. */
 export function goQuote(input: Uint8Array | string): string {
   const bytes = typeof input === "string" ? Buffer.from(input) : input;
   let quoted = '"';
@@ -28,7 +28,9 @@ export function goQuote(input: Uint8Array | string): string {
   return `${quoted}"`;
 }
 
-/** The bytes behind a quoted string ("…" with escapes, or `…` without); undefined when it is malformed. */
+/**
+ * Decodes an interpreted ("…") or raw (`…`) string literal. Returns undefined if it is malformed.
+ */
 export function goUnquote(quoted: string): Uint8Array | undefined {
   const quote = quoted[0];
   if (quoted.length < 2 || quoted.at(-1) !== quote) return undefined;

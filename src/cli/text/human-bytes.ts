@@ -1,4 +1,4 @@
-// Sizes for people, in powers of 1,000 as etcdctl shows them: "20 kB", "2.1 GB".
+// Formats sizes in powers of 1,000, as etcdctl does: "20 kB", "2.1 GB".
 
 const UNITS = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
 
@@ -9,7 +9,7 @@ export function humanBytes(bytes: number): string {
   return `${amount < 10 ? amount.toFixed(1) : roundHalfEven(amount)} ${UNITS[power]}`;
 }
 
-/** As Go's %.0f rounds, so that sizes look the same. */
+/** Rounds like Go's %.0f, so that sizes match etcdctl's. */
 function roundHalfEven(amount: number): number {
   const floor = Math.floor(amount);
   if (amount - floor !== 0.5) return Math.round(amount);

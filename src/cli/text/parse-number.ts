@@ -1,15 +1,15 @@
-// Numbers on the command line.
+// Parses numbers and IDs on the command line.
 
 import { badArguments } from "../exit-code.ts";
 
-/** A whole number that JavaScript holds exactly. */
+/** Parses a safe integer. `what` names the argument in the error message. */
 export function parseInteger(what: string, text: string): number {
   const value = /^[+-]?\d+$/.test(text) ? Number(text) : Number.NaN;
   if (Number.isSafeInteger(value)) return value;
   throw badArguments(`bad ${what}: "${text}" is not a whole number`);
 }
 
-/** An id in hexadecimal, as leases and members are shown. */
+/** Parses a hexadecimal lease or member ID. */
 export function parseHexId(what: string, text: string): bigint {
   if (/^[0-9a-f]{1,16}$/i.test(text)) return BigInt(`0x${text}`);
   throw badArguments(
@@ -18,7 +18,7 @@ export function parseHexId(what: string, text: string): bigint {
   );
 }
 
-/** For commander: an option that takes a whole number. */
+/** Returns a commander argument parser for an integer option. */
 export function integerOption(name: string): (text: string) => number {
   return (text) => parseInteger(`--${name}`, text);
 }

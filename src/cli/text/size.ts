@@ -1,4 +1,4 @@
-// Sizes as people type them: "512MiB", "2GB", "64k".
+// Parses sizes such as "512MiB", "2GB" and "64k".
 
 const units: Readonly<Record<string, number>> = {
   "": 1,
@@ -17,7 +17,7 @@ const units: Readonly<Record<string, number>> = {
   tb: 1e12,
 };
 
-/** Bytes, or undefined for what is not a size. */
+/** Returns the size in bytes, or undefined if `text` is not a size. */
 export function parseSize(text: string): number | undefined {
   const match = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(text.trim());
   const unit = units[match?.[2]?.toLowerCase() ?? "?"];

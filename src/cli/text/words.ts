@@ -1,11 +1,14 @@
-// Splits a line into words as etcdctl does in its interactive modes: blanks separate, double quotes hold
-// Go's escapes, single quotes hold everything as it is.
+// Splits a line into words as etcdctl does in its interactive modes. Whitespace separates words,
+// double quotes allow Go's escapes, and single quotes are literal.
 
 import { goUnquote } from "./go-quote.ts";
 
 const WORD = /"(?:[^"\\]|\\.)*"|'[^']*'|[^'"\s]\S*[^'"\s]?/g;
 
-/** The words, as bytes because escapes can make any; undefined when a quoted word is malformed. */
+/**
+ * Returns the words as bytes, because escapes can produce any byte. Returns undefined if a quoted
+ * word is malformed.
+ */
 export function splitWords(line: string): Uint8Array[] | undefined {
   const words: Uint8Array[] = [];
   for (const [word] of line.matchAll(WORD)) {

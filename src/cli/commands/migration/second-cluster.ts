@@ -1,11 +1,14 @@
-// The flags that say how to get into a second cluster: `--from-user`, `--dest-cacert` and the like.
+// The credential and TLS flags for a second cluster, such as `--from-user` and `--dest-cacert`.
 
 import type { Command } from "commander";
 import { badArguments } from "../../exit-code.ts";
 import type { CommandRun } from "../command-run.ts";
 import { splitUser } from "../global-options.ts";
 
-/** `prefix`: "from" or "dest". */
+/**
+ * Adds the flags to `command`. `prefix` is "from" or "dest", and `what` names the cluster in the
+ * help.
+ */
 export function addAccessFlags(command: Command, prefix: string, what: string): Command {
   return command
     .option(`--${prefix}-user <name[:password]>`, `who to be at the ${what}`)
@@ -18,7 +21,9 @@ export function addAccessFlags(command: Command, prefix: string, what: string): 
     .option(`--${prefix}-key <file>`, "key of that certificate");
 }
 
-/** A run towards the second cluster, by the flags of `addAccessFlags`. */
+/**
+ * Returns a command context for the second cluster, configured by the flags from `addAccessFlags`.
+ */
 export function towardsSecond(
   run: CommandRun,
   endpoint: string,

@@ -1,4 +1,5 @@
-// portal transfer: the scheduler's REST calls and the dashboard, until a signal comes
+// Defines `portal transfer`, which serves the scheduler's REST API and the dashboard until it
+// receives a signal.
 
 import { type Command, Option } from "commander";
 import type { TransferFlags } from "../../server/transfer-run.ts";

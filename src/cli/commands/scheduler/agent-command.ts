@@ -1,4 +1,4 @@
-// portal agent: runs workers on this machine, until a signal comes
+// Defines `portal agent`, which runs workers on this machine until it receives a signal.
 
 import { hostname } from "node:os";
 import { type Command, Option } from "commander";
@@ -21,7 +21,7 @@ interface AgentFlags {
   readonly labels: Readonly<Record<string, string>>;
   readonly dataDir: string;
   readonly leaseTtl: number;
-  /** Undefined: with Ctrl-C, and not with SIGTERM. */
+  /** If undefined, Ctrl-C stops the workers and SIGTERM leaves them running. */
   readonly stopWorkers?: boolean;
   readonly reserveCpu: number;
   readonly reserveMemory: number;
@@ -166,7 +166,10 @@ async function end(agent: Agent, stopsWorkers: boolean, log: Logger): Promise<vo
   );
 }
 
-/** What the machine or another agent stands in the way of. */
+/**
+ * Rethrows an expected failure, such as a system error or a name that another agent holds, as a
+ * CommandError.
+ */
 function explainStart(error: unknown): never {
   const isExpected =
     error instanceof Error && ["NameTakenError", "StatusError"].includes(error.name);

@@ -1,4 +1,4 @@
-// portal agents list, show, drain
+// Defines `portal agents` and its subcommands.
 
 import type { Command } from "commander";
 import type { DrainFlags } from "../../worker/agent-actions.ts";

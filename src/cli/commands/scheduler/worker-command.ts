@@ -1,4 +1,5 @@
-// portal worker and its commands: their words, flags and help. What they do is in ../worker/.
+// Defines the arguments, flags and help of `portal worker` and its subcommands. The actions are in
+// src/cli/worker.
 
 import { type Command, Option } from "commander";
 import { badArguments } from "../../exit-code.ts";
@@ -121,7 +122,7 @@ function setCommand(cli: Cli, group: Command): void {
     },
     ({ set }) => set,
   ).option("--unset <keys>", "take variables away, or give fields their defaults", names);
-  // What is not named stays as it is.
+  // An omitted flag keeps the current value, so the help must not show the defaults of `create`.
   for (const option of addSpecFlags(command).options) {
     option.description = option.description.replace(/ \(default: .*\)$/, "");
   }

@@ -1,4 +1,4 @@
-// portal backup: full backups and increments, which together restore a store as it was at any revision
+// Defines `portal backup`, which takes full and incremental backups for point-in-time restores.
 
 import type { Command } from "commander";
 import type { BackupFlags } from "../../backup/backup-run.ts";

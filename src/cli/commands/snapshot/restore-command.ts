@@ -1,4 +1,5 @@
-// portal restore: a member's data directory, or a snapshot, out of backups, as of any revision that they hold
+// Defines `portal restore`, which creates a data directory or a snapshot from backups, at any
+// revision that they cover.
 
 import type { Command } from "commander";
 import type { ChainRestoreFlags } from "../../backup/restore-run.ts";

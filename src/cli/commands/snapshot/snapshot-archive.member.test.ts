@@ -1,4 +1,5 @@
-// One state, saved as an archive and in etcd's format: whatever is made of the two must agree.
+// Saves the same state as an archive and in etcd's format, and checks that every command gives the
+// same result for both.
 
 import { existsSync } from "node:fs";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
@@ -61,7 +62,10 @@ test("verify and status say the same of both", async () => {
   }
 });
 
-/** The rows that say who the cluster is and when leases end, and what a member on it answers. */
+/**
+ * Restores `file`, and returns the stored metadata, lease and auth rows and the responses of a
+ * member started on it.
+ */
 async function restored(file: string, flags: string[]) {
   const dataDir = await mkdtemp(join(folder, "restored-"));
   await snapshot("restore", file, `--data-dir=${dataDir}`, "--initial-cluster-token=new", ...flags);

@@ -1,4 +1,4 @@
-// portal snapshot save, status, verify, restore
+// Defines `portal snapshot save`, `status`, `verify` and `restore`.
 
 import { type Command, Option } from "commander";
 import type { DirectoryFlags } from "../../backup/directory-source.ts";
@@ -69,7 +69,7 @@ export function snapshotCommand(cli: Cli, program: Command): Command {
   return group;
 }
 
-/** Adds the flags that say where a stopped member's log is. */
+/** Adds the flags that locate or skip a stopped member's WAL. */
 function addSourceLogFlags(command: Command, walDirFlag: string): void {
   command
     .option(`${walDirFlag} <folder>`, "the stopped member's log, if it ran with --wal-dir")
@@ -105,7 +105,9 @@ function addRestore(cli: Cli, group: Command): Command {
   return addRestoreFlags(command);
 }
 
-/** How a data directory is made, from a snapshot or from a chain of backups. */
+/**
+ * Adds the flags that describe the restored member. Both `snapshot restore` and `restore` use them.
+ */
 export function addRestoreFlags(command: Command): Command {
   return (
     command
@@ -131,7 +133,8 @@ export function addRestoreFlags(command: Command): Command {
           .default(0),
       )
       .option("--mark-compacted", "mark all history as compacted; goes with --bump-revision")
-      // Of etcdutl; there is no map here whose size it could set.
+      // This flag is accepted for etcdutl compatibility and ignored, because Portal does not
+      // memory-map the database.
       .addOption(new Option("--initial-memory-map-size <bytes>").hideHelp())
   );
 }

@@ -1,4 +1,5 @@
-// portal snapshot restore: a member's data directory from a backup of Portal's or etcd's.
+// Implements `portal snapshot restore`, which creates a member's data directory from a Portal or
+// etcd snapshot.
 
 import { symlink } from "node:fs/promises";
 import { join, resolve } from "node:path";
@@ -59,7 +60,9 @@ export async function restoreSnapshot(
   );
 }
 
-/** Makes the data directory. Rejects with a CommandError; then nothing is left of it. */
+/**
+ * Creates the data directory. On failure, it leaves nothing behind and rejects with a CommandError.
+ */
 export function restoreFile(
   run: CommandRun,
   options: RestoreOptions,
@@ -68,7 +71,7 @@ export function restoreFile(
   return withSpinner(run.cli, "restoring", restore(options, source));
 }
 
-/** Checks the flags. */
+/** Validates the flags and converts them to restore options. */
 export function restoreOptions(flags: RestoreFlags): RestoreOptions {
   const { name, bumpRevision } = flags;
   if (bumpRevision < 0) throw badArguments("--bump-revision can not be negative");
@@ -113,7 +116,7 @@ async function restore(options: RestoreOptions, source: RestoreSource) {
       clock: systemClock,
       lookUpHost: async (name) => (await systemHostNames.addressesOf(name))[0] as string,
     });
-    // The server looks for the log in its data directory only.
+    // Link the WAL into the data directory, so that the server finds it without --wal-dir.
     if (walDir !== undefined) await symlink(resolve(walDir), join(dataDir, "member", "wal"));
     return restored;
   } catch (error) {

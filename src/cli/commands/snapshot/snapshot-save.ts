@@ -1,5 +1,5 @@
-// portal snapshot save: one member's database, streamed to a file that has its name only once it is whole, checked
-// and durable.
+// Implements `portal snapshot save`. One member's database is streamed to a temporary file, which
+// is renamed once it is complete, verified and durable.
 
 import { createHash } from "node:crypto";
 import { mkdir } from "node:fs/promises";
@@ -20,7 +20,7 @@ import { humanBytes } from "../../text/human-bytes.ts";
 import type { CommandRun } from "../command-run.ts";
 
 const hashBytes = 32;
-/** The file is a multiple of it, so the rest tells whether a hash follows. */
+/** A database's size is a multiple of this, so the remainder shows whether a hash is appended. */
 const sectorBytes = 512;
 
 export interface SaveFlags {
@@ -86,7 +86,7 @@ async function saveDirectory(
   });
 }
 
-/** Saves one member's database to `path`. Returns the storage version that the server says. */
+/** Saves one member's database to `path`. Returns the storage version that the server reports. */
 export async function fetchSnapshot(
   run: CommandRun,
   client: Client,
@@ -123,11 +123,14 @@ export async function fetchSnapshot(
   }
 }
 
-/** Hashes and writes; the next part is awaited while the last one is written. */
+/**
+ * Hashes a snapshot stream and writes it to a file. Receiving the next part overlaps with writing
+ * the previous one.
+ */
 export class Download {
   readonly #file: DiskFile;
   readonly #hash = createHash("sha256");
-  /** The last bytes so far: they may be the hash. */
+  /** The last bytes received. They are not hashed yet, because they may be the trailing SHA-256. */
   #tail = Buffer.alloc(0);
   #writing: Promise<void> = Promise.resolve();
   receivedBytes = 0;
@@ -144,7 +147,7 @@ export class Download {
     this.receivedBytes += bytes.length;
     const before = this.#writing;
     this.#writing = before.then(() => this.#file.write(bytes, 0, bytes.length, position));
-    this.#writing.catch(() => undefined); // told where it is waited for
+    this.#writing.catch(() => undefined); // The error surfaces when the write is awaited.
     const joined = Buffer.concat([this.#tail, bytes]);
     const settled = Math.max(0, joined.length - hashBytes);
     this.#hash.update(joined.subarray(0, settled));
@@ -163,7 +166,7 @@ export class Download {
     await this.#file.datasync();
   }
 
-  /** Resolves when no write is under way, however they ended. */
+  /** Resolves once all writes have settled, whether or not they succeeded. */
   async settled(): Promise<void> {
     await this.#writing.catch(() => undefined);
   }
@@ -173,7 +176,7 @@ function refused(message: string): CommandError {
   return new CommandError(ExitCode.interrupted, message, "it was damaged on its way: try again");
 }
 
-/** What the disk refuses is told in a sentence. */
+/** Runs `act`, and converts a disk error into a CommandError that names `path`. */
 async function onDisk<Result>(path: string, act: () => Promise<Result>): Promise<Result> {
   try {
     return await act();

@@ -1,5 +1,5 @@
-// portal snapshot status: checks a database file from end to end and says what it holds, with the numbers that
-// etcdutl gets from it.
+// Implements `portal snapshot status`, which checks a database file and prints the same figures as
+// etcdutl.
 
 import { stat } from "node:fs/promises";
 import { updateCrc32c } from "../../../base/encoding/crc32c.ts";
@@ -22,7 +22,7 @@ import { withSpinner } from "../../progress-bar.ts";
 import type { CommandRun } from "../command-run.ts";
 
 const revisionBytes = 17;
-/** One Set holds at most 2^24 keys. */
+/** Number of sets that the keys are sharded over, because a Set holds at most 2^24 entries. */
 const keySets = 256;
 
 export async function showStatus(
@@ -63,7 +63,9 @@ async function readArchiveStatus(path: string): Promise<SnapshotStatus> {
   };
 }
 
-/** Rejects with a StatusError when the file is damaged or is not there. */
+/**
+ * Reads the status of a bbolt file. Rejects with a StatusError if the file is damaged or missing.
+ */
 export async function readStatus(path: string): Promise<SnapshotStatus> {
   const file = await BboltFile.open({ disk: systemDisk, path });
   try {
@@ -91,7 +93,10 @@ export async function readStatus(path: string): Promise<SnapshotStatus> {
   }
 }
 
-/** A record's value follows its key in the file. */
+/**
+ * Adds the records to the hash. A value directly follows its key in the file, so one range covers
+ * both.
+ */
 function hashRecords(start: number, { bytes, bounds, count }: Entries): number {
   let hash = start;
   for (let i = 0; i < count; i++) {
@@ -100,7 +105,7 @@ function hashRecords(start: number, { bytes, bounds, count }: Entries): number {
   return hash;
 }
 
-/** The last revision, and which keys are there after it. */
+/** Tracks the latest revision and the keys that exist at it. */
 class HistorySummary {
   revision = 0;
   readonly #view = new KeyValueView();
@@ -135,7 +140,7 @@ class HistorySummary {
   }
 }
 
-/** "3.7.0"; empty for what is no version. */
+/** Returns `text` if it is a version such as "3.7.0", and otherwise an empty string. */
 function plainVersion(text: string): string {
   return /^\d+\.\d+\.\d+(?:[-+].*)?$/.test(text) ? text : "";
 }

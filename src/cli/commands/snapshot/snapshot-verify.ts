@@ -1,4 +1,5 @@
-// portal snapshot verify: a database file or an archive checked from end to end, and what was checked.
+// Implements `portal snapshot verify`, which fully checks a database file or an archive and lists
+// the checks.
 
 import { systemDisk } from "../../../io/disk/disk.ts";
 import { isArchive } from "../../../store/storage/lsm/archive.ts";
@@ -22,7 +23,7 @@ import { withSpinner } from "../../progress-bar.ts";
 import { humanBytes } from "../../text/human-bytes.ts";
 import type { CommandRun } from "../command-run.ts";
 
-/** A data directory has no SHA-256. */
+/** The result of a check. `sha256` is absent for a data directory. */
 type Report = (SnapshotContents | DatabaseReport) & { readonly sha256?: string };
 
 export async function verifySnapshot(

@@ -121,7 +121,7 @@ describe("restore", () => {
     const dataDir = join(folder, "refused");
     const bytes = await readFile(saved);
     const damaged = join(folder, "damaged.db");
-    // In the middle of the largest bucket's pages.
+    // Corrupt a page of the largest bucket.
     bytes.fill(0xa5, 5 * 4096 + 8, 5 * 4096 + 24);
     await writeFile(damaged, bytes);
     const refused = await run("restore", damaged, `--data-dir=${dataDir}`);
