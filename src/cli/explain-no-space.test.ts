@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { noSpaceHint } from "./explain-no-space.ts";
 
-test("a refusal for space is put down to the quota, to the disk, or to either", () => {
+test("the no-space hint blames the quota, the disk, or both if the cause is unknown", () => {
   const roomy = { errors: [], dbSizeBytes: 1e6, dbQuotaBytes: 2e9 };
   expect(noSpaceHint(roomy)).toMatch(/^the disk is full/);
   expect(noSpaceHint({ ...roomy, errors: ["memberID:1 alarm:NOSPACE "] })).toMatch(/^compact/);

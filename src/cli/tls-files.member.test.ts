@@ -44,13 +44,13 @@ async function run(...words: string[]): Promise<string> {
   return said;
 }
 
-test("without --cacert the machine's authorities count", async () => {
+test("trusts the system's CAs without --cacert", async () => {
   vi.stubEnv("SSL_CERT_FILE", saved("bundle", authority.cert)).stubEnv("NODE_EXTRA_CA_CERTS", "");
   onTestFinished(() => void vi.unstubAllEnvs());
   expect(await put("--dial-timeout=1m", "--command-timeout=1m")).toBe("OK\n");
 });
 
-test("a --cacert of another authority is named, with whose it is", async () => {
+test("names the subject of a --cacert that did not sign the server's certificate", async () => {
   const other = saved("other.pem", (await TestAuthority.create("other")).cert);
   await expect.poll(() => put(`--cacert=${other}`)).toMatch(/other\.pem is not .*"CN=other"/);
 });
@@ -63,7 +63,7 @@ test("with certificates, metrics are fetched over TLS from an endpoint without a
 test.each([
   ["--dest", ["make-mirror"]],
   ["--from", ["migrate", "--from"]],
-])("the files of a second cluster are named with their %s flags", async (side, command) => {
+])("errors about a second cluster's TLS files name the %s flags", async (side, command) => {
   const ask = (...more: string[]) => run(...command, server.clientUrls[0] as string, ...more);
   expect(await ask(`${side}-cacert=${saved("empty", "")}`)).toContain(`${side}-cacert: `);
   const swapped = [`${side}-cert=${join(folder, "key")}`, `${side}-key=${join(folder, "cert")}`];

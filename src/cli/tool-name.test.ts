@@ -37,11 +37,11 @@ test.each([
   ["by a project's script", "app", { PATH: npx.PATH }, "node_modules/.bin/portal"],
   ["by a script that left the folder", "app", { INIT_CWD: at("global") }, whole],
   ["as it is told", "app", { PORTAL_TOOL: "kv" }, "kv"],
-])("the command's name %s", (_, folder, environment, name) => {
+])("finds the command name when run %s", (_, folder, environment, name) => {
   expect(toolName({ path, environment, folder: at(folder) })).toBe(name);
 });
 
-test("commands get the name, other words stay", () => {
+test('replaces "portal" only where it starts a command', () => {
   expect(spellCommands("e.g. portal get portal x; `portal\nput`; ./portal-data", "$&")).toBe(
     "e.g. $& get portal x; `$&\nput`; ./portal-data",
   );
@@ -51,7 +51,7 @@ test("commands get the name, other words stay", () => {
 });
 
 test.each(["--help", "txn --help", "completion --help", "put a b c", "lease revoke", "nonsense"])(
-  "what `%s` advises can be typed",
+  "the output of `%s` uses the actual command name",
   async (line) => {
     const { io, out, err } = testIo();
     await runCommandLine(line.split(" "), { ...io, tool: () => "npx portal" });

@@ -15,7 +15,7 @@ const put = (key: string, value = "", lease = 0n): Change & { kind: "put" } => (
 });
 
 describe("a batch", () => {
-  test("changes no key twice", () => {
+  test("rejects a second change to the same key", () => {
     const batch = new ChangeBatch();
     expect(batch.add(put("a"))).toBe(true);
     expect(batch.add(put("b"))).toBe(true);
@@ -25,7 +25,7 @@ describe("a batch", () => {
     expect(batch.changes).toHaveLength(1);
   });
 
-  test("keeps to the limits, but for a change that is alone", () => {
+  test("enforces the limits, except for its first change", () => {
     const batch = new ChangeBatch({ operations: 2, bytes: 1_000 });
     expect(batch.add(put("a", "x".repeat(5_000)))).toBe(true);
     expect(batch.add(put("b"))).toBe(false);
@@ -42,7 +42,7 @@ describe("differences", () => {
     for (const name of [...store.keys()].sort()) yield store.get(name) as Pair;
   }
 
-  test("make one store like the other, whatever they hold", async () => {
+  test("make any store equal to any other", async () => {
     for (let seed = 1; seed <= 50; seed++) {
       const random = new Random(seed);
       const store = () => {
@@ -66,8 +66,8 @@ describe("differences", () => {
   });
 });
 
-describe("gathered", () => {
-  test("gives all that has come, in order, and reads ahead no further than it may", async () => {
+describe("readInBatches", () => {
+  test("yields all items in order and limits the read-ahead", async () => {
     let read = 0;
     async function* numbers() {
       for (; read < 100; read++) yield read;
@@ -84,7 +84,7 @@ describe("gathered", () => {
     expect(largest).toBe(10);
   });
 
-  test("throws what it reads throws, after what came before", async () => {
+  test("rethrows the source's error after the earlier items", async () => {
     async function* broken() {
       yield 1;
       throw new Error("broken");
@@ -98,7 +98,7 @@ describe("gathered", () => {
   });
 });
 
-describe("persist", () => {
+describe("retryTransient", () => {
   const failing = (times: number, error: Error) => {
     let calls = 0;
     return () =>
@@ -109,7 +109,7 @@ describe("persist", () => {
       });
   };
 
-  test("asks again until it is answered, and says so once", async () => {
+  test("retries until success, and reports the outage and the recovery once", async () => {
     const told: string[] = [];
     const result = await persist(failing(2, new PortalError(Status.UNAVAILABLE, "away")), {
       onTrouble: (side, error) => told.push(`${side}: ${error.message}`),
@@ -119,7 +119,7 @@ describe("persist", () => {
     expect(told).toEqual(["destination: away", "destination again"]);
   });
 
-  test("is not patient with what does not pass, and stops when told to", async () => {
+  test("does not retry after a permanent error or an abort", async () => {
     const options = { onTrouble: () => {}, onRecovered: () => {} };
     const denied = new PortalError(Status.PERMISSION_DENIED, "no");
     await expect(persist(failing(1, denied), options)).rejects.toMatchObject({

@@ -32,8 +32,8 @@ const printed = async (
   hex = false,
 ) => Buffer.from(print(await createPrinter(format, { hex, colors }))).toString();
 
-describe("simple", () => {
-  test("get", async () => {
+describe("the simple format", () => {
+  test("prints a range as text, as hex or as values only", async () => {
     expect(await printed("simple", (p) => p.range(range, PLAIN_RANGE))).toBe("a\n<1>\n");
     expect(await printed("simple", (p) => p.range(range, PLAIN_RANGE), true)).toBe(
       "\\x61\n\\x3c\\x31\\x3e\n",
@@ -42,14 +42,14 @@ describe("simple", () => {
     expect(await printed("simple", (p) => p.range(range, valueOnly))).toBe("<1>\n");
   });
 
-  test("bytes pass unchanged", async () => {
+  test("prints arbitrary bytes unchanged", async () => {
     const printer = await createPrinter("simple", { hex: false, colors });
     const raw = new KeyValue({ ...kv, value: Uint8Array.of(0xff, 0x00) } as never);
     const output = printer.range({ ...range, kvs: [raw] }, PLAIN_RANGE);
     expect([...(output as Uint8Array)]).toEqual([0x61, 10, 0xff, 0x00, 10]);
   });
 
-  test("txn", async () => {
+  test("prints a transaction's outcome and each result", async () => {
     const put = { header, revision: 9, previous: undefined };
     const report = {
       header,
@@ -63,7 +63,7 @@ describe("simple", () => {
     expect(await printed("simple", (p) => p.txn(report))).toBe("FAILURE\n\nOK\n\na\n<1>\n\n0\n");
   });
 
-  test("leases", async () => {
+  test("prints the TTL of a live lease and of an expired one", async () => {
     const result = {
       header,
       id: 0x123n,
@@ -90,7 +90,7 @@ describe("simple", () => {
   });
 });
 
-test("json", async () => {
+test("the json format matches Go's encoder", async () => {
   expect(await printed("json", (p) => p.range(range, PLAIN_RANGE))).toBe(
     '{"header":{"cluster_id":10144879847569953045,"member_id":12428976124636271536,"revision":9,' +
       '"raft_term":2},"kvs":[{"key":"YQ==","create_revision":8,"mod_revision":9,"version":2,' +
@@ -101,7 +101,7 @@ test("json", async () => {
   );
 });
 
-test("fields", async () => {
+test("the fields format prints one field per line", async () => {
   expect(await printed("fields", (p) => p.range(range, PLAIN_RANGE))).toBe(
     [
       '"ClusterID" : 10144879847569953045',
@@ -121,7 +121,7 @@ test("fields", async () => {
   );
 });
 
-test("table", async () => {
+test("the table format prints key-value pairs and escapes control characters", async () => {
   const output = await printed("table", (p) => p.range(range, PLAIN_RANGE));
   expect(output).toContain("│ KEY │ VALUE │ CREATED │ MODIFIED │ VERSION │ LEASE │");
   expect(output).toContain("│ a   │ <1>   │       8 │        9 │       2 │       │");
@@ -130,7 +130,7 @@ test("table", async () => {
   expect(tamed).toContain("\\x1b[31m");
 });
 
-test("users, roles and alarms", async () => {
+test("prints users, roles and alarms", async () => {
   const role = {
     header,
     permissions: [

@@ -52,7 +52,7 @@ async function run(...argv: string[]) {
   return { exitCode, out: out(), err: err() };
 }
 
-test("every instance tells its figures, whatever transport reaches it", async () => {
+test("stats reports every instance, regardless of its transport", async () => {
   const { out } = await run("stats", "greeter");
   expect(out).toMatch(/^INSTANCE +UP +MEMORY.*\ngreeter-0 .* 2 +0 +0\ngreeter-1 .* 2 +0 +0\n$/);
   const { instances } = JSON.parse((await run("stats", "greeter", "-w", "json")).out);
@@ -62,7 +62,7 @@ test("every instance tells its figures, whatever transport reaches it", async ()
   ]);
 });
 
-test("the last calls of all instances are in the order of their beginning", async () => {
+test("trace lists the recent calls of all instances", async () => {
   const { out } = await run("trace", "greeter");
   expect(out.match(/greeter\/hello +\S+ +OK/g)).toHaveLength(4);
   const { calls } = JSON.parse((await run("trace", "greeter", "--calls=1", "-w=json")).out);
@@ -72,7 +72,7 @@ test("the last calls of all instances are in the order of their beginning", asyn
   ]);
 });
 
-test("logs are printed instance by instance, and followed as they come", async () => {
+test("logs prints each instance's lines in turn, and follows new lines with -f", async () => {
   const { out } = await run("logs", "greeter", "--lines", "1", "--since", "1h");
   expect(out).toMatch(/^greeter-0 \| .*\tserving\t.*\ngreeter-1 \| .*\tserving\t.*\n$/);
   const followed = testIo();
@@ -85,7 +85,7 @@ test("logs are printed instance by instance, and followed as they come", async (
   expect(await following).toBe(0);
 });
 
-test("what can not be told is said, with what to do", async () => {
+test("reports a service without debug support, an unknown service and invalid flags", async () => {
   expect(await run("stats", "silent")).toMatchObject({
     exitCode: 1,
     err: expect.stringContaining("debug: new Debug()"),

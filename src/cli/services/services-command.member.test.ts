@@ -62,7 +62,7 @@ async function run(argv: readonly string[], stdin = "") {
   return { exitCode, out: out(), err: err() };
 }
 
-test("services and their instances are listed", async () => {
+test("lists services and their instances", async () => {
   const services = await run(["list"]);
   expect(services.out).toMatch(
     /^SERVICE +VERSION +INSTANCES +ENDPOINTS\ngreeter +latest +1 +hello, /,
@@ -72,7 +72,7 @@ test("services and their instances are listed", async () => {
   expect((await run(["list", "shop"])).err).toContain("Nobody offers shop");
 });
 
-test("endpoints of every kind are called", async () => {
+test("calls unary and streaming endpoints", async () => {
   expect((await run(["call", "greeter", "hello", '{"name": "Ann"}'])).out).toBe(
     '{"text":"Hello Ann"}\n',
   );
@@ -84,7 +84,7 @@ test("endpoints of every kind are called", async () => {
   expect((await run(["call", "greeter", "sum", "3", "4"])).out).toBe("7\n");
 });
 
-test("what goes wrong is said", async () => {
+test("reports invalid requests, unknown targets and invalid arguments", async () => {
   const invalid = await run(["call", "greeter", "hello", "{}"]);
   expect(invalid).toMatchObject({ exitCode: 1, err: expect.stringContaining("INVALID_ARGUMENT") });
   expect((await run(["call", "greeter", "bye"])).err).toContain("hello, count, sum".split(", ")[0]);
@@ -94,7 +94,7 @@ test("what goes wrong is said", async () => {
 });
 
 test.each(["call shop buy", "call greeter bye", "stats shop", "logs shop", "trace shop"])(
-  "%s names what there is instead, in one line",
+  "%s lists the available names in a one-line error",
   async (line) => {
     expect(await run(line.split(" "))).toMatchObject({
       exitCode: 1,
@@ -104,7 +104,7 @@ test.each(["call shop buy", "call greeter bye", "stats shop", "logs shop", "trac
 );
 
 test.each(["list", "watch", "call greeter hello", "stats greeter"])(
-  "%s says when the store does not let it in",
+  "%s reports that the store requires authentication",
   async (line) => {
     const { io, err } = testIo();
     const argv = ["services", ...line.split(" "), `--endpoints=${guarded.endpoints.join(",")}`];
@@ -113,7 +113,7 @@ test.each(["list", "watch", "call greeter hello", "stats greeter"])(
   },
 );
 
-test("lines are calls, and a wrong one does not end it", async () => {
+test("the REPL runs each line as a call and continues after an error", async () => {
   const lines = ['greeter hello {"name": "Ann"}', "greeter hello", "list", "exit", "never read"];
   const { out, err } = await run(["repl"], lines.join("\n"));
   expect(out).toContain('{"text":"Hello Ann"}\n');
@@ -121,7 +121,7 @@ test("lines are calls, and a wrong one does not end it", async () => {
   expect(err).toContain("INVALID_ARGUMENT");
 });
 
-test("instances are shown as they come and go", async () => {
+test("watch prints instances as they register and deregister", async () => {
   const { io, out } = testIo();
   const argv = ["services", "watch", "greeter", `--endpoints=${portal.endpoints.join(",")}`];
   const watching = runCommandLine(argv, io);

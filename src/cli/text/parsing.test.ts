@@ -25,8 +25,9 @@ describe("durations", () => {
     ["7", 7_000],
   ])("%s is %d ms", (input, expected) => expect(parseDurationMs(input)).toBeCloseTo(expected, 9));
 
-  test.each(["", "s", "5 s", "-5s", "5sec", "1e3s", "+5s", ".5s", "5.s"])("%j is none", (input) =>
-    expect(parseDurationMs(input)).toBeUndefined(),
+  test.each(["", "s", "5 s", "-5s", "5sec", "1e3s", "+5s", ".5s", "5.s"])(
+    "%j is rejected",
+    (input) => expect(parseDurationMs(input)).toBeUndefined(),
   );
 
   test.each([
@@ -46,7 +47,7 @@ describe("quoting", () => {
     ['say "hi"\n', '"say \\"hi\\"\\n"'],
     ["é☃😀", '"é☃😀"'],
     ["\u200b\x00\x7f", '"\\u200b\\x00\\x7f"'],
-  ])("%j", (input, expected) => expect(goQuote(input)).toBe(expected));
+  ])("quotes %j as Go does", (input, expected) => expect(goQuote(input)).toBe(expected));
 
   test("bytes that are not UTF-8 are escaped one by one", () => {
     expect(goQuote(Uint8Array.of(0x61, 0xff, 0xe2, 0x82))).toBe('"a\\xff\\xe2\\x82"');
@@ -87,7 +88,7 @@ test.each([
 ])("%d bytes are shown as %s", (bytes, expected) => expect(humanBytes(bytes)).toBe(expected));
 
 describe("global options", () => {
-  test("a flag wins over PORTAL_X, which wins over ETCDCTL_X", () => {
+  test("a flag overrides PORTAL_X, which overrides ETCDCTL_X", () => {
     const env = { PORTAL_WRITE_OUT: "json", ETCDCTL_WRITE_OUT: "table", ETCDCTL_ENDPOINTS: "a,b" };
     expect(resolveGlobalOptions([], env)).toMatchObject({
       writeOut: "json",
@@ -100,7 +101,7 @@ describe("global options", () => {
     });
   });
 
-  test("user and password may be given together or apart", () => {
+  test("the password can be part of --user or passed separately", () => {
     expect(resolveGlobalOptions([{ user: "root:a:b" }], {})).toMatchObject({
       user: "root",
       password: "a:b",
@@ -111,7 +112,7 @@ describe("global options", () => {
     });
   });
 
-  test("bad values are refused with what would do", () => {
+  test("rejects an unsupported format and an invalid duration", () => {
     expect(() => resolveGlobalOptions([{ writeOut: "yaml" }], {})).toThrow(
       expect.objectContaining({ exitCode: 4, message: "unsupported output format" }),
     );
@@ -121,7 +122,7 @@ describe("global options", () => {
 
 describe("ranges", () => {
   const flags = { consistency: "l" };
-  test("prefix, from-key, range end and plain key", () => {
+  test("builds selectors for a prefix, --from-key, a range and a single key", () => {
     expect(rangeCall(["a"], { ...flags, prefix: true }).selector).toEqual({ prefix: "a" });
     expect(rangeCall(["a"], { ...flags, fromKey: true }).selector).toEqual({ from: "a" });
     expect(rangeCall(["a", "c"], flags).selector).toEqual({ from: "a", to: "c" });
@@ -152,7 +153,7 @@ describe("transactions", () => {
     ['version("k") != "3"', { target: 0, result: 3, targetUnion: { $case: "version", value: 3n } }],
     ['value("k") < "v"', { target: 3, result: 2 }],
     ['lease("k") = "7b"', { target: 4, targetUnion: { $case: "lease", value: 123n } }],
-  ])("%s", (line, expected) => {
+  ])("parses the comparison %s", (line, expected) => {
     expect(parseCondition(line).toWire(everywhere)).toMatchObject(expected);
   });
 
@@ -166,7 +167,7 @@ describe("transactions", () => {
     expect(text(request.value.value)).toBe("a b");
   });
 
-  test("steps take the flags of their commands", () => {
+  test("requests accept the flags of the corresponding commands", () => {
     const { kind, operation } = parseStep("get k --prefix --limit 3 --keys-only");
     expect(kind).toBe("range");
     expect(operation.toWire(everywhere).request).toMatchObject({
@@ -193,7 +194,7 @@ describe("transactions", () => {
 });
 
 describe("watch", () => {
-  test("the key may come from the environment, and then only from there", () => {
+  test("takes the key from the environment, and rejects conflicting or missing arguments", () => {
     const env = { ETCDCTL_WATCH_KEY: "a", ETCDCTL_WATCH_RANGE_END: "c" };
     expect(watchCall({ words: [], exec: ["true"] }, {}, env).selector).toEqual({
       from: "a",
@@ -204,7 +205,7 @@ describe("watch", () => {
     expect(() => watchCall({ words: ["a"], exec: [] }, {}, {})).toThrow(/no commands/);
   });
 
-  test("lines of the interactive mode", () => {
+  test("parses the lines of interactive mode", () => {
     expect(parseWatchLine("progress", {})).toBe("progress");
     expect(parseWatchLine('watch --prefix "a b" --rev 4 -- echo "x y"', {})).toMatchObject({
       selector: { prefix: "a b" },

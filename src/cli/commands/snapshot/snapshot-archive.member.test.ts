@@ -46,7 +46,7 @@ beforeAll(async () => {
   await snapshot("save", rows, at);
 });
 
-test("verify and status say the same of both", async () => {
+test("verify and status report the same contents for both formats", async () => {
   expect(await readFile(archive, "latin1")).toMatch(/^Portal archive\n/);
   for (const file of [archive, rows]) {
     expect(JSON.parse(await snapshot("verify", file, "-w", "json"))).toMatchObject({
@@ -88,7 +88,7 @@ async function restored(file: string, flags: string[]) {
 test.each([
   [[], 304],
   [["--bump-revision=1000", "--mark-compacted"], 1304],
-])("restored with %j they are the same member", async (flags, revision) => {
+])("restoring with %j gives the same member from both formats", async (flags, revision) => {
   expect(await restored(archive, flags)).toEqual({ ...(await restored(rows, flags)), revision });
 });
 
@@ -186,7 +186,7 @@ test("a damaged value in etcd's format fails the status and a point-in-time rest
   }
 });
 
-test("damage is named with its place, and a restore leaves nothing", async () => {
+test("damage is reported with its offset, and a failed restore leaves no directory", async () => {
   const sound = await readFile(archive);
   const [bad, dataDir] = [join(folder, "bad.portal"), join(folder, "refused")];
   const flipped = (at: number) => sound.map((byte, index) => (index === at ? ~byte : byte));
@@ -207,7 +207,7 @@ test("damage is named with its place, and a restore leaves nothing", async () =>
   expect((await run("snapshot", "verify", bad)).err).toContain("expected sha256");
 });
 
-test("a server without archives sends etcd's format, and no increment follows an archive", async () => {
+test("a server without archive support sends etcd's format, and an archive cannot be the base of an increment", async () => {
   await using portal = await Portal.start({ dataDir: join(folder, "other") });
   const { open } = MemberSnapshots.prototype;
   using _ = vi.spyOn(MemberSnapshots.prototype, "open").mockImplementation(function (

@@ -50,7 +50,7 @@ beforeAll(async () => {
 
 afterAll(() => rm(folder, { recursive: true, force: true }));
 
-test("a snapshot is whole, and nothing else is left", async () => {
+test("save writes a complete, private file and leaves no temporary file", async () => {
   const bytes = await readFile(saved);
   const end = bytes.length - 32;
   expect(createHash("sha256").update(bytes.subarray(0, end)).digest()).toEqual(bytes.subarray(end));
@@ -58,7 +58,7 @@ test("a snapshot is whole, and nothing else is left", async () => {
   expect((await readdir(folder)).filter((name) => name.includes(".part"))).toEqual([]);
 });
 
-test("status says what is in it, in every format", async () => {
+test("status reports the contents in every output format", async () => {
   const json = JSON.parse((await run("status", saved, "-w", "json")).out);
   const sizeBytes = (await stat(saved)).size - 32;
   expect(json).toMatchObject({ revision, totalKey: 199, totalSize: sizeBytes, version: "3.7.0" });
@@ -73,7 +73,7 @@ test("status says what is in it, in every format", async () => {
 });
 
 describe("restore", () => {
-  test("gives a member with the same history", async () => {
+  test("creates a member with the same history", async () => {
     const dataDir = join(folder, "same");
     const { exitCode, out, err } = await run("restore", saved, `--data-dir=${dataDir}`);
     expect({ exitCode, err }).toEqual({ exitCode: 0, err: "" });
@@ -87,7 +87,7 @@ describe("restore", () => {
     await portal.close();
   });
 
-  test("raises the revision, with history marked as compacted", async () => {
+  test("bumps the revision and marks the history as compacted", async () => {
     const dataDir = join(folder, "raised");
     const flags = [`--data-dir=${dataDir}`, "--bump-revision=1000", "--mark-compacted"];
     expect((await run("restore", saved, ...flags)).exitCode).toBe(0);
@@ -111,13 +111,13 @@ describe("restore", () => {
     [["status"], 128, "requires exactly one argument"],
     [["status", "/nowhere/a"], 1, "cannot open the database file"],
     [["save"], 128, "expects one argument"],
-  ])("%j ends with %d", async (argv, exitCode, message) => {
+  ])("%j exits with code %d", async (argv, exitCode, message) => {
     const result = await run(...argv);
     expect(result.err).toContain(message);
     expect(result.exitCode).toBe(exitCode);
   });
 
-  test("refuses what is damaged or in use, and leaves nothing", async () => {
+  test("rejects a damaged file or a non-empty target, and leaves nothing behind", async () => {
     const dataDir = join(folder, "refused");
     const bytes = await readFile(saved);
     const damaged = join(folder, "damaged.db");
@@ -170,11 +170,14 @@ describe("a download", () => {
   const data = Buffer.alloc(5 * 512, 3);
   const whole = Buffer.concat([data, createHash("sha256").update(data).digest()]);
 
-  test.each([1, 7, 32, 33, 512, 10_000])("in parts of %d bytes", async (partBytes) => {
-    expect((await download(whole, partBytes)).equals(whole)).toBe(true);
-  });
+  test.each([1, 7, 32, 33, 512, 10_000])(
+    "is reassembled from parts of %d bytes",
+    async (partBytes) => {
+      expect((await download(whole, partBytes)).equals(whole)).toBe(true);
+    },
+  );
 
-  test("that is cut or damaged is refused", async () => {
+  test("is rejected if it is truncated or damaged", async () => {
     const cut = download(whole.subarray(0, whole.length - 1), 100);
     await expect(cut).rejects.toThrow("sha256 checksum not found [bytes: 2591]");
     const changed = Buffer.from(whole);
