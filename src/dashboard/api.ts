@@ -1,40 +1,47 @@
-// What the dashboard's server and its page say to each other, as JSON. Keys are texts as key-text.ts writes them, lease
-// and member ids hexadecimal, times milliseconds since 1970.
+// The JSON types that the dashboard's server and page exchange. Keys are encoded as text by
+// key-text.ts. Lease and member ids are hexadecimal, and times are milliseconds since the Unix
+// epoch.
 
 import type { MetricSample } from "../base/metrics/metric-samples.ts";
 
-/** Every reply with a status from 400 on. */
+/** The body of every response with a status of 400 or higher. */
 export interface ErrorReply {
   readonly code: string;
   readonly message: string;
   readonly hint?: string;
-  /** What is wrong with each field of what was sent. */
+  /** Validation errors for individual fields of the request. */
   readonly fields?: readonly { readonly field: string; readonly message: string }[];
 }
 
-/** GET /api/session. `off`: the store asks nobody who they are. */
+/** The response to GET /api/session. The state is `off` when authentication is disabled. */
 export interface SessionView {
   readonly state: "off" | "signed-in" | "signed-out";
-  /** Whether this server also runs the scheduler's pages. */
+  /** Whether this server also serves the scheduler's API. */
   readonly hasScheduler: boolean;
-  /** How the command line tool is called, in the commands that the page offers. Default "portal". */
+  /** Name of the CLI in the commands that the page suggests. The default is "portal". */
   readonly tool?: string | undefined;
 }
 
-/** POST /api/session; the answer sets the cookie. DELETE ends the session. */
+/** The body of POST /api/session. The response sets the session cookie, and DELETE clears it. */
 export interface SignInRequest {
   readonly name: string;
   readonly password: string;
 }
 
-/** GET /api/own-prefixes?name=USER: what the signed-in user, whose name that is, may read and write. */
+/**
+ * The response to GET /api/own-prefixes?name=USER: the keys that the signed-in user may read and
+ * write.
+ */
 export interface OwnPrefixesView {
   readonly prefixes: readonly string[];
-  /** Ranges of keys in hexadecimal, which sorts as keys do. `to` is not in it; without one it has no end. */
+  /**
+   * Writable key ranges. The bounds are hexadecimal, which sorts in the same order as the keys.
+   * `to` is exclusive, and a range without it is unbounded.
+   */
   readonly writable: readonly { readonly from: string; readonly to?: string }[];
 }
 
-// The cluster.
+// Cluster status.
 
 export interface MemberView {
   readonly id: string;
@@ -43,16 +50,16 @@ export interface MemberView {
   readonly peerUrls: readonly string[];
   readonly isLearner: boolean;
   readonly isLeader: boolean;
-  /** Missing while the member does not answer; `problem` then says why. */
+  /** Absent while the member is unreachable, in which case `problem` holds the error. */
   readonly status?: {
     readonly version: string;
     readonly dbBytes: number;
     readonly dbInUseBytes: number;
-    /** 0: not told. */
+    /** The storage quota, or 0 if the member does not report one. */
     readonly quotaBytes: number;
     readonly term: number;
     readonly appliedIndex: number;
-    /** How many entries it is behind the one that is furthest. */
+    /** Number of entries by which this member's applied index trails the highest in the cluster. */
     readonly lag: number;
     readonly errors: readonly string[];
   };
@@ -60,17 +67,19 @@ export interface MemberView {
 }
 
 export interface MemberSample extends MetricSample {
-  /** How many entries it was behind the one that was furthest. */
+  /** Number of entries by which the member's applied index trailed the highest in the cluster. */
   readonly lag: number | null;
 }
 
-/** All members at one moment. */
+/** One sample of every member, taken at the same time. */
 export interface ClusterTick {
   readonly at: number;
   readonly members: Readonly<Record<string, MemberSample>>;
 }
 
-/** GET /api/cluster?after=TIME: `ticks` are those after that time, oldest first. */
+/**
+ * The response to GET /api/cluster?after=TIME. `ticks` holds the samples after TIME, oldest first.
+ */
 export interface ClusterView {
   readonly clusterId: string;
   readonly revision: number;
@@ -80,12 +89,15 @@ export interface ClusterView {
   readonly ticks: readonly ClusterTick[];
 }
 
-/** GET /api/cluster/history?after=TIME: a tick a minute of what members have kept, oldest first. */
+/**
+ * The response to GET /api/cluster/history?after=TIME: the members' own metrics history, with one
+ * tick per minute, oldest first.
+ */
 export interface ClusterHistoryView {
   readonly ticks: readonly ClusterTick[];
 }
 
-// Keys.
+// Key browsing and editing.
 
 export type LevelEntry =
   | { readonly kind: "folder"; readonly key: string; readonly count: number }
@@ -97,18 +109,24 @@ export type LevelEntry =
       readonly lease?: string;
     };
 
-/** GET /api/keys?prefix=&from=&limit=: one level of the names, folders end in "/". */
+/**
+ * The response to GET /api/keys?prefix=&from=&limit=: one level of the key hierarchy. Folder names
+ * end in "/".
+ */
 export interface LevelView {
   readonly prefix: string;
   readonly revision: number;
   readonly entries: readonly LevelEntry[];
-  /** How many keys there are from here on, at all levels. */
+  /** Number of keys under the prefix from this page onward, including keys in folders. */
   readonly count: number;
-  /** `from` of the next page; missing at the end. */
+  /** The `from` parameter for the next page. Absent on the last page. */
   readonly next?: string;
 }
 
-/** Text when it is UTF-8. Only the beginning of what is longer than the limit. */
+/**
+ * A value, as text if it is printable UTF-8 and as base64 otherwise. A value that exceeds the size
+ * limit is truncated.
+ */
 export type ValueView = {
   readonly bytes: number;
   readonly truncated: boolean;
@@ -122,42 +140,51 @@ export interface KeyVersion {
   readonly value: ValueView;
 }
 
-/** GET /api/key?key=&revision= */
+/** The response to GET /api/key?key=&revision=. */
 export interface KeyView {
   readonly key: string;
-  /** Of the store when it answered. */
+  /** The store's revision at the time of the read. */
   readonly revision: number;
-  /** Missing when the key does not exist. */
+  /** Absent if the key does not exist. */
   readonly current?: KeyVersion;
   readonly leaseTtlSeconds?: number;
 }
 
-/** PUT /api/key. Answered with 409 "changed" when the key is not (any more) as `expected` says. */
+/**
+ * The body of PUT /api/key. The request fails with 409 "changed" if the key's modRevision differs
+ * from `expected`.
+ */
 export type PutKeyRequest = {
   readonly key: string;
-  /** The modRevision that was seen; 0 for a key that must be new. */
+  /** The modRevision that the caller last read, or 0 if the key must not exist yet. */
   readonly expected: number;
 } & ({ readonly text: string } | { readonly base64: string });
 
-/** DELETE /api/key: one key as it was seen, or everything under a prefix. */
+/**
+ * The body of DELETE /api/key. It deletes either one key, if its modRevision equals `expected`, or
+ * every key under a prefix.
+ */
 export type DeleteKeyRequest =
   | { readonly key: string; readonly expected: number }
   | { readonly prefix: string };
 
-/** Of a change. `count` keys were written or deleted. */
+/** The response to a write. `count` is the number of keys written or deleted. */
 export interface ChangeReply {
   readonly revision: number;
   readonly count: number;
 }
 
-/** POST /api/restore: puts back what a deletion at `revision` took, where there is nothing now. */
+/**
+ * The body of POST /api/restore, which restores the keys deleted at `revision`. Existing keys are
+ * not overwritten.
+ */
 export type RestoreRequest = { readonly revision: number } & (
   | { readonly key: string }
   | { readonly prefix: string }
 );
 
 export interface RestoreReply extends ChangeReply {
-  /** Hung on a lease, or exist again: left alone. */
+  /** Number of keys that were not restored because they had a lease or have been recreated. */
   readonly skipped: number;
 }
 
@@ -165,17 +192,20 @@ export type HistoryEntry =
   | ({ readonly type: "put" } & KeyVersion)
   | { readonly type: "delete"; readonly modRevision: number };
 
-/** GET /api/history?key=&before=&earlier=: newest first. */
+/** The response to GET /api/history?key=&before=&earlier=. Entries are listed newest first. */
 export interface HistoryView {
   readonly key: string;
   readonly entries: readonly HistoryEntry[];
-  /** `before` of the next page; missing when the key was created there. */
+  /** The `before` parameter for the next page. Absent on the last page. */
   readonly before?: number;
-  /** Older history has been compacted away. */
+  /** Whether older history has been compacted. */
   readonly compacted: boolean;
 }
 
-/** GET /api/watch?prefix= or ?key=: server-sent events called `changes` with these, and `problem` with an ErrorReply. */
+/**
+ * The data of a `changes` event from GET /api/watch?prefix= or ?key=. The stream reports errors as
+ * `problem` events, which carry an ErrorReply.
+ */
 export interface ChangesEvent {
   readonly revision: number;
   readonly changes: readonly WatchedChange[];
@@ -186,7 +216,7 @@ export interface WatchedChange {
   readonly key: string;
   readonly modRevision: number;
   readonly version: number;
-  /** Its beginning. */
+  /** The new value, truncated to a preview. */
   readonly value?: ValueView;
 }
 
@@ -200,19 +230,19 @@ export interface LeaseView {
   readonly keyCount: number;
 }
 
-/** GET /api/leases */
+/** The response to GET /api/leases. */
 export interface LeasesView {
   readonly leases: readonly LeaseView[];
-  /** How many there are in all. */
+  /** Total number of leases, including any that are not listed. */
   readonly count: number;
 }
 
-/** One that holds a lock or leads, or waits to. */
+/** A client that holds or waits for a lock, or a candidate in an election. */
 export interface Contender {
   readonly key: string;
   readonly lease: string;
   readonly ttlSeconds: number;
-  /** What it says of itself; elections only, as a rule. */
+  /** The candidate's value in an election. It is normally empty for a lock. */
   readonly value: string;
   readonly createRevision: number;
 }
@@ -224,9 +254,9 @@ export interface LockView {
   readonly waiting: readonly Contender[];
 }
 
-/** GET /api/locks */
+/** The response to GET /api/locks. */
 export interface LocksView {
   readonly locks: readonly LockView[];
-  /** False when there were more leases than are looked at. */
+  /** False if there were too many leases to inspect them all, so some locks may be missing. */
   readonly complete: boolean;
 }

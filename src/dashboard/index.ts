@@ -1,3 +1,3 @@
-// What a server registers to have the dashboard.
+// Exports the Fastify plugin that serves the dashboard.
 
 export { type DashboardOptions, dashboardPlugin } from "./server/plugin.ts";

@@ -1,10 +1,11 @@
-// Keys are bytes; people, URLs and JSON want text. This writes any key as text that says exactly which bytes it is:
-// UTF-8 as it is, and `\xNN` for every byte that is none, that cannot be seen, or that would turn the text around.
-// A backslash is written twice.
+// Encodes binary keys as text for display, URLs and JSON, without losing information. Printable
+// UTF-8 is left unchanged, and a backslash is doubled. Invisible characters and bidirectional
+// controls are escaped byte by byte as `\xNN`. In a key that is not valid UTF-8, every byte outside
+// printable ASCII is escaped.
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-/** Control and formatting characters, private and unassigned ones, odd spaces. */
+/** Matches control, format, private-use and unassigned characters, and unusual spaces. */
 const UNSEEN = /[\p{C}\p{Zl}\p{Zp}\u00a0\u2000-\u200a\u3000]/gu;
 
 export function keyText(key: Uint8Array): string {
@@ -19,7 +20,10 @@ export function keyText(key: Uint8Array): string {
   });
 }
 
-/** The bytes that `keyText` wrote so. Undefined when a backslash is followed by anything but `\` or `xNN`. */
+/**
+ * Decodes the output of `keyText`. Returns undefined if a backslash is followed by anything other
+ * than `\` or `xNN`.
+ */
 export function keyBytes(text: string): Uint8Array | undefined {
   const bytes: number[] = [];
   let rest = text;

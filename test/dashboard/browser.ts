@@ -1,12 +1,12 @@
-// A real Chromium for the tests of the dashboard's page: from CHROMIUM, or found on the PATH. Every page is watched for
-// what must never happen: an error, and a request to anywhere but the server it came from.
+// Launches Chromium for the dashboard's browser tests, from CHROMIUM or the PATH. Every page is
+// monitored for script errors and for requests to other origins.
 
 import { existsSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { type Browser, type BrowserContextOptions, chromium, type Page } from "playwright-core";
 import { patienceMs } from "../../src/base/testing/patience.ts";
 
-/** Without these, Chromium looks for updates and for Google's hosts. */
+/** These flags stop Chromium from checking for updates and contacting Google's servers. */
 const QUIET = [
   "--disable-gpu",
   "--disable-quic",
@@ -15,14 +15,17 @@ const QUIET = [
   "--disable-component-update",
   "--disable-sync",
 ];
-/** A toast goes after eight seconds, with its "Undo": sooner than a test gets there on a busy machine. */
+/**
+ * A script that extends long timers. On a busy machine, a toast could otherwise expire before the
+ * test clicks its Undo button.
+ */
 const LASTING_TOASTS = `{
   const set = setTimeout;
   globalThis.setTimeout = (call, ms, ...rest) => set(call, ms >= 8000 ? ${patienceMs} : ms, ...rest);
 }`;
 const NAMES = ["chromium", "chromium-browser", "google-chrome", "google-chrome-stable"];
 
-/** Undefined when this machine has none. */
+/** Returns the path of Chromium, or undefined if it is not installed. */
 export function findChromium(): string | undefined {
   if (process.env.CHROMIUM) return process.env.CHROMIUM;
   const folders = (process.env.PATH ?? "").split(delimiter);
@@ -33,7 +36,7 @@ export function findChromium(): string | undefined {
 
 export class TestBrowser implements AsyncDisposable {
   readonly #browser: Browser;
-  /** What no page may do. Empty when all is well. */
+  /** The errors and cross-origin requests seen on any page. Tests expect this to be empty. */
   readonly offences: string[] = [];
 
   private constructor(browser: Browser) {
@@ -57,7 +60,7 @@ export class TestBrowser implements AsyncDisposable {
     const { origin } = new URL(address);
     page.on("pageerror", (error) => this.offences.push(`error: ${error.stack}`));
     page.on("console", (message) => {
-      // The browser itself notes every reply that is no success.
+      // The browser logs every unsuccessful response as a console error. Those are expected.
       const isReply = message.text().startsWith("Failed to load resource");
       if (message.type() === "error" && !isReply) this.offences.push(`console: ${message.text()}`);
     });

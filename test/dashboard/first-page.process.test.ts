@@ -1,4 +1,4 @@
-// The least that the page must do, for every `npm test`: a real browser draws it, and it tells of the cluster.
+// A smoke test for every `npm test` run, which checks that a real browser renders the cluster page.
 import { expect, test } from "vitest";
 import { startTestDashboard } from "../../src/dashboard/testing/dashboard.ts";
 import { findChromium, TestBrowser } from "./browser.ts";

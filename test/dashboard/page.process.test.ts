@@ -1,4 +1,4 @@
-// The page in a real browser, on Portal, or on the cluster that PORTAL_TEST_ENDPOINTS names.
+// Tests the dashboard in a real browser, against Portal or the cluster in PORTAL_TEST_ENDPOINTS.
 
 import { createRequire } from "node:module";
 import { setTimeout } from "node:timers/promises";
@@ -54,7 +54,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await page.getByRole("button", { name: "Edit" }).click();
     await page.getByLabel("Value", { exact: true }).fill('{\n  "perSecond": 250\n}');
     await page.keyboard.press("Control+Enter");
-    // It was on one line, and is again.
+    // The value was on one line, so it is saved on one line.
     await expect.poll(() => value(key)).toBe('{"perSecond":250}');
 
     await page.getByRole("button", { name: "History" }).click();
@@ -105,7 +105,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
       dashboard.client.put(`${root}live/pulse`, "<b>beat</b>").catch(() => {});
     }, 100);
     const first = page.locator(".feed li").first();
-    // Text from the store is never markup.
+    // Values must be rendered as text, never as markup.
     await expect.poll(() => first.innerText()).toContain("<b>beat</b>");
     clearInterval(beat);
     await page.context().close();
@@ -117,7 +117,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     const page = await open("cluster");
     await page.getByRole("heading", { name: "Cluster" }).waitFor();
     const { keyboard } = page;
-    // The second belongs to the first only if it follows soon, which it does not when the first is waited for on a slow machine.
+    // Send both keys without waiting in between, or the sequence could time out on a slow machine.
     await Promise.all([keyboard.press("g"), keyboard.press("k")]);
     await page.getByRole("heading", { name: "Keys" }).waitFor();
     await keyboard.press("/");
@@ -146,7 +146,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
   });
 
   test("hears a key that is pressed as soon as a page is drawn, or a dialog has gone", async () => {
-    // A microtask after the change: no frame has been shown yet.
+    // Presses the key in a microtask after the DOM changes, before the next frame is painted.
     const pressOnce = (when: string) => `{
       const observer = new MutationObserver(() => {
         if (!(${when})) return;
@@ -171,7 +171,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await expect.poll(() => page.url()).toContain("quick");
     await page.getByText("quick created").waitFor();
     await help.waitFor();
-    // It stays, though the page goes on drawing the new key.
+    // The help dialog must stay open while the page renders the new key.
     await setTimeout(300);
     expect(await help.count()).toBe(1);
     await page.context().close();
@@ -181,7 +181,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     const page = await open("keys");
     const field = page.getByLabel("Show keys that begin with");
     await field.waitFor();
-    // As text: the tests know nothing of a browser's types.
+    // The script is a string because the tests are compiled without DOM types.
     await page.evaluate(`{
       const { replaceState } = history;
       history.replaceState = (...place) => {
@@ -288,10 +288,10 @@ test.skipIf(!chromium || isStoreShared)(
   },
 );
 
-/** What axe finds wrong, each with the first place. */
+/** Runs axe and returns each accessibility violation with the first element that has it. */
 async function complaints(page: Page, axe: string, scheme: "light" | "dark"): Promise<string[]> {
-  // The page's own rules forbid scripts from elsewhere; those of the tests come in by the debugger.
-  // In the dark only the colours are others.
+  // The content security policy forbids external scripts, so axe is injected through the debugger.
+  // The dark theme differs only in colour, so only its contrast is checked.
   const runOnly = scheme === "dark" ? { runOnly: ["color-contrast"] } : {};
   const options = { resultTypes: ["violations"], ...runOnly };
   const source = `(() => { ${await sourceOf(axe)} })(); axe.run(${JSON.stringify(options)})`;

@@ -1,4 +1,4 @@
-// The workers' pages in a real browser, over a real agent.
+// Tests the worker pages in a real browser, with a real agent.
 
 import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -7,7 +7,7 @@ import { findChromium, TestBrowser } from "./browser.ts";
 
 const chromium = findChromium();
 
-// It has a store of its own, so a run on another store would show nothing new.
+// This suite starts its own store, so running it for an external cluster would add nothing.
 const isSkipped = !chromium || process.env.PORTAL_TEST_ENDPOINTS !== undefined;
 
 describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {

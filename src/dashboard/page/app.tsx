@@ -1,4 +1,5 @@
-// The frame around all pages: who is signed in, the menu, the keys that work everywhere.
+// The root component. It loads the session, renders the menu and the current page, and installs the
+// global keyboard shortcuts.
 
 import { useEffect, useLayoutEffect, useMemo } from "preact/hooks";
 import type { SessionView } from "../api.ts";
@@ -48,7 +49,7 @@ function Frame({ session: view }: { readonly session: SessionView }) {
     () => places.filter(({ isScheduler }) => !isScheduler || view.hasScheduler),
     [view.hasScheduler],
   );
-  // Not a frame later: whoever sees the page may press a key.
+  // A layout effect installs the shortcuts before the first paint, so no key press is missed.
   useLayoutEffect(() => {
     const toPages = shown.map(({ id, letter }) => [`g ${letter}`, () => goTo(linkTo([id]))]);
     return listenForShortcuts({
@@ -60,7 +61,7 @@ function Frame({ session: view }: { readonly session: SessionView }) {
       "?": () => isHelpOpen.set(true),
     });
   }, [shown]);
-  // The Back button leaves the list of shortcuts as well.
+  // Close the shortcut help on any navigation, including the Back button.
   useLayoutEffect(() => isHelpOpen.set(false), [now]);
   const pageKeys = shown.map(({ letter, label }) => ({ keys: `g ${letter}`, text: label }));
   return (
@@ -107,7 +108,10 @@ function Page({ route: { path, query } }: { readonly route: Route }) {
   }
 }
 
-/** A link cannot do it: the address's fragment is the route. */
+/**
+ * Moves the focus to the main content. An anchor link would not work, because the URL fragment
+ * holds the route.
+ */
 function skipToContent(): void {
   document.getElementById("content")?.focus();
 }

@@ -1,4 +1,4 @@
-// The page begins here.
+// The entry point of the dashboard page.
 
 import { render } from "preact";
 import "uplot/dist/uPlot.min.css";

@@ -1,4 +1,4 @@
-// The pages that there are, in the order of the menu, and the letter that follows `g` for each.
+// The dashboard's pages in menu order, each with the letter that opens it after `g`.
 
 import type { IconName } from "./parts/icon.tsx";
 
@@ -7,7 +7,7 @@ export interface Place {
   readonly label: string;
   readonly letter: string;
   readonly icon: IconName;
-  /** Only there when the server also runs the scheduler. */
+  /** Whether the page is shown only when the server also serves the scheduler's API. */
   readonly isScheduler?: boolean;
 }
 

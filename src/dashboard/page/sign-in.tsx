@@ -1,4 +1,5 @@
-// Who are you? Asked with the store's own users, when it has authentication on.
+// The sign-in form, shown when the store has authentication enabled. It accepts the store's own
+// users.
 
 import { useState } from "preact/hooks";
 import type { SessionView } from "../api.ts";

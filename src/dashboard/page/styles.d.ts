@@ -1,3 +1,3 @@
-// Style sheets are imported for esbuild to bundle; they have no value.
+// Style sheets are imported only so that esbuild bundles them. They export nothing.
 
 declare module "*.css";

@@ -1,6 +1,6 @@
-// One level of the keys' names, as a file manager shows a folder, though the store has no folders: reads names in
-// order, and jumps over everything below a name as soon as it has seen the first of it. A level costs about two small
-// reads for each big folder in it, however many keys there are.
+// Lists one level of the flat key space as if "/" separated folders. Keys are read in order, and
+// the scan skips to the end of a folder once it has found the folder's first key. A level therefore
+// costs about two small reads per large folder, regardless of the number of keys.
 
 import type { Client } from "../../client/index.ts";
 import { keyAfter, prefixEnd } from "../../client/kv/key-range.ts";
@@ -14,7 +14,7 @@ const maxBatch = 512;
 
 export interface LevelQuery {
   readonly prefix: Uint8Array;
-  /** Where the page begins; the prefix itself for the first. */
+  /** The key at which this page starts. For the first page, it is the prefix itself. */
   readonly from: Uint8Array;
   readonly limit: number;
 }
@@ -66,7 +66,11 @@ export async function readLevel(client: Client, query: LevelQuery): Promise<Leve
   }
 }
 
-/** "app/users/7" below "app/" -> "app/users/". A slash where a name should begin belongs to the name after it. */
+/**
+ * Returns the folder directly below the prefix that contains `key`, if any. For example,
+ * "app/users/7" under "app/" is in "app/users/". A slash at the start of a name is part of that
+ * name.
+ */
 function folderOf(key: Uint8Array, prefixLength: number): Uint8Array | undefined {
   const isNameStart = prefixLength === 0 || key[prefixLength - 1] === SLASH;
   const start = isNameStart && key[prefixLength] === SLASH ? prefixLength + 1 : prefixLength;

@@ -1,13 +1,17 @@
-// Changes of keys, each only when the key is still as it was seen, and the way back from a deletion.
+// Writes and deletes keys, using compare-and-swap for single keys, and restores deleted keys from
+// history.
 
 import { type Client, compare, type KeyValue, op } from "../../client/index.ts";
 import type { ChangeReply, PutKeyRequest, RestoreReply } from "../api.ts";
 import { keyText } from "../key-text.ts";
 import { RequestError } from "./request-error.ts";
 
-/** More are not put back: that is what backups are for. */
+/** Maximum number of keys in one restore. Larger deletions should be restored from a backup. */
 const maxRestoredKeys = 10_000;
-/** etcd takes 128 operations in a transaction, and 1.5 MiB in a request, by default. */
+/**
+ * Limits of one restore transaction. By default, etcd allows 128 operations per transaction and 1.5
+ * MiB per request.
+ */
 const BATCH_KEYS = 50;
 const batchBytes = 512 * 1024;
 
@@ -17,7 +21,7 @@ export async function putKey(
   request: PutKeyRequest,
 ): Promise<ChangeReply> {
   const value = "text" in request ? request.text : Buffer.from(request.base64, "base64");
-  // A key keeps the lease that it hangs on.
+  // An existing key keeps its lease.
   const options = request.expected > 0 ? { ignoreLease: true } : {};
   const result = await client
     .txn()
@@ -49,7 +53,10 @@ export async function deletePrefix(client: Client, prefix: Uint8Array): Promise<
   return { revision, count: deleted };
 }
 
-/** Writes what `keys` held before the deletion at `revision`, without leases, where there is nothing now. */
+/**
+ * Restores `keys` to their values just before the deletion at `revision`. Skips keys that had a
+ * lease or that exist again.
+ */
 export async function restore(
   client: Client,
   keys: Uint8Array | { readonly prefix: Uint8Array },

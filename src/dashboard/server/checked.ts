@@ -1,4 +1,4 @@
-// Checks what a page sent, and says in words which part of it is wrong.
+// Validates request input against a schema. Invalid input causes a 400 error that names the field.
 
 import type { z } from "zod";
 import { RequestError } from "./request-error.ts";

@@ -1,5 +1,6 @@
-// Looks at all members every two seconds while somebody has the dashboard open, and for some minutes after, so that
-// plots are full when the page opens. Asks the members as the last person who looked: it keeps no name of its own.
+// Polls every member's status and metrics every two seconds while the dashboard is open. Polling
+// continues for ten minutes after the last request, so the plots have data when the page is
+// reopened. The monitor has no credentials of its own and uses the token of the most recent viewer.
 
 import { inRootContext } from "../../base/async/call-context.ts";
 import { type Reading, readMetrics, sampleBetween } from "../../base/metrics/metric-samples.ts";
@@ -10,7 +11,10 @@ import { keptTicks } from "./kept-ticks.ts";
 import { leaseText as idText } from "./values.ts";
 
 const intervalMs = 2_000;
-/** Rates need two readings: the second comes soon, so that nobody waits for them. */
+/**
+ * Delay before the second poll. It is short because rates cannot be shown until there are two
+ * readings.
+ */
 const firstIntervalMs = 400;
 const maxTicks = 300;
 const goesOnMs = 10 * 60_000;
@@ -18,7 +22,7 @@ const patienceMs = 1_500;
 
 export interface MonitorDependencies {
   readonly client: Client;
-  /** The text of a member's page; rejects when it cannot be had in time. */
+  /** Fetches a URL from a member as text. Rejects on failure or timeout. */
   readonly fetchText: (url: string, timeoutMs: number) => Promise<string>;
   readonly clock?: Clock;
 }
@@ -67,12 +71,15 @@ export class ClusterMonitor {
     this.#clock = dependencies.clock ?? systemClock;
   }
 
-  /** As the holder of `token` sees it. Rejects when the store does not know that one, or does not answer. */
+  /**
+   * Returns the cluster's status and the ticks later than `after`. Rejects if `token` is invalid or
+   * the store is unreachable.
+   */
   async view(token: string, after: number): Promise<ClusterView> {
-    // Answered by one member from what it knows, so that the page works while there is no leader.
+    // A serializable read needs only one member, so the page works while there is no leader.
     const [{ header, members }] = await Promise.all([
       this.#client.cluster.memberList({ token, serializable: true }),
-      // Tells whether the caller is somebody: the member list itself is open to all.
+      // This call authenticates the caller, because the member list does not require a valid token.
       this.#client.maintenance.status({ token }),
     ]);
     this.#token = token;
@@ -95,7 +102,10 @@ export class ClusterMonitor {
     };
   }
 
-  /** What the members have kept themselves. Rejects as `view` does. */
+  /**
+   * Returns the metrics history that the members record themselves. Rejects in the same cases as
+   * `view`.
+   */
   async history(token: string, after: number): Promise<ClusterTick[]> {
     await this.view(token, after);
     const pages = [...this.#members].map(async ([id, { client }]) => {
@@ -112,7 +122,7 @@ export class ClusterMonitor {
     await this.#follow([]);
   }
 
-  /** Keeps a connection to each member, and none to those that are gone. */
+  /** Keeps one client for each current member, and closes the clients of removed members. */
   async #follow(members: readonly Member[]): Promise<void> {
     const known = new Set(members.map(({ id }) => idText(id)));
     for (const member of members) {
@@ -123,7 +133,8 @@ export class ClusterMonitor {
         continue;
       }
       await watched?.client.close();
-      // The only member is the one that answers; it may not know under which address.
+      // In a single-member cluster, reuse our endpoints, because the member's advertised URL may be
+      // unreachable.
       const endpoints = members.length === 1 ? this.#client.endpoints : member.clientUrls;
       const client = this.#client.at(endpoints.length > 0 ? endpoints : this.#client.endpoints);
       this.#members.set(id, { member, client });
@@ -136,12 +147,13 @@ export class ClusterMonitor {
   }
 
   #look(): Promise<void> {
-    // Whoever looks at the page begins it for all.
+    // The poll is shared by all viewers, so it must not inherit the context of the request that
+    // started it.
     this.#round ??= inRootContext(() => this.#lookAtAll()).finally(() => {
       this.#round = undefined;
       const isWanted = this.#clock.now() - this.#lastAskedMs < goesOnMs && !this.#isClosed;
       if (!isWanted) {
-        // The next rate would be the mean of all the time in which nobody looked.
+        // Drop the last readings, or the next rates would be averaged over the whole idle period.
         for (const watched of this.#members.values()) watched.reading = undefined;
       }
       this.#timer = isWanted
@@ -199,7 +211,10 @@ function metricsUrl(endpoint: string): string {
   );
 }
 
-/** From what members say of themselves: asking for alarms is a write to all of them. */
+/**
+ * Extracts the alarms from the members' status responses. The Alarm RPC is avoided because it goes
+ * through the Raft log.
+ */
 function alarmsOf(all: readonly Watched[]): ClusterView["alarms"] {
   const found = new Map<string, ClusterView["alarms"][number]>();
   for (const text of all.flatMap(({ status }) => status?.errors ?? [])) {
@@ -217,7 +232,8 @@ function furthestOf(all: readonly Watched[]): number {
 
 function memberView(watched: Watched, all: readonly Watched[]): MemberView {
   const { member, status, problem } = watched;
-  // Whom the one in the latest term takes for the leader: one that is cut off still believes in an old one.
+  // Trust the member with the highest term about the leader, because a partitioned member may still
+  // report an old one.
   const latest = all.reduce<MemberStatus | undefined>(
     (best, { status }) => (status && status.raftTerm >= (best?.raftTerm ?? 0) ? status : best),
     undefined,

@@ -1,4 +1,4 @@
-// The cluster, its leases, and the locks and elections that hang on them.
+// Routes for cluster status, leases, locks and elections.
 
 import type { FastifyInstance } from "fastify";
 import { z } from "zod";
@@ -31,7 +31,7 @@ export async function clusterRoutes(server: FastifyInstance, context: RouteConte
     return readLeases(await context.clientOf(request));
   });
 
-  /** Ends a lease, and with it the keys that hang on it. */
+  /** Revokes a lease, which deletes its attached keys. */
   server.delete("/api/leases", async (request): Promise<ChangeReply> => {
     const { id } = checked(leaseBody, request.body);
     const client = await context.clientOf(request);

@@ -1,5 +1,5 @@
-// Server-sent events to one page, at the page's own pace: `send` resolves when there is room for more, so that whoever
-// reads slowly slows down only its own watch. A comment now and then keeps proxies from closing it.
+// A stream of server-sent events to one browser tab. `send` applies backpressure, so a slow reader
+// delays only its own watch. A periodic comment line keeps proxies from closing an idle connection.
 
 import { once } from "node:events";
 import { PassThrough } from "node:stream";
@@ -8,7 +8,7 @@ const aliveMs = 15_000;
 
 export class EventStream {
   readonly body = new PassThrough({ highWaterMark: 256 * 1024 });
-  /** Aborts when the page has gone. */
+  /** Aborts when the client disconnects. */
   readonly closed: AbortSignal;
   readonly #alive: NodeJS.Timeout;
 
@@ -21,14 +21,14 @@ export class EventStream {
       clearInterval(this.#alive);
       controller.abort();
     });
-    // The page learns that it is connected.
+    // Send a comment immediately so that the browser reports the connection as open.
     this.body.write(":\n\n");
   }
 
   async send(event: string, data: object): Promise<void> {
     if (this.body.destroyed) return;
     if (this.body.write(`event: ${event}\ndata: ${JSON.stringify(data)}\n\n`)) return;
-    // It rejects when the page has gone, which `closed` tells the sender.
+    // The wait rejects if the client disconnects. The sender learns of that through `closed`.
     await once(this.body, "drain", { signal: this.closed }).catch(() => {});
   }
 

@@ -1,5 +1,5 @@
-// A member's page over HTTP, with an end in time and in bytes. TLS with certificates of one's own needs another one:
-// see `fetchText` in the plugin's options.
+// Fetches a URL from a member, with limits on time and size. Members that use a private CA or
+// client certificates need a different implementation, passed as the plugin's `fetchText` option.
 
 const maxBytes = 8 * 1024 * 1024;
 

@@ -1,9 +1,12 @@
-// What the members have kept of their last day, put side by side minute by minute.
+// Merges the members' metrics histories of the last day into one tick per minute.
 
 import { type HistorySample, historySteps } from "../../base/metrics/metric-samples.ts";
 import type { ClusterTick, MemberSample } from "../api.ts";
 
-/** `pages`: each member's id and its /metrics/history. What is no such page counts as empty: etcd has none. */
+/**
+ * Returns the ticks later than `after`. `pages` pairs each member's id with its /metrics/history
+ * response. An invalid response counts as empty, because etcd does not have that endpoint.
+ */
 export function keptTicks(
   pages: readonly (readonly [string, string])[],
   after: number,

@@ -1,5 +1,6 @@
-// What a key held before: its versions back to its creation, one read each; and what was before that, or of a key that
-// is deleted, by a watch that begins in the past. All of it only as far back as the store remembers.
+// Reads the history of a key, back to the last compaction. Versions since the key's creation are
+// fetched with one read each. Earlier versions, and those of a deleted key, are replayed by a watch
+// that starts at a past revision.
 
 import { type Client, CompactedError, isCompacted } from "../../client/index.ts";
 import type { HistoryEntry, HistoryView } from "../api.ts";
@@ -7,11 +8,14 @@ import { keyText } from "../key-text.ts";
 import { keyVersion } from "./values.ts";
 
 const PAGE = 20;
-/** Of each version; the whole value is read when it is opened. */
+/** Maximum number of bytes returned for each version's value. */
 const valueBytes = 16 * 1024;
 const askAgainMs = 100;
 
-/** The versions of the life that the key had at revision `before` - 1 (now, when it is 0), newest first. */
+/**
+ * Returns a page of versions, newest first, from revision `before` - 1 back to the key's creation.
+ * If `before` is 0, starts at the current revision.
+ */
 export async function readVersions(
   client: Client,
   key: Uint8Array,
@@ -35,7 +39,10 @@ export async function readVersions(
   return { key: keyText(key), entries, before: revision + 1, compacted: false };
 }
 
-/** The last changes of a key before revision `before` (0: until now), newest first, deletions among them. */
+/**
+ * Returns the latest changes to a key before revision `before`, newest first and including
+ * deletions. If `before` is 0, starts at the current revision.
+ */
 export async function readEarlier(
   client: Client,
   key: Uint8Array,
@@ -50,7 +57,7 @@ export async function readEarlier(
       return { key: keyText(key), entries: entries.reverse(), compacted: startRevision > 1 };
     } catch (error) {
       if (!(error instanceof CompactedError) || error.compactRevision < startRevision) throw error;
-      // Watches can begin at the compacted revision itself, reads not.
+      // Retry from the compaction revision, the oldest at which a watch can start.
       startRevision = error.compactRevision;
       if (startRevision > until) return { key: keyText(key), entries: [], compacted: true };
     }
@@ -67,7 +74,7 @@ async function replay(client: Client, key: Uint8Array, options: ReplayOptions) {
   const { until, signal, startRevision } = options;
   let entries: HistoryEntry[] = [];
   const watcher = client.watch(key, { startRevision, progressNotify: true, signal });
-  // Answered only once the watch has come to the present.
+  // Keep requesting progress, because the server responds only once the watch has caught up.
   const asking = setInterval(() => client.requestWatchProgress(), askAgainMs);
   try {
     for await (const batch of watcher.batches()) {

@@ -1,4 +1,4 @@
-// Keys: look through them, read one with its history, change, delete and put back, and see changes as they happen.
+// Routes that list, read, write, delete, restore and watch keys.
 
 import type { FastifyInstance, FastifyRequest } from "fastify";
 import { z } from "zod";
@@ -123,11 +123,11 @@ async function readKey(request: FastifyRequest, context: RouteContext): Promise<
 
 function watchRoute(server: FastifyInstance, context: RouteContext): void {
   const open = new Set<EventStream>();
-  // Otherwise the server would wait for them when it closes.
+  // Close the open streams, or the server would wait for them during shutdown.
   server.addHook("preClose", async () => {
     for (const stream of open) stream.body.destroy();
   });
-  // Nobody would read what a HEAD request begins, nor end it.
+  // A HEAD request would open a stream that is never read or closed.
   server.get("/api/watch", { exposeHeadRoute: false }, async (request, reply) => {
     const query = checked(watchQuery, request.query);
     if (open.size >= maxStreams) {

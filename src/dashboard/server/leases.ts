@@ -1,6 +1,7 @@
-// Leases with their keys, and the locks and elections that hang on them. A lock is known by the recipe that etcd and
-// this client share: every contender has a key NAME/LEASE, attached to that lease, and the oldest one holds it. So the
-// leases lead to all locks, without a look at any other key.
+// Lists leases with their keys, and finds the locks and elections that use them. In the lock recipe
+// that etcd and Portal's client share, each contender creates a key NAME/LEASE attached to its
+// lease, and the oldest key holds the lock. The leases therefore lead to every lock without a scan
+// of the key space.
 
 import { type Client, hasReason, type LeaseTimeToLive } from "../../client/index.ts";
 import type { Contender, LeasesView, LeaseView, LocksView, LockView } from "../api.ts";
@@ -60,7 +61,7 @@ function lockViews(contenders: readonly (Contender | undefined)[]): LockView[] {
     .map(([name, queue]) => {
       queue.sort((a, b) => a.createRevision - b.createRevision);
       const [holder, ...waiting] = queue as [Contender, ...Contender[]];
-      // Who only locks has nothing to say; a candidate says who it is.
+      // Lock keys have empty values, whereas election candidates store a value.
       const kind = queue.some(({ value }) => value !== "") ? "election" : "lock";
       return { name, kind, holder, waiting };
     });
@@ -77,12 +78,12 @@ function isPlace(key: Uint8Array, lease: bigint): boolean {
 async function lookAtLeases(client: Client) {
   const { ids } = await client.leases.list();
   const found = await inParallel(ids.slice(0, maxLeases), (id) => timeToLive(client, id));
-  // One that ends meanwhile answers -1.
+  // A lease that expired after it was listed reports a negative TTL.
   const leases = found.filter((lease) => lease.ttlMs >= 0);
   return { leases, count: ids.length - (found.length - leases.length) };
 }
 
-/** Without its keys when the user may not read them all. */
+/** Returns a lease's TTL and keys. The keys are omitted if the user may not read all of them. */
 async function timeToLive(client: Client, id: bigint): Promise<LeaseTimeToLive> {
   try {
     return await client.leases.timeToLive(id, { keys: true });

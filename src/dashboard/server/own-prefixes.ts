@@ -1,5 +1,5 @@
-// Which keys a person may read and write, for a page that offers nothing that would be refused. Users may always
-// look at themselves and their own roles.
+// Determines which keys a user may read and write, so that the page can hide actions that would be
+// denied. The store always lets users read their own account and roles.
 
 import type { Permission } from "../../client/auth.ts";
 import type { Client } from "../../client/index.ts";
@@ -8,7 +8,10 @@ import { keyText } from "../key-text.ts";
 
 const maxRoles = 50;
 
-/** Of the user that `client` acts as, whose name is `name`; of anybody else only for the root role. */
+/**
+ * Returns the permissions of user `name`. `client` must be authenticated as that user or have the
+ * root role.
+ */
 export async function readOwnPrefixes(client: Client, name: string): Promise<OwnPrefixesView> {
   const { roles } = await client.auth.userGet(name);
   if (roles.includes("root")) return { prefixes: [""], writable: [{ from: "" }] };
@@ -26,7 +29,10 @@ export async function readOwnPrefixes(client: Client, name: string): Promise<Own
   return { prefixes: [...new Set(prefixes)].sort(), writable };
 }
 
-/** No end means the key alone; a zero byte as the end, all keys from there on. */
+/**
+ * Converts a permission to a hexadecimal range. An empty range end means the single key, and a zero
+ * byte means all keys from `key` onward.
+ */
 function rangeOf({ key, rangeEnd }: Permission): OwnPrefixesView["writable"][number] {
   const [from, to] = [Buffer.from(key).toString("hex"), Buffer.from(rangeEnd).toString("hex")];
   return to === "00" ? { from } : { from, to: to || `${from}00` };

@@ -1,5 +1,5 @@
-// The page as `npm run build` has made it: read once, kept in memory, compressed when it was built. Names that carry a
-// hash of their content may be kept by browsers for ever; index.html is asked for each time.
+// Loads the page's files, which `npm run build` bundles and compresses, into memory. Browsers may
+// cache files with a content hash in their name indefinitely, but must revalidate index.html.
 
 import { installation } from "../../io/installation.ts";
 
@@ -7,7 +7,7 @@ export interface PageFile {
   readonly name: string;
   readonly type: string;
   readonly body: Buffer;
-  /** Gzip of the body. */
+  /** The gzip-compressed body, if the build produced one. */
   readonly compressed: Buffer | undefined;
   readonly isFixed: boolean;
 }
@@ -20,7 +20,7 @@ const TYPES: Readonly<Record<string, string>> = {
 };
 const FOLDER = "dist/dashboard";
 
-/** By name; empty when the page has not been built. */
+/** Returns the files by name. The map is empty if the page has not been built. */
 export function readPageFiles(): Map<string, PageFile> {
   const files = new Map<string, PageFile>();
   const names = installation.list(FOLDER);

@@ -1,4 +1,5 @@
-// The page's files. Routes of the page are in its address's fragment, so that the server knows only files.
+// Serves the page's static files. The page keeps its route in the URL fragment, so the server needs
+// no fallback route.
 
 import type { FastifyInstance, FastifyReply } from "fastify";
 import { type PageFile, readPageFiles } from "./page-files.ts";

@@ -1,6 +1,7 @@
-// The dashboard as a fastify plugin: the page at / and what it asks for under /api/. Everything is done as the person
-// who is signed in; nothing is kept here but the page and some minutes of the members' figures. Says of each reply what
-// a browser may do with it, and refuses what another site's page asks for.
+// The dashboard as a Fastify plugin, which serves the page at / and its API under /api/. Every
+// request runs with the signed-in user's permissions. The only state is the page's files and a few
+// minutes of member metrics. The plugin also sets security headers on each response and rejects
+// cross-site changes.
 
 import type { FastifyInstance, FastifyRequest } from "fastify";
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
@@ -17,17 +18,29 @@ import type { RouteContext } from "./route-context.ts";
 import { sessionRoutes } from "./session-routes.ts";
 
 export interface DashboardOptions {
-  /** Of the store. Its own user is used for nothing but to sign others in. Stays the caller's to close. */
+  /**
+   * A client for the store. Its own credentials are used only to sign users in. The caller must
+   * close it.
+   */
   readonly client: Client;
-  /** Whether the routes of Transfer are on this server: the page then shows workers and agents. Default true. */
+  /**
+   * Whether this server also has the Transfer routes, in which case the page shows workers and
+   * agents. The default is true.
+   */
   readonly hasScheduler?: boolean;
-  /** Names under which people open the dashboard, beside addresses and the machine's own name. */
+  /**
+   * Host names under which the dashboard may be opened, in addition to IP addresses and the
+   * machine's own name.
+   */
   readonly hosts?: readonly string[];
-  /** Fetches a member's /metrics. Give one that knows your certificates when members speak TLS. */
+  /**
+   * Fetches a member's /metrics. If the members use TLS, pass a function that has the necessary
+   * certificates.
+   */
   readonly fetchText?: (url: string, timeoutMs: number) => Promise<string>;
-  /** How the command line tool is called, in the commands that the page offers. Default "portal". */
+  /** Name of the CLI in the commands that the page suggests. The default is "portal". */
   readonly tool?: string | undefined;
-  /** For what nobody expected. */
+  /** The logger for unexpected errors. */
   readonly log?: Logger;
 }
 
@@ -43,9 +56,9 @@ const HEADERS = {
 } as const;
 
 /**
- * ```ts
- * await server.register(dashboardPlugin, { client });
- * ```
+ * Registers the dashboard's page and API on a Fastify server:
+ *
+ *     await server.register(dashboardPlugin, { client });
  */
 export async function dashboardPlugin(
   server: FastifyInstance,
@@ -85,9 +98,10 @@ export async function dashboardPlugin(
 }
 
 async function refuse(request: FastifyRequest, hostGuard: HostGuard): Promise<void> {
-  // The route that was found: an address can be written in many ways.
+  // Check the matched route instead of the raw URL, because a path can be encoded in many ways.
   const { url = "" } = request.routeOptions;
-  // The page itself holds nothing, and signing in needs a password: both are open under any name.
+  // Any Host header is accepted for static files, which contain no data, and for sign-in, which
+  // needs a password.
   const isOpen = !url.startsWith("/api/") || url === "/api/session";
   const refusal =
     rejectCrossSiteChange(request) ?? (isOpen ? undefined : await hostGuard.refuse(request));

@@ -1,4 +1,5 @@
-// What went wrong with a request, in words for the person at the page, and with a status for programs.
+// Converts failures to error responses, with an HTTP status, a code for programs and a message for
+// the user.
 
 import { Status } from "../../base/status.ts";
 import { type ErrorReason, PortalError } from "../../client/index.ts";
@@ -23,7 +24,10 @@ const SIGNED_OUT: ReadonlySet<ErrorReason> = new Set<ErrorReason>([
   "unauthenticated",
 ]);
 
-/** Any failure as a reply; what is no failure of the store or the request is told without its details. */
+/**
+ * Converts any error to a RequestError. The details of unexpected errors are withheld from the
+ * client.
+ */
 export function toRequestError(error: unknown): RequestError {
   if (error instanceof RequestError) return error;
   if (error instanceof PortalError) return ofStore(error);

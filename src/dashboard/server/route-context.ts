@@ -1,4 +1,4 @@
-// What the dashboard's routes are given.
+// The dependencies that the dashboard's routes share.
 
 import type { FastifyRequest } from "fastify";
 import type { Client } from "../../client/index.ts";
@@ -12,6 +12,6 @@ export interface RouteContext {
   readonly tool: string | undefined;
   readonly monitor: ClusterMonitor;
   tokenOf(request: FastifyRequest): Promise<string>;
-  /** The store as the person sees it who sent the request. */
+  /** Returns a client that acts as the user who sent the request. */
   clientOf(request: FastifyRequest): Promise<Client>;
 }

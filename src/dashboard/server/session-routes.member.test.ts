@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { isStoreShared, startTestDashboard } from "../testing/dashboard.ts";
 
-// Turns authentication on, which a store that others use at the same time would not bear.
+// This test enables authentication, which would break other tests that share the store.
 test.skipIf(isStoreShared)(
   "people sign in with the store's users, and may what these may",
   async () => {

@@ -1,4 +1,4 @@
-// Signing in and out with the store's users, and whether that is needed at all.
+// Routes that sign in and out with the store's users, and report whether authentication is enabled.
 
 import type { FastifyInstance } from "fastify";
 import { z } from "zod";
@@ -45,10 +45,11 @@ export async function sessionRoutes(server: FastifyInstance, context: RouteConte
     return readOwnPrefixes(await context.clientOf(request), name);
   });
 
-  /** Whether the store takes the holder of this token for somebody, whatever that one may read. */
+  /** Returns whether the store accepts the token, regardless of the permissions that it grants. */
   async function mayRead(token: string): Promise<boolean> {
     try {
-      // Also answered while there is no leader: then the page is needed most.
+      // A serializable read also works without a leader, which is when the dashboard is needed
+      // most.
       await client.kv.count("\0", { token, serializable: true });
       return true;
     } catch (error) {

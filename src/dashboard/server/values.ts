@@ -1,14 +1,15 @@
-// What the store holds, as the page gets it: texts where it is text, base64 where not, and never more than a limit.
+// Converts keys, values and lease ids between the store's form and the page's. Values are sent as
+// text where possible and as base64 otherwise, up to a size limit.
 
 import type { KeyValue } from "../../client/index.ts";
 import type { KeyVersion, ValueView } from "../api.ts";
 import { keyBytes } from "../key-text.ts";
 import { RequestError } from "./request-error.ts";
 
-/** A value that is longer is shown in part, and cannot be edited. */
+/** Longer values are truncated and cannot be edited. */
 export const maxValueBytes = 1024 * 1024;
 
-/** All control characters but tab and the ends of lines. */
+/** Matches any control character except tab, CR and LF. */
 const CONTROL = /[^\P{Cc}\t\r\n]/u;
 
 export function valueView(value: Uint8Array, maxBytes = maxValueBytes): ValueView {
@@ -16,13 +17,14 @@ export function valueView(value: Uint8Array, maxBytes = maxValueBytes): ValueVie
   const facts = { bytes: value.length, truncated };
   const shown = truncated ? value.subarray(0, maxBytes) : value;
   try {
-    // With `stream` a character that the limit cuts in two is left out, and is no error.
+    // With `stream`, a character that the limit cuts in half is dropped instead of causing an
+    // error.
     const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
     const text = decoder.decode(shown, { stream: truncated });
-    // With zero bytes and the like in it, it is no text to read.
+    // Treat a value with NUL or other control characters as binary.
     if (!CONTROL.test(text)) return { ...facts, text };
   } catch {
-    // Not UTF-8.
+    // The value is not valid UTF-8, so fall back to base64.
   }
   return { ...facts, base64: Buffer.from(shown).toString("base64") };
 }
@@ -37,12 +39,18 @@ export function keyVersion(kv: KeyValue, maxBytes = maxValueBytes): KeyVersion {
   };
 }
 
-/** Ids are unsigned 64 bits; the client has them signed or not, as the wire does. */
+/**
+ * Formats a lease id as unsigned 64-bit hexadecimal. The client may return the id as a signed
+ * number.
+ */
 export function leaseText(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16);
 }
 
-/** The key that a request means. */
+/**
+ * Decodes a key from a request. Throws a 400 error if it is malformed, or if it is empty and
+ * `mayBeEmpty` is false.
+ */
 export function keyOf(text: string, mayBeEmpty = false): Uint8Array {
   const key = keyBytes(text);
   if (key === undefined) {

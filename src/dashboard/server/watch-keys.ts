@@ -1,5 +1,5 @@
-// Changes of a key or a prefix as they happen, to one page. Values are cut to their beginnings: the page asks for the
-// whole one when somebody wants to see it.
+// Streams the changes of a key or prefix to one browser tab. Values are truncated to a preview, and
+// the page fetches the full value when the user opens the key.
 
 import { type Client, isCompacted, type KeySelector, type WatchEvent } from "../../client/index.ts";
 import type { ChangesEvent, WatchedChange } from "../api.ts";
@@ -9,7 +9,7 @@ import { toRequestError } from "./request-error.ts";
 import { valueView } from "./values.ts";
 
 const valueBytes = 512;
-/** In one message; what comes together goes on in the next. */
+/** Maximum number of changes in one event. A larger batch is split. */
 const maxChanges = 500;
 
 export async function watchKeys(
@@ -38,7 +38,7 @@ export async function watchKeys(
       const { reply } = toRequestError(error);
       await stream.send("problem", reply);
       if (!isCompacted(error)) return;
-      // The page has fallen behind what the store remembers: go on from now.
+      // The watch has fallen behind a compaction, so resume from the current revision.
       from = undefined;
     }
   }

@@ -1,5 +1,6 @@
-// For tests: a dashboard over a store. The store is a member in this process, or the cluster that PORTAL_TEST_ENDPOINTS
-// names, so that the same tests also run on a real etcd. Tests there share it: each keeps to a prefix of its own.
+// Starts a dashboard for tests. Its store is an in-process member, or the cluster in
+// PORTAL_TEST_ENDPOINTS, which lets the same tests run against etcd. Tests share an external
+// cluster, so each uses its own key prefix.
 
 import { randomBytes } from "node:crypto";
 import Fastify, { type InjectOptions } from "fastify";
@@ -10,22 +11,25 @@ import { ClientStore } from "../../scheduler/store/client-store.ts";
 import { transferRoutes } from "../../scheduler/transfer/routes.ts";
 import { dashboardPlugin } from "../index.ts";
 
-/** Then no test may turn authentication on. PORTAL_TEST_ALONE: the named cluster is one test's own. */
+/**
+ * Whether other tests use the same store, in which case no test may enable authentication.
+ * PORTAL_TEST_ALONE declares that the external cluster belongs to a single test.
+ */
 export const isStoreShared =
   process.env.PORTAL_TEST_ENDPOINTS !== undefined && process.env.PORTAL_TEST_ALONE === undefined;
 
 export interface TestDashboard extends AsyncDisposable {
   readonly client: Client;
-  /** Ends in "/"; nobody else writes below it. */
+  /** A key prefix that is unique to this dashboard. It ends in "/". */
   readonly prefix: string;
-  /** Resolves to status and body of one request, as the page makes it. */
+  /** Injects a request without using the network, and resolves to the response. */
   ask(
     method: "HEAD" | "GET" | "PUT" | "POST" | "DELETE",
     url: string,
     body?: object,
     headers?: Record<string, string>,
   ): Promise<{ status: number; body: unknown; headers: Record<string, unknown> }>;
-  /** Where it listens, once somebody has to connect. */
+  /** Starts listening on a free loopback port and resolves to the URL. */
   listen(): Promise<string>;
 }
 

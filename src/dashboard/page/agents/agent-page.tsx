@@ -1,4 +1,5 @@
-// One machine: what it has, what it runs, and how to take its work away before one switches it off.
+// The detail page of an agent: its machine's resources, its instances and the button that drains
+// it.
 
 import { useState } from "preact/hooks";
 import type { AgentView, DrainRequest } from "../../../scheduler/transfer/api.ts";

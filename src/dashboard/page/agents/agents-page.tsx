@@ -1,4 +1,4 @@
-// The machines: how full each is, and how much it runs.
+// The list of agents, with the resource usage and instance count of each.
 
 import { useState } from "preact/hooks";
 import type { AgentView } from "../../../scheduler/transfer/api.ts";

@@ -1,4 +1,4 @@
-// How the cluster fares: in one line, in plots, and member by member.
+// The cluster page: a health summary, the member table and the activity plots.
 
 import type { ClusterView } from "../../api.ts";
 import { formatCount, formatNumberOf } from "../lib/format.ts";

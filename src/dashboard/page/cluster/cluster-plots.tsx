@@ -1,4 +1,5 @@
-// The cluster over time: what clients ask for, all members together, and how each member bears it.
+// Plots of cluster activity over time. Client load is aggregated across members, and resource usage
+// is plotted per member.
 
 import { useMemo, useState } from "preact/hooks";
 import type { ClusterHistoryView, ClusterTick, MemberSample, MemberView } from "../../api.ts";
@@ -27,7 +28,9 @@ const spansMs = { live: 600_000, hour: 3_600_000, day: 86_400_000 } as const;
 const maxMinutes = 24 * 60;
 const NONE: readonly ClusterTick[] = [];
 
-/** The last minutes are asked for again: not every member may have had them yet. */
+/**
+ * Refetches the last few minutes each time, because some members may not have recorded them yet.
+ */
 const growing: Growing<ClusterHistoryView> = {
   addressAfter: ({ ticks }) => `/api/cluster/history?after=${ticks.at(-5)?.at ?? 0}`,
   add: (known, news) => {
@@ -44,7 +47,8 @@ export function ClusterPlots({ ticks: newest, members }: ClusterPlotsProps) {
   const live = span === "live" ? newest : NONE;
   const ticks = useMemo(() => plottedTicks(live, kept, spansMs[span]), [live, kept, span]);
   const times = useMemo(() => ticks.map(({ at }) => at), [ticks]);
-  // Members change rarely; their names are what the lines depend on.
+  // `members` is a new array on every poll. Memoizing on the ids and names avoids rebuilding the
+  // plots.
   const names = members.map(({ id, name }) => `${id} ${name || id}`).join("\n");
   const plots = useMemo(() => plotsOf(ticks, names, span === "live"), [ticks, names, span]);
   return (
@@ -68,7 +72,7 @@ export function ClusterPlots({ ticks: newest, members }: ClusterPlotsProps) {
   );
 }
 
-/** Title, lines, how values are written, and how high the scale goes at least. */
+/** Returns the title, lines, value formatter and minimum y-axis range of each plot. */
 function plotsOf(ticks: readonly ClusterTick[], names: string, isLive: boolean) {
   const members = names.split("\n").map((line) => {
     const space = line.indexOf(" ");
@@ -89,7 +93,8 @@ function plotsOf(ticks: readonly ClusterTick[], names: string, isLive: boolean) 
     ["Requests", [together("reads", "reads"), together("writes", "writes")], formatRate, 10],
     ["Write latency", latency, formatMs, 2],
     ["Disk sync, p99", eachMember("fsyncMs99"), formatMs, 2],
-    // How far one is behind shows only to somebody who asks all at once.
+    // Lag is computed by polling all members at once, so the members' own history does not include
+    // it.
     [isLive ? "Entries behind" : "Keys", eachMember(isLive ? "lag" : "keys"), formatCount, 10],
     ["Database", eachMember("dbBytes"), formatBytes, 1e6],
     ["Memory", eachMember("memoryBytes"), formatBytes, 1e8],

@@ -1,4 +1,4 @@
-// Whether the cluster is well, and what to do when it is not.
+// Summarizes the cluster's health and suggests a remedy for each problem.
 
 import type { ClusterView } from "../../api.ts";
 import type { Tone } from "../parts/pill.tsx";
@@ -6,7 +6,7 @@ import type { Tone } from "../parts/pill.tsx";
 export interface Health {
   readonly tone: Tone;
   readonly word: string;
-  /** Whole sentences, the most important first. */
+  /** Descriptions of the problems as full sentences, most important first. */
   readonly problems: readonly string[];
 }
 

@@ -1,4 +1,4 @@
-// The members side by side.
+// The table of cluster members, with the role, lag and database size of each.
 
 import type { ClusterTick, MemberSample, MemberView } from "../../api.ts";
 import { formatBytes, formatCount } from "../lib/format.ts";

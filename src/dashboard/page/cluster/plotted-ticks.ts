@@ -1,12 +1,19 @@
-// The moments that the cluster's plots show. No line is drawn across a time of which nothing is known.
+// Selects the samples for the cluster plots. Periods without data become gaps, so no line is drawn
+// across them.
 
 import type { ClusterTick } from "../../api.ts";
 
-/** Live ticks come every two seconds, and later when a member is slow to answer. */
+/**
+ * Longest interval between live ticks that is not drawn as a gap. Ticks normally arrive every two
+ * seconds, but a slow member delays them.
+ */
 const liveGapMs = 10_000;
 const keptGapMs = 90_000;
 
-/** The live ticks; where nobody looked, the minutes that members have kept; and an empty tick for each gap that is left. */
+/**
+ * Merges the live ticks with the members' per-minute history, which is used only where there are no
+ * live ticks. Inserts an empty tick into each remaining gap.
+ */
 export function plottedTicks(
   live: readonly ClusterTick[],
   kept: readonly ClusterTick[],

@@ -16,7 +16,7 @@ test("what was not edited is written as it was", () => {
     "one\n\n",
   ];
   for (const text of texts) {
-    // As a text field gives it back.
+    // A textarea normalizes CRLF to LF.
     const shown = editable(viewOf(text)).replaceAll("\r\n", "\n");
     expect(written(shown, viewOf(text))).toBe(text);
   }

@@ -1,4 +1,4 @@
-// A value as text to edit, and back: what was not edited stays as it was.
+// Converts a value to editable text and back, preserving the formatting of the original.
 
 import type { ValueView } from "../../api.ts";
 import { compact } from "./json-layout.ts";
@@ -10,7 +10,10 @@ export function editable(value: ValueView): string {
   return Array.from(bytes, (byte) => byte.charCodeAt(0).toString(16).padStart(2, "0")).join(" ");
 }
 
-/** JSON goes on one line again, if it was on one line; lines end as they did, which text fields forget. */
+/**
+ * Converts edited text to the value to store. JSON that was on one line is compacted again, and
+ * CRLF line endings, which a textarea drops, are restored.
+ */
 export function written(text: string, before: ValueView): string {
   if (!("text" in before)) return text;
   const isJson = jsonText(before) !== undefined;

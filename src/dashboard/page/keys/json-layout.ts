@@ -1,9 +1,9 @@
-// JSON laid out to read, and on one line again, token by token: parsing it and writing it anew would round long numbers,
-// and lose a name that is there twice.
+// Indents and compacts JSON token by token. Parsing and serializing it again would round long
+// numbers and drop duplicate property names.
 
 const TOKENS = /"(?:[^"\\]+|\\.)*"|[[\]{},:]|[^\s[\]{},:"]+/g;
 
-/** As JSON.stringify does it with two spaces. `json` must be valid. */
+/** Indents `json` by two spaces, as JSON.stringify does. `json` must be valid. */
 export function layOut(json: string): string {
   const parts: string[] = [];
   let depth = 0;
@@ -20,7 +20,7 @@ export function layOut(json: string): string {
   return parts.join("");
 }
 
-/** Without what stands between the tokens. */
+/** Removes the whitespace between tokens. */
 export function compact(json: string): string {
   return (json.match(TOKENS) ?? []).join("");
 }

@@ -1,9 +1,11 @@
-// JSON that has been laid out, with its names and its values told apart by colour.
+// Syntax highlighting for JSON text.
 
 import { useMemo } from "preact/hooks";
 
 const TOKENS = /("(?:[^"\\]|\\.)*")(\s*:)?|\b(?:true|false|null)\b|-?\d[\d.eE+-]*/g;
-/** More pieces than this are slower to draw than they are worth. */
+/**
+ * Maximum number of highlighted fragments. The rest is shown as plain text to keep rendering fast.
+ */
 const maxPieces = 20_000;
 
 export function JsonText({ text }: { readonly text: string }) {

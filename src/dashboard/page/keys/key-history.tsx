@@ -1,4 +1,4 @@
-// What a key held before, newest first, each with a way back to it.
+// The previous versions of a key, newest first, each with a button that restores it.
 
 import { useState } from "preact/hooks";
 import type { HistoryEntry, HistoryView, KeyVersion, KeyView } from "../../api.ts";
@@ -20,13 +20,14 @@ interface KeyHistoryProps {
 }
 
 export function KeyHistory({ name, current, mayWrite, onChanged }: KeyHistoryProps) {
-  // Of a key that is gone there is only what was before.
+  // A deleted key has no current version to start from, so ask for its earlier history.
   const isGone = current === undefined;
   const first = useResource<HistoryView>(
     withQuery("/api/history", {
       key: name,
       earlier: isGone ? "true" : undefined,
-      // The same address after a change would show what is kept from before it.
+      // Including the revision changes the URL after each write, which bypasses the cached
+      // response.
       before: current && current.modRevision + 1,
     }),
   );
@@ -91,7 +92,7 @@ function Version(props: KeyHistoryProps & { readonly entry: HistoryEntry }) {
   const isCurrent = entry.modRevision === current?.modRevision;
   const putBack = () =>
     attempt(async () => {
-      // The list holds only the beginnings of long values.
+      // The history list truncates long values, so fetch the full value.
       const url = withQuery("/api/key", { key: name, revision: entry.modRevision });
       const { current: old } = await request<KeyView>("GET", url);
       if (!old) return;

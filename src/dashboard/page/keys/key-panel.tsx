@@ -1,4 +1,5 @@
-// One key: what it holds, now and before, and what can be done with it. Follows changes by others while it is open.
+// The detail panel of a key: its value, history and actions. The panel watches the key and reloads
+// when it changes.
 
 import { useState } from "preact/hooks";
 import type { ChangeReply, KeyView } from "../../api.ts";
@@ -19,7 +20,7 @@ import { ValueViewer } from "./value-viewer.tsx";
 
 interface KeyPanelProps {
   readonly name: string;
-  /** The level that it was opened from. */
+  /** The prefix of the listing from which the key was opened. */
   readonly prefix: string;
   readonly onChanged: () => void;
 }

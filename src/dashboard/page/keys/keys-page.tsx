@@ -1,5 +1,6 @@
-// The keys: one level at the left, the chosen key at the right; on a phone one of the two. With nothing chosen, the
-// right side shows what changes here as it happens.
+// The key browser. One level of keys is listed on the left, and the selected key is shown on the
+// right. When no key is selected, the right side shows live changes under the prefix. A phone shows
+// one side at a time.
 
 import { useLayoutEffect, useState } from "preact/hooks";
 import { goTo, linkTo } from "../lib/route.ts";

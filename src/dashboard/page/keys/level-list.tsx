@@ -1,4 +1,4 @@
-// One level of names: folders with how much is in them, and keys. More come as one scrolls to them.
+// Lists one level of the key hierarchy, page by page: folders with their key counts, and keys.
 
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { ChangeReply, LevelEntry, LevelView } from "../../api.ts";
@@ -19,7 +19,10 @@ import { offerRestore } from "./restore.ts";
 interface LevelListProps {
   readonly prefix: string;
   readonly selected: string | undefined;
-  /** Counts what has changed here, by this page and by others: a new number asks the store again. */
+  /**
+   * Counters of the changes made from this page and by other clients. The list reloads when one
+   * increases.
+   */
   readonly changes: { readonly own: number; readonly others: number };
   readonly onChanged: () => void;
 }
@@ -39,10 +42,11 @@ export function LevelList(props: LevelListProps) {
     if (changes.own > 0) first.reload();
   }, [props.prefix, changes.own]);
   useEffect(() => {
-    // Who has asked for more is reading: nothing may move then.
+    // Once the user has loaded further pages, do not reload, because the rows would shift while
+    // being read.
     if (changes.others > 0 && more.length === 0) first.reload();
   }, [changes.others]);
-  // The last level stays until the next one is here.
+  // Keep showing the previous level until the new one has loaded.
   const last = useRef(first.value);
   last.current = first.value ?? (first.failure ? undefined : last.current);
   const level = last.current;

@@ -1,4 +1,4 @@
-// What changes under a prefix, as it happens, newest first.
+// A live feed of the changes under a prefix, newest first.
 
 import { useRef, useState } from "preact/hooks";
 import type { ChangesEvent, ErrorReply, WatchedChange } from "../../api.ts";
@@ -16,7 +16,7 @@ interface Shown extends WatchedChange {
 }
 
 const maxShown = 200;
-/** How often the screen is drawn anew at most, however much changes. */
+/** Minimum interval between renders, however fast changes arrive. */
 const drawMs = 250;
 
 interface LiveChangesProps {
@@ -49,7 +49,7 @@ export function LiveChanges({ prefix, onChanged }: LiveChangesProps) {
       problem: (reply: ErrorReply) => setProblem(reply),
     },
   );
-  // The list beside it says where one may look.
+  // Render nothing here, because the key list already shows which prefixes the user may read.
   if (isForbidden || line === "forbidden") return null;
   return (
     <section class="card live" aria-label="Changes as they happen">

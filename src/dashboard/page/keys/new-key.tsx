@@ -1,4 +1,4 @@
-// A new key. Never writes over one that is there.
+// The dialog that creates a key. It never overwrites an existing key.
 
 import { goTo, linkTo } from "../lib/route.ts";
 import { CreateDialog } from "../parts/create-dialog.tsx";
@@ -13,7 +13,7 @@ interface NewKeyProps {
 export function NewKey({ prefix, onClose, onChanged }: NewKeyProps) {
   const create = async (field: (name: string) => string) => {
     const key = field("key");
-    // Forms send line ends as on paper: two characters.
+    // Form data may normalize line endings to CRLF, so convert them back to LF.
     const text = field("value").replaceAll("\r\n", "\n");
     await putKey({ key, value: { text }, seen: undefined, onChanged }, `${key} created`);
     goTo(linkTo(["keys"], { prefix, key }));

@@ -1,4 +1,4 @@
-// Where one may look, for somebody who may not look everywhere.
+// Lists the readable prefixes for a user who cannot read the requested one.
 
 import { linkTo } from "../lib/route.ts";
 import { useRights } from "../lib/use-rights.ts";

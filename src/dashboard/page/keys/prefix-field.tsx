@@ -1,4 +1,4 @@
-// Where in the keys we are, as a way back, and a field that goes anywhere: what is typed is a prefix.
+// The key browser's prefix input and breadcrumbs.
 
 import { useEffect, useRef, useState } from "preact/hooks";
 import { goTo, linkTo } from "../lib/route.ts";
@@ -8,7 +8,10 @@ const delayMs = 200;
 
 export function PrefixField({ prefix }: { readonly prefix: string }) {
   const [text, setText] = useState(prefix);
-  /** Where what was typed has led: by the time we are there, more may have been typed. */
+  /**
+   * The prefix that this field last navigated to. When that navigation completes, it must not
+   * overwrite text typed since.
+   */
   const asked = useRef(prefix);
   useEffect(() => {
     if (prefix !== asked.current) setText(prefix);
@@ -16,7 +19,8 @@ export function PrefixField({ prefix }: { readonly prefix: string }) {
   }, [prefix]);
   useEffect(() => {
     if (text === prefix) return;
-    // Each letter would else be a step of the Back button, and a question to the store.
+    // Debounce the input and replace the history entry. Otherwise each keystroke would cause a
+    // request and add a Back step.
     const timer = setTimeout(() => {
       asked.current = text;
       goTo(linkTo(["keys"], { prefix: text }), true);
@@ -51,7 +55,7 @@ export function PrefixField({ prefix }: { readonly prefix: string }) {
   );
 }
 
-/** Down and Enter go on into the list. */
+/** Moves the focus to the list on Down or Enter, and leaves the field on Escape. */
 function leaveWithKeys(event: KeyboardEvent): void {
   const field = event.currentTarget as HTMLInputElement;
   if (event.key === "Escape") field.blur();
@@ -60,7 +64,7 @@ function leaveWithKeys(event: KeyboardEvent): void {
   document.querySelector<HTMLElement>("[data-row]")?.focus();
 }
 
-/** "/a/b/" -> "/a/" and "b/" */
+/** Splits a prefix into breadcrumbs. For example, "/a/b/" becomes "/a/" and "b/". */
 function levels(prefix: string) {
   const found: { name: string; path: string }[] = [];
   let start = 0;

@@ -1,4 +1,5 @@
-// Writes a key if it still is what was seen, says so, and offers the way back on the same terms.
+// Writes a key with compare-and-swap and shows a toast with an Undo button. The undo is also a
+// compare-and-swap.
 
 import type { ChangeReply, KeyVersion } from "../../api.ts";
 import { request } from "../lib/request.ts";
@@ -9,12 +10,12 @@ type Content = { readonly text: string } | { readonly base64: string };
 interface Put {
   readonly key: string;
   readonly value: Content;
-  /** Undefined: it must be new. */
+  /** The version that the user last saw, or undefined if the key must not exist yet. */
   readonly seen: KeyVersion | undefined;
   readonly onChanged: () => void;
 }
 
-/** Rejects with a RequestFailure. */
+/** Writes the key and shows `done` in a toast. Rejects with a RequestFailure. */
 export async function putKey({ key, value, seen, onChanged }: Put, done: string): Promise<void> {
   const put = (content: Content, expected: number) => {
     const body = "text" in content ? { text: content.text } : { base64: content.base64 };

@@ -1,4 +1,5 @@
-// The way back after a deletion: a message with a button, for as long as the store remembers.
+// Shows a toast after a deletion, with an Undo button that restores the keys from the store's
+// history.
 
 import type { RestoreReply, RestoreRequest } from "../../api.ts";
 import { formatNumberOf } from "../lib/format.ts";

@@ -1,5 +1,6 @@
-// Changes the value of a key, only if nobody else has changed it since. JSON that was laid out to edit is written as
-// compact as it was, and what has stopped being JSON is pointed out before it is saved.
+// The editor for a key's value. Saving fails if another client has changed the key since editing
+// began. JSON is indented for editing and saved in its original style, and the editor warns when it
+// is no longer valid.
 
 import { useState } from "preact/hooks";
 import type { KeyVersion } from "../../api.ts";
@@ -17,7 +18,8 @@ interface ValueEditorProps {
 }
 
 export function ValueEditor({ name, current, onChanged, onClose }: ValueEditorProps) {
-  // What the edit began with: what comes from others meanwhile must not end up under it.
+  // The version that the edit is based on. It does not follow `current`, so a concurrent write
+  // causes a conflict instead of being overwritten.
   const [seen, setSeen] = useState(current);
   const [text, setText] = useState(() => editable(current.value));
   const [failure, setFailure] = useState<RequestFailure>();

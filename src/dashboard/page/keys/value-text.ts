@@ -1,4 +1,4 @@
-// A value as text: as it is, with JSON laid out to read, or as bytes in hexadecimal.
+// Formats a value for display as plain text, indented JSON or a hex dump.
 
 import type { ValueView } from "../../api.ts";
 import { formatBytes } from "../lib/format.ts";
@@ -6,18 +6,21 @@ import { layOut } from "./json-layout.ts";
 
 export type ValueForm = "text" | "json" | "hex";
 
-/** More is not laid out: the browser would be busy for seconds. */
+/** Longest JSON text that is indented. Longer text would block the browser for seconds. */
 const maxLaidOut = 256 * 1024;
 const maxHexRows = 4096;
 const PREVIEW_LENGTH = 160;
 
-/** How a value is shown until somebody chooses otherwise. */
+/** Returns the format in which a value is shown by default. */
 export function naturalForm(value: ValueView): ValueForm {
   if (!("text" in value)) return "hex";
   return jsonText(value) === undefined ? "text" : "json";
 }
 
-/** Undefined for what is not an object or an array in JSON: a number is as readable as text. */
+/**
+ * Returns the value as indented JSON, or undefined unless it is a complete JSON object or array
+ * within the size limit. Scalars are just as readable as plain text.
+ */
 export function jsonText(value: ValueView): string | undefined {
   if (!("text" in value) || value.truncated || value.text.length > maxLaidOut) return undefined;
   if (!/^\s*[[{]/.test(value.text)) return undefined;
@@ -29,7 +32,7 @@ export function jsonText(value: ValueView): string | undefined {
   }
 }
 
-/** Sixteen bytes to a line: where, the bytes, and what of them is ASCII. */
+/** Returns a hex dump with 16 bytes per line: the offset, the bytes and their ASCII characters. */
 export function hexText(value: ValueView): string {
   const bytes = bytesOf(value);
   const rows: string[] = [];

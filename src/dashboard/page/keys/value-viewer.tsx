@@ -1,4 +1,4 @@
-// A value to read: as text only, whatever is in it.
+// The read-only view of a value. The value is always rendered as text, never as markup.
 
 import { useState } from "preact/hooks";
 import type { ValueView } from "../../api.ts";

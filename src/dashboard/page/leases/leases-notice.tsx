@@ -1,4 +1,5 @@
-// Why there are no leases to show, or only old ones. Locks hang on leases, so it stands on their page too.
+// Explains why leases cannot be shown or may be stale. The locks page uses it too, because locks
+// are found through leases.
 
 import type { RequestFailure } from "../lib/request.ts";
 import { Empty } from "../parts/empty.tsx";

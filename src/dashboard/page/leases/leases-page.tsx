@@ -1,4 +1,4 @@
-// Leases: how long each still lives, and the keys that go with it.
+// The list of leases, with the remaining TTL and attached keys of each.
 
 import { useState } from "preact/hooks";
 import type { ChangeReply, LeasesView, LeaseView } from "../../api.ts";

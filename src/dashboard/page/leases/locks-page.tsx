@@ -1,4 +1,4 @@
-// Locks and elections: who holds each, since when nobody else could have it, and who waits.
+// The list of locks and elections, with the holder and waiters of each.
 
 import { useState } from "preact/hooks";
 import type { Contender, LocksView, LockView } from "../../api.ts";

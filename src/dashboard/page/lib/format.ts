@@ -1,4 +1,5 @@
-// Numbers, sizes and times as people read them. Units stand behind the number, after a narrow space.
+// Formats numbers, sizes and times for display. A narrow no-break space separates a number from its
+// unit.
 
 const THIN = "\u202f";
 const BYTE_UNITS = ["B", "KB", "MB", "GB", "TB"];
@@ -10,7 +11,7 @@ export function formatCount(count: number): string {
   return whole.format(count);
 }
 
-/** "1 key", "1,204 keys" */
+/** Formats a count with its noun, such as "1 key" or "1,204 keys". */
 export function formatNumberOf(count: number, one: string, many = `${one}s`): string {
   return `${formatCount(count)} ${count === 1 ? one : many}`;
 }
@@ -39,14 +40,16 @@ export function formatShare(share: number): string {
   return `${percent < 10 ? digits(Number(percent.toFixed(1))) : Math.round(percent)}${THIN}%`;
 }
 
-/** 12,345 -> "12.3k" */
+/** Abbreviates a large number. For example, 12,345 becomes "12.3k". */
 export function compact(value: number): string {
   if (value < 10_000) return value < 10 ? digits(value) : whole.format(value);
   if (value < 1e6) return `${digits(value / 1e3)}k`;
   return `${digits(value / 1e6)}M`;
 }
 
-/** How long: "45 s", "3 min", "5 h 12 min", "3 d 4 h". */
+/**
+ * Formats a duration with at most two units, such as "45 s", "3 min", "5 h 12 min" or "3 d 4 h".
+ */
 export function formatDuration(milliseconds: number): string {
   const seconds = Math.max(0, Math.round(milliseconds / 1000));
   if (seconds < 120) return `${seconds}${THIN}s`;
@@ -74,7 +77,7 @@ function twoUnits(large: number, largeUnit: string, small: number, smallUnit: st
   return small === 0 ? first : `${first} ${small}${THIN}${smallUnit}`;
 }
 
-/** Three digits, and no zeros behind. */
+/** Formats a number with about three significant digits and no trailing zeros. */
 function digits(value: number): string {
   if (value >= 100) return whole.format(value);
   return String(Number(value.toFixed(value >= 10 ? 1 : 2)));

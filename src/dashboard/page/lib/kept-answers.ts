@@ -1,5 +1,5 @@
-// The server's last answers by address, to show until the next ones come. They are one person's: nobody who signs in
-// after him at the same page may see them.
+// Caches the latest response for each URL, so that a page can show it while a fresh one loads. The
+// cache is cleared on sign-out, so that the next user cannot see the previous user's data.
 
 import { session } from "./request.ts";
 

@@ -1,11 +1,12 @@
-// Calls to the server. A failure becomes a RequestFailure with words to show; "signed-out" also brings the sign-in up.
+// Sends requests to the dashboard's server. Failures are thrown as RequestFailure, with a message
+// for the user. A 401 response also switches to the sign-in page.
 
 import type { ErrorReply, SessionView } from "../../api.ts";
 import { Store } from "./store.ts";
 
 export type Method = "GET" | "POST" | "PUT" | "DELETE";
 
-/** Undefined until the server has said it. */
+/** The current session, or undefined until it has been loaded. */
 export const session = new Store<SessionView | undefined>(undefined);
 
 export class RequestFailure extends Error {
@@ -43,7 +44,10 @@ export function failureOf(reply: ErrorReply | undefined, status: number): Reques
   return new RequestFailure({ code, message, ...(hint !== "" && { hint }) });
 }
 
-/** After a refusal that says nothing, as of a stream of events. */
+/**
+ * Reloads the session. Used after a failure that carries no status, such as a rejected event
+ * stream.
+ */
 export async function askSession(): Promise<void> {
   const response = await fetch("/api/session").catch(() => undefined);
   if (response?.ok) session.set((await response.json()) as SessionView);
@@ -69,7 +73,7 @@ async function send(method: Method, url: string, body?: object, signal?: AbortSi
   }
 }
 
-/** The address with its query; undefined values are left out. */
+/** Appends a query string to `url`, omitting undefined and empty values. */
 export function withQuery(url: string, query: Record<string, string | number | undefined>): string {
   const given = Object.entries(query).flatMap(([name, value]): [string, string][] =>
     value === undefined || value === "" ? [] : [[name, String(value)]],

@@ -1,10 +1,10 @@
-// Where the page is: `#/keys?prefix=app/`. In the address's fragment, so that every place can be linked and reloaded,
-// and the server does not have to know of any.
+// Client-side routing. The route is stored in the URL fragment, such as `#/keys?prefix=app/`, so
+// every view can be linked and reloaded without the server knowing any routes.
 
 import { Store } from "./store.ts";
 
 export interface Route {
-  /** "workers/demo" -> ["workers", "demo"] */
+  /** The path segments, such as ["workers", "demo"] for "workers/demo". */
   readonly path: readonly string[];
   readonly query: Readonly<Record<string, string>>;
 }
@@ -21,21 +21,25 @@ export function parseRoute(hash: string): Route {
   };
 }
 
-/** The address of a place, for `href`. What is undefined or empty is left out. */
+/** Returns the `href` of a route. Undefined and empty query values are omitted. */
 export function linkTo(
   path: readonly string[],
   query: Readonly<Record<string, string | undefined>> = {},
 ): string {
   const given = Object.entries(query).filter((pair): pair is [string, string] => !!pair[1]);
-  // Slashes may stand in a query as they are, and are easier to read.
+  // Slashes are valid in a query and easier to read unescaped.
   const text = new URLSearchParams(given).toString().replaceAll("%2F", "/");
   return `#/${path.map(encodeURIComponent).join("/")}${text === "" ? "" : `?${text}`}`;
 }
 
-/** `replace` leaves no step for the Back button. */
+/**
+ * Navigates to `address`. With `replace`, the current history entry is replaced instead of a new
+ * one being added.
+ */
 export function goTo(address: string, replace = false): void {
   if (address === location.hash) return;
-  // Not by `location.hash`, which tells of the new place only later: a key pressed meanwhile would still be for the old one.
+  // Assigning `location.hash` fires `hashchange` asynchronously, so a key pressed in between would
+  // go to the old page.
   if (replace) history.replaceState(null, "", address);
   else history.pushState(null, "", address);
   route.set(parseRoute(address));

@@ -1,5 +1,6 @@
-// Keys that work everywhere: `g` and a letter for a page, `/` for the search, `j` and `k` through lists, `?` for help.
-// A list takes part by `data-row` on the link or button of each of its rows: the browser does the rest.
+// Keyboard shortcuts: `g` plus a letter opens a page, `/` focuses the search field, `j` and `k`
+// move through a list, and `?` shows help. A list opts in by setting `data-row` on the link or
+// button in each row.
 
 import { Store } from "./store.ts";
 
@@ -11,7 +12,10 @@ export interface Shortcut {
 export const isHelpOpen = new Store(false);
 const chordMs = 1_500;
 
-/** `actions`: "g c" or "n" -> what to do. Returns what ends it. */
+/**
+ * Installs shortcuts and returns a function that removes them. `actions` maps a key ("n") or a
+ * two-key sequence ("g c") to its handler.
+ */
 export function listenForShortcuts(actions: Readonly<Record<string, () => void>>): () => void {
   let [first, firstAt] = ["", 0];
   const onKey = (event: KeyboardEvent) => {
@@ -31,7 +35,7 @@ export function listenForShortcuts(actions: Readonly<Record<string, () => void>>
   return () => document.removeEventListener("keydown", onKey);
 }
 
-/** Moves the focus to the next row, or the one before. */
+/** Moves the focus to the next or previous row. */
 export function moveInList(step: 1 | -1): void {
   const rows = [...document.querySelectorAll<HTMLElement>("[data-row]")].filter(
     (row) => row.offsetParent !== null,

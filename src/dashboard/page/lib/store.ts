@@ -1,4 +1,4 @@
-// A value that several components show, and that anybody may change.
+// An observable value that is shared between components.
 
 import { useEffect, useState } from "preact/hooks";
 
@@ -20,7 +20,7 @@ export class Store<Value> {
     for (const listener of [...this.#listeners]) listener(value);
   }
 
-  /** Returns what ends it. */
+  /** Adds a listener and returns a function that removes it. */
   listen(listener: (value: Value) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -30,7 +30,7 @@ export class Store<Value> {
 export function useStore<Value>(store: Store<Value>): Value {
   const [value, setValue] = useState(store.value);
   useEffect(() => {
-    // It may have changed between the first drawing and now.
+    // The value may have changed between the first render and this effect.
     setValue(() => store.value);
     return store.listen((next) => setValue(() => next));
   }, [store]);

@@ -2,7 +2,7 @@
 
 // biome-ignore-all lint/suspicious/noControlCharactersInRegex: they are the subject.
 
-/** Colours and movement; titles and links. */
+/** Matches ANSI escape sequences for colours, cursor movement, window titles and hyperlinks. */
 const SEQUENCES = /\x1b\[[0-?]*[ -/]*[@-~]|\x1b\][^\x07\x1b]*(?:\x07|\x1b\\)|\x1b\(B/g;
 const TO_START = /\r|\x1b\[[01]?G/;
 const ERASE = /\x1b\[[02]?K/;

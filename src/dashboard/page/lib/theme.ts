@@ -1,4 +1,5 @@
-// Light or dark: as the system says, until somebody chooses. Plots ask here for the colours of the style sheet.
+// The light or dark theme, which follows the system setting until the user chooses one. Plots also
+// get the style sheet's colours from here.
 
 import { Store } from "./store.ts";
 
@@ -9,7 +10,7 @@ const themes: readonly Theme[] = ["system", "light", "dark"];
 const prefersDark = matchMedia("(prefers-color-scheme: dark)");
 
 export const theme = new Store<Theme>(remembered());
-/** Counts the changes of what is on the screen, by a choice or by the system. */
+/** A counter that increases whenever the user or the system changes the theme. */
 export const themeChanges = new Store(0);
 
 apply(theme.value);
@@ -22,11 +23,11 @@ export function switchTheme(): void {
   try {
     localStorage.setItem(KEY, next);
   } catch {
-    // Then it holds until the page is closed.
+    // If storage is unavailable, the choice lasts until the page is closed.
   }
 }
 
-/** What a custom property of the style sheet is now, as a colour that a canvas takes. */
+/** Resolves a CSS custom property to a colour that a canvas accepts. */
 export function colour(name: string): string {
   const probe = document.createElement("i");
   probe.style.color = `var(--${name})`;

@@ -1,4 +1,4 @@
-// Short messages about what has just been done, with the way back where there is one.
+// Toasts: short messages that report the result of an action, with an Undo button where possible.
 
 import { RequestFailure, session } from "./request.ts";
 import { Store } from "./store.ts";
@@ -7,7 +7,10 @@ export interface Toast {
   readonly id: number;
   readonly kind: "done" | "problem";
   readonly text: string;
-  /** A later message about the same takes its place: its way back is closed then. */
+  /**
+   * The subject of the toast. A later toast with the same subject replaces this one, whose undo
+   * would no longer apply.
+   */
   readonly about?: string;
   readonly hint?: string | undefined;
   readonly action?: { readonly label: string; readonly run: () => void } | undefined;
@@ -30,7 +33,9 @@ export function tell(text: string, more: Partial<Omit<Toast, "id" | "text">> = {
   setTimeout(() => expire(toast.id), toast.kind === "problem" ? 2 * shownMs : shownMs);
 }
 
-/** `undone` is told when `undo` has succeeded. */
+/**
+ * Shows a toast with an Undo button. After `undo` succeeds, another toast shows the text `undone`.
+ */
 export function tellWithUndo(
   text: string,
   undone: string,
@@ -41,7 +46,10 @@ export function tellWithUndo(
   tell(text, { about, action: { label: "Undo", run } });
 }
 
-/** Does it, and tells when it fails. Resolves to undefined then. */
+/**
+ * Runs `work`. If it rejects with a RequestFailure, shows the error in a toast and resolves to
+ * undefined.
+ */
 export async function attempt<Value>(work: () => Promise<Value>): Promise<Value | undefined> {
   try {
     return await work();
@@ -56,7 +64,10 @@ export function dismiss(id: number): void {
   toasts.set(toasts.value.filter((toast) => toast.id !== id));
 }
 
-/** Not from under the hand that is about to take it back. */
+/**
+ * Dismisses a toast, but waits while any toast is hovered or focused, because the user may be about
+ * to click Undo.
+ */
 function expire(id: number): void {
   if (document.querySelector(".toast:hover, .toast:focus-within")) setTimeout(expire, 1_000, id);
   else dismiss(id);

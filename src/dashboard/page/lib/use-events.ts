@@ -1,5 +1,6 @@
-// Server-sent events while a component is on the screen and the page is looked at: a browser has only six connections
-// to a server, and hidden pages would hold them all. It connects again by itself when the line breaks.
+// Subscribes to server-sent events while a component is mounted and the tab is visible, and
+// reconnects automatically. Hidden tabs disconnect because a browser allows only six connections
+// per server, and they could use them all.
 
 import { useEffect, useRef, useState } from "preact/hooks";
 import { askSession } from "./request.ts";
@@ -8,7 +9,10 @@ export type LineState = "connecting" | "open" | "broken" | "forbidden";
 
 const againMs = 3_000;
 
-/** `handlers`: name of the event -> what to do with its data. An undefined address listens to nothing. */
+/**
+ * Subscribes to `url` and returns the connection state. `handlers` maps event names to callbacks.
+ * If `url` is undefined, no connection is made.
+ */
 export function useEvents(
   url: string | undefined,
   handlers: Readonly<Record<string, (data: never) => void>>,
@@ -35,7 +39,8 @@ export function useEvents(
       opened.onopen = () => setState("open");
       opened.onerror = async () => {
         if (opened.readyState !== EventSource.CLOSED) return setState("broken");
-        // The browser gives up after a refusal: the server may be starting, or somebody has been signed out.
+        // EventSource does not retry after an HTTP error, so retry here. The server may be
+        // starting, or the session may have expired.
         void askSession();
         const refusal = await refusalOf(url);
         if (source !== opened) return;
@@ -58,7 +63,10 @@ export function useEvents(
   return state;
 }
 
-/** An EventSource does not tell with which status it was refused. */
+/**
+ * Repeats the request with fetch to learn why it failed, because EventSource does not expose the
+ * status.
+ */
 async function refusalOf(url: string): Promise<LineState> {
   const reply = await fetch(url).catch(() => undefined);
   if (reply?.ok) void reply.body?.cancel();

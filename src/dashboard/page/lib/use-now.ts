@@ -1,8 +1,8 @@
-// Keeps ages and countdowns moving between two pieces of news.
+// Keeps relative times and countdowns current between updates from the server.
 
 import { useEffect, useState } from "preact/hooks";
 
-/** Draws the component anew every second while the page is looked at. */
+/** Returns the current time, and re-renders the component every second while the tab is visible. */
 export function useNow(): number {
   const [, setDrawnAt] = useState(0);
   useEffect(() => {

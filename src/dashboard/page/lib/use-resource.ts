@@ -1,30 +1,34 @@
-// What the server says under an address, kept up to date. The last answer stays on the screen while the next one comes,
-// also when the page has been elsewhere meanwhile: nothing flickers. Nobody asks while the page is hidden.
+// Fetches a URL and keeps the result up to date. The cached response stays on screen while the next
+// one loads, even after navigating away and back, so nothing flickers. Polling pauses while the tab
+// is hidden.
 
 import { useCallback, useEffect, useRef, useState } from "preact/hooks";
 import { keepAnswer, keptAnswer } from "./kept-answers.ts";
 import { RequestFailure, request } from "./request.ts";
 
 const retryMs = 2_000;
-/** Between two loads of what changes all the time. */
+/** Delay before a reload that was requested while another load was in flight. */
 const gapMs = 300;
 
 export interface Resource<Value> {
   readonly value: Value | undefined;
-  /** Of the last try; `value` may be there all the same, and old. */
+  /** The error of the latest attempt. `value` may still hold an older response. */
   readonly failure: RequestFailure | undefined;
   reload(): void;
 }
 
-/** For what grows: asks only for what is new, and adds it to what is there. */
+/**
+ * Describes how to load a growing resource incrementally: fetch only the new part, and merge it
+ * into the cached value.
+ */
 export interface Growing<Value> {
   readonly addressAfter: (known: Value) => string;
   readonly add: (known: Value, news: Value) => Value;
 }
 
 /**
- * `intervalMs` 0: only once, and when `reload` is called. An undefined address asks for nothing. `growing` must stay the
- * same object.
+ * Loads `url` every `intervalMs`. If `intervalMs` is 0, loads it once and then on each `reload`. If
+ * `url` is undefined, nothing is loaded. `incremental` must be the same object on every render.
  */
 export function useResource<Value>(
   url: string | undefined,
@@ -42,7 +46,8 @@ export function useResource<Value>(
     let timer: ReturnType<typeof setTimeout> | undefined;
     let [isLoading, isOld] = [false, false];
     const load = async () => {
-      // What changes all the time is asked for again and again, but one after the other: else nothing would ever come.
+      // Coalesce reloads that arrive during a load into one later load. If each one aborted the
+      // previous request, a resource that changes constantly would never load.
       isOld = isLoading;
       if (isLoading || (document.hidden && shown.current === url)) return;
       clearTimeout(timer);
@@ -77,7 +82,7 @@ export function useResource<Value>(
   };
 }
 
-/** Resolves to what went wrong. */
+/** Fetches the resource into the cache. Resolves to the failure, if there is one. */
 async function loadOnce<Value>(
   url: string,
   growing: Growing<Value> | undefined,

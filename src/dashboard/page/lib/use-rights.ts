@@ -1,5 +1,5 @@
-// What the person at the page may do, so that nothing is offered that would be refused. The store decides all the same:
-// where the rights can not be found out, everything is offered.
+// The signed-in user's permissions, which the page uses to hide actions that would be denied. The
+// store still enforces them, so every action is offered if the permissions cannot be loaded.
 
 import type { OwnPrefixesView } from "../../api.ts";
 import { keyBytes } from "../../key-text.ts";
@@ -7,11 +7,11 @@ import { session, withQuery } from "./request.ts";
 import { useStore } from "./store.ts";
 import { useResource } from "./use-resource.ts";
 
-/** Under which the browser remembers who has signed in. */
+/** The localStorage key that holds the name of the signed-in user. */
 export const userKey = "portal-user";
 
 export interface Rights {
-  /** Where one may read; undefined while that is not known. */
+  /** The readable prefixes, or undefined while they are unknown. */
   readonly prefixes: readonly string[] | undefined;
   readonly mayWriteSome: boolean;
   mayWrite(key: string): boolean;

@@ -1,4 +1,4 @@
-// One of a few, all in sight.
+// A segmented control for choosing one of a few options.
 
 interface ChoiceProps<Value extends string> {
   readonly label: string;

@@ -1,4 +1,4 @@
-// A command to type into a terminal, and a button that copies it.
+// A shell command with a button that copies it.
 
 import { useState } from "preact/hooks";
 import { session } from "../lib/request.ts";
@@ -25,7 +25,10 @@ export function Command({ text: written }: { readonly text: string }) {
   );
 }
 
-/** Also where the browser has no clipboard for pages, as over plain HTTP from another machine. */
+/**
+ * Copies text to the clipboard. Falls back to `execCommand` where the Clipboard API is unavailable,
+ * such as over plain HTTP from another machine.
+ */
 export async function copyText(text: string): Promise<void> {
   if (navigator.clipboard) return navigator.clipboard.writeText(text);
   const field = document.createElement("textarea");

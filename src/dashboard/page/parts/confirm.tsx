@@ -1,4 +1,4 @@
-// The question before something is lost. It names what, and its button says what it does.
+// The confirmation dialog for a destructive action.
 
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
@@ -6,10 +6,10 @@ import { Dialog } from "./dialog.tsx";
 
 interface ConfirmProps {
   readonly title: string;
-  /** On the button, e.g. "Delete 12 keys". */
+  /** The label of the confirm button, such as "Delete 12 keys". */
   readonly action: string;
   readonly children: ComponentChildren;
-  /** Closes by itself when it is done. */
+  /** Performs the action. The dialog closes when the promise resolves. */
   readonly onConfirm: () => Promise<unknown>;
   readonly onClose: () => void;
 }

@@ -1,4 +1,5 @@
-// The form behind every "New ...": asks, creates, and stays open with the reason when that is refused.
+// The form dialog shared by "New key" and "New worker". If creation fails, it stays open and shows
+// the error.
 
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
@@ -8,9 +9,12 @@ import { FailureNotice } from "./notice.tsx";
 
 interface CreateDialogProps {
   readonly title: string;
-  /** The fields. */
+  /** The form fields. */
   readonly children: ComponentChildren;
-  /** What was typed into the field of that name; "" when there is none. Rejects with a RequestFailure. */
+  /**
+   * Creates the item, or rejects with a RequestFailure. `field` returns the value of the named
+   * input, or "" if there is none.
+   */
   readonly onCreate: (field: (name: string) => string) => Promise<void>;
   readonly onClose: () => void;
 }

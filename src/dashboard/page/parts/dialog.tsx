@@ -1,4 +1,4 @@
-// A window in front of the page, which the browser keeps the focus in. Escape and a click outside close it.
+// A modal dialog. The browser traps the focus inside it, and Escape or a click outside closes it.
 
 import type { ComponentChildren } from "preact";
 import { useId, useLayoutEffect, useRef } from "preact/hooks";

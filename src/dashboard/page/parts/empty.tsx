@@ -1,4 +1,4 @@
-// What stands where there is nothing yet: what would be here, and how to get it.
+// An empty state, which explains what would appear here and how to create it.
 
 import type { ComponentChildren } from "preact";
 import { Command } from "./command.tsx";

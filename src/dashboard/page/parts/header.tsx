@@ -1,4 +1,4 @@
-// The top of a page: what it is, what matters most about it now, and what can be done here.
+// The page header, with a title, a status summary and actions.
 
 import type { ComponentChildren } from "preact";
 import { useEffect } from "preact/hooks";

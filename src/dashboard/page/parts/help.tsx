@@ -1,4 +1,4 @@
-// The list of keys that work everywhere.
+// The dialog that lists the keyboard shortcuts.
 
 import { isHelpOpen, type Shortcut } from "../lib/shortcuts.ts";
 import { useStore } from "../lib/store.ts";

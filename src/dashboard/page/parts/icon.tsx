@@ -1,4 +1,5 @@
-// Small line drawings, 16 by 16, in the colour of the text beside them. They never stand for words.
+// 16×16 line icons, drawn in the current text colour. They are decorative and hidden from screen
+// readers.
 
 const PATHS = {
   cluster:

@@ -1,4 +1,4 @@
-// Stands where something will be. Seen only when it takes long, so that nothing flickers when it does not.
+// A loading indicator. It appears only after a delay, so fast loads do not flicker.
 
 export function Loading({ text = "Loading" }: { readonly text?: string }) {
   return (

@@ -1,4 +1,4 @@
-// Portal's mark: a door that stands open.
+// Portal's logo, an open door.
 
 export function Mark() {
   return (

@@ -1,4 +1,5 @@
-// The way to the pages: at the side of a wide window, at the bottom of a phone, where the last ones are behind "More".
+// The navigation menu. It is a sidebar in a wide window, and a bottom bar on a phone, where "More"
+// reveals the remaining items.
 
 import { useState } from "preact/hooks";
 import type { SessionView } from "../../api.ts";
@@ -19,7 +20,7 @@ interface MenuProps {
   readonly session: SessionView;
 }
 
-/** How many fit beside "More" on a phone. */
+/** Number of items that fit beside "More" on a phone. */
 const FIRST = 4;
 
 export function Menu({ places, current, session: view }: MenuProps) {

@@ -1,12 +1,14 @@
-// How full something is: a bar, and the same in words beside it.
+// A usage or progress bar with a text label.
 
 import { formatShare } from "../lib/format.ts";
 
 interface MeterProps {
-  /** From 0 to 1. */
+  /** The filled fraction, from 0 to 1. */
   readonly share: number;
   readonly text?: string;
-  /** Full is good, as for work that is done. */
+  /**
+   * Whether the bar shows progress. A progress bar has no warning colour when it is nearly full.
+   */
   readonly isGoal?: boolean;
 }
 

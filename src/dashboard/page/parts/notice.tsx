@@ -1,4 +1,4 @@
-// Something that the reader should know: a failure with what to do about it, or a warning.
+// Banners for errors, warnings and information.
 
 import type { ComponentChildren } from "preact";
 import type { RequestFailure } from "../lib/request.ts";
@@ -17,7 +17,10 @@ export function Notice({ tone = "info", children }: NoticeProps) {
   );
 }
 
-/** Nothing while all is well. `isOld`: what stands below is from before. */
+/**
+ * Shows a failed request, or nothing if `failure` is undefined. `isStale` adds a note that the data
+ * below is out of date.
+ */
 export function FailureNotice(props: {
   readonly failure: RequestFailure | undefined;
   readonly isOld?: boolean;

@@ -1,4 +1,4 @@
-// A state in one or two words, with a colour that only repeats what the words say.
+// A status badge. Its colour only reinforces the text and never carries information alone.
 
 import type { ComponentChildren } from "preact";
 

@@ -1,5 +1,6 @@
-// A live plot over time. The values under the pointer, or the newest, stand above it with their units; all plots of a
-// page show the same moment. Drawn by uPlot on a canvas, described in words for those who do not see it.
+// A time series plot, drawn on a canvas by uPlot. The legend shows the values under the pointer, or
+// else the latest values, as text that screen readers can read. The cursor is synchronized across
+// all plots on a page.
 
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
@@ -14,13 +15,16 @@ export interface PlotLine {
 
 interface PlotProps {
   readonly title: string;
-  /** Milliseconds since 1970, one for each value. */
+  /** The timestamp of each value, in milliseconds since the Unix epoch. */
   readonly times: readonly number[];
   readonly lines: readonly PlotLine[];
   readonly format: (value: number) => string;
-  /** The scale goes at least up to here: else a flat line's noise would look like mountains. */
+  /**
+   * Minimum upper bound of the y-axis. It keeps noise in a flat line from looking like large
+   * spikes.
+   */
   readonly atLeast: number;
-  /** Likewise for the time. */
+  /** Minimum time range of the x-axis. */
   readonly leastSpanMs: number;
 }
 
@@ -150,7 +154,10 @@ function timeLabels(seconds: readonly number[]): string[] {
   return seconds.map((at) => formatClock(at * 1000).slice(0, length));
 }
 
-/** A value between two gaps is on no line, and would not be seen. */
+/**
+ * Returns the indexes of values that have a gap on both sides. No line passes through them, so they
+ * are drawn as points.
+ */
 function lonePoints({ data }: uPlot, line: number): number[] {
   const has = (index: number) => typeof data[line]?.[index] === "number";
   return Array.from(data[0], (_, index) => index).filter(

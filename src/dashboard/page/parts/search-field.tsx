@@ -1,4 +1,4 @@
-// The field that `/` goes to on pages with a list.
+// The search field of a list page. The `/` shortcut focuses it.
 
 import { Icon } from "./icon.tsx";
 

@@ -1,4 +1,4 @@
-// A sentence of the server's, in which commands stand between backticks.
+// Renders a message from the server, formatting text between backticks as code.
 
 export function Sentence({ text }: { readonly text: string }) {
   return (

@@ -1,4 +1,4 @@
-// The short messages at the edge of the window. Read out by screen readers as they come.
+// Renders the toasts in a live region, so that screen readers announce them.
 
 import { useStore } from "../lib/store.ts";
 import { dismiss, type Toast, toasts } from "../lib/toasts.ts";

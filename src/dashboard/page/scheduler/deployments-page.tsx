@@ -1,4 +1,4 @@
-// How far the newest generation of each worker has come, what is under way first.
+// The latest deployment of each worker, with rollouts in progress listed first.
 
 import type { DeploymentView, WorkerView } from "../../../scheduler/transfer/api.ts";
 import { formatAgo, formatDuration } from "../lib/format.ts";

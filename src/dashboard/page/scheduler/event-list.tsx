@@ -1,4 +1,4 @@
-// What happened, in whole sentences, newest first.
+// A list of scheduler events, newest first.
 
 import type { EventView } from "../../../scheduler/transfer/api.ts";
 import { formatClock, formatDate } from "../lib/format.ts";
@@ -7,7 +7,7 @@ import { Sentence } from "../parts/sentence.tsx";
 import { withoutName } from "./slot-names.ts";
 
 interface EventListProps {
-  /** In the order of time. */
+  /** The events, oldest first. */
   readonly events: readonly EventView[];
 }
 
@@ -38,7 +38,7 @@ export function EventList({ events }: EventListProps) {
   );
 }
 
-/** Troubles, and what people have done, stand out from the daily round. */
+/** Returns the CSS class that highlights failures and user changes among routine events. */
 function toneOf({ kind }: EventView): string | undefined {
   if (kind === "change") return "changed";
   const isTrouble = ["failed", "lost", "restarting", "unready", "roll-back"].includes(kind);

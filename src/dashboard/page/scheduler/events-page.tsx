@@ -1,4 +1,4 @@
-// Everything that happened to workers and agents lately.
+// The page that lists recent events of all workers and agents.
 
 import { useState } from "preact/hooks";
 import { Empty } from "../parts/empty.tsx";

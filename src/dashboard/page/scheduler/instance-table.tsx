@@ -1,4 +1,4 @@
-// Instances of a worker, or those on a machine: how each fares, and the way to what it prints.
+// The instances of a worker or an agent, with their state, resource usage and links to their logs.
 
 import type { InstanceView } from "../../../scheduler/transfer/api.ts";
 import { formatBytes, formatDuration, formatShare } from "../lib/format.ts";
@@ -11,7 +11,7 @@ import { messageOf } from "./troubles.ts";
 
 interface InstanceTableProps {
   readonly instances: readonly InstanceView[];
-  /** What the page is about already. */
+  /** The subject of the surrounding page, which the table does not repeat in each row. */
   readonly of: "worker" | "agent";
 }
 

@@ -1,5 +1,5 @@
-// All that the scheduler's pages show, kept up to date by one stream from the server. It stays when one leaves these
-// pages, so that they are full at once when one comes back.
+// The state behind all scheduler pages, kept current by one event stream. The state outlives the
+// pages, so they render immediately when the user returns to them.
 
 import type {
   AgentView,
@@ -14,21 +14,24 @@ import { type LineState, useEvents } from "../lib/use-events.ts";
 export interface SchedulerState {
   readonly workers: ReadonlyMap<string, WorkerView>;
   readonly agents: ReadonlyMap<string, AgentView>;
-  /** In the order of time. */
+  /** Recent events, oldest first. */
   readonly events: readonly EventView[];
-  /** Why what is shown may be old; undefined when it is not. */
+  /**
+   * The error that keeps the server from reaching the store, if any. While it is set, the state may
+   * be stale.
+   */
   readonly storeProblem?: string | undefined;
 }
 
 const maxEvents = 500;
 const state = new Store<SchedulerState | undefined>(undefined);
 
-// It is one person's: the next who signs in may not be allowed to see it.
+// Clear the state on sign-out, because the next user may not be allowed to see it.
 session.listen((view) => {
   if (view?.state === "signed-out") state.set(undefined);
 });
 
-/** Undefined until the server has told for the first time. */
+/** Subscribes to the scheduler's state, which is undefined until the first snapshot arrives. */
 export function useScheduler(): { readonly state: SchedulerState | undefined; line: LineState } {
   const line = useEvents("/manage/watch", {
     snapshot: ({ workers, agents, events }: WatchEvents["snapshot"]) =>

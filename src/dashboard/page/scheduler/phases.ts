@@ -1,4 +1,4 @@
-// The colours of the scheduler's words. The words themselves are the server's.
+// Maps the states of workers, instances and agents to badge colours.
 
 import type { AgentView, InstanceView, WorkerStatus } from "../../../scheduler/transfer/api.ts";
 import type { Tone } from "../parts/pill.tsx";
@@ -34,7 +34,10 @@ const AGENT_TONES: Readonly<Record<AgentView["state"], Tone>> = {
   lost: "bad",
 };
 
-/** One that the server has learnt since this page was built is shown without colour. */
+/**
+ * Returns the colour for a worker status. An unknown status from a newer server gets the neutral
+ * colour.
+ */
 export const statusTone = (status: WorkerStatus): Tone => STATUS_TONES[status] ?? "quiet";
 export const agentTone = (state: AgentView["state"]): Tone => AGENT_TONES[state] ?? "quiet";
 

@@ -1,4 +1,5 @@
-// Why a row is as it is: one line below it, as wide as the table, and the rest on demand.
+// A full-width table row that explains the state of the row above it. It shows the first reason and
+// expands to show the rest.
 
 import { terminalText } from "../lib/terminal-text.ts";
 import { Sentence } from "../parts/sentence.tsx";
@@ -36,7 +37,10 @@ export function LastLines({ lines }: { readonly lines: readonly string[] }) {
   return <pre class="last-lines">{lines.map(terminalText).join("\n")}</pre>;
 }
 
-/** The very last one is often the end of a stack, or a version. */
+/**
+ * Picks the log line that best explains a failure. The last line is often just a stack frame or a
+ * version number.
+ */
 function tellingLine(lines: readonly string[]): string | undefined {
   const texts = lines.map(terminalText).filter((line) => /^\S/.test(line));
   return texts.findLast((line) => /error|exception|fatal|panic/i.test(line)) ?? texts.at(-1);

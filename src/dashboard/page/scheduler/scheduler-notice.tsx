@@ -1,4 +1,4 @@
-// Says when what the scheduler's pages show may be old, and why.
+// Explains why the scheduler's state is unavailable or may be stale.
 
 import type { LineState } from "../lib/use-events.ts";
 import { Empty } from "../parts/empty.tsx";

@@ -1,4 +1,5 @@
-// What instances are called on the page. A run of a schedule is known by when it was due, which its slot has in seconds.
+// Display names for instances. A scheduled run is named after its due time, which its slot encodes
+// as `at-SECONDS`.
 
 import { formatClock, formatDate } from "../lib/format.ts";
 
@@ -6,13 +7,19 @@ export function slotName(slot: string): string {
   return slot.startsWith("at-") ? withTimes(slot, formatDate) : `Instance ${slot}`;
 }
 
-/** For a narrow column: the day is left out while it is today. */
+/**
+ * Replaces a leading `at-SECONDS` with a short time for narrow columns. The date is omitted if it
+ * is today.
+ */
 export function withShortTimes(text: string): string {
   const today = new Date().setHours(0, 0, 0, 0);
   return withTimes(text, (at) => (at >= today ? formatClock(at) : formatDate(at)));
 }
 
-/** Where the worker's name stands beside the sentence already: a long one would take the whole line. */
+/**
+ * Shortens the instance ids in a message ("web/0" becomes "instance 0") for places that already
+ * show the worker's name. A long name would otherwise fill the line.
+ */
 export function withoutName(sentence: string, worker: string | undefined): string {
   const shorter = sentence.replace(
     /(?<=^| )([\w.-]+)\/(\d+|at-[\d-]+)(?=[ ,:]|$)/g,
@@ -21,7 +28,7 @@ export function withoutName(sentence: string, worker: string | undefined): strin
       return slot.startsWith("at-") ? `the run of ${withShortTimes(slot)}` : `instance ${slot}`;
     },
   );
-  // A name keeps its letter case, even at the start of a sentence.
+  // Do not capitalize a worker's name at the start of a sentence.
   if (worker === undefined || shorter.startsWith(`${worker} `)) return shorter;
   return shorter.charAt(0).toUpperCase() + shorter.slice(1);
 }

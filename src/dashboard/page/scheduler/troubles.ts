@@ -1,10 +1,13 @@
-// Which workers need somebody, and what to say of them at this second.
+// Decides which workers need attention, and describes their problems.
 
 import type { InstanceView, RunView, WorkerView } from "../../../scheduler/transfer/api.ts";
 import { formatDuration, formatNumberOf } from "../lib/format.ts";
 import { withoutName } from "./slot-names.ts";
 
-/** One that crashes again and again looks well for a moment after each start, and must not jump about in a list. */
+/**
+ * How long a restarted instance must run before it counts as stable. A crash-looping worker looks
+ * healthy briefly after each start, and would otherwise jump around in the list.
+ */
 const settledMs = 30_000;
 
 export function isTroubled(worker: WorkerView, now: number): boolean {
@@ -14,7 +17,7 @@ export function isTroubled(worker: WorkerView, now: number): boolean {
   return lastRunOf(worker)?.state === "failed" || instances.some((one) => isShaky(one, now));
 }
 
-/** The most important first. */
+/** Returns descriptions of the worker's problems, most important first. */
 export function reasonsOf(worker: WorkerView, now: number): string[] {
   return sentencesOf(worker, now).map((sentence) => withoutName(sentence, worker.name));
 }
@@ -49,7 +52,7 @@ function withCountdown(cause: string, restartAt: number, now: number): string {
   return `${cause}; restarting ${leftMs < 500 ? "now" : `in ${formatDuration(leftMs)}`}`;
 }
 
-/** The newest that has ended. */
+/** Returns the most recent finished run. */
 export function lastRunOf({ runs }: WorkerView): RunView | undefined {
   return runs?.find(({ state }) => state === "succeeded" || state === "failed");
 }

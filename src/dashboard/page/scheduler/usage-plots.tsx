@@ -1,4 +1,4 @@
-// Processor and memory of a worker or a machine over time, as the agents have kept them.
+// Plots of the CPU and memory usage of a worker or an agent, from the history that agents record.
 
 import { useMemo, useState } from "preact/hooks";
 import type { UsageView } from "../../../scheduler/transfer/api.ts";
@@ -10,13 +10,18 @@ import { Loading } from "../parts/loading.tsx";
 import { FailureNotice, Notice } from "../parts/notice.tsx";
 import { Plot } from "../parts/plot.tsx";
 
-/** Each question goes through the store to the agents. */
+/**
+ * The polling interval. It is long because each request is relayed through the store to the agents.
+ */
 const intervalMs = 30_000;
 
 interface UsagePlotsProps {
   readonly of: "workers" | "agents";
   readonly name: string;
-  /** Of a machine, whose processor is shown as a share of all. */
+  /**
+   * The number of cores of an agent's machine. If set, CPU usage is shown as a percentage of all
+   * cores.
+   */
   readonly cores?: number | undefined;
 }
 
@@ -59,7 +64,7 @@ function Plots({
   const { at, cpuUsed, memoryBytes, stepMs } = usage;
   const from = memoryBytes.findIndex((bytes) => bytes !== null);
   if (from < 0) return <p class="card empty">Nothing ran for long enough to be measured.</p>;
-  // The newest step may not have been measured yet.
+  // The latest interval may not have been measured yet.
   const to = memoryBytes.at(-1) === null ? -1 : undefined;
   const line = (values: UsageView["cpuUsed"]) => [{ label: "", values: values.slice(from, to) }];
   const shared = { times: at.slice(from, to), leastSpanMs: 6 * stepMs };

@@ -1,5 +1,5 @@
-// Changes a worker, says what has happened, and offers the way back. That is taken only while nobody else has changed
-// the worker since.
+// Changes a worker and shows a toast with an Undo button. The undo fails if the worker has been
+// changed again since.
 
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
 import { request } from "../lib/request.ts";
@@ -11,7 +11,7 @@ export function addressOf(name: string): string {
   return `/manage/workers/${encodeURIComponent(name)}`;
 }
 
-/** Rejects with a RequestFailure. */
+/** Applies `verb` to the worker and shows `done` in a toast. Rejects with a RequestFailure. */
 export async function changeWorker(
   before: WorkerView,
   verb: Verb,

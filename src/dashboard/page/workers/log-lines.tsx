@@ -1,4 +1,4 @@
-// The lines of a log. Stays at the end, unless one scrolls up to read.
+// Renders log lines. The view follows the end of the log unless the user scrolls up.
 
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { terminalText } from "../lib/terminal-text.ts";
@@ -9,7 +9,7 @@ interface LogLinesProps {
   readonly name: string;
   readonly lines: readonly LogLine[];
   readonly search: string;
-  /** Stands there while there are no lines. */
+  /** The text to show while there are no lines. */
   readonly placeholder: string;
 }
 
@@ -18,7 +18,8 @@ const NEAR_END_PX = 40;
 export function LogLines({ name, lines, search, placeholder }: LogLinesProps) {
   const box = useRef<HTMLPreElement>(null);
   const [isAtEnd, setAtEnd] = useState(true);
-  // Ten times a second there are a few new lines beside thousands that are as they were.
+  // Cache each line's element. Up to ten times a second, a few lines are added to thousands of
+  // unchanged ones.
   const drawn = useMemo(() => new WeakMap<LogLine, ReturnType<typeof Line>>(), [search]);
   const draw = (line: LogLine) => {
     if (!drawn.has(line))
@@ -61,11 +62,12 @@ function Line({
   readonly text: string;
   readonly search: string;
 }) {
-  // Among several logs the server says in front of each line whose it is.
+  // When the server merges several logs, it prefixes each line with its source.
   const end = text.startsWith(`${name}/`) ? text.indexOf(" | ") : -1;
   const source = end < 0 ? "" : text.slice(name.length + 1, end);
   const own = end < 0 ? text : text.slice(end + 3);
-  // What was searched for may be in a part that was written over.
+  // While searching, also show text that a carriage return overwrote, because the match may be
+  // there.
   const shown = terminalText(search === "" ? own : own.replaceAll("\r", " "));
   const parts =
     search === "" ? [shown] : shown.split(new RegExp(`(${search.replace(/\W/g, "\\$&")})`, "i"));

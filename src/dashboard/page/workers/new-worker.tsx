@@ -1,4 +1,5 @@
-// A new worker: a name, what it runs, and how many. Everything else has a default, and can be changed afterwards.
+// The dialog that creates a worker. It asks only for the basic fields. The others have defaults and
+// can be changed later.
 
 import { useState } from "preact/hooks";
 import type { CreateRequest, WorkerView } from "../../../scheduler/transfer/api.ts";

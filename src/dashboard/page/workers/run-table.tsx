@@ -1,4 +1,4 @@
-// The runs of a job, newest first: when, how long, how each ended, and the way to what it printed.
+// The runs of a job, newest first, with their timing, results and links to their logs.
 
 import type { RunView } from "../../../scheduler/transfer/api.ts";
 import { formatAgo, formatDuration, formatMs, formatShare } from "../lib/format.ts";
@@ -48,7 +48,7 @@ export function RunTable({
   );
 }
 
-/** The last results at a glance, the newest at the right. */
+/** Shows the latest results as a row of small marks, with the newest on the right. */
 export function RunMarks({ runs }: { readonly runs: readonly RunView[] }) {
   const shown = runs.slice(0, maxMarks).reverse();
   const text = `${shown.filter(({ state }) => state === "succeeded").length} of the last ${shown.length} succeeded`;

@@ -1,4 +1,5 @@
-// Lines of a log as they come. Keeps the last ones only, however much is printed, and draws some times a second at most.
+// Streams a log from the server. Only the most recent lines are kept, and renders are throttled to
+// ten per second.
 
 import { useEffect, useState } from "preact/hooks";
 import type { ErrorReply } from "../../api.ts";
@@ -22,7 +23,10 @@ export interface Log {
 
 const NOTHING: Log = { lines: [], state: "connecting", problem: undefined };
 
-/** `follows`: it is asked for again when it ends, and when `sources` is another text. */
+/**
+ * Reads the log at `url`. With `follows`, the request is repeated whenever the stream ends. It also
+ * restarts when `sources` changes.
+ */
 export function useLog(url: string, follows: boolean, sources: string): Log {
   const [log, setLog] = useState<Log>(NOTHING);
   useEffect(() => setLog(NOTHING), [url]);
@@ -31,7 +35,7 @@ export function useLog(url: string, follows: boolean, sources: string): Log {
     let timer: ReturnType<typeof setTimeout> | undefined;
     const read = async () => {
       try {
-        // What was read before comes again: this is a new beginning.
+        // Each request returns the recent lines again, so its result replaces the previous lines.
         await follow(url, controller.signal, setLog);
       } catch (error) {
         if (controller.signal.aborted) return;
@@ -61,11 +65,12 @@ async function follow(url: string, signal: AbortSignal, show: (log: Log) => void
   const draw = (state: Log["state"]) => {
     clearTimeout(timer);
     timer = undefined;
-    // A prompt or a progress bar has no line end yet.
+    // Include the unterminated last line, which may be a prompt or a progress bar.
     const all = rest === "" ? lines : [...lines, { id: id + 1, text: rest }];
     if (!signal.aborted) show({ lines: all, state, problem: undefined });
   };
-  // Not at once: after a new beginning the old lines stay until the new ones are here.
+  // Delay the first render, so that after a reconnect the old lines stay visible until the new ones
+  // arrive.
   timer = setTimeout(draw, 3 * drawMs, "open");
   for (;;) {
     const { value, done } = await reader.read();
@@ -79,7 +84,10 @@ async function follow(url: string, signal: AbortSignal, show: (log: Log) => void
   draw("ended");
 }
 
-/** Of a long line its beginning; of a progress bar that has written over itself for long, also its last state. */
+/**
+ * Truncates a long line. For a progress bar that redraws itself with carriage returns, keeps the
+ * first and last states.
+ */
 function shortened(line: string): string {
   if (line.length <= maxLineLength) return line;
   const last = line.lastIndexOf("\r", line.length - 2);

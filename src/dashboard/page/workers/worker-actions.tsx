@@ -1,4 +1,5 @@
-// What can be done with a worker. What stops something asks first.
+// The buttons that scale, start, restart, stop and delete a worker. Restart, stop and delete ask
+// for confirmation.
 
 import { useState } from "preact/hooks";
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
@@ -70,7 +71,8 @@ async function remove({ name, spec, stopped }: WorkerView): Promise<void> {
   const address = addressOf(name);
   await request("DELETE", address);
   const undo = async () => {
-    // One that was stopped does not run for a moment on its way back.
+    // Recreate a stopped worker with no instances, so that nothing starts before it is stopped
+    // again.
     await request("POST", "/manage/create", stopped ? { ...spec, count: 0 } : spec);
     if (!stopped) return;
     await request("POST", `${address}/stop`, {});

@@ -1,4 +1,4 @@
-// What happened to one worker during the last day.
+// The events of one worker from the last day.
 
 import type { EventList as Events } from "../../../scheduler/transfer/api.ts";
 import { withQuery } from "../lib/request.ts";

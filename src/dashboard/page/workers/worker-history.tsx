@@ -1,4 +1,4 @@
-// What a worker ran before, generation by generation, with what changed and the way back.
+// The generations of a worker, each with its changes and a rollback button.
 
 import { useState } from "preact/hooks";
 import type { GenerationView, HistoryView, WorkerView } from "../../../scheduler/transfer/api.ts";

@@ -1,5 +1,5 @@
-// What a worker's instances print: live, searched in all that the agents keep, or as a file. Also of instances and
-// workers that are gone.
+// The log viewer of a worker. It follows the logs live, searches everything that the agents retain,
+// or downloads it. It also works for instances and workers that no longer exist.
 
 import { useLayoutEffect, useState } from "preact/hooks";
 import type { LogSourceList, WorkerView } from "../../../scheduler/transfer/api.ts";
@@ -19,13 +19,16 @@ import { type Log, useLog } from "./use-log.ts";
 
 interface WorkerLogsProps {
   readonly name: string;
-  /** Undefined when it has been deleted. */
+  /** The worker, or undefined if it has been deleted. */
   readonly worker: WorkerView | undefined;
   readonly query: Route["query"];
 }
 
 const LINES = 500;
-/** Agents read all their files for a search, so it waits for a pause in the typing. */
+/**
+ * Debounce delay for the search field. A search makes the agents read all of the worker's log
+ * files.
+ */
 const typingMs = 400;
 const STREAMS: Readonly<Record<string, string>> = {
   "": "Both",
@@ -38,7 +41,8 @@ export function WorkerLogs({ name, worker, query }: WorkerLogsProps) {
   const show = (change: Route["query"]) =>
     goTo(linkTo(["workers", name], { ...query, ...change }), true);
   const [typed, setTyped] = useState(search);
-  // Not a frame later: a timer that is left over would lead back to the place before.
+  // A layout effect cancels the timer as soon as the route changes. A stale timer would navigate
+  // back to the previous route.
   useLayoutEffect(() => {
     if (typed === search) return;
     const timer = setTimeout(show, typingMs, { search: typed });
@@ -49,7 +53,8 @@ export function WorkerLogs({ name, worker, query }: WorkerLogsProps) {
   const address = `${addressOf(name)}/logs`;
   const follows = search === "";
   const url = withQuery(address, { slot, stream, search, lines: LINES, follow: String(follows) });
-  // The server follows those instances that there were when it was asked.
+  // The server follows only the instances that existed at the time of the request, so reconnect
+  // when they change.
   const places = worker?.instances.map(({ id, agent }) => `${id} ${agent}`);
   const log = useLog(url, follows, follows ? String(places) : "");
   const lost = sources.find((source) => source.isTailOnly && source.slot === (slot ?? source.slot));

@@ -1,4 +1,4 @@
-// What a worker runs, and its instances or runs.
+// The overview tab of a worker: its main settings, and its instances or runs.
 
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
 import { formatAgo, formatBytes, formatDate, formatShare } from "../lib/format.ts";

@@ -1,4 +1,5 @@
-// One worker: how its instances fare, what they print, what it ran before, and everything that can be done with it.
+// The detail page of a worker, with its actions and tabs for its instances, logs, history, events
+// and specification.
 
 import { useEffect, useState } from "preact/hooks";
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
@@ -114,7 +115,10 @@ function Lead({ worker: { status, ready, wanted, nextRunAt } }: { readonly worke
   );
 }
 
-/** Tells one that was deleted from one that never was. */
+/**
+ * Returns whether the worker has existed while this page was open, which distinguishes "deleted"
+ * from "not found".
+ */
 function useWasThere(worker: WorkerView | undefined): boolean {
   const [wasThere, setWasThere] = useState(false);
   useEffect(() => {

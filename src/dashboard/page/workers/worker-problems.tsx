@@ -1,4 +1,5 @@
-// Why a worker is not as it should be: what its instances say, or else what the planner has to say about it.
+// Explains why a worker is not in its desired state. Shows the problems that its instances report,
+// or else the planner's explanation.
 
 import type { WhyView, WorkerView } from "../../../scheduler/transfer/api.ts";
 import { linkTo } from "../lib/route.ts";
@@ -35,7 +36,8 @@ export function WorkerProblems({
     </p>
   ));
   if (!first) return null;
-  // No live region: a screen reader would read it all again at each step of a countdown.
+  // This is not a live region, because a screen reader would reread it on every tick of a
+  // countdown.
   return (
     <div class={`notice ${problems.length === 0 ? "info" : status === "failed" ? "bad" : "warn"}`}>
       {first}

@@ -1,4 +1,4 @@
-// What a worker is to be, as JSON, with every default filled in; and the way to change it.
+// Shows and edits a worker's specification as JSON, with all defaults filled in.
 
 import { useState } from "preact/hooks";
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
@@ -35,7 +35,8 @@ function SpecEditor(props: {
 }) {
   const { worker, onClose } = props;
   const [text, setText] = useState(props.text);
-  // Of what was read: a change by somebody else meanwhile is refused, not lost.
+  // The revision at which editing began. If the worker changes in the meantime, the save fails
+  // instead of overwriting that change.
   const [expectedRevision] = useState(worker.revision);
   const [failure, setFailure] = useState<RequestFailure>();
   const save = async (event: Event) => {

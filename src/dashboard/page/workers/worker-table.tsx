@@ -1,4 +1,4 @@
-// All workers side by side. Those in trouble come first, until somebody sorts by a column.
+// The table of workers. Workers that need attention come first, unless the user sorts by a column.
 
 import { useState } from "preact/hooks";
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
@@ -13,7 +13,7 @@ import { RunMarks } from "./run-table.tsx";
 const FIGURES = { restarts: "Restarts", cpuUsed: "Processor", memoryBytes: "Memory" } as const;
 type Figure = keyof typeof FIGURES;
 
-/** For so long a row shows that somebody has changed its worker. */
+/** How long a row shows the "changed" tag after its worker is changed. */
 const freshMs = 15_000;
 
 export function WorkerTable({
@@ -125,7 +125,10 @@ function Figures({ worker }: { readonly worker: WorkerView }) {
   );
 }
 
-/** In the place of figures that it does not have: how its runs went, and when the next one is. */
+/**
+ * Fills the usage columns of a worker that has no instances with its recent results and next run
+ * time.
+ */
 function Idle({ worker, now }: RowProps) {
   const { runs = [], nextRunAt, stopped, changedAt } = worker;
   const endedAt = lastRunOf(worker)?.endedAt;

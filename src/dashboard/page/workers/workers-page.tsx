@@ -1,4 +1,4 @@
-// All workers, a search among them, and the way to a new one.
+// The workers page: the searchable list of workers and the button that creates one.
 
 import { useLayoutEffect, useState } from "preact/hooks";
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
