@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { keyBytes, keyText } from "./key-text.ts";
 
-test("any key comes back from its text", () => {
+test("round-trips any key through its text form", () => {
   const keys = fc.oneof(
     fc.uint8Array({ maxLength: 40 }),
     fc
@@ -16,7 +16,7 @@ test("any key comes back from its text", () => {
   );
 });
 
-test("readable keys stay as they are, and what cannot be seen is spelt out", () => {
+test("leaves printable characters unchanged and escapes invisible ones", () => {
   const text = (key: string) => keyText(new TextEncoder().encode(key));
   expect(text("app/größe/日本")).toBe("app/größe/日本");
   expect(text("a\u202eb")).toBe("a\\xe2\\x80\\xaeb");

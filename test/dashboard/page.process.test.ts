@@ -43,7 +43,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
   const open = (hash: string, options = {}) => browser.open(`${address}/#/${hash}`, options);
   const value = async (key: string) => (await dashboard.client.get(key))?.text;
 
-  test("browses to a key, edits it, and goes back to what it was", async () => {
+  test("browses to a key, edits it and restores an earlier version", async () => {
     const key = `${root}app/limits`;
     await dashboard.client.put(key, '{"perSecond":100}');
     const page = await open(`keys?prefix=${root}`);
@@ -65,7 +65,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await page.context().close();
   });
 
-  test("shows what others change, and does not write over it", async () => {
+  test("shows concurrent changes and does not overwrite them without confirmation", async () => {
     const key = `${root}shared`;
     await dashboard.client.put(key, "one");
     const page = await open(`keys?prefix=${root}&key=${key}`);
@@ -85,7 +85,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await page.context().close();
   });
 
-  test("deletes only after a question that names what is lost, and takes it back", async () => {
+  test("confirms a deletion with the prefix and key count, and can undo it", async () => {
     for (const name of ["a", "b", "c"]) await dashboard.client.put(`${root}gone/${name}`, name);
     const page = await open(`keys?prefix=${root}gone/`);
     await page.getByRole("button", { name: "Delete all of them" }).click();
@@ -111,7 +111,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await page.context().close();
   });
 
-  test("needs no mouse", async () => {
+  test("can be operated with the keyboard alone", async () => {
     await dashboard.client.put(`${root}board/key-1`, "first");
     await dashboard.client.put(`${root}board/key-2`, "second");
     const page = await open("cluster");
@@ -145,7 +145,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await page.context().close();
   });
 
-  test("hears a key that is pressed as soon as a page is drawn, or a dialog has gone", async () => {
+  test("handles a key pressed immediately after a page renders or a dialog closes", async () => {
     // Presses the key in a microtask after the DOM changes, before the next frame is painted.
     const pressOnce = (when: string) => `{
       const observer = new MutationObserver(() => {
@@ -177,7 +177,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await page.context().close();
   });
 
-  test("takes no letter back that is typed while the list follows", async () => {
+  test("keeps characters that are typed while the key list navigates", async () => {
     const page = await open("keys");
     const field = page.getByLabel("Show keys that begin with");
     await field.waitFor();
@@ -198,7 +198,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await page.context().close();
   });
 
-  test("fits a phone, in light and dark, and leaves nothing to complain about for screen readers", async () => {
+  test("fits a phone screen and passes accessibility checks in both themes", async () => {
     await dashboard.client.put(`${root}phone/${"a-long-name-".repeat(12)}`, "x".repeat(500));
     const axe = createRequire(import.meta.url).resolve("axe-core/axe.min.js");
     for (const colorScheme of ["light", "dark"] as const) {
@@ -219,7 +219,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     }
   });
 
-  test("creates a worker, and says why it does not run", async () => {
+  test("creates a worker and explains why it is not running", async () => {
     const name = `demo-${root.slice(5, -1)}`;
     const page = await open("workers");
     await page.getByRole("button", { name: "New worker" }).click();
@@ -240,7 +240,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
 });
 
 test.skipIf(!chromium || isStoreShared)(
-  "people sign in, see what they may, and sign out",
+  "signs users in and out and shows only what they may access",
   { timeout: 900_000 },
   async () => {
     await using dashboard = await startTestDashboard();

@@ -37,7 +37,7 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
     expect(browser.offences).toEqual([]);
   });
 
-  test("trouble comes first, with last words and a countdown, and a long name hides nothing", async () => {
+  test("lists unhealthy workers first with their last output and a countdown, and fits long names", async () => {
     const page = await open("workers");
     const reason = page.locator("tbody tr").nth(1);
     await expect
@@ -55,7 +55,7 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
     await page.context().close();
   });
 
-  test("a log is shown by stream, searched beyond what is shown, and saved whole", async () => {
+  test("filters a log by stream, searches beyond the visible lines and downloads all of it", async () => {
     await scheduler.running(long);
     const page = await open(`workers/${long}?tab=logs&stream=stderr`);
     const shown = () => page.getByRole("log").textContent();

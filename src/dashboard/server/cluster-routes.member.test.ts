@@ -14,7 +14,7 @@ afterAll(() => dashboard[Symbol.asyncDispose]());
 
 const get = async <Body>(url: string) => (await dashboard.ask("GET", url)).body as Body;
 
-test("shows every member, with what it does by its metrics", async () => {
+test("lists every member with samples from its metrics", async () => {
   const { client, prefix } = dashboard;
   const first = await get<ClusterView>("/api/cluster");
   expect(first.members.filter(({ isLeader }) => isLeader)).toHaveLength(1);
@@ -53,7 +53,7 @@ test("names the member that is out of space", async () => {
   await portal.close();
 });
 
-test("finds locks and elections by the leases they hang on", async () => {
+test("finds locks and elections through their leases", async () => {
   const { client, prefix } = dashboard;
   const lock = await client.lock(`${prefix}nightly`);
   const controller = new AbortController();
@@ -86,7 +86,7 @@ test("finds locks and elections by the leases they hang on", async () => {
   await leader.resign();
 });
 
-test("asks each member for what it has kept, and does without where there is none", async () => {
+test("fetches each member's metrics history and tolerates members that have none", async () => {
   await using portal = await Portal.start({ memory: true });
   let page = JSON.stringify({
     samples: [

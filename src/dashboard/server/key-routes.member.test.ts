@@ -20,7 +20,7 @@ const get = async <Body>(path: string, query: Record<string, string | number> = 
   return body as Body;
 };
 
-test("browses level by level, with counts, in pages, over folders of any size", async () => {
+test("lists keys level by level, with counts and pagination, for folders of any size", async () => {
   const names = [
     ...Array.from({ length: 700 }, (_, index) => `big/${String(index).padStart(4, "0")}/x`),
     "a",
@@ -60,7 +60,7 @@ test("browses level by level, with counts, in pages, over folders of any size", 
   expect(partly.entries.map(({ key }) => key.slice(root.length))).toEqual(["z/", "zz"]);
 });
 
-test("changes a key only when it is as it was seen", async () => {
+test("changes a key only if it has the expected revision", async () => {
   const key = `${root}edit/größe`;
   const put = (body: object) => dashboard.ask("PUT", "/api/key", { key, ...body });
   const created = await put({ expected: 0, text: '{"a":1}' });
@@ -93,7 +93,7 @@ test("a key keeps its lease when its value is changed", async () => {
   await lease.revoke();
 });
 
-test("shows a key's history, and puts back what was deleted", async () => {
+test("shows a key's history and restores deleted keys", async () => {
   const key = `${root}past/key`;
   for (const value of ["first", "second"]) await client.put(key, value);
   await client.put(`${root}past/other`, "x");
@@ -121,7 +121,7 @@ test("shows a key's history, and puts back what was deleted", async () => {
   expect(life).toMatchObject({ entries: [{ type: "put", version: 1 }], compacted: false });
 });
 
-test("tells of changes as they happen", async () => {
+test("streams changes as they happen", async () => {
   const address = await dashboard.listen();
   const controller = new AbortController();
   const watched = `${root}live/`;
@@ -145,7 +145,7 @@ test("tells of changes as they happen", async () => {
   });
 });
 
-test("bad requests are told what is wrong", async () => {
+test("rejects invalid requests with an explanation", async () => {
   const ask = async (...request: Parameters<TestDashboard["ask"]>) => {
     const { status, body } = await dashboard.ask(...request);
     return [status, (body as { message: string }).message];
@@ -165,7 +165,7 @@ test("bad requests are told what is wrong", async () => {
   ]);
 });
 
-test("a page that got here by a name of its own reads nothing, however it writes the address", async () => {
+test("rejects requests with an unknown Host header, however the path is encoded", async () => {
   const ask = async (url: string, headers = {}) =>
     (await dashboard.ask("GET", url, undefined, { host: "evil.example", ...headers })).status;
   expect(await ask("/api/keys")).toBe(421);
@@ -174,7 +174,7 @@ test("a page that got here by a name of its own reads nothing, however it writes
   expect(await ask("/manage/workers", { authorization: "Bearer made-up" })).toBe(421);
 });
 
-test("who only asks for the head of what changes holds no place among those who watch", async () => {
+test("does not open a watch for a HEAD request", async () => {
   for (const path of ["/api/watch", "/manage/watch"]) {
     expect((await dashboard.ask("HEAD", path)).status).toBe(404);
   }

@@ -3,7 +3,7 @@ import { isStoreShared, startTestDashboard } from "../testing/dashboard.ts";
 
 // This test enables authentication, which would break other tests that share the store.
 test.skipIf(isStoreShared)(
-  "people sign in with the store's users, and may what these may",
+  "signs in with the store's users and enforces their permissions",
   async () => {
     await using dashboard = await startTestDashboard();
     const { client } = dashboard;

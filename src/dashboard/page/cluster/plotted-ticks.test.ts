@@ -9,11 +9,11 @@ function plotted(live: number[], kept: number[]) {
   );
 }
 
-test("a time in which nobody looked is a gap, unless members have kept it", () => {
+test("shows a gap between live samples unless the members' history covers it", () => {
   expect(plotted([1, 3, 200, 202], [])).toEqual([1, 3, "gap", 200, 202]);
   expect(plotted([1, 3, 200], [0, 60, 120, 180])).toEqual([1, 3, 60, 120, 180, 200]);
 });
 
-test("minutes that are missing are a gap too, and what is too old is left out", () => {
+test("shows a gap for missing minutes and omits samples outside the time range", () => {
   expect(plotted([], [0, 120, 180, 660])).toEqual([120, 180, "gap", 660]);
 });

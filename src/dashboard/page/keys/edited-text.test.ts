@@ -6,7 +6,7 @@ import { layOut } from "./json-layout.ts";
 
 const viewOf = (text: string): ValueView => ({ bytes: text.length, truncated: false, text });
 
-test("what was not edited is written as it was", () => {
+test("saves an unedited value byte for byte", () => {
   const texts = [
     '{"id":12345678901234567890,"price":1.50,"big":1e400,"a":1,"a":2}',
     '{"a":[{},[],"x, {y: \\"z\\"}"]}\n',
@@ -22,7 +22,7 @@ test("what was not edited is written as it was", () => {
   }
 });
 
-test("JSON is laid out as JSON.stringify does it", () => {
+test("indents JSON as JSON.stringify does", () => {
   fc.assert(
     fc.property(fc.json(), (json) => {
       expect(layOut(json)).toBe(JSON.stringify(JSON.parse(json), null, 2));

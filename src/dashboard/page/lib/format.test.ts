@@ -3,7 +3,7 @@ import { compact, formatBytes, formatDuration, formatMs, formatShare } from "./f
 
 const plain = (text: string) => text.replaceAll("\u202f", " ");
 
-test("sizes, times and shares have three digits and a unit", () => {
+test("formats sizes, times and percentages with three digits and a unit", () => {
   expect([0, 999, 1000, 12_345, 2.5e9].map(formatBytes).map(plain)).toEqual([
     "0 B",
     "999 B",
@@ -27,7 +27,7 @@ test("sizes, times and shares have three digits and a unit", () => {
   expect([3, 1234, 12_345, 2.5e6].map(compact)).toEqual(["3", "1,234", "12.3k", "2.5M"]);
 });
 
-test("durations have two units at most", () => {
+test("formats durations with at most two units", () => {
   const minute = 60_000;
   expect(
     [900, 90_000, 5 * minute, 60 * minute, 125 * minute, 1500 * minute]

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { keepAnswer, keptAnswer } from "./kept-answers.ts";
 import { session } from "./request.ts";
 
-test("what one person has seen is not there for the next one who signs in", () => {
+test("clears cached responses on sign-out", () => {
   session.set({ state: "signed-in", hasScheduler: true });
   keepAnswer("/api/keys?prefix=private/", { count: 1 });
   expect(keptAnswer("/api/keys?prefix=private/")).toEqual({ count: 1 });

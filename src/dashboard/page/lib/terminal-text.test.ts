@@ -8,6 +8,6 @@ test.each([
   ["downloading\r\x1b[Kdone", "done"],
   ["downloading\x1b[2K\x1b[1Gdone", "done"],
   ["\x1b[38;5;1mred\x1b[0m\t\x1b]0;title\x07<b>", "red\t<b>"],
-])("%j", (line, shown) => {
+])("renders %j as a terminal would", (line, shown) => {
   expect(terminalText(line)).toBe(shown);
 });
