@@ -40,13 +40,13 @@ describe("imports", () => {
 
   it("lets types come from wherever the table reaches through other folders", () => {
     expect(
-      messages("src/store/api/kv/kv-service.ts", 'import type { S } from "../mvcc/store.ts";\n'),
+      messages("src/store/api/kv/kv-service.ts", 'import type { S } from "../../mvcc/store.ts";\n'),
     ).toEqual([]);
     expect(
-      messages("src/store/api/kv/kv-service.ts", 'import { type S } from "../mvcc/store.ts";\n'),
+      messages("src/store/api/kv/kv-service.ts", 'import { type S } from "../../mvcc/store.ts";\n'),
     ).toEqual([]);
     expect(
-      messages("src/store/api/kv/kv-service.ts", 'import { type S, t } from "../mvcc/store.ts";\n'),
+      messages("src/store/api/kv/kv-service.ts", 'import { type S, t } from "../../mvcc/store.ts";\n'),
     ).toHaveLength(1);
     expect(
       messages("src/store/mvcc/a.ts", 'import type { S } from "../storage/backend.ts";\n'),

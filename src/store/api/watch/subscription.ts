@@ -40,7 +40,7 @@ export interface SubscriptionStream {
 
 export interface ResponseLimit {
   readonly maxBytes: number;
-  /** What happens to a larger response if the watcher did not ask for fragments. */
+  /** How a larger response is handled if the watcher did not ask for fragments. */
   readonly onOverflow: "cancellation" | "fragments";
 }
 
