@@ -46,7 +46,10 @@ describe("imports", () => {
       messages("src/store/api/kv/kv-service.ts", 'import { type S } from "../../mvcc/store.ts";\n'),
     ).toEqual([]);
     expect(
-      messages("src/store/api/kv/kv-service.ts", 'import { type S, t } from "../../mvcc/store.ts";\n'),
+      messages(
+        "src/store/api/kv/kv-service.ts",
+        'import { type S, t } from "../../mvcc/store.ts";\n',
+      ),
     ).toHaveLength(1);
     expect(
       messages("src/store/mvcc/a.ts", 'import type { S } from "../storage/backend.ts";\n'),
@@ -55,7 +58,7 @@ describe("imports", () => {
       messages("src/store/mvcc/a.ts", 'import { S } from "../storage/memory-backend.ts";\n'),
     ).toHaveLength(1);
     expect(
-      messages("src/io/disk/disk.ts", 'import type { S } from "../member/a.ts";\n'),
+      messages("src/io/disk/disk.ts", 'import type { S } from "../../store/member/a.ts";\n'),
     ).toHaveLength(1);
   });
 

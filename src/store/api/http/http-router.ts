@@ -71,7 +71,7 @@ export class HttpRouter {
 
   #serveClient(request: HttpRequest, reply: HttpReply): void | Promise<void> {
     const { gateway, log } = this.#options;
-    const { path, query, location, isMalformed: isBroken } = parseTarget(request.path);
+    const { path, query, location, isMalformed } = parseTarget(request.path);
     const isForGateway = gateway !== undefined && Gateway.owns(path);
     const refuse = (status: number, reason: string): void => {
       if (isForGateway) reply.send(status, jsonHeaders, refusalJson(status, reason));
@@ -83,7 +83,7 @@ export class HttpRouter {
       log.warn("rejecting HTTP request to prevent DNS rebinding attacks", { host });
       return refuse(421, unknownHostText(host));
     }
-    if (isBroken) return refuse(400, isForGateway ? "invalid URL escape" : "400 Bad Request");
+    if (isMalformed) return refuse(400, isForGateway ? "invalid URL escape" : "400 Bad Request");
     if (isForGateway && request.secure && this.#hasMisleadingName(request)) {
       return refuse(400, misleadingNameText);
     }
