@@ -8,7 +8,7 @@ import { badArguments } from "./exit-code.ts";
 /** Prompts for the password of the user that the command authenticates as. */
 export async function askPassword(io: CliIo): Promise<string> {
   if (!io.stdin.isTTY) {
-    throw badArguments("--user has no password", "give it as --user=name:password or --password");
+    throw badArguments("--user has no password", "use --user=name:password, or pass --password");
   }
   return ask(io, "Password: ");
 }
@@ -18,7 +18,7 @@ export async function askNewPassword(io: CliIo, user: string): Promise<string> {
   if (!io.stdin.isTTY) {
     throw badArguments(
       "failed to ask password: standard input is not a terminal",
-      "--interactive=false reads it from standard input",
+      "pass --interactive=false to read the password from standard input",
     );
   }
   const password = await ask(io, `Password of ${user}: `);

@@ -56,7 +56,7 @@ export async function* readLines(stdin: CliIo["stdin"]): AsyncGenerator<string, 
     try {
       return decoder.decode(bytes, { stream });
     } catch {
-      const hint = "save it in the encoding UTF-8";
+      const hint = "convert the input to UTF-8";
       throw new CommandError(ExitCode.invalidInput, "standard input is not UTF-8", hint);
     }
   };

@@ -94,7 +94,7 @@ function report(cli: Cli, error: unknown): number {
     const [first = ""] = cli.argv;
     const meant = message === `unknown command '${first}'` && commandsByHabit.get(first);
     const hint = meant ? `Did you mean ${meant}?` : suggestion.join(" ").replace(/^\(|\)$/g, "");
-    const aboutDash = "a key or value that begins with '-' goes after '--'";
+    const aboutDash = "put '--' before a key or value that starts with '-'";
     const aboutCommand = dashed && hintForCommand(cli.argv, dashed[1] as string);
     say(
       message,

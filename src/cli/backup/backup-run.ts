@@ -50,13 +50,14 @@ export async function backUp(
   const [target] = words;
   if (target === undefined || words.length > 1) {
     throw badArguments(
-      "backup needs a folder, or --since and a file",
+      "backup needs a directory, or --since and a file",
       "e.g. portal backup ./backups",
     );
   }
   oneEndpoint(run);
   if (flags.since === undefined) return backUpFolder(run, target, flags);
-  if (flags.every !== undefined) throw badArguments("--every goes with a folder, not with --since");
+  if (flags.every !== undefined)
+    throw badArguments("--every requires a directory and cannot be combined with --since");
   const from = await tellBackupErrors(() => predecessor(flags.since as string));
   const folder = await isFolderLike(target);
   const path = (last: number) => (folder ? incrementName(target, from.since, last) : target);
@@ -66,7 +67,7 @@ export async function backUp(
 export async function backUpFully(run: CommandRun, words: readonly string[]): Promise<void> {
   const [target] = words;
   if (target === undefined || words.length > 1) {
-    throw badArguments("backup full needs the file to make, or a folder");
+    throw badArguments("backup full needs an output file or directory");
   }
   oneEndpoint(run);
   await full(run, target);
@@ -76,14 +77,14 @@ export async function backUpFully(run: CommandRun, words: readonly string[]): Pr
 async function backUpFolder(run: CommandRun, folder: string, flags: BackupFlags): Promise<void> {
   if (!(await isFolderLike(folder))) {
     throw badArguments(
-      `${folder} is not a folder`,
-      "a full backup to a file: portal backup full <file>; an increment: --since <backup> <file>",
+      `${folder} is not a directory`,
+      "to write to a file, use `portal backup full <file>`, or --since <backup> <file> for an increment",
     );
   }
   await systemDisk.makeFolder(folder);
   const everyMs = flags.every === undefined ? undefined : parseDurationMs(flags.every);
   if (flags.every !== undefined && (everyMs === undefined || everyMs < 1_000)) {
-    throw badArguments(`--every: "${flags.every}" is no duration of a second or more`);
+    throw badArguments(`--every: "${flags.every}" is not a duration of at least 1s`);
   }
   if (everyMs === undefined) {
     await bringUpToDate(run, folder);
@@ -100,7 +101,7 @@ async function backUpFolder(run: CommandRun, folder: string, flags: BackupFlags)
       // A failure in the first round is probably a usage error. Later failures may be a temporary
       // outage.
       if (rounds === 0 || !(error instanceof CommandError)) throw error;
-      run.cli.note(`${new Date().toISOString()} no backup: ${error.message}; trying again`);
+      run.cli.note(`${new Date().toISOString()} backup failed: ${error.message}; retrying`);
     }
     await delay(systemClock, everyMs, signal);
   }
@@ -117,7 +118,7 @@ async function bringUpToDate(
 ): Promise<From | undefined> {
   const lock = await lockDirectory(folder).catch((error) => {
     if (!(error instanceof StatusError)) throw error;
-    throw new CommandError(ExitCode.error, `another backup to ${folder} is under way`);
+    throw new CommandError(ExitCode.error, `another backup to ${folder} is in progress`);
   });
   try {
     return await addToFolder(run, folder, options);
@@ -147,7 +148,7 @@ async function addToFolder(
   } catch (error) {
     const { cause } = error as Error;
     if (!(cause instanceof HistoryGoneError)) throw error;
-    run.cli.note(`${cause.message}: a new full backup begins a new chain`);
+    run.cli.note(`${cause.message}; starting a new chain with a full backup`);
     await full(run, folder);
     return undefined;
   }
@@ -222,7 +223,7 @@ async function predecessor(text: string): Promise<From> {
   const isThere = await systemDisk.exists(text);
   if (!isThere && /^\d+$/.test(text)) return { since: Number(text) };
   if (!isThere) {
-    throw badArguments(`--since: ${text} is neither a backup's file nor a revision`);
+    throw badArguments(`--since: ${text} is neither a backup file nor a revision`);
   }
   if (await isIncrement(systemDisk, text)) {
     const facts = await readIncrement(systemDisk, text);
@@ -283,8 +284,8 @@ function oneEndpoint(run: CommandRun): void {
   const { endpoints } = run.globals;
   if (endpoints.length === 1) return;
   throw badArguments(
-    `a backup is of one member, not of several [${endpoints.join(" ")}]`,
-    "members may differ by their last changes: choose one with --endpoints",
+    `a backup needs exactly one endpoint, but got [${endpoints.join(" ")}]`,
+    "members may be at different revisions; choose one with --endpoints",
   );
 }
 
@@ -307,7 +308,7 @@ export async function tellBackupErrors<Result>(act: () => Promise<Result>): Prom
     }
     const isOurs = error instanceof CommandError || error instanceof StatusError;
     if (!isOurs && error instanceof Error && "code" in error) {
-      throw new CommandError(ExitCode.error, `can not write the backup: ${error.message}`);
+      throw new CommandError(ExitCode.error, `cannot write the backup: ${error.message}`);
     }
     throw error;
   }

@@ -39,8 +39,8 @@ export async function checkArchive(disk: Disk, path: string): Promise<ArchiveRep
     throw new BackupError(
       error instanceof DatabaseDamagedError
         ? error.finding
-        : `${path} can not be used: ${error.message}`,
-      "take another copy, or another backup",
+        : `cannot use ${path}: ${error.message}`,
+      "use another copy of the file, or another backup",
     );
   }
 }

@@ -119,11 +119,12 @@ class DatabaseCheck {
       const at = decodeRowKey(bytes, start, keyEnd);
       if (at === undefined) {
         const hex = bytes.toString("hex", start, Math.min(keyEnd, start + 40));
-        throw this.#damaged(`the row ${hex} of the bucket "key" is no revision`);
+        throw this.#damaged(`row ${hex} in bucket "key" is not a valid revision`);
       }
       const where = `revision ${at.main}.${at.sub}`;
       const isAfter = at.main > this.#main || (at.main === this.#main && at.sub > this.#sub);
-      if (!isAfter) throw this.#damaged(`${where} stands after ${this.#main}.${this.#sub}`);
+      if (!isAfter)
+        throw this.#damaged(`${where} is out of order after ${this.#main}.${this.#sub}`);
       this.#main = at.main;
       this.#sub = at.sub;
       this.#changes += 1;
@@ -143,7 +144,8 @@ class DatabaseCheck {
       return;
     }
     const { createRevision, modRevision, version, lease } = kv;
-    if (modRevision !== this.#main) throw this.#damaged(`${where} says it is of ${modRevision}`);
+    if (modRevision !== this.#main)
+      throw this.#damaged(`${where} has the mismatched mod revision ${modRevision}`);
     const created = version === 1 ? modRevision : (before?.createRevision ?? createRevision);
     // Compaction may have removed the key's earlier versions.
     const isKnown = before !== undefined || this.#main > this.#compactRevision;
@@ -152,7 +154,7 @@ class DatabaseCheck {
     if (createRevision !== created || createRevision > modRevision || version < 1 || !follows) {
       const key = JSON.stringify(bytes.toString("utf8", kv.keyStart, kv.keyEnd).slice(0, 60));
       throw this.#damaged(
-        `${where}: version ${version} of the key ${key}, created at ${createRevision}, does not follow on what was before`,
+        `${where}: version ${version} of key ${key}, created at revision ${createRevision}, is inconsistent with the key's history`,
       );
     }
     keys.set(name, { createRevision, version, lease });
@@ -162,16 +164,17 @@ class DatabaseCheck {
     try {
       return this.#view.read(bytes, start, end);
     } catch (error) {
-      throw this.#damaged(`${where} can not be read: ${(error as Error).message}`);
+      throw this.#damaged(`cannot decode ${where}: ${(error as Error).message}`);
     }
   }
 
   async #leases(): Promise<Set<bigint>> {
     const ids = new Set<bigint>();
     await this.#eachRow(Bucket.lease, (key, value) => {
-      if (key.length !== 8) throw new StatusError(15, "a lease's key is not 8 bytes");
+      if (key.length !== 8) throw new StatusError(15, "the lease row's key is not 8 bytes long");
       const { ID, TTL } = Lease.decode(value);
-      if (ID !== key.readBigInt64BE(0) || TTL <= 0) throw new StatusError(15, "a lease is another");
+      if (ID !== key.readBigInt64BE(0) || TTL <= 0)
+        throw new StatusError(15, "the lease has a mismatched ID or an invalid TTL");
       ids.add(ID);
     });
     return ids;
@@ -194,7 +197,7 @@ class DatabaseCheck {
           take(key, Buffer.from(batch.value(i)));
         } catch {
           throw this.#damaged(
-            `the row ${key.toString("hex").slice(0, 40)} of "${bucket}" can not be read`,
+            `cannot decode row ${key.toString("hex").slice(0, 40)} in bucket "${bucket}"`,
           );
         }
       }
@@ -204,7 +207,7 @@ class DatabaseCheck {
   #damaged(what: string): BackupError {
     return new BackupError(
       `${this.#path} is damaged: ${what}`,
-      "take another copy, or another backup",
+      "use another copy of the file, or another backup",
     );
   }
 }

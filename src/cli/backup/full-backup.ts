@@ -59,8 +59,8 @@ export async function readFullBackup(
   });
   if (format === "archive") {
     throw new BackupError(
-      `${path} is an archive, which no increment can follow`,
-      "`portal snapshot restore` and `portal snapshot verify` take it; `portal backup full` begins a chain",
+      `${path} is an archive, which cannot be the base of an increment`,
+      "use `portal snapshot restore` or `portal snapshot verify` for an archive, and `portal backup full` to start a chain",
     );
   }
   const sha256 = await storedHash(disk, path);
@@ -142,7 +142,7 @@ export async function onDatabase<Result>(
     return await use(file);
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
-    throw new BackupError(`${path} can not be used: ${error.message}`, "take another full backup");
+    throw new BackupError(`cannot use ${path}: ${error.message}`, "take another full backup");
   } finally {
     await file?.close();
   }
@@ -159,8 +159,8 @@ export async function storedHash(disk: Disk, path: string): Promise<string> {
     const sizeBytes = await file.size();
     if (!endsWithHash(sizeBytes)) {
       throw new BackupError(
-        `${path} is no backup: it is not a database file with its SHA-256 behind it`,
-        "make one with `portal backup full` or `portal snapshot save`",
+        `${path} is not a backup: it is not a database file followed by a SHA-256`,
+        "create one with `portal backup full` or `portal snapshot save`",
       );
     }
     const hash = Buffer.alloc(sha256Bytes);

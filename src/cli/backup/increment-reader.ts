@@ -92,7 +92,7 @@ export async function openBackup(disk: Disk, path: string): Promise<DiskFile> {
   try {
     return await disk.open(path, "read");
   } catch (error) {
-    throw new BackupError(`can not open ${path}: ${(error as Error).message}`);
+    throw new BackupError(`cannot open ${path}: ${(error as Error).message}`);
   }
 }
 
@@ -118,14 +118,17 @@ class IncrementReader {
   async read(): Promise<IncrementFacts> {
     const sizeBytes = await this.#file.size();
     const magic = await this.#bytes(0, MAGIC.length);
-    if (!magic.equals(MAGIC)) throw this.#damaged(0, "it does not begin as an increment does");
+    if (!magic.equals(MAGIC))
+      throw this.#damaged(0, "the file does not start with an increment's magic bytes");
     let position = MAGIC.length;
     const blocksEnd = sizeBytes - sha256Bytes;
     while (this.#end === undefined) {
-      if (position + blockHeaderBytes > blocksEnd) throw this.#damaged(position, "it is cut off");
+      if (position + blockHeaderBytes > blocksEnd)
+        throw this.#damaged(position, "the file is truncated");
       position = await this.#readBlock(position, blocksEnd);
     }
-    if (position !== blocksEnd) throw this.#damaged(position, "bytes that do not belong there");
+    if (position !== blocksEnd)
+      throw this.#damaged(position, "unexpected bytes follow the end block");
     const stored = Buffer.alloc(sha256Bytes);
     await this.#file.read(stored, position);
     const found = this.#hash.digest();
@@ -134,8 +137,11 @@ class IncrementReader {
     const { revision, changes } = this.#end;
     const last = this.#changes === 0 ? header.since : this.#main;
     if (last !== revision || changes !== this.#changes) {
-      const said = `its end says revision ${revision} and ${changes} changes`;
-      throw this.#damaged(position, `${said}; there are ${this.#changes} up to revision ${last}`);
+      const said = `the end block records revision ${revision} and ${changes} changes`;
+      throw this.#damaged(
+        position,
+        `${said}, but the file has ${this.#changes} changes up to revision ${last}`,
+      );
     }
     return {
       path: this.#path,
@@ -154,7 +160,7 @@ class IncrementReader {
     const kind = head[8] as number;
     const start = position + blockHeaderBytes;
     if (length > maxBlockBytes || start + length > limit) {
-      throw this.#damaged(position, `a block of ${length} bytes, which are not there`);
+      throw this.#damaged(position, `the block length ${length} is out of range`);
     }
     const payload = await this.#bytes(start, length);
     const covered = Buffer.concat([head.subarray(8), payload]);
@@ -167,13 +173,12 @@ class IncrementReader {
 
   async #take(kind: number, payload: Buffer, position: number): Promise<void> {
     if ((this.#header === undefined) !== (kind === BlockKind.header)) {
-      throw this.#damaged(position, "its header is not where it should be");
+      throw this.#damaged(position, "the header block is missing or repeated");
     }
     switch (kind) {
       case BlockKind.header: {
         const header = this.#json<IncrementHeader>(payload, position);
-        if (header.format !== 1)
-          throw this.#damaged(position, `format ${header.format} is not known`);
+        if (header.format !== 1) throw this.#damaged(position, `unknown format ${header.format}`);
         this.#header = header;
         this.#main = header.since;
         return;
@@ -187,7 +192,7 @@ class IncrementReader {
         this.#end = this.#json<IncrementEnd>(payload, position);
         return;
       default:
-        throw this.#damaged(position, `a block of kind ${kind}, which is not known`);
+        throw this.#damaged(position, `unknown block kind ${kind}`);
     }
   }
 
@@ -196,11 +201,11 @@ class IncrementReader {
       const keyStart = at + 1;
       const keyEnd = keyStart + (bytes[at] as number);
       const valueStart = keyEnd + 4;
-      if (valueStart > bytes.length) throw this.#damaged(position, "a row is cut off");
+      if (valueStart > bytes.length) throw this.#damaged(position, "a row is truncated");
       const valueEnd = valueStart + bytes.readUInt32LE(keyEnd);
       const key = decodeRowKey(bytes, keyStart, keyEnd);
       if (key === undefined || valueEnd > bytes.length) {
-        throw this.#damaged(position, "a row that can not be read");
+        throw this.#damaged(position, "a row is malformed");
       }
       this.#checkOrder(key, position);
       this.#checkValue(key, bytes, valueStart, valueEnd, position);
@@ -214,7 +219,10 @@ class IncrementReader {
     const isNext = main === this.#main + 1 && sub === 0;
     const isWithin = this.#changes > 0 && main === this.#main && sub === this.#sub + 1;
     if (!isNext && !isWithin) {
-      throw this.#damaged(position, `revision ${main}.${sub} after ${this.#main}.${this.#sub}`);
+      throw this.#damaged(
+        position,
+        `revision ${main}.${sub} cannot follow ${this.#main}.${this.#sub}`,
+      );
     }
     this.#main = main;
     this.#sub = sub;
@@ -223,21 +231,25 @@ class IncrementReader {
   #checkValue(key: RowKey, bytes: Buffer, start: number, end: number, position: number): void {
     const kv = this.#view.read(bytes, start, end);
     const isSound = kv.keyEnd > kv.keyStart && (key.isTombstone || kv.modRevision === key.main);
-    if (!isSound) throw this.#damaged(position, `revision ${key.main} holds another change`);
+    if (!isSound)
+      throw this.#damaged(
+        position,
+        `the row for revision ${key.main} has no key or a different revision`,
+      );
   }
 
   #json<Value>(payload: Buffer, position: number): Value {
     try {
       return JSON.parse(payload.toString()) as Value;
     } catch {
-      throw this.#damaged(position, "a block that can not be read");
+      throw this.#damaged(position, "a block is not valid JSON");
     }
   }
 
   async #bytes(position: number, length: number): Promise<Buffer> {
     const bytes = Buffer.allocUnsafe(length);
     const count = await this.#file.read(bytes, position);
-    if (count < length) throw this.#damaged(position, "it is cut off");
+    if (count < length) throw this.#damaged(position, "the file is truncated");
     this.#hash.update(bytes);
     return bytes;
   }
@@ -245,7 +257,7 @@ class IncrementReader {
   #damaged(position: number, what: string): BackupError {
     return new BackupError(
       `${this.#path} is damaged at byte ${position}: ${what}`,
-      "take another copy of it, or restore to a point before it with --to",
+      "use another copy of the file, or pass --to to restore an earlier revision",
     );
   }
 }

@@ -131,7 +131,7 @@ export class IncrementWriter {
   }
 
   async #write(bytes: Uint8Array): Promise<void> {
-    assert(bytes.length > 0, "there is something to write");
+    assert(bytes.length > 0, "a write to an increment must not be empty");
     this.#hash.update(bytes);
     await this.#file.write(bytes, 0, bytes.length, this.#position);
     this.#position += bytes.length;
@@ -146,7 +146,7 @@ export class MissingHistoryError extends Error {
   override readonly name = "MissingHistoryError";
 
   constructor(expected: number, found: number) {
-    super(`the change of revision ${expected} is missing: the next one is of revision ${found}`);
+    super(`revision ${expected} is missing: the next change has revision ${found}`);
   }
 }
 

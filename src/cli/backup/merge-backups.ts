@@ -94,7 +94,7 @@ class Merge {
     let authIsOlder = false;
     for (const { path, sha256 } of chain.increments) {
       const facts = await this.#addIncrement(bucket, path);
-      if (facts.sha256 !== sha256) throw new BackupError(`${path} has changed while it was read`);
+      if (facts.sha256 !== sha256) throw new BackupError(`${path} changed while it was being read`);
       authIsOlder ||= facts.end.authRevision > chain.full.authRevision;
     }
     const unknownLeases = await this.#writeLeases();

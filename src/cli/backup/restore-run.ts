@@ -44,12 +44,12 @@ export async function restoreBackups(
 ): Promise<void> {
   if (words.length === 0) {
     throw badArguments(
-      "restore needs a folder of backups, or their files",
+      "restore needs a backup directory or backup files",
       "e.g. portal restore ./backups --data-dir ./restored",
     );
   }
   if (flags.snapshot !== undefined && flags.dataDir !== undefined) {
-    throw badArguments("--snapshot and --data-dir: give one of them");
+    throw badArguments("--snapshot and --data-dir are mutually exclusive");
   }
   if (flags.snapshot !== undefined && (flags.bumpRevision !== 0 || flags.markCompacted)) {
     throw badArguments(
@@ -65,7 +65,7 @@ export async function restoreBackups(
   });
   const { snapshot } = flags;
   if (snapshot !== undefined) {
-    if (await systemDisk.exists(snapshot)) throw badArguments(`${snapshot} is there already`);
+    if (await systemDisk.exists(snapshot)) throw badArguments(`${snapshot} already exists`);
     const merged = await merge(run, goal, snapshot);
     return say(run, goal, merged, { snapshot });
   }
@@ -92,8 +92,8 @@ function refuseLess(backups: Backups): void {
   if (problems === 0 || latest === undefined) return;
   throw new CommandError(
     ExitCode.error,
-    `${problems === 1 ? "a backup is" : `${problems} backups are`} damaged, or of no use without those before`,
-    `\`portal backup verify\` shows which; --to ${endRevision(latest)} restores what is sound`,
+    `${problems === 1 ? "a backup is" : `${problems} backups are`} damaged or missing a predecessor`,
+    `run \`portal backup verify\` for details, or pass --to ${endRevision(latest)} to restore the intact backups`,
   );
 }
 
@@ -103,8 +103,8 @@ function chooseGoal(backups: Backups, to: string | undefined): Goal {
   if (latest === undefined) {
     throw new CommandError(
       ExitCode.error,
-      "there is no full backup among them",
-      "increments need the full backup that they go on from; for a stopped member's data directory, use `portal snapshot restore`",
+      "no full backup found",
+      "increments need the full backup that starts their chain; for a stopped member's data directory, use `portal snapshot restore`",
     );
   }
   if (to === undefined) return goalAt(chains, endRevision(latest));
@@ -113,7 +113,7 @@ function chooseGoal(backups: Backups, to: string | undefined): Goal {
   if (Number.isNaN(wanted)) {
     throw badArguments(
       `--to: "${to}" is neither a revision nor a time`,
-      "a time is written like 2026-11-21T10:30:00Z",
+      "write a time like 2026-11-21T10:30:00Z",
     );
   }
   return goalAtTime(chains, wanted);
@@ -128,7 +128,7 @@ function goalAt(chains: readonly Chain[], revision: number): Goal {
   throw new CommandError(
     ExitCode.error,
     `no backup has revision ${revision}`,
-    `they have revisions ${ranges.join(", and ")}`,
+    `the backups cover revisions ${ranges.join(", and ")}`,
   );
 }
 
@@ -141,7 +141,7 @@ function goalAtTime(chains: readonly Chain[], timeMs: number): Goal {
   throw new CommandError(
     ExitCode.error,
     `the backups begin after ${new Date(timeMs).toISOString()}`,
-    `the earliest moment is ${moments[0]?.time}`,
+    `the earliest backup was taken at ${moments[0]?.time}`,
   );
 }
 
@@ -171,12 +171,12 @@ async function say(
   const { unknownLeases, authIsOlder, changes } = merged;
   if (authIsOlder) {
     run.cli.note(
-      `warning: users or roles changed after the full backup ${chain.full.path}: they are as they were in it`,
+      `warning: users or roles changed after the full backup ${chain.full.path}; those changes are not restored`,
     );
   }
   if (unknownLeases > 0) {
     run.cli.note(
-      `warning: ${unknownLeases} leases had come and gone between backups: they are there again, with ${unknownLeaseTtlSeconds}s`,
+      `warning: ${unknownLeases} leases were granted and ended between backups; they are restored with a TTL of ${unknownLeaseTtlSeconds}s`,
     );
   }
   if (run.globals.writeOut === "json") {
@@ -196,7 +196,7 @@ async function say(
   const increments =
     length === 0 ? "" : ` and ${length} ${length === 1 ? "increment" : "increments"}`;
   const from = `${chain.full.path}${increments}`;
-  const asOf = time === undefined ? "" : `, which it had at ${time}`;
+  const asOf = time === undefined ? "" : ` (as of ${time})`;
   const lines = [`The store at revision ${revision}${asOf}, from ${from}`];
   if ("snapshot" in made) lines.push(`Snapshot saved at ${made.snapshot}`);
   else {

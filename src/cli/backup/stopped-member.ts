@@ -115,7 +115,7 @@ async function findLog(member: StoppedMember, source: string): Promise<string | 
   if (!(await isDirectory(source))) {
     throw new StatusError(
       Status.NOT_FOUND,
-      `${member.dataDir} is a folder, not a snapshot, and not a data directory either: it has no "member" directory. For a directory of backups, use \`portal restore\` or \`portal backup verify\`.`,
+      `${member.dataDir} is a directory, but not a data directory: it has no "member" subdirectory. For a directory of backups, use \`portal restore\` or \`portal backup verify\`.`,
     );
   }
   if (member.skipWal) return undefined;

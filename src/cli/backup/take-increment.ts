@@ -35,7 +35,7 @@ export interface IncrementTaken {
 
 const LEASES_AT_ONCE = 32;
 const patienceMs = 15_000;
-const FULL_HINT = "make a full backup to begin a new chain: portal backup full <file>";
+const FULL_HINT = "start a new chain with a full backup: portal backup full <file>";
 
 /**
  * Takes an increment, or resolves to undefined if nothing has changed. Rejects with a BackupError
@@ -138,20 +138,20 @@ async function checkSameStore(
   const before = previous ? `the backup ${previous.file}` : `revision ${since}`;
   if (clusterId !== undefined && clusterId !== foundClusterId) {
     throw new BackupError(
-      `the server is not the one of ${before}: its cluster is ${foundClusterId}, not ${clusterId}`,
+      `the server does not match ${before}: its cluster ID is ${foundClusterId}, not ${clusterId}`,
       `check --endpoints, or ${FULL_HINT}`,
     );
   }
   if (last < since) {
     throw new BackupError(
-      `the server is at revision ${last}, behind ${before}, which is of revision ${since}: it is another one or was restored`,
+      `the server is at revision ${last}, but ${before} ends at revision ${since}: it is a different server or was restored`,
       `check --endpoints, or ${FULL_HINT}`,
     );
   }
   for (const sample of samples ?? []) {
     if (!(await isThere(client, sample, since))) {
       throw new BackupError(
-        `the server is not the one of ${before}: at revision ${since} its key ${JSON.stringify(sample.key.toString())} is another`,
+        `the server does not match ${before}: key ${JSON.stringify(sample.key.toString())} differs at revision ${since}`,
         `check --endpoints, or ${FULL_HINT}`,
       );
     }
@@ -189,8 +189,8 @@ function explained(error: unknown, since: number): unknown {
     const from = error.compactRevision;
     const gone = from > 0 ? `revisions ${since + 1} to ${from - 1}` : `changes after ${since}`;
     return new HistoryGoneError(
-      `the server has compacted ${gone}, which no backup has`,
-      `${FULL_HINT}; then make increments more often than the server compacts`,
+      `the server has compacted ${gone}, which no backup contains`,
+      `${FULL_HINT}; then take increments more often than the server compacts`,
     );
   }
   if (error instanceof MissingHistoryError) {

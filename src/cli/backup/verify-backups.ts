@@ -15,7 +15,7 @@ import { BackupError } from "./increment-reader.ts";
 
 export async function verifyBackups(run: CommandRun, words: readonly string[]): Promise<void> {
   if (words.length === 0) {
-    throw badArguments("backup verify needs a folder of backups, or their files");
+    throw badArguments("backup verify needs a backup directory or backup files");
   }
   const backups = await withSpinner(run.cli, "reading", readAndCheck(words));
   const chains = chainsOf(backups);
@@ -27,7 +27,7 @@ export async function verifyBackups(run: CommandRun, words: readonly string[]): 
     for (const chain of chains) await sayChain(run, chain);
     for (const { path, header } of strays) {
       const after = header.previous?.file ?? `revision ${header.since}`;
-      await run.cli.print(`${path}  of no use: ${after}, which it goes on from, is not here\n`);
+      await run.cli.print(`${path}  unusable: its predecessor, ${after}, is missing\n`);
     }
     for (const { error } of backups.damaged) run.cli.note(error.message);
   }
@@ -36,11 +36,11 @@ export async function verifyBackups(run: CommandRun, words: readonly string[]): 
     const files = problems === 1 ? "1 file is" : `${problems} files are`;
     throw new CommandError(
       ExitCode.error,
-      `${files} of no use, see above`,
-      "make a full backup now",
+      `${files} unusable, see above`,
+      "take a full backup now",
     );
   }
-  if (chains.length === 0) throw new CommandError(ExitCode.error, "there is no full backup");
+  if (chains.length === 0) throw new CommandError(ExitCode.error, "no full backup found");
 }
 
 async function readAndCheck(paths: readonly string[]): Promise<Backups> {

@@ -58,7 +58,8 @@ export async function checkDatascale(
     const times = await writeAll(run, connections, load, flags.prefix, signal);
     const after = await memoryOf(run, "after the put operations");
     await cleanUp(run, client, flags);
-    if (signal.aborted) throw new CommandError(ExitCode.error, "interrupted: no verdict");
+    if (signal.aborted)
+      throw new CommandError(ExitCode.error, "interrupted before the check finished");
     return { times, before, after };
   });
   const usedMb = ((after - before) / (1024 * 1024)).toFixed(2);
@@ -115,7 +116,7 @@ async function memoryOf(run: CommandRun, when: string): Promise<number> {
   throw new CommandError(
     ExitCode.error,
     `FAIL: Could not read ${METRIC} ${when}.`,
-    `${endpoint} must serve /metrics: see --listen-metrics-urls of the server`,
+    `${endpoint} must serve /metrics; see the server's --listen-metrics-urls`,
   );
 }
 

@@ -34,7 +34,7 @@ const maxConnections = 50;
 export function loadSize(name: string): LoadSize {
   const size = SIZES[name];
   if (size !== undefined) return size;
-  throw new CommandError(ExitCode.badFeature, `unknown load option ${name}`, "s, m, l or xl");
+  throw new CommandError(ExitCode.badFeature, `unknown load option ${name}`, "use s, m, l or xl");
 }
 
 /** Opens one connection per client, up to `maxConnections`, and passes them to `use`. */
@@ -55,7 +55,7 @@ export async function refuseUsedPrefix(run: CommandRun, client: Client, prefix: 
   throw new CommandError(
     ExitCode.invalidInput,
     `prefix ${JSON.stringify(prefix)} has keys. Delete with '${run.cli.name} del --prefix ${prefix}' first`,
-    "or choose another one with --prefix",
+    "or choose another prefix with --prefix",
   );
 }
 

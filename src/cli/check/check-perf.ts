@@ -47,7 +47,7 @@ export async function checkPerf(
   const load = LOADS[loadSize(flags.load)];
   const durationMs = parseDurationMs(flags.duration ?? "60s");
   if (durationMs === undefined || durationMs < 1_000) {
-    throw badArguments(`--duration: "${flags.duration}" is no duration of a second or more`);
+    throw badArguments(`--duration: "${flags.duration}" is not a duration of at least 1s`);
   }
   const verdict = await withConnections(run, load.clients, async (connections) => {
     const [client] = connections as [Client];
@@ -56,7 +56,8 @@ export async function checkPerf(
     const { signal } = interruption;
     const times = await writeSteadily(run, connections, load, { durationMs, signal, flags });
     await cleanUp(run, client, flags);
-    if (signal.aborted) throw new CommandError(ExitCode.error, "interrupted: no verdict");
+    if (signal.aborted)
+      throw new CommandError(ExitCode.error, "interrupted before the check finished");
     return judge(times, load);
   });
   if (run.globals.writeOut === "json") await run.cli.print(`${goJson(verdict.facts)}\n`);

@@ -243,6 +243,6 @@ function helpFooter(cli: Cli, examples: readonly string[]): string {
     bold(examples.length === 1 ? "Example:" : "Examples:"),
     ...lines,
     "",
-    dim("Global options such as --endpoints and --write-out: see `portal --help`."),
+    dim("See `portal --help` for global options such as --endpoints and --write-out."),
   ].join("\n");
 }

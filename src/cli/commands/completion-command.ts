@@ -37,7 +37,7 @@ export function completionCommand(cli: Cli, program: Command): Command {
       if (shell === "bash") await cli.print(bashScript(tree));
       else if (shell === "zsh") await cli.print(zshScript(tree));
       else {
-        const hint = `known are ${SHELLS.join(" and ")}`;
+        const hint = `the supported shells are ${SHELLS.join(" and ")}`;
         throw new CommandError(ExitCode.badArguments, `no completion for "${shell}"`, hint);
       }
     });

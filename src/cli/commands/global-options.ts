@@ -59,13 +59,13 @@ export const GLOBAL_FLAGS: readonly GlobalFlag[] = [
   {
     flags: "--endpoints <list>",
     name: "endpoints",
-    help: "where the members listen, separated by commas",
+    help: "comma-separated client addresses of the members",
     default: "127.0.0.1:2379",
   },
   {
     flags: "-w, --write-out <format>",
     name: "write-out",
-    help: "how results are printed",
+    help: "output format: simple, json, fields or table",
     default: "simple",
     choices: OUTPUT_FORMATS,
   },
@@ -73,35 +73,39 @@ export const GLOBAL_FLAGS: readonly GlobalFlag[] = [
   {
     flags: "--dial-timeout <duration>",
     name: "dial-timeout",
-    help: "how long to try to connect",
+    help: "timeout for connecting",
     default: "2s",
   },
   {
     flags: "--command-timeout <duration>",
     name: "command-timeout",
-    help: "how long a call may take",
+    help: "timeout for each request",
     default: "5s",
   },
   {
     flags: "--cacert <file>",
     name: "cacert",
-    help: "CA certificates that servers must be signed by",
+    help: "CA certificates for verifying the servers",
   },
-  { flags: "--cert <file>", name: "cert", help: "client certificate" },
-  { flags: "--key <file>", name: "key", help: "key of the client certificate" },
+  { flags: "--cert <file>", name: "cert", help: "TLS client certificate" },
+  { flags: "--key <file>", name: "key", help: "private key of the TLS client certificate" },
   {
     flags: "--insecure-skip-tls-verify",
     name: "insecure-skip-tls-verify",
-    help: "use TLS without checking who the server is",
+    help: "use TLS without verifying the server's certificate",
   },
-  { flags: "--user <name[:password]>", name: "user", help: "who to authenticate as" },
-  { flags: "--password <password>", name: "password", help: "the password, if not in --user" },
+  { flags: "--user <name[:password]>", name: "user", help: "user to authenticate as" },
+  {
+    flags: "--password <password>",
+    name: "password",
+    help: "password, if --user does not include it",
+  },
   {
     flags: "--auth-jwt-token <token>",
     name: "auth-jwt-token",
-    help: "a token in the place of --user and --password",
+    help: "JWT to authenticate with, instead of --user and --password",
   },
-  { flags: "--debug", name: "debug", help: "say on standard error what the client does" },
+  { flags: "--debug", name: "debug", help: "print debug messages to standard error" },
 ];
 
 /**
@@ -163,7 +167,7 @@ function endpointList(list: readonly string[]): string[] {
   if (endpoints.length === 0) {
     throw badArguments(
       "--endpoints is empty",
-      "name at least one, e.g. --endpoints=127.0.0.1:2379",
+      "pass at least one endpoint, e.g. --endpoints=127.0.0.1:2379",
     );
   }
   return endpoints;
@@ -175,14 +179,17 @@ function outputFormat(text: string): OutputFormat {
   throw new CommandError(
     ExitCode.badFeature,
     "unsupported output format",
-    `"${text}" is none of ${OUTPUT_FORMATS.join(", ")}`,
+    `"${text}" is not one of ${OUTPUT_FORMATS.join(", ")}`,
   );
 }
 
 function duration(name: string, text: string): number {
   const durationMs = parseDurationMs(text);
   if (durationMs !== undefined) return durationMs;
-  throw badArguments(`--${name}: "${text}" is not a duration`, "write it like 500ms, 5s or 1m30s");
+  throw badArguments(
+    `--${name}: "${text}" is not a duration`,
+    "use a value such as 500ms, 5s or 1m30s",
+  );
 }
 
 function file(name: string, path: string | undefined): string | undefined {

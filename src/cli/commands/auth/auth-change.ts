@@ -16,7 +16,7 @@ export interface YesFlags {
 /** The --yes option of every command that calls `revokeAccess`. */
 export const yesOption = [
   "-y, --yes",
-  "do not ask when it cuts off agents, Transfers or services",
+  "skip the confirmation if agents, Transfers or services would lose access",
 ] as const;
 
 /** Makes the change, then prints `sentence` in the selected output format. */
@@ -57,12 +57,16 @@ export function withdraw(
 async function confirm({ cli }: CommandRun): Promise<void> {
   const { stdin, stderr } = cli.io;
   if (!stdin.isTTY || !stderr.isTTY) return;
-  stderr.write("Go on? [y/N] ");
+  stderr.write("Continue? [y/N] ");
   for await (const answer of readLines(stdin)) {
     if (/^y(es)?$/i.test(answer.trim())) return;
     break;
   }
-  throw new CommandError(ExitCode.error, "nothing was changed", "--yes goes on without asking");
+  throw new CommandError(
+    ExitCode.error,
+    "nothing was changed",
+    "pass --yes to skip the confirmation",
+  );
 }
 
 /** Returns the single name argument of a command such as `portal role delete`. */
@@ -71,6 +75,6 @@ export function oneName(kind: "role" | "user", command: string, words: readonly 
   if (name !== undefined && words.length === 1) return name;
   throw badArguments(
     `${kind} ${command} command requires ${kind} name as its argument`,
-    `\`portal ${kind} list\` shows them`,
+    `\`portal ${kind} list\` shows the existing ${kind}s`,
   );
 }

@@ -12,7 +12,7 @@ import { changeAuth, withdraw, type YesFlags, yesOption } from "./auth-change.ts
 export function authCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "auth",
-    summary: "Turn authentication on and off",
+    summary: "Enable or disable authentication",
     examples: ["portal user add root", "portal auth enable", "portal auth status --user root"],
   });
   clientCommand(
@@ -20,9 +20,9 @@ export function authCommand(cli: Cli, program: Command): Command {
     group,
     {
       usage: "enable",
-      summary: "Let in only who is known",
+      summary: "Require clients to authenticate",
       details:
-        'Needs a user "root" with a password; gives it the role "root" if it has not. From then on every command needs --user.',
+        'Requires a user named "root" with a password, and grants it the "root" role if necessary. Afterwards, every command needs --user.',
       examples: ["portal user add root", "portal auth enable"],
     },
     enable,
@@ -32,8 +32,8 @@ export function authCommand(cli: Cli, program: Command): Command {
     group,
     {
       usage: "disable",
-      summary: "Let everybody in again",
-      details: "Users and roles stay, for when it is enabled again.",
+      summary: "Allow access without authentication",
+      details: "Users and roles are kept, and apply again when authentication is re-enabled.",
       examples: ["portal auth disable --user root"],
     },
     disable,
@@ -43,7 +43,7 @@ export function authCommand(cli: Cli, program: Command): Command {
     group,
     {
       usage: "status",
-      summary: "Say whether authentication is on",
+      summary: "Show whether authentication is enabled",
       examples: ["portal auth status", "portal auth status -w json"],
     },
     status,

@@ -19,7 +19,7 @@ const NOTHING = Buffer.alloc(0);
 export function roleCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "role",
-    summary: "What users may do",
+    summary: "Manage roles and their permissions",
     examples: [
       "portal role add reports",
       "portal role grant-permission reports readwrite reports/ --prefix",
@@ -51,16 +51,16 @@ export function roleCommand(cli: Cli, program: Command): Command {
       );
     },
   ).option(...yesOption);
-  add("get <role>", "Show what a role may do", ["portal role get reports"], getRole);
+  add("get <role>", "Show a role's permissions", ["portal role get reports"], getRole);
   add("list", "List the roles", ["portal role list"], listRoles, ["ls"]);
   const withRange = (command: Command) =>
     command
-      .option("--prefix", "all keys that begin with the key")
-      .option("--from-key", "all keys from the key on");
+      .option("--prefix", "apply to all keys that start with <key>")
+      .option("--from-key", "apply to all keys greater than or equal to <key>");
   withRange(
     add<RangeFlags>(
       "grant-permission <role> <read|write|readwrite> <key> [endkey]",
-      "Let a role read or write a key or a range",
+      "Grant a role access to a key or range",
       [
         "portal role grant-permission reports read config",
         "portal role grant-permission reports readwrite reports/ --prefix",
@@ -72,7 +72,7 @@ export function roleCommand(cli: Cli, program: Command): Command {
   withRange(
     add<RangeFlags>(
       "revoke-permission <role> <key> [endkey]",
-      "Take back what was granted for exactly this key or range",
+      "Revoke the permission granted for exactly this key or range",
       ["portal role revoke-permission reports reports/ --prefix"],
       revoke,
     ),
@@ -118,7 +118,7 @@ async function revoke(run: CommandRun, words: string[], flags: RangeFlags): Prom
   if (role === undefined || key === undefined) {
     throw badArguments(
       "role revoke-permission command requires role name and key [endkey] as its argument",
-      "`portal role get <role>` shows what was granted",
+      "`portal role get <role>` shows the role's permissions",
     );
   }
   const range = permissionRange(keys, flags);
@@ -141,7 +141,8 @@ async function revoke(run: CommandRun, words: string[], flags: RangeFlags): Prom
  */
 function permissionRange(words: readonly string[], flags: RangeFlags): WireRange {
   const [word = "", end, ...rest] = words;
-  if (rest.length > 0) throw badArguments("too many arguments: a key and an optional endkey");
+  if (rest.length > 0)
+    throw badArguments("too many arguments: expected a key and an optional endkey");
   if (flags.prefix && flags.fromKey) {
     throw badArguments("--from-key and --prefix flags are mutually exclusive");
   }

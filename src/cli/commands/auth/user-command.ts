@@ -21,12 +21,12 @@ interface AddFlags extends PasswordFlags {
   readonly password?: string | boolean;
 }
 
-const INTERACTIVE = "read the password from standard input (--interactive=false)";
+const INTERACTIVE = "read the password from standard input (same as --interactive=false)";
 
 export function userCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "user",
-    summary: "Who may use the store",
+    summary: "Manage users and their roles",
     examples: ["portal user add ann", "portal user grant-role ann reports", "portal user list"],
   });
   const add = <Flags>(
@@ -49,12 +49,12 @@ export function userCommand(cli: Cli, program: Command): Command {
     ["portal user add ann", "pwgen | portal user add ann --interactive=false"],
     addUser,
     [],
-    "Asks for the password twice. A password on the command line can be seen by others on the same machine.",
+    "Prompts for the password twice. A password passed on the command line is visible to other users of the machine.",
   )
-    .option("--interactive", "ask for the password on the terminal", true)
+    .option("--interactive", "prompt for the password on the terminal", true)
     .option("--no-interactive", INTERACTIVE)
-    .option("--new-user-password <password>", "the password")
-    .option("--no-password", "none: the user is known by its client certificate's name only");
+    .option("--new-user-password <password>", "the new user's password")
+    .option("--no-password", "create a user that can authenticate only with a client certificate");
   add(
     "delete <name>",
     "Delete a user",
@@ -74,7 +74,7 @@ export function userCommand(cli: Cli, program: Command): Command {
     "Show a user's roles",
     ["portal user get ann", "portal user get ann --detail"],
     getUser,
-  ).option("--detail", "also what the roles may do");
+  ).option("--detail", "also show the permissions of each role");
   add("list", "List the users", ["portal user list"], listUsers, ["ls"]);
   add<PasswordFlags>(
     "passwd <name>",
@@ -83,11 +83,11 @@ export function userCommand(cli: Cli, program: Command): Command {
     changePassword,
   )
     .option(...yesOption)
-    .option("--interactive", "ask for the password on the terminal", true)
+    .option("--interactive", "prompt for the password on the terminal", true)
     .option("--no-interactive", INTERACTIVE);
   add(
     "grant-role <user> <role>",
-    "Let a user do what a role may",
+    "Grant a role to a user",
     ["portal user grant-role ann reports"],
     (run, words) => {
       const [user, role] = userAndRole("grant", words);
@@ -100,7 +100,7 @@ export function userCommand(cli: Cli, program: Command): Command {
   );
   add(
     "revoke-role <user> <role>",
-    "Take a role from a user",
+    "Revoke a role from a user",
     ["portal user revoke-role ann reports"],
     (run, words, flags: YesFlags) => {
       const [user, role] = userAndRole("revoke-role", words);
@@ -196,6 +196,6 @@ function userAndRole(command: string, words: readonly string[]): [user: string, 
   if (user !== undefined && role !== undefined && words.length === 2) return [user, role];
   throw badArguments(
     `user ${command} command requires user name and role name as its argument`,
-    "`portal user list` and `portal role list` show them",
+    "`portal user list` and `portal role list` show the existing names",
   );
 }

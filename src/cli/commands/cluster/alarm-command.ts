@@ -8,7 +8,7 @@ import { type Cli, type CommandRun, clientCommand, commandGroup } from "../comma
 export function alarmCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "alarm",
-    summary: "What the cluster refuses to go on with",
+    summary: "List and clear cluster alarms",
     examples: ["portal alarm list", "portal alarm disarm"],
   });
   clientCommand(
@@ -16,9 +16,9 @@ export function alarmCommand(cli: Cli, program: Command): Command {
     group,
     {
       usage: "list",
-      summary: "List the alarms that are raised",
+      summary: "List the active alarms",
       details:
-        "NOSPACE: a member has used up its quota, and the cluster takes no puts; or the disk of the member that answers is full, which ends by itself when there is room. CORRUPT: members differ.",
+        "NOSPACE means that a member has exceeded its quota, so the cluster rejects puts. It is also reported while the responding member's disk is full, and then clears automatically once space is freed. CORRUPT means that the members' data is inconsistent.",
       examples: ["portal alarm list", "portal alarm list -w table"],
       aliases: ["ls"],
     },
@@ -29,10 +29,10 @@ export function alarmCommand(cli: Cli, program: Command): Command {
     group,
     {
       usage: "disarm",
-      summary: "End all alarms",
+      summary: "Clear all alarms",
       details: [
-        "After NOSPACE, make room first: delete keys, `portal compact`, and on etcd `portal defrag`;",
-        "else the alarm comes back with the next put.",
+        "After a NOSPACE alarm, free space first: delete keys, run `portal compact` and, on etcd, `portal defrag`.",
+        "Otherwise the next put raises the alarm again.",
       ].join(" "),
       examples: ["portal alarm disarm"],
     },

@@ -8,7 +8,7 @@ import { type Cli, clientCommand, commandGroup } from "../command-run.ts";
 export function checkCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "check",
-    summary: "Try whether the cluster bears a load",
+    summary: "Load-test the cluster",
     examples: ["portal check perf", "portal check datascale --load m"],
   });
   perfCommand(cli, group, "portal check perf");
@@ -17,9 +17,9 @@ export function checkCommand(cli: Cli, program: Command): Command {
     group,
     {
       usage: "datascale",
-      summary: "Write many keys, and say how much memory they take at the first endpoint",
+      summary: "Write many keys and report the memory that they use on the first endpoint",
       details:
-        "Pairs of 1 KiB. s: 10,000 of 50 clients, m: 100,000 of 200, l: 1,000,000 of 500, xl: 3,000,000 of 1,000.",
+        "Writes 1 KiB key-value pairs. --load s writes 10,000 pairs from 50 clients, m 100,000 from 200, l 1,000,000 from 500, and xl 3,000,000 from 1,000.",
       examples: ["portal check datascale", "portal check datascale --load m"],
     },
     async (run, words, flags) =>
@@ -36,11 +36,11 @@ export function perfCommand(cli: Cli, parent: Command, name: string): Command {
     parent,
     {
       usage: "perf",
-      summary: "Write for a minute at a given rate, and judge how it went",
+      summary: "Write at a fixed rate and check throughput and latency",
       details: [
-        "Values of 1 KiB. s: 150 writes/s of 50 clients, m: 1,000 of 200, l: 8,000 of 500, xl: 15,000 of 1,000.",
-        "Fails when there are errors, when less than nine tenths of the rate is reached, when a write took longer than",
-        "500 ms, or when times vary too much. The cluster serves others meanwhile; its keys are deleted afterwards.",
+        "Writes 1 KiB values. --load s issues 150 writes/s from 50 clients, m 1,000 from 200, l 8,000 from 500, and xl 15,000 from 1,000.",
+        "The check fails if a write fails or takes longer than 500 ms, if throughput is below 90% of the target, or if the standard deviation",
+        "of the latency exceeds 100 ms. The cluster keeps serving other clients, and the test keys are deleted afterwards.",
       ].join(" "),
       examples: [name, `${name} --load m --auto-compact`],
     },
@@ -49,15 +49,15 @@ export function perfCommand(cli: Cli, parent: Command, name: string): Command {
   );
   return withLoadFlags(perf, "/etcdctl-check-perf/").option(
     "--duration <duration>",
-    "how long to write",
+    "how long to run the check",
     "60s",
   );
 }
 
 function withLoadFlags(command: Command, prefix: string): Command {
   return command
-    .option("--load <size>", "s, m, l or xl", "s")
-    .option("--prefix <prefix>", "where its keys go; it must be empty", prefix)
-    .option("--auto-compact", "drop the history of its keys afterwards")
-    .option("--auto-defrag", "give their space back afterwards");
+    .option("--load <size>", "workload size: s, m, l or xl", "s")
+    .option("--prefix <prefix>", "prefix for the test keys; no existing key may have it", prefix)
+    .option("--auto-compact", "compact the store's history after the check")
+    .option("--auto-defrag", "defragment the endpoints after the check");
 }

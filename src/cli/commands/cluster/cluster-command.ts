@@ -14,7 +14,7 @@ import {
 export function clusterCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "cluster",
-    summary: "The cluster as a whole",
+    summary: "Show the status and health of the whole cluster",
     examples: ["portal cluster status", "portal cluster health -w json"],
   });
   clientCommand(
@@ -22,10 +22,9 @@ export function clusterCommand(cli: Cli, program: Command): Command {
     group,
     {
       usage: "status",
-      summary: "Show each member's role, how far behind it is, its size and round trip",
+      summary: "Show each member's role, lag, database size and round-trip time",
       details:
-        "Finds the members through any endpoint and asks each at its own address. LAG counts log\n" +
-        "entries that a member has yet to apply; RTT is the quickest of three calls from here.",
+        "Discovers the members through any endpoint, then queries each one directly. LAG is the number of log entries that the member has not yet applied. RTT is the fastest of three calls from this machine.",
       examples: [
         "portal cluster status --endpoints=10.0.0.1:2379",
         "portal cluster status -w table",
@@ -38,10 +37,9 @@ export function clusterCommand(cli: Cli, program: Command): Command {
     group,
     {
       usage: "health",
-      summary: "Say whether the cluster is well, and what is not",
+      summary: "Check the cluster's health and report any problems",
       details:
-        "Checks quorum, leader, a linearizable read, alarms, lag and space. Ends with 1 when a\n" +
-        "check has failed; a warning alone does not change that.",
+        "Checks the quorum, the leader, linearizable reads, alarms, lag and space. Exits with status 1 if a check fails. Warnings do not affect the exit status.",
       examples: ["portal cluster health", "portal cluster health -w json"],
     },
     health,
@@ -54,7 +52,7 @@ async function status(run: CommandRun): Promise<void> {
   const report = await run.withClient((client) => gatherReport(client, askVia(run)));
   await run.cli.print(printer.clusterStatus(report));
   if (report.members.every(({ status: answer }) => answer === undefined)) {
-    throw new CommandError(ExitCode.error, "no member answers");
+    throw new CommandError(ExitCode.error, "no member responded");
   }
 }
 

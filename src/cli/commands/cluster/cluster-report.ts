@@ -151,38 +151,39 @@ function checkQuorum({ members }: ClusterReport): HealthCheck {
   const names = missing.map(({ member, role, problem }) =>
     [member.name || member.id.toString(16), problem || role].join(": "),
   );
-  const counted = `${present.length} of ${voters.length} voting members answer`;
-  const text = spare < 0 ? `${counted}, ${quorum} are needed` : `${counted}, ${may(spare)}`;
+  const counted = `${present.length} of ${voters.length} voting members respond`;
+  const text = spare < 0 ? `${counted}, but a quorum needs ${quorum}` : `${counted}, ${may(spare)}`;
   const verdict = missing.length > 0 ? "warning" : "ok";
   return { name: "quorum", verdict: spare < 0 ? "failed" : verdict, text, details: names };
 }
 
 function may(spare: number): string {
-  if (spare === 0) return "none of them may fail";
-  return spare === 1 ? "one of them may fail" : `${spare} of them may fail`;
+  if (spare === 0) return "no failure is tolerated";
+  return spare === 1 ? "1 failure is tolerated" : `${spare} failures are tolerated`;
 }
 
 function checkLeader(report: ClusterReport): HealthCheck {
   const leader = leaderOf(report);
-  if (leader === undefined) return { name: "leader", verdict: "failed", text: "there is none" };
+  if (leader === undefined)
+    return { name: "leader", verdict: "failed", text: "the cluster has no leader" };
   const { id, name } = leader.member;
   const astray = report.members.filter(({ status }) => status && status.leader !== id);
-  const text = `${name} leads in term ${leader.status?.raftTerm}`;
+  const text = `${name} is the leader in term ${leader.status?.raftTerm}`;
   if (astray.length === 0) return { name: "leader", verdict: "ok", text };
   const names = astray.map(({ member }) => member.name).join(", ");
-  return { name: "leader", verdict: "warning", text: `${text}, but not to ${names}` };
+  return { name: "leader", verdict: "warning", text: `${text}, but is not recognized by ${names}` };
 }
 
 function checkReads(canCommit: true | string, stuck: readonly string[]): HealthCheck {
   const name = "reads";
   if (canCommit !== true) {
-    const text = "a linearizable read was not answered";
+    const text = "a linearizable read failed";
     return { name, verdict: "failed", text, details: [canCommit] };
   }
-  const text = "a linearizable read was answered";
+  const text = "a linearizable read succeeded";
   if (stuck.length === 0) return { name, verdict: "ok", text };
-  const details = stuck.map((member) => `${member}: not caught up, or cut off; see its log`);
-  return { name, verdict: "warning", text: `${text}, but not by ${stuck.join(", ")}`, details };
+  const details = stuck.map((member) => `${member}: lagging or partitioned; see its log`);
+  return { name, verdict: "warning", text: `${text}, but failed on ${stuck.join(", ")}`, details };
 }
 
 function checkAlarms({ members, alarms }: ClusterReport): HealthCheck {
@@ -204,7 +205,8 @@ function checkLag(report: ClusterReport): HealthCheck {
     return lag === undefined ? [] : [{ name: entry.member.name, lag }];
   });
   const most = lags.sort((a, b) => b.lag - a.lag)[0];
-  if (most === undefined) return { name: "lag", verdict: "failed", text: "nobody says" };
+  if (most === undefined)
+    return { name: "lag", verdict: "failed", text: "unknown: no member responded" };
   const text = `at most ${most.lag.toLocaleString("en-US")} entries`;
   const isLong = most.lag > lagWarning;
   return {
@@ -222,7 +224,7 @@ function checkSpace({ members }: ClusterReport): HealthCheck {
   );
   const fullest = shares.sort((a, b) => b.share - a.share)[0];
   if (fullest === undefined) {
-    return { name: "space", verdict: "ok", text: "no quota is set, or it is not told" };
+    return { name: "space", verdict: "ok", text: "no member reports a quota" };
   }
   const { dbSizeBytes, dbQuotaBytes } = fullest.status;
   const text = `${humanBytes(dbSizeBytes)} of ${humanBytes(dbQuotaBytes)} used at ${fullest.name}`;

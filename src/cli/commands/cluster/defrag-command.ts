@@ -19,24 +19,28 @@ export function defragCommand(cli: Cli, program: Command): Command {
     program,
     {
       usage: "defrag",
-      summary: "Give unused space of members' databases back to their disks",
+      summary: "Return the unused space in members' databases to the file system",
       details: [
-        "One member after the other. A Portal member serves on meanwhile; an etcd member stops answering until it is done,",
-        "so the leader comes last if you name the endpoints in that order.",
+        "Defragments one member at a time, in the order of --endpoints. A Portal member keeps serving requests, but an etcd member",
+        "blocks until it is done, so list the leader last.",
       ].join(" "),
       examples: ["portal defrag", "portal defrag --cluster", "portal defrag --command-timeout=1m"],
     },
     defrag,
   )
-    .option("--cluster", "all members of the cluster")
-    .addOption(new Option("--data-dir <folder>").hideHelp());
+    .option("--cluster", "defragment all members of the cluster")
+    .addOption(new Option("--data-dir <dir>").hideHelp());
 }
 
 async function defrag(run: CommandRun, words: string[], flags: DefragFlags): Promise<void> {
-  if (words.length > 0) throw badArguments("defrag takes no arguments", "see --endpoints");
+  if (words.length > 0)
+    throw badArguments(
+      "defrag takes no arguments",
+      "select the members with --endpoints or --cluster",
+    );
   if (flags.dataDir !== undefined) {
     throw badArguments(
-      "defrag asks running members: --data-dir is of `etcdutl defrag`, for etcd's files alone",
+      "defrag needs a running member: --data-dir belongs to `etcdutl defrag`, which works only on etcd's files",
       "start the member and run `portal defrag --endpoints=...`",
     );
   }

@@ -9,20 +9,28 @@ type Action = "validate" | "enable" | "cancel";
 export function downgradeCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "downgrade",
-    summary: "Prepare the cluster for members of the version before",
+    summary: "Downgrade the cluster to the previous version",
     examples: ["portal downgrade validate 3.6", "portal downgrade enable 3.6"],
   });
   const add = (action: Action, usage: string, summary: string, examples: string[]) =>
     clientCommand(cli, group, { usage, summary, examples }, (run, words) =>
       downgrade(run, words, action),
     );
-  add("validate", "validate <version>", "Say whether the cluster can go back to a version", [
-    "portal downgrade validate 3.6",
+  add(
+    "validate",
+    "validate <version>",
+    "Check whether the cluster can be downgraded to a version",
+    ["portal downgrade validate 3.6"],
+  );
+  add(
+    "enable",
+    "enable <version>",
+    "Start a downgrade, after which you replace the members one at a time",
+    ["portal downgrade enable 3.6"],
+  );
+  add("cancel", "cancel", "Cancel the downgrade and keep the current version", [
+    "portal downgrade cancel",
   ]);
-  add("enable", "enable <version>", "Begin; then members are exchanged one by one", [
-    "portal downgrade enable 3.6",
-  ]);
-  add("cancel", "cancel", "Stay at the version that is", ["portal downgrade cancel"]);
   return group;
 }
 

@@ -16,9 +16,9 @@ interface EndpointFlags {
 export function endpointCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "endpoint",
-    summary: "How the members fare",
+    summary: "Show the health, status or hash of individual endpoints",
     examples: ["portal endpoint health", "portal endpoint status --cluster -w table"],
-  }).option("--cluster", "ask all members of the cluster");
+  }).option("--cluster", "query all members of the cluster");
   const add = <Flags extends EndpointFlags>(
     usage: string,
     summary: string,
@@ -31,29 +31,30 @@ export function endpointCommand(cli: Cli, program: Command): Command {
       { usage, summary, examples },
       (run, _, flags) => action(run, { ...group.opts(), ...flags }),
     );
-    return command.option("--cluster", "ask all members of the cluster");
+    return command.option("--cluster", "query all members of the cluster");
   };
   add<EndpointFlags>(
     "health",
-    "Say whether each endpoint answers reads and has no alarm",
+    "Check that each endpoint serves reads and has no alarms",
     ["portal endpoint health --endpoints=10.0.0.1:2379,10.0.0.2:2379"],
     health,
   );
   add<EndpointFlags>(
     "status",
-    "Show version, size, leader and log position of each endpoint",
+    "Show each endpoint's version, database size, leader and Raft index",
     ["portal endpoint status -w table"],
     status,
   );
   add<EndpointFlags & { readonly rev?: number }>(
     "hashkv",
-    "Show the hash of all history of each endpoint, which members must agree on",
+    "Show a hash of each endpoint's key history, which should match across members",
     ["portal endpoint hashkv --cluster", "portal endpoint hashkv --rev 1000"],
     hashKv,
   ).addOption(
-    new Option("--rev <number>", "up to this revision; default: the latest").argParser(
-      integerOption("rev"),
-    ),
+    new Option(
+      "--rev <number>",
+      "hash the history up to this revision (default: the latest)",
+    ).argParser(integerOption("rev")),
   );
   return group;
 }

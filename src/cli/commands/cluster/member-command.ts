@@ -12,15 +12,12 @@ interface UrlFlags {
   readonly learner?: boolean;
 }
 
-const PEER_URLS = [
-  "--peer-urls <urls>",
-  "where it talks to other members, comma separated",
-] as const;
+const PEER_URLS = ["--peer-urls <urls>", "comma-separated peer URLs of the member"] as const;
 
 export function memberCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "member",
-    summary: "The members of the cluster",
+    summary: "Manage cluster membership",
     examples: ["portal member list -w table"],
   });
   clientCommand<{ readonly consistency: string }>(
@@ -33,19 +30,19 @@ export function memberCommand(cli: Cli, program: Command): Command {
       aliases: ["ls"],
     },
     list,
-  ).option("--consistency <level>", "l: linearizable, s: serializable", "l");
+  ).option("--consistency <level>", "read consistency: l (linearizable) or s (serializable)", "l");
   clientCommand<UrlFlags>(
     cli,
     group,
     {
       usage: "add <name>",
-      summary: "Add a member, then start it with what is printed",
+      summary: "Add a member and print the settings to start it with",
       examples: ["portal member add m2 --peer-urls=http://10.0.0.2:2380 --learner"],
     },
     add,
   )
     .option(...PEER_URLS)
-    .option("--learner", "without a vote, until it is promoted");
+    .option("--learner", "add it as a learner, which does not vote until it is promoted");
   clientCommand(
     cli,
     group,
@@ -62,7 +59,7 @@ export function memberCommand(cli: Cli, program: Command): Command {
     group,
     {
       usage: "update <member-id>",
-      summary: "Change where a member is reached by the others",
+      summary: "Change a member's peer URLs",
       examples: ["portal member update ac7c97ef0ec193b0 --peer-urls=http://10.0.0.3:2380"],
     },
     (run, words, flags) => {
@@ -77,7 +74,7 @@ export function memberCommand(cli: Cli, program: Command): Command {
     group,
     {
       usage: "promote <member-id>",
-      summary: "Give a learner its vote",
+      summary: "Promote a learner to a voting member",
       examples: ["portal member promote ac7c97ef0ec193b0"],
     },
     (run, words) =>

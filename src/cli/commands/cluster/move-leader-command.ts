@@ -12,8 +12,8 @@ export function moveLeaderCommand(cli: Cli, program: Command): Command {
     program,
     {
       usage: "move-leader <member-id>",
-      summary: "Make another member the leader",
-      details: "Looks for the leader among --endpoints, so give it all members.",
+      summary: "Transfer leadership to another member",
+      details: "The current leader must be among --endpoints, so list all members there.",
       examples: ["portal move-leader ac7c97ef0ec193b0 --endpoints=m1:2379,m2:2379,m3:2379"],
     },
     moveLeader,
@@ -23,7 +23,7 @@ export function moveLeaderCommand(cli: Cli, program: Command): Command {
 async function moveLeader(run: CommandRun, words: string[]): Promise<void> {
   const [text] = words;
   if (text === undefined || words.length > 1) {
-    throw badArguments("move-leader command needs 1 argument", "the id of the member to lead");
+    throw badArguments("move-leader command needs 1 argument", "pass the ID of the new leader");
   }
   const target = parseHexId("member ID arg", text);
   const { endpoint, status } = await findLeader(run);
@@ -49,6 +49,6 @@ async function findLeader(
   }
   throw badArguments(
     `no leader endpoint given at [${endpoints.join(" ")}]`,
-    "name all members: --endpoints=m1:2379,m2:2379,m3:2379",
+    "list all members, e.g. --endpoints=m1:2379,m2:2379,m3:2379",
   );
 }

@@ -50,16 +50,16 @@ export async function whoIsCutOff(client: Client, withdrawal: Withdrawal): Promi
   }
   return [
     ...paragraph(
-      "Warning: the store will refuse these:",
+      "Warning: these clients will lose access to the store:",
       callers
         .filter(({ access }) => refused.has(access))
         .map(({ name, fate }) => `${name}: ${fate}`),
-      "Start them again with --user NAME: a user with a role that may read and write the prefix `scheduler`.",
+      "Restart them with --user NAME, for a user that can read and write the prefix `scheduler`.",
     ),
     ...paragraph(
-      "Warning: these lose their registration, unless they were given a user:",
+      "Warning: these clients will lose their registration unless they connect as a user:",
       isTurnedOn ? await readRegistered(client) : [],
-      "All other clients need a user from then on as well.",
+      "All other clients will also need to authenticate.",
     ),
   ];
 }
@@ -96,7 +96,7 @@ async function readCallers(client: Client): Promise<Caller[]> {
     .map((name) => ({
       name,
       access: / as (.*)$/.exec(name)?.[1] ?? "",
-      fate: "does not plan any more",
+      fate: "it will stop planning",
     }));
   return [...agents, ...transfers];
 }
@@ -107,9 +107,9 @@ async function readCallers(client: Client): Promise<Caller[]> {
  */
 function fateOfWorkers(access: string | undefined, areAllAlike: boolean): string {
   if (access === undefined)
-    return "its workers end within seconds, since it is older than this command";
-  if (access === "" || areAllAlike) return "its workers run on, but nobody can change them";
-  return "its workers end within seconds, and go to agents that are let in";
+    return "its workers will stop within seconds, because it runs an older version";
+  if (access === "" || areAllAlike) return "its workers will keep running, but cannot be changed";
+  return "its workers will stop within seconds and move to agents that still have access";
 }
 
 async function isRefused(auth: Auth, access: string, withdrawal: Withdrawal): Promise<boolean> {

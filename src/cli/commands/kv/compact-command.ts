@@ -16,8 +16,8 @@ export function compactCommand(cli: Cli, program: Command): Command {
     program,
     {
       usage: "compact <revision>",
-      summary: "Drop history before a revision",
-      details: "Current values stay. Reads and watches from before the revision fail afterwards.",
+      summary: "Discard the history before a revision",
+      details: "Current values are kept. Afterwards, reads and watches at earlier revisions fail.",
       examples: ["portal compact 1000", "portal compact 1000 --physical"],
       aliases: ["compaction"],
     },
@@ -28,7 +28,7 @@ export function compactCommand(cli: Cli, program: Command): Command {
 async function compact(run: CommandRun, words: string[], flags: CompactFlags): Promise<void> {
   const [text] = words;
   if (text === undefined || words.length > 1) {
-    throw badArguments("compaction command needs 1 argument", "the revision to keep from");
+    throw badArguments("compaction command needs 1 argument", "pass the oldest revision to keep");
   }
   const revision = parseInteger("revision", text);
   const physical = flags.physical ?? false;

@@ -20,10 +20,10 @@ const secondThoughtsMs = 2_000;
 
 export function addDelFlags(command: Command): Command {
   return command
-    .option("--prefix", "all keys that begin with the key")
-    .option("--from-key", "all keys from the key on")
-    .option("--prev-kv", "print what was deleted")
-    .option("--range", "do not wait before deleting from key to range-end");
+    .option("--prefix", "delete all keys that start with <key>")
+    .option("--from-key", "delete all keys greater than or equal to <key>")
+    .option("--prev-kv", "print the deleted keys and values")
+    .option("--range", "delete [key, range-end) without the 2-second safety delay");
 }
 
 export function delCommand(cli: Cli, program: Command): Command {

@@ -17,15 +17,15 @@ export function electCommand(cli: Cli, program: Command): Command {
     program,
     {
       usage: "elect <election> [proposal]",
-      summary: "Stand in an election, or watch who leads",
+      summary: "Campaign in a leader election, or observe its leader",
       details: [
-        "With a proposal: waits until elected, prints the key and the proposal, and leads until interrupted.",
-        "With --listen: prints the leader now and whenever another leads or the leader says something new.",
+        "With a proposal, waits until elected, prints the leader key and the proposal, and stays leader until interrupted.",
+        "With --listen, prints the current leader and every change of leader or proposal.",
       ].join(" "),
       examples: ["portal elect primary host-a", "portal elect primary --listen"],
     },
     elect,
-  ).option("-l, --listen", "watch only");
+  ).option("-l, --listen", "observe the election without campaigning");
 }
 
 async function elect(run: CommandRun, words: string[], flags: ElectFlags): Promise<void> {
@@ -36,7 +36,7 @@ async function elect(run: CommandRun, words: string[], flags: ElectFlags): Promi
   if (proposal === undefined && !flags.listen) {
     throw badArguments(
       "no proposal argument but -l not set",
-      "say something to lead with, or watch with --listen",
+      "pass a proposal to campaign, or --listen to observe",
     );
   }
   if (proposal !== undefined && flags.listen) throw badArguments("proposal given but -l is set");
@@ -73,7 +73,8 @@ async function campaign(
     .election(name)
     .campaign(proposal, { signal })
     .catch((error) => {
-      if (signal.aborted) throw new CommandError(ExitCode.error, "interrupted: not elected");
+      if (signal.aborted)
+        throw new CommandError(ExitCode.error, "interrupted before being elected");
       throw error;
     });
   try {
@@ -84,7 +85,7 @@ async function campaign(
       throw new CommandError(
         ExitCode.error,
         "elect: session expired",
-        "the servers were out of reach for too long: another one may lead now",
+        "the servers were unreachable for too long, so another candidate may be the leader now",
       );
     }
   } finally {

@@ -26,7 +26,8 @@ export function getCommand(cli: Cli, program: Command): Command {
     {
       usage: "get <key> [range-end]",
       summary: "Get a key or a range of keys",
-      details: "Large ranges come in chunks, all as of one revision, and are printed as they come.",
+      details:
+        "A large range is read in chunks, all at the same revision, and printed as the chunks arrive.",
       examples: [
         "portal get greeting",
         "portal get --prefix users/ --limit 10",

@@ -10,7 +10,7 @@ import { type Cli, type CommandRun, clientCommand, commandGroup } from "../comma
 export function leaseCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "lease",
-    summary: "Leases: keys that go away when nobody renews them",
+    summary: "Manage leases, which delete their keys when they expire",
     examples: ["portal lease grant 60", "portal lease list"],
   });
   clientCommand(
@@ -28,7 +28,7 @@ export function leaseCommand(cli: Cli, program: Command): Command {
     group,
     {
       usage: "revoke <lease-id>",
-      summary: "End a lease and delete its keys",
+      summary: "Revoke a lease and delete its keys",
       examples: ["portal lease revoke 694d5765fc71500b"],
     },
     revoke,
@@ -38,11 +38,11 @@ export function leaseCommand(cli: Cli, program: Command): Command {
     group,
     {
       usage: "timetolive <lease-id>",
-      summary: "Show how long a lease lasts",
+      summary: "Show a lease's remaining TTL",
       examples: ["portal lease timetolive 694d5765fc71500b --keys"],
     },
     timeToLive,
-  ).option("--keys", "also the keys attached to it");
+  ).option("--keys", "also list the keys attached to the lease");
   clientCommand<{ readonly once?: boolean }>(
     cli,
     group,
@@ -55,7 +55,7 @@ export function leaseCommand(cli: Cli, program: Command): Command {
       ],
     },
     keepAlive,
-  ).option("--once", "renew one time only");
+  ).option("--once", "renew the lease once and exit");
   clientCommand(
     cli,
     group,
@@ -73,7 +73,7 @@ export function leaseCommand(cli: Cli, program: Command): Command {
 async function grant(run: CommandRun, words: string[]): Promise<void> {
   const ttlSeconds = parseInteger(
     "TTL",
-    only(words, "lease grant command needs TTL argument", "a number of seconds"),
+    only(words, "lease grant command needs TTL argument", "pass the TTL in seconds"),
   );
   const printer = await run.printer();
   await run.withClient(async (client) => {

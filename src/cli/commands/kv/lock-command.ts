@@ -20,17 +20,17 @@ export function lockCommand(cli: Cli, program: Command): Command {
     program,
     {
       usage: "lock <name> [-- command...]",
-      summary: "Hold a lock that one in the cluster has at a time",
+      summary: "Acquire a distributed lock",
       details: [
-        "Waits for it, then prints its key and holds it until interrupted; or runs the command while holding it,",
-        "and ends with the command's exit code. The command finds the key and its revision in PORTAL_LOCK_KEY and",
-        "PORTAL_LOCK_REV (and ETCD_LOCK_*). It gets SIGTERM when the lock is lost, because another one may have it then.",
+        "Waits for the lock, prints its key and holds it until interrupted. With a command, holds the lock while the command runs",
+        "and exits with the command's exit code. The command receives the lock's key and revision in PORTAL_LOCK_KEY and",
+        "PORTAL_LOCK_REV (and ETCD_LOCK_*). If the lock is lost, the command is sent SIGTERM, because another process may now hold it.",
       ].join(" "),
       examples: ["portal lock nightly -- ./report.sh", "portal lock nightly --ttl 30"],
     },
     lock,
   ).addOption(
-    new Option("--ttl <seconds>", "how long it is held after this process is gone")
+    new Option("--ttl <seconds>", "how long the lock stays held if this process dies")
       .argParser(integerOption("ttl"))
       .default(10),
   );
@@ -49,7 +49,7 @@ async function lock(run: CommandRun, words: string[], flags: LockFlags): Promise
     const { signal } = interruption;
     const held = await client.lock(name, { ttlMs: flags.ttl * 1000, signal }).catch((error) => {
       if (signal.aborted)
-        throw new CommandError(ExitCode.error, "interrupted: the lock is not held");
+        throw new CommandError(ExitCode.error, "interrupted before the lock was acquired");
       throw error;
     });
     try {
@@ -76,7 +76,7 @@ async function holdUntil(
     throw new CommandError(
       ExitCode.error,
       "session expired",
-      "the servers were out of reach for longer than --ttl: another one may hold the lock now",
+      "the servers were unreachable for longer than --ttl, so another process may hold the lock now",
     );
   }
 }
@@ -115,11 +115,11 @@ async function runHolding(
   });
   interrupted.removeEventListener("abort", onInterrupted);
   if (ended instanceof Error) {
-    throw new CommandError(ExitCode.error, `can not run ${file}: ${ended.message}`);
+    throw new CommandError(ExitCode.error, `cannot run ${file}: ${ended.message}`);
   }
   if (held.signal.aborted) {
-    const message = `the lock was lost while the command ran, which was stopped (exit code ${ended})`;
-    throw new CommandError(ExitCode.error, message, "a longer --ttl bears longer failures");
+    const message = `the lock was lost, so the command was stopped (exit code ${ended})`;
+    throw new CommandError(ExitCode.error, message, "raise --ttl to tolerate longer outages");
   }
   if (ended !== 0) throw new CommandError(ended, `exit status ${ended}`);
 }

@@ -20,9 +20,9 @@ const NEEDS = "put command needs 1 argument and input from stdin or 2 arguments"
 export function addPutFlags(command: Command): Command {
   return command
     .option("--lease <id>", "attach the key to this lease (hexadecimal)", "0")
-    .option("--prev-kv", "print what the key held before")
-    .option("--ignore-value", "keep the value, e.g. to change the lease")
-    .option("--ignore-lease", "keep the lease");
+    .option("--prev-kv", "print the previous key and value")
+    .option("--ignore-value", "keep the current value, e.g. to change only the lease")
+    .option("--ignore-lease", "keep the current lease");
 }
 
 export function putCommand(cli: Cli, program: Command): Command {
@@ -33,8 +33,8 @@ export function putCommand(cli: Cli, program: Command): Command {
       usage: "put <key> [value]",
       summary: "Set a key to a value",
       details: [
-        "Without a value, it is read from standard input.",
-        "A value that begins with '-' is taken for a flag: put it after '--'.",
+        "If the value is omitted, it is read from standard input.",
+        "Put '--' before a value that starts with '-', so that it is not parsed as a flag.",
       ].join("\n"),
       examples: [
         "portal put greeting hello",
@@ -51,7 +51,10 @@ export function putCommand(cli: Cli, program: Command): Command {
 async function put(run: CommandRun, words: string[], flags: PutFlags): Promise<void> {
   const [key, given] = words;
   if (key === undefined || words.length > 2) {
-    throw badArguments(NEEDS, "quote a value with blanks: portal put greeting 'hello world'");
+    throw badArguments(
+      NEEDS,
+      "quote a value that contains spaces: portal put greeting 'hello world'",
+    );
   }
   const options = putOptions(words, flags);
   const value = flags.ignoreValue ? "" : (given ?? (await valueFromStdin(run)));
@@ -77,7 +80,7 @@ export function putOptions(words: readonly Bytes[], flags: PutFlags): PutOptions
 
 async function valueFromStdin(run: CommandRun): Promise<Uint8Array> {
   const { stdin } = run.cli.io;
-  if (stdin.isTTY) run.cli.note("reading the value from standard input; end it with Ctrl-D");
+  if (stdin.isTTY) run.cli.note("reading the value from standard input; press Ctrl-D to finish");
   const value = await readAll(stdin);
   if (value.length === 0) throw badArguments(NEEDS, "to store an empty value: portal put key ''");
   return value;

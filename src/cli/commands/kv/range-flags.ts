@@ -44,21 +44,21 @@ export function addGetFlags(command: Command): Command {
   const number = (flag: string, help: string) =>
     new Option(`--${flag} <number>`, help).argParser(integerOption(flag));
   return command
-    .option("--prefix", "all keys that begin with the key")
-    .option("--from-key", "all keys from the key on")
-    .addOption(number("limit", "at most this many keys"))
-    .addOption(number("rev", "as of this revision"))
-    .option("--order <order>", "ASCEND or DESCEND")
-    .option("--sort-by <target>", "CREATE, KEY, MODIFY, VALUE or VERSION")
-    .option("--keys-only", "no values")
-    .option("--count-only", "only how many there are")
-    .option("--print-value-only", "no keys (simple format)")
-    .option("--consistency <level>", "l: linearizable, s: serializable", "l")
-    .addOption(number("min-mod-rev", "modified at this revision or later"))
-    .addOption(number("max-mod-rev", "modified at this revision or before"))
-    .addOption(number("min-create-rev", "created at this revision or later"))
-    .addOption(number("max-create-rev", "created at this revision or before"))
-    .option("--stream", "let the server send the range in chunks (RangeStream)");
+    .option("--prefix", "get all keys that start with <key>")
+    .option("--from-key", "get all keys greater than or equal to <key>")
+    .addOption(number("limit", "maximum number of keys to return"))
+    .addOption(number("rev", "read at this revision"))
+    .option("--order <order>", "sort order: ASCEND or DESCEND")
+    .option("--sort-by <target>", "sort field: CREATE, KEY, MODIFY, VALUE or VERSION")
+    .option("--keys-only", "get only the keys, without values")
+    .option("--count-only", "get only the number of keys")
+    .option("--print-value-only", "print only the values (simple output format only)")
+    .option("--consistency <level>", "read consistency: l (linearizable) or s (serializable)", "l")
+    .addOption(number("min-mod-rev", "only keys last modified at or after this revision"))
+    .addOption(number("max-mod-rev", "only keys last modified at or before this revision"))
+    .addOption(number("min-create-rev", "only keys created at or after this revision"))
+    .addOption(number("max-create-rev", "only keys created at or before this revision"))
+    .option("--stream", "have the server stream the range in chunks (RangeStream)");
 }
 
 export function rangeCall(words: readonly Bytes[], flags: GetFlags): RangeCall {
@@ -120,7 +120,7 @@ export function isSerializable(level: string): boolean {
   throw new CommandError(
     ExitCode.badFeature,
     `unknown consistency flag "${level}"`,
-    "l asks the leader, s takes what the member at hand has",
+    "use l for a linearizable read, or s for a serializable read of the member's local data",
   );
 }
 
@@ -130,7 +130,7 @@ function sorting(flags: GetFlags): { sortBy?: SortTarget; order?: SortOrder } {
     throw new CommandError(
       ExitCode.badFeature,
       `bad sort order ${flags.order}`,
-      "ASCEND or DESCEND",
+      "use ASCEND or DESCEND",
     );
   }
   const sortBy = flags.sortBy === undefined ? undefined : TARGETS[flags.sortBy.toUpperCase()];

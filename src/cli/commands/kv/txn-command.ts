@@ -18,11 +18,11 @@ export function txnCommand(cli: Cli, program: Command): Command {
     program,
     {
       usage: "txn",
-      summary: "Do several things in one atomic step",
+      summary: "Run several requests in one atomic transaction",
       details: [
-        "Reads from standard input: conditions, an empty line, what to do when all hold,",
-        "an empty line, what to do when one does not. Conditions compare version, create,",
-        "mod, value or lease of a key by = != > or <. Steps are put, get and del, with their",
+        "Reads three sections from standard input, separated by empty lines: the comparisons,",
+        "the requests to run if all comparisons succeed, and the requests to run otherwise.",
+        "A comparison tests a key's version, create, mod, value or lease with =, !=, > or <.",
         "flags.",
       ].join("\n"),
       examples: [
@@ -31,7 +31,7 @@ export function txnCommand(cli: Cli, program: Command): Command {
       ],
     },
     txn,
-  ).option("-i, --interactive", "say what is expected next");
+  ).option("-i, --interactive", "prompt for each section");
 }
 
 async function txn(run: CommandRun, words: string[], flags: TxnFlags): Promise<void> {

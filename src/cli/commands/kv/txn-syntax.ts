@@ -34,7 +34,7 @@ export function parseCondition(line: string): Comparison {
   const key = goUnquote(quotedKey);
   const value = goUnquote(quotedValue);
   if (!match || !key || !value) {
-    throw invalid(`malformed comparison: ${line}`, 'write it like mod("key") > "0"');
+    throw invalid(`malformed comparison: ${line}`, 'write a comparison like mod("key") > "0"');
   }
   if (!RELATIONS.includes(relation)) {
     throw invalid(`malformed comparison: ${line} (unknown relation ${relation})`, "= != > or <");
@@ -67,7 +67,7 @@ function condition(
     default:
       throw invalid(
         `malformed comparison: ${line} (unknown target ${target})`,
-        "one of version, create, mod, value, lease",
+        "use version, create, mod, value or lease",
       );
   }
 }
@@ -102,16 +102,23 @@ export function parseStep(line: string): ParsedStep {
     program.parse(standIns, { from: "user" });
   } catch (error) {
     if (error instanceof CommandError) throw error;
-    throw invalid(`invalid txn request: ${line}`, "a put, get or del with its flags");
+    throw invalid(
+      `invalid txn request: ${line}`,
+      "expected put, get or del with its arguments and flags",
+    );
   }
-  if (!parsed) throw invalid(`invalid txn request: ${line}`, "a put, get or del with its flags");
+  if (!parsed)
+    throw invalid(
+      `invalid txn request: ${line}`,
+      "expected put, get or del with its arguments and flags",
+    );
   return parsed;
 }
 
 function putStep(line: string, words: readonly Bytes[], flags: PutFlags): ParsedStep {
   const [key, value] = words;
   if (key === undefined || words.length > 2 || (value === undefined && !flags.ignoreValue)) {
-    throw invalid(`invalid txn request: ${line}`, 'write it like put key "value"');
+    throw invalid(`invalid txn request: ${line}`, 'write a put like put key "value"');
   }
   const operation = op.put(key, value ?? "", putOptions(words, flags));
   return { kind: "put", operation };
@@ -137,7 +144,7 @@ function number(line: string, value: Uint8Array): number {
 function leaseId(line: string, value: Uint8Array): bigint {
   const text = Buffer.from(value).toString();
   if (/^[0-9a-f]{1,16}$/i.test(text)) return BigInt(`0x${text}`);
-  throw invalid(`invalid txn compare request: ${line}`, `"${text}" is not a lease id in hex`);
+  throw invalid(`invalid txn compare request: ${line}`, `"${text}" is not a hexadecimal lease ID`);
 }
 
 function invalid(message: string, hint?: string): CommandError {

@@ -28,14 +28,14 @@ const BAD_NUMBER = "bad number of arguments";
 
 export function addWatchFlags(command: Command): Command {
   return command
-    .option("--prefix", "all keys that begin with the key")
+    .option("--prefix", "watch all keys that start with <key>")
     .addOption(
-      new Option("--rev <number>", "also changes from this revision on").argParser(
+      new Option("--rev <number>", "start watching at this revision").argParser(
         integerOption("rev"),
       ),
     )
-    .option("--prev-kv", "also what the key held before")
-    .option("--progress-notify", "now and then how far the watch has come");
+    .option("--prev-kv", "also print the previous key and value")
+    .option("--progress-notify", "print periodic progress notifications");
 }
 
 export function watchCall(
@@ -62,7 +62,7 @@ function selectorOf(words: readonly string[], flags: WatchFlags): KeySelector {
   if (from === undefined || rest.length > 0) {
     throw badArguments(
       BAD_NUMBER,
-      "name a key: portal watch greeting, or all: portal watch --prefix ''",
+      "pass a key, e.g. portal watch greeting, or watch all keys: portal watch --prefix ''",
     );
   }
   if (to !== undefined && flags.prefix) {

@@ -22,11 +22,11 @@ export function watchCommand(cli: Cli, program: Command): Command {
     program,
     {
       usage: "watch <key> [range-end] [-- command...]",
-      summary: "Print changes of a key or a range as they happen",
+      summary: "Print changes to a key or range as they happen",
       details: [
-        "Survives the loss of a connection without losing or repeating an event.",
-        "A command after '--' is run for every event, with PORTAL_WATCH_KEY, _VALUE,",
-        "_EVENT_TYPE and _REVISION in its environment (and ETCD_WATCH_*, quoted).",
+        "Reconnects automatically, without losing or repeating events.",
+        "A command after '--' runs for every event, with PORTAL_WATCH_KEY, _VALUE, _EVENT_TYPE",
+        "and _REVISION in its environment (also as ETCD_WATCH_*, quoted as etcdctl does).",
         "The key may come from PORTAL_WATCH_KEY or ETCDCTL_WATCH_KEY (and _RANGE_END).",
         "With --interactive, lines `watch <key> ...` and `progress` are read from standard input.",
       ].join("\n"),
@@ -98,7 +98,7 @@ function open(run: CommandRun, client: Client, call: WatchCall): Watcher {
     ...call.options,
     onInterrupted: (error) => {
       // Report only the first interruption. The client keeps reconnecting indefinitely.
-      if (!told) run.cli.note(`connection lost, trying again: ${(error as Error).message}`);
+      if (!told) run.cli.note(`connection lost, reconnecting: ${(error as Error).message}`);
       told = true;
     },
   });

@@ -14,8 +14,8 @@ export function makeMirrorCommand(cli: Cli, program: Command): Command {
       usage: "make-mirror <destination>",
       summary: "Copy keys to another cluster and keep them up to date",
       details: [
-        "Copies what is there, then every change as it happens, until interrupted; goes on after either side was out of",
-        "reach. Every 30 s it prints how many changes it has copied. Leases are not copied: `portal migrate` does.",
+        "Copies the existing keys and then every change, until interrupted. Resumes automatically after an outage on either side.",
+        "Prints the number of copied changes every 30 seconds. Leases are not copied; use `portal migrate` for that.",
       ].join(" "),
       examples: [
         "portal make-mirror 10.0.0.9:2379 --prefix config/",
@@ -26,16 +26,19 @@ export function makeMirrorCommand(cli: Cli, program: Command): Command {
     async (run, words, flags) =>
       (await import("../../mirror/mirror-run.ts")).makeMirror(run, words, flags),
   )
-    .option("--prefix <prefix>", "only keys that begin with it", "")
-    .option("--dest-prefix <prefix>", "what they begin with there; default: the same")
-    .option("--no-dest-prefix", "they lose the prefix there")
+    .option("--prefix <prefix>", "copy only keys with this prefix", "")
+    .option("--dest-prefix <prefix>", "replace --prefix with this prefix at the destination")
+    .option("--no-dest-prefix", "strip --prefix from the keys at the destination")
     .addOption(
-      new Option("--rev <revision>", "only changes from this revision on, without what is there")
+      new Option(
+        "--rev <revision>",
+        "skip the initial copy and mirror the changes from this revision on",
+      )
         .argParser(integerOption("rev"))
         .default(0),
     )
     .addOption(
-      new Option("--max-txn-ops <number>", "keys in one transaction at the destination")
+      new Option("--max-txn-ops <number>", "maximum operations per transaction at the destination")
         .argParser(integerOption("max-txn-ops"))
         .default(128),
     )

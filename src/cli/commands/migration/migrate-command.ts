@@ -12,11 +12,11 @@ export function migrateCommand(cli: Cli, program: Command): Command {
     program,
     {
       usage: "migrate --from <list>",
-      summary: "Move a live etcd to Portal, or back, without stopping it",
+      summary: "Migrate a live cluster from etcd to Portal, or back",
       details: [
-        "Copies all keys with their values and leases, then every change as it happens. When both are level, stop the clients that write, and type c and Enter to cut over: it waits for the last change, compares both sides key by key, and says that they are the same before it says done. The source is only read.",
-        "Leases keep their ids, and are kept alive from here until the cut-over; then their holders have the whole TTL to come over.",
-        "Not copied: history (revisions begin anew) and users and roles, whose passwords no server gives out. To keep these, stop the source and use `portal snapshot save` and `portal snapshot restore`.",
+        "Copies all keys with their values and leases, then follows every change. Once the destination has caught up, stop the clients that write, then type c and press Enter to cut over. The command waits for the last change and verifies that both sides hold the same data before it reports success. The source is never modified.",
+        "Leases keep their IDs, and this command keeps them alive until the cutover. Their holders then have one full TTL to reconnect to the destination.",
+        "History is not copied, so revision numbers change. Users and roles are not copied either, because servers do not expose passwords. To keep them, stop the source and use `portal snapshot save` and `portal snapshot restore`.",
       ].join("\n\n"),
       examples: [
         "portal migrate --from http://10.0.0.1:2379 --to http://10.0.0.9:2379",
@@ -27,9 +27,15 @@ export function migrateCommand(cli: Cli, program: Command): Command {
     async (run, words, flags) =>
       (await import("../../mirror/migrate-run.ts")).migrate(run, words, flags),
   )
-    .option("--from <list>", "endpoints of the cluster to copy, separated by commas")
-    .option("--to <list>", "endpoints of the cluster to fill; default: --endpoints")
-    .option("--cut-over", "cut over as soon as both are level and nothing is written any more")
-    .option("--replace", "the destination may hold other keys: they are changed or deleted");
+    .option("--from <list>", "comma-separated endpoints of the source cluster")
+    .option(
+      "--to <list>",
+      "comma-separated endpoints of the destination cluster (default: --endpoints)",
+    )
+    .option(
+      "--cut-over",
+      "cut over automatically once the destination has caught up and writes have stopped",
+    )
+    .option("--replace", "allow a non-empty destination, whose keys are overwritten or deleted");
   return addAccessFlags(command, "from", "source");
 }
