@@ -73,14 +73,14 @@ function describe(
     case "refused":
       return new CommandError(
         ExitCode.error,
-        `nothing listens on ${where}`,
-        `start one with \`portal server\`, or say where it is with ${flags.endpoints}`,
+        `nothing is listening on ${where}`,
+        `start a server with \`portal server\`, or pass its address with ${flags.endpoints}`,
       );
     case "silent":
       return new CommandError(
         ExitCode.error,
-        `no answer from ${where}`,
-        "check the address, and whether a firewall is in between",
+        `no response from ${where}`,
+        "check the address and any firewall in between",
       );
     case "unknown-host":
       return new CommandError(
@@ -104,29 +104,29 @@ function describe(
 function hintFor(error: PortalError, flags: FlagNames): string | undefined {
   switch (error.reason) {
     case "compacted":
-      return "history before the compaction is gone: use a newer --rev, or none";
+      return "that revision has been compacted; use a newer --rev, or omit it";
     case "futureRevision":
-      return "the store has not come that far: `portal endpoint status -w fields` shows its revision";
+      return "the store has not reached that revision; `portal endpoint status -w fields` shows the current one";
     case "leaseNotFound":
-      return "it expired or was revoked: `portal lease list` shows those that are alive";
+      return "the lease expired or was revoked; `portal lease list` shows the active leases";
     case "memberNotFound":
-      return "`portal member list` shows the members and their ids";
+      return "`portal member list` shows the members and their IDs";
     case "notEnoughStartedMembers":
-      return "start the members that were added first, or remove them: `portal member list`";
+      return "start or remove the unstarted members first; see `portal member list`";
     case "unhealthy":
       return "members must have been connected for 5 seconds: see `portal endpoint health --cluster`";
     case "learnerNotReady":
-      return "wait until it has caught up: `portal endpoint status --cluster` shows how far it is";
+      return "wait until the learner has caught up; `portal endpoint status --cluster` shows its progress";
     case "tooManyLearners":
-      return "promote or remove a learner first, or raise --max-learners of the servers";
+      return "promote or remove a learner first, or raise --max-learners on the servers";
     case "userEmpty":
-      return `authentication is on: say who you are with ${flags.user} name, which asks for the password`;
+      return `authentication is enabled; pass ${flags.user} NAME, which prompts for the password`;
     case "permissionDenied":
-      return "its roles do not allow that: `portal user get <name> --detail` shows what they do";
+      return "the user's roles do not allow this; `portal user get <name> --detail` shows their permissions";
     case "authFailed":
-      return `check the name and the password of ${flags.user}`;
+      return `check the user name and password in ${flags.user}`;
     case "rootUserNotFound":
-      return "`portal user add root` first, and remember its password";
+      return "run `portal user add root` first, and keep its password";
     case "userNotFound":
       return "`portal user list` shows the users";
     case "roleNotFound":
@@ -134,22 +134,22 @@ function hintFor(error: PortalError, flags: FlagNames): string | undefined {
     case "roleNotGranted":
       return "`portal user get <name>` shows the roles that a user has";
     case "permissionNotGranted":
-      return "`portal role get <role>` shows what was granted; give the same key, or --prefix or --from-key";
+      return "`portal role get <role>` shows the permissions; pass the same key and the same --prefix or --from-key flag as in the grant";
     case "invalidAuthMgmt":
-      return 'while authentication is on, the user "root" and its role stay: `portal auth disable` first';
+      return 'the user "root" and its role are required while authentication is enabled; run `portal auth disable` first';
     case "authNotEnabled":
-      return "`portal auth enable` turns it on";
+      return "run `portal auth enable` to enable authentication";
     case "unimplemented":
-      return "the server does not offer this call";
+      return "the server does not support this request";
     case "deadlineExceeded":
-      return "the server is there, but slow or without a quorum: see `portal cluster health`";
+      return "the server is reachable, but it is slow or has no quorum; see `portal cluster health`";
     case "timeout":
     case "timeoutDueToLeaderFail":
     case "timeoutDueToConnectionLost":
     case "noLeader":
-      return "too few members may be reachable: see `portal cluster health`";
+      return "the cluster may have lost its quorum; see `portal cluster health`";
     case "notSupportedForLearner":
-      return "ask another member; a learner serves `portal get --consistency=s` alone";
+      return "use a voting member; a learner only serves `portal get --consistency=s`";
     default:
       return undefined;
   }
@@ -168,24 +168,24 @@ async function tlsHint(
 ): Promise<string> {
   const [caFlag, certFlag, keyFlag] = flags.tls;
   if (/wrong version number|packet length|before secure TLS/i.test(error.message)) {
-    return `the server seems to speak cleartext: use http:// or no scheme in ${flags.endpoints}`;
+    return `the server does not seem to use TLS; use http:// or no scheme in ${flags.endpoints}`;
   }
   if (/altnames/.test(error.message)) {
-    return `the server's certificate is for other names: use one of them in ${flags.endpoints}, or issue it anew with this one in subjectAltName`;
+    return `the server's certificate is for other names; use one of them in ${flags.endpoints}, or reissue it with this name in subjectAltName`;
   }
   const contents = async (pem: unknown) =>
     (await import("../store/config/tls/pem-contents.ts")).describeContents(
       Buffer.from(String(pem)),
     );
   if (/self.signed|issuer|unable to verify|signature failure/i.test(error.message)) {
-    const advice = `give the CA that signed the server's certificate with ${caFlag}`;
+    const advice = `pass the CA that signed the server's certificate with ${caFlag}`;
     if (!caFile) return advice;
-    return `${caFile} is not that of this server: it ${await contents(client?.tls?.ca)}; ${advice}`;
+    return `${caFile} is not this server's CA: it ${await contents(client?.tls?.ca)}; ${advice}`;
   }
   if (certFile && (/alert/i.test(error.message) || closedAtOnce.test(error.message))) {
     return `the server may not accept ${certFile}, which ${await contents(client?.tls?.cert)}: see its log`;
   }
-  return `check ${caFlag}, ${certFlag} and ${keyFlag}; https:// in ${flags.endpoints} asks for TLS`;
+  return `check ${caFlag}, ${certFlag} and ${keyFlag}; https:// in ${flags.endpoints} enables TLS`;
 }
 
 /**

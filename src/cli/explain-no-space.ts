@@ -11,9 +11,9 @@ type Space = Pick<MemberStatus, "errors" | "dbSizeBytes" | "dbQuotaBytes">;
  * alarm may not be raised yet.
  */
 const maxRequestBytes = 10 * 1024 * 1024;
-const forQuota = "compact and defragment the store, or raise --quota-backend-bytes of the server";
-const forDisk = "make room on the disk of the member's data directory";
-export const fullDiskHint = `the disk is full, not the store's quota: ${forDisk}; writes then go on by themselves`;
+const forQuota = "compact and defragment the store, or raise the server's --quota-backend-bytes";
+const forDisk = "free space on the disk that holds the member's data directory";
+export const fullDiskHint = `the disk is full (the quota is not the cause): ${forDisk}; writes then resume automatically`;
 
 /**
  * Reports whether the member's disk is full. The Status RPC carries errors only as strings, so this
@@ -30,5 +30,5 @@ export function noSpaceHint(space: Space | undefined): string {
   if (space !== undefined && space.dbSizeBytes + maxRequestBytes < space.dbQuotaBytes) {
     return fullDiskHint;
   }
-  return `if \`portal alarm list\` shows NOSPACE, ${forQuota}; else ${forDisk}`;
+  return `if \`portal alarm list\` shows NOSPACE, ${forQuota}; otherwise ${forDisk}`;
 }

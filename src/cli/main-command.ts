@@ -195,11 +195,11 @@ const COMMANDS: readonly Entry[] = [
 export async function mainCommand(cli: Cli): Promise<Command> {
   const { bold, dim } = cli.colors(cli.io.stdout);
   const program = new Command("portal")
-    .description("A key-value store for coordination that speaks the etcd v3 API.")
+    .description("A distributed key-value store that implements the etcd v3 API.")
     .usage("[global options] <command>")
     .enablePositionalOptions()
     .showSuggestionAfterError(true)
-    .helpCommand("help [command]", "Show how a command is used")
+    .helpCommand("help [command]", "Show help for a command")
     .exitOverride()
     .configureOutput({
       writeOut: (text) => cli.io.stdout.write(cli.spell(text)),
@@ -238,7 +238,9 @@ function examples(bold: (text: string) => string, dim: (text: string) => string)
     "  $ portal get greeting",
     "  $ portal watch --prefix ''",
     "",
-    dim("Every global option is also a variable: PORTAL_ENDPOINTS, or ETCDCTL_ENDPOINTS."),
+    dim(
+      "Global options can also be set in the environment, e.g. PORTAL_ENDPOINTS or ETCDCTL_ENDPOINTS.",
+    ),
     dim("`portal <command> --help` shows a command's own options and examples."),
   ].join("\n");
 }

@@ -7,9 +7,9 @@ import { CommandError, ExitCode } from "./exit-code.ts";
 export const servingCommands = ["server", "grpc-proxy", "gateway"] as const;
 
 const summaries: Readonly<Record<(typeof servingCommands)[number], string>> = {
-  server: "run one member",
-  "grpc-proxy": "share a cluster among many clients: watches, remembered reads",
-  gateway: "hand TCP connections on to the members of a cluster",
+  server: "Run a cluster member",
+  "grpc-proxy": "Run a gRPC proxy that coalesces watches and caches reads",
+  gateway: "Run a TCP proxy that forwards connections to cluster members",
 };
 
 export function servingCommand(program: Command, name: (typeof servingCommands)[number]): Command {
@@ -25,7 +25,7 @@ export function servingCommand(program: Command, name: (typeof servingCommands)[
     .action(() => {
       throw new CommandError(
         ExitCode.badArguments,
-        `\`${name}\` comes first on the command line, before any option`,
+        `\`${name}\` must be the first argument, before any option`,
         `portal ${name} --help`,
       );
     });

@@ -9,9 +9,7 @@ export function versionCommand(cli: Cli, program: Command): Command {
   return program
     .command("version")
     .summary("Show the version")
-    .description(
-      "Show the version of Portal, of the etcd API that it speaks, and of the data format that it writes",
-    )
+    .description("Show the versions of Portal, its etcd API and its data format")
     .addHelpText("after", "\nExample:\n  $ portal version")
     .action(() =>
       cli.print(

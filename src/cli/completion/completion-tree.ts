@@ -67,7 +67,7 @@ export function describeTree(command: Command, parentPath = ""): CompletionNode 
 
 const HELP: CompletionFlag = {
   names: ["--help", "-h"],
-  help: "show how it is used",
+  help: "show help",
   takesValue: false,
   values: [],
   isFile: false,

@@ -71,8 +71,8 @@ export async function migrate(
       if (interruption.signal.aborted) {
         throw new CommandError(
           ExitCode.interrupted,
-          "interrupted before the cut-over: clients stay at the source",
-          "the same command with --replace goes on from what is copied",
+          "interrupted before the cutover: keep the clients on the source",
+          "rerun the command with --replace to resume",
         );
       }
     }),
@@ -110,12 +110,12 @@ async function checkBoth(
     throw new CommandError(
       ExitCode.error,
       `the destination is not empty: it has ${destination.count} keys`,
-      "--replace makes it like the source: keys that the source has not are deleted",
+      "pass --replace to overwrite it, which deletes the keys that the source does not have",
     );
   }
   if (source.users > 0) {
     view.note(
-      "the source has users: they and their roles are not copied; add them at the destination, or move by the commands `snapshot save` and `snapshot restore`",
+      "the source has users, but users and roles are not copied; add them at the destination, or migrate with `snapshot save` and `snapshot restore`",
     );
   }
 }
@@ -181,7 +181,9 @@ async function verified(parts: Dependencies, revision: number): Promise<boolean>
   ]);
   const isStill = (await migration.sourceRevision()) === revision && ours.revision === revision;
   if (!isStill) {
-    view.note("the source was written while both were compared: stop its clients; going on");
+    view.note(
+      "the source changed during the comparison; stop the clients that write to it (the migration continues)",
+    );
     return false;
   }
   if (ours.keys !== theirs.keys || ours.sha256 !== theirs.sha256) {
@@ -189,7 +191,7 @@ async function verified(parts: Dependencies, revision: number): Promise<boolean>
     throw new CommandError(
       ExitCode.error,
       `the two sides differ: ${ours.keys} keys at the source, ${theirs.keys} at the destination; ${found.join(", ")}`,
-      "does somebody else write to the destination? Stop that, and run the same command with --replace",
+      "stop any other clients that write to the destination, then rerun the command with --replace",
     );
   }
   await migration.handOver();
@@ -209,15 +211,15 @@ async function someDifferences(source: Client, destination: Client): Promise<str
 function hintFor(error: SideError): string | undefined {
   switch (error.cause.reason) {
     case "noSpace":
-      return "raise --quota-backend-bytes of the destination, `portal alarm disarm`, and go on with --replace";
+      return "raise the destination's --quota-backend-bytes, run `portal alarm disarm`, then resume with --replace";
     case "requestTooLarge":
-      return "raise --max-request-bytes of the destination to what the source has";
+      return "raise the destination's --max-request-bytes to match the source";
     case "permissionDenied":
     case "userEmpty":
       return error.side === "source"
-        ? "all keys must be readable: --from-user root"
-        : "all keys must be writable: --user root";
+        ? "the user must be able to read all keys, e.g. --from-user root"
+        : "the user must be able to write all keys, e.g. --user root";
     default:
-      return "the same command with --replace goes on from what is copied";
+      return "rerun the command with --replace to resume";
   }
 }

@@ -58,7 +58,7 @@ export class MigrationView implements MigrationEvents {
     this.#base = { keys: 0, total: keys };
     this.#wasLevel = false;
     if (this.#isJson) return this.#event("base", { revision, keys, ...(why && { why }) });
-    const again = why === undefined ? "copying" : `${why}: comparing all of it again,`;
+    const again = why === undefined ? "copying" : `${why}; comparing again:`;
     this.note(`${again} ${count(keys, "key")} as of revision ${revision}`);
   }
 
@@ -70,7 +70,7 @@ export class MigrationView implements MigrationEvents {
     this.#base = undefined;
     if (this.#isJson) return this.#event("copied", { revision, changed });
     this.note(
-      `copied: ${count(changed, "key")} written; following what changes since revision ${revision}`,
+      `initial copy complete: ${count(changed, "key")} written; following changes after revision ${revision}`,
     );
   }
 
@@ -78,14 +78,14 @@ export class MigrationView implements MigrationEvents {
     if (this.#trouble === side) return;
     this.#trouble = side;
     if (this.#isJson) return this.#event("trouble", { side, error: error.message });
-    this.note(`${side}: ${error.message}; trying again`);
+    this.note(`${side}: ${error.message}; retrying`);
   }
 
   onRecovered(side: Side): void {
     if (this.#trouble !== side) return;
     this.#trouble = undefined;
     if (this.#isJson) return this.#event("recovered", { side });
-    this.note(`${side}: answers again`);
+    this.note(`${side}: reachable again`);
   }
 
   onLag(sourceRevision: number, lag: number, isWanted: boolean): void {
@@ -98,13 +98,13 @@ export class MigrationView implements MigrationEvents {
     if (lag > 0 || this.#wasLevel) return;
     this.#wasLevel = true;
     if (this.#isJson) return this.#event("level", { revision: sourceRevision });
-    const next = isWanted ? "" : "; to cut over, stop the writers and type c and Enter";
-    this.note(`level with the source at revision ${sourceRevision}${next}`);
+    const next = isWanted ? "" : "; to cut over, stop the writers, then type c and press Enter";
+    this.note(`caught up with the source at revision ${sourceRevision}${next}`);
   }
 
   onVerifying(): void {
     this.#isVerifying = true;
-    if (!this.#isJson) this.note("nothing is written any more: comparing both sides");
+    if (!this.#isJson) this.note("writes have stopped: comparing both sides");
   }
 
   onDone({ keys, sha256 }: StoreDigest, revision: number): void {
@@ -115,8 +115,8 @@ export class MigrationView implements MigrationEvents {
     this.#cli.io.stdout.write(
       [
         `${green("Done:")} both sides hold the same ${count(keys, "key")}, SHA-256 ${sha256}`,
-        `Revision ${revision} of the source is the last one that was copied`,
-        `Point the clients at ${this.#destination} now; the source is as it was`,
+        `The last source revision copied is ${revision}`,
+        `Point the clients at ${this.#destination} now; the source is unchanged`,
         "",
       ].join("\n"),
     );
@@ -145,7 +145,7 @@ export class MigrationView implements MigrationEvents {
   }
 
   #line(): string {
-    if (this.#trouble !== undefined) return `waiting: the ${this.#trouble} does not answer`;
+    if (this.#trouble !== undefined) return `waiting: the ${this.#trouble} is not responding`;
     if (this.#isVerifying) return "comparing both sides ...";
     if (this.#base) {
       const { keys, total } = this.#base;
@@ -157,7 +157,7 @@ export class MigrationView implements MigrationEvents {
     const lag = this.#lag === undefined ? "" : `lag ${count(this.#lag, "revision")}, `;
     const leases = this.#migration?.leases ?? 0;
     const kept = leases > 0 ? `, ${count(leases, "lease")} kept alive` : "";
-    const key = this.#isWanted ? "cutting over" : "c and Enter: cut over";
+    const key = this.#isWanted ? "cutting over" : "type c and Enter to cut over";
     return `following: ${lag}${this.#changesPerSecond()} changes/s${kept} (${key})`;
   }
 

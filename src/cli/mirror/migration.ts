@@ -93,7 +93,7 @@ export class Migration {
         } catch (error) {
           if (this.#signal.aborted) return;
           if (!(error instanceof SideError) || !error.isCompacted) throw error;
-          this.#rebaseReason = "the source has compacted what was still to be copied";
+          this.#rebaseReason = "the source compacted changes that were not copied yet";
         }
       }
     } finally {

@@ -44,7 +44,7 @@ export async function makeMirror(
       "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one",
     );
   }
-  if (flags.maxTxnOps < 1) throw badArguments("--max-txn-ops is at least 1");
+  if (flags.maxTxnOps < 1) throw badArguments("--max-txn-ops must be at least 1");
   const second = towardsSecond(run, destination, "dest", { ...flags });
   // Probe the destination on its own first, so that a connection error names the right cluster.
   await second.withClient((client) => client.get("\0", run.callOptions));
@@ -83,7 +83,7 @@ class Mirror {
     this.#patience = {
       signal: parts.signal,
       onTrouble: (side, error) => this.#trouble(side, error),
-      onRecovered: (side) => run.cli.note(`${side}: answers again`),
+      onRecovered: (side) => run.cli.note(`${side}: reachable again`),
     };
   }
 
@@ -162,14 +162,14 @@ class Mirror {
   }
 
   #trouble(side: Side, error: Error): void {
-    this.#run.cli.note(`${side}: ${error.message}; trying again`);
+    this.#run.cli.note(`${side}: ${error.message}; retrying`);
   }
 }
 
 function explained(error: unknown): unknown {
   if (!(error instanceof SideError)) return error;
   const hint = error.isCompacted
-    ? "what was still to be copied is compacted: start again without --rev"
+    ? "the source compacted changes that were not copied yet; restart without --rev"
     : undefined;
   return new CommandError(ExitCode.error, error.message, hint);
 }

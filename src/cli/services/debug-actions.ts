@@ -163,7 +163,7 @@ function failureOf(id: string, { code, message }: StatusError): CommandError {
   if (code !== Status.UNIMPLEMENTED) {
     return new CommandError(ExitCode.error, `${id}: ${statusName(code)}: ${message}`);
   }
-  const text = `${id} tells nothing of itself`;
+  const text = `${id} has no debug endpoints`;
   return new CommandError(ExitCode.error, text, "start the service with `debug: new Debug()`");
 }
 

@@ -28,8 +28,11 @@ export async function list(run: CommandRun, words: string[]): Promise<void> {
       return run.cli.print(`${JSON.stringify({ services: records })}\n`);
     }
     if (records.length > 0) return run.cli.print(tableOf(run, records, service !== undefined));
-    const what = service === undefined ? "There are no services" : `Nobody offers ${service}`;
-    run.cli.note(`${what}: a program with portal-kv/micro is one when it has started`);
+    const what =
+      service === undefined
+        ? "No services are registered"
+        : `No instance of ${service} is registered`;
+    run.cli.note(`${what}. Services built with portal-kv/micro register when they start.`);
   });
 }
 

@@ -11,14 +11,14 @@ import type { CallFlags } from "./service-actions.ts";
 export function servicesCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "services",
-    summary: "Services built with portal-kv/micro: find them, call them",
+    summary: "Find, call and debug services built with portal-kv/micro",
     examples: ["portal services list", `portal services call greeter hello '{"name": "Ann"}'`],
   });
   const add = addingActions(cli, group, () => import("./service-actions.ts"));
   add(
     {
       usage: "list [service]",
-      summary: "List the services and their endpoints, or the instances of one",
+      summary: "List the services and their endpoints, or one service's instances",
       examples: ["portal services list", "portal services list greeter"],
       aliases: ["ls"],
     },
@@ -29,7 +29,7 @@ export function servicesCommand(cli: Cli, program: Command): Command {
       usage: "call <service> <endpoint> [json...]",
       summary: "Call an endpoint and print its reply",
       details:
-        "An endpoint that takes a stream gets every JSON value as a message; one that answers with a stream prints a line for each.",
+        "For an endpoint that takes a stream, each JSON argument is one message. A streamed reply is printed as one line per message.",
       examples: [
         `portal services call greeter hello '{"name": "Ann"}'`,
         "portal services call greeter hello '{}' --address 127.0.0.1:40123 --header x-tenant=blue",
@@ -37,12 +37,12 @@ export function servicesCommand(cli: Cli, program: Command): Command {
     },
     ({ call }) => call,
   )
-    .option("--address <host:port>", "the one instance to ask")
-    .option("--header <name=value...>", "sent with the call");
+    .option("--address <host:port>", "call the instance at this address")
+    .option("--header <name=value...>", "headers to send with the call");
   add(
     {
       usage: "watch [service]",
-      summary: "Print instances as they come and go",
+      summary: "Print instances as they register and deregister",
       examples: ["portal services watch"],
     },
     ({ watch }) => watch,
@@ -50,8 +50,9 @@ export function servicesCommand(cli: Cli, program: Command): Command {
   add(
     {
       usage: "repl",
-      summary: "Call services line by line",
-      details: "A line is a service, an endpoint and JSON; `list` and `help` do what they say.",
+      summary: "Call services interactively",
+      details:
+        "Each line holds a service, an endpoint and a JSON request. `list` lists the services, `help` shows an example and `exit` quits.",
       examples: [
         "portal services repl",
         `echo 'greeter hello {"name": "Ann"}' | portal services repl`,
@@ -67,12 +68,12 @@ export function servicesCommand(cli: Cli, program: Command): Command {
 function debugCommands(cli: Cli, group: Command): void {
   const add = addingActions(cli, group, () => import("./debug-actions.ts"));
   const details =
-    "Answered by services that have the option `debug`. Where they require an account: --header 'authorization=Bearer TOKEN'.";
-  const header = ["--header <name=value...>", "sent with the call"] as const;
+    "The service must be started with the `debug` option. If it requires authentication, pass --header 'authorization=Bearer TOKEN'.";
+  const header = ["--header <name=value...>", "headers to send with the call"] as const;
   add<DebugFlags>(
     {
       usage: "stats <service>",
-      summary: "Show memory, calls and errors of each instance",
+      summary: "Show each instance's memory usage, calls and errors",
       details,
       examples: ["portal services stats greeter"],
     },
@@ -90,32 +91,30 @@ function debugCommands(cli: Cli, group: Command): void {
     },
     ({ logs }) => logs,
   )
-    .option("-f, --follow", "go on with those that come")
+    .option("-f, --follow", "keep printing new lines")
     .addOption(
-      new Option(
-        "--lines <number>",
-        "how many of the last lines come first (default: 100)",
-      ).argParser(integerOption("lines")),
+      new Option("--lines <number>", "number of recent lines to show (default: 100)").argParser(
+        integerOption("lines"),
+      ),
     )
     .addOption(
-      new Option("--since <duration>", "only lines that are not older, e.g. 10m").argParser(
-        sinceMs,
-      ),
+      new Option("--since <duration>", "only lines newer than this, e.g. 10m").argParser(sinceMs),
     )
     .option(...header);
   add<TraceFlags>(
     {
       usage: "trace <service>",
-      summary: "Show the last calls of each instance: how long they took, how they ended",
+      summary: "Show each instance's recent calls with their duration and status",
       details,
       examples: ["portal services trace greeter", "portal services trace greeter --calls 1000"],
     },
     ({ trace }) => trace,
   )
     .addOption(
-      new Option("--calls <number>", "how many of each instance (default: 100)").argParser(
-        integerOption("calls"),
-      ),
+      new Option(
+        "--calls <number>",
+        "number of calls to show per instance (default: 100)",
+      ).argParser(integerOption("calls")),
     )
     .option(...header);
 }
@@ -123,5 +122,5 @@ function debugCommands(cli: Cli, group: Command): void {
 function sinceMs(text: string): number {
   const ms = parseDurationMs(text);
   if (ms !== undefined) return ms;
-  throw badArguments(`--since: "${text}" is not a duration`, "write it like 30s or 10m");
+  throw badArguments(`--since: "${text}" is not a duration`, "use a value such as 30s or 10m");
 }

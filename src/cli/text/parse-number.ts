@@ -14,7 +14,7 @@ export function parseHexId(what: string, text: string): bigint {
   if (/^[0-9a-f]{1,16}$/i.test(text)) return BigInt(`0x${text}`);
   throw badArguments(
     `bad ${what} "${text}", expecting ID in Hex`,
-    `ids are shown by \`portal ${what.startsWith("lease") ? "lease" : "member"} list\``,
+    `\`portal ${what.startsWith("lease") ? "lease" : "member"} list\` shows the IDs`,
   );
 }
 

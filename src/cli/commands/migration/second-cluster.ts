@@ -11,14 +11,14 @@ import { splitUser } from "../global-options.ts";
  */
 export function addAccessFlags(command: Command, prefix: string, what: string): Command {
   return command
-    .option(`--${prefix}-user <name[:password]>`, `who to be at the ${what}`)
+    .option(`--${prefix}-user <name[:password]>`, `user to authenticate as at the ${what}`)
     .option(
       `--${prefix}-password <password>`,
-      `the password; better in the variable ${variableOf(prefix)}`,
+      `that user's password; prefer the environment variable ${variableOf(prefix)}`,
     )
-    .option(`--${prefix}-cacert <file>`, `CA certificates of the ${what}`)
+    .option(`--${prefix}-cacert <file>`, `CA certificates for verifying the ${what}`)
     .option(`--${prefix}-cert <file>`, `client certificate for the ${what}`)
-    .option(`--${prefix}-key <file>`, "key of that certificate");
+    .option(`--${prefix}-key <file>`, "private key of that client certificate");
 }
 
 /**
@@ -35,7 +35,10 @@ export function towardsSecond(
     return typeof value === "string" ? value : undefined;
   };
   const endpoints = endpoint.split(",").filter((part) => part !== "");
-  if (endpoints.length === 0) throw badArguments(`the address of the ${prefix} side is empty`);
+  if (endpoints.length === 0)
+    throw badArguments(
+      `no endpoint given for the ${prefix === "from" ? "source" : "destination"} cluster`,
+    );
   const variable = run.cli.io.env[variableOf(prefix)];
   const [user, password] = splitUser(text("User"), text("Password") ?? (variable || undefined));
   return run.towards(endpoints, {

@@ -11,11 +11,11 @@ export function transferCommand(cli: Cli, program: Command): Command {
     program,
     {
       usage: "transfer",
-      summary: "Serve the scheduler's REST calls and the dashboard",
+      summary: "Serve the scheduler's REST API and the dashboard",
       details: [
-        "All it knows is in the cluster that --endpoints names: run as many as you like, and end any of them. While the",
-        "cluster has no users, whoever reaches the address may run programs on your machines, so it is this machine's",
-        "own unless --listen says otherwise.",
+        "A Transfer keeps all its state in the cluster at --endpoints, so you can run several and stop any of them. Unless the",
+        "cluster has authentication enabled, anyone who can reach this server can run programs on your machines. It therefore",
+        "listens only on the loopback address unless you set --listen.",
       ].join(" "),
       examples: [
         "portal transfer",
@@ -26,18 +26,26 @@ export function transferCommand(cli: Cli, program: Command): Command {
     async (run, words, flags) =>
       (await import("../../server/transfer-run.ts")).runTransfer(run, words, flags),
   )
-    .option("--listen <host:port>", "where to listen; port 0 is any", "127.0.0.1:2377")
+    .option(
+      "--listen <host:port>",
+      "address to listen on; port 0 picks a free port",
+      "127.0.0.1:2377",
+    )
     .addOption(
-      new Option("--host-name <name>", "a name under which browsers open it").argParser(
-        (name: string, before: readonly string[] = []) => [...before, ...name.split(",")],
-      ),
+      new Option(
+        "--host-name <name>",
+        "host name that browsers may use to reach this server (repeatable)",
+      ).argParser((name: string, before: readonly string[] = []) => [
+        ...before,
+        ...name.split(","),
+      ]),
     )
     .option("--tls-cert <file>", "serve HTTPS with this certificate")
-    .option("--tls-key <file>", "and its key")
-    .option("--tls-client-ca <file>", "let in only those with a certificate signed by this CA")
-    .option("--no-dashboard", "the REST calls alone")
-    .option("--no-plan", "leave planning to others: agents, and other Transfers")
-    .option("--agent-dir <folder>", "also be this machine's agent, with its data there")
-    .option("--no-http", "with --agent-dir: the agent alone")
-    .option("--quiet", "print only what goes wrong");
+    .option("--tls-key <file>", "private key of --tls-cert")
+    .option("--tls-client-ca <file>", "require a client certificate signed by this CA")
+    .option("--no-dashboard", "serve only the REST API")
+    .option("--no-plan", "do not run the planner; leave that to agents and other Transfers")
+    .option("--agent-dir <dir>", "also run an agent on this machine, with this data directory")
+    .option("--no-http", "run only the agent (requires --agent-dir)")
+    .option("--quiet", "print only problems");
 }

@@ -40,9 +40,9 @@ export function agentCommand(cli: Cli, program: Command): Command {
       usage: "agent",
       summary: "Run workers on this machine",
       details: [
-        "Registers this machine, starts and stops the workers that the scheduler places on it, and reports how they",
-        "fare. Ctrl-C stops the workers. After SIGTERM or a crash they run on for --lease-ttl: start the agent again",
-        "within that time, with the same --data-dir, and it takes them up; otherwise they end, and others take over.",
+        "Registers this machine, starts and stops the workers that the scheduler places on it, and reports their status.",
+        "Ctrl-C stops the workers. After SIGTERM or a crash, they keep running for --lease-ttl. If you restart the agent within",
+        "that time with the same --data-dir, it adopts them. Otherwise they stop and are rescheduled on other agents.",
       ].join(" "),
       examples: [
         "portal agent",
@@ -58,30 +58,31 @@ export function agentCommand(cli: Cli, program: Command): Command {
 
 function options(): Option[] {
   return [
-    new Option("--name <name>", "what this machine is called (default: its host name)"),
-    new Option("--labels <list>", "what workers can ask for, as name=value,...")
+    new Option("--name <name>", "name of this agent (default: the host name)"),
+    new Option("--labels <list>", "labels that workers can select, as name=value,...")
       .argParser(parseLabels)
       .default({}, "none"),
-    new Option("--data-dir <folder>", "where it keeps who it is, and its workers' logs").default(
-      "./portal-agent",
-    ),
+    new Option(
+      "--data-dir <dir>",
+      "directory for the agent's identity and its workers' logs",
+    ).default("./portal-agent"),
     new Option(
       "--lease-ttl <duration>",
-      "how long the cluster waits for it before others take over",
+      "how long the agent can be unreachable before its workers are rescheduled",
     )
       .argParser(parseLeaseTtl)
       .default(20_000, "20s"),
-    new Option("--stop-workers", "stop the workers however the agent is asked to end"),
-    new Option("--no-stop-workers", "let them run on, also after Ctrl-C"),
-    new Option("--reserve-cpu <cores>", "keep so many cores free of workers")
+    new Option("--stop-workers", "stop the workers on SIGTERM as well as on Ctrl-C"),
+    new Option("--no-stop-workers", "leave the workers running, even after Ctrl-C"),
+    new Option("--reserve-cpu <cores>", "CPU cores to withhold from workers")
       .argParser(parseCores)
       .default(0),
-    new Option("--reserve-memory <size>", "keep so much memory free of workers, e.g. 512MiB")
+    new Option("--reserve-memory <size>", "memory to withhold from workers, e.g. 512MiB")
       .argParser(parseMemory)
       .default(0),
-    new Option("--workers-as <user>", "run all workers as this user, whatever they ask for"),
-    new Option("--no-plan", "leave it to others to decide what runs where"),
-    new Option("--log-format <format>", "of the lines that say what happens")
+    new Option("--workers-as <user>", "run all workers as this user, overriding their own setting"),
+    new Option("--no-plan", "do not run the planner; leave that to other agents and Transfers"),
+    new Option("--log-format <format>", "format of the agent's log")
       .choices(["short", "json"])
       .default("short"),
   ];
@@ -104,7 +105,7 @@ async function runAgent(run: CommandRun, words: string[], flags: AgentFlags): Pr
   if (!nameSchema.safeParse(name).success) {
     const rule =
       "use 1 to 63 letters, digits, '.', '-' and '_', with a letter or digit at both ends";
-    throw badArguments(`"${name}" can not be an agent's name`, `--name: ${rule}`);
+    throw badArguments(`"${name}" is not a valid agent name`, `--name: ${rule}`);
   }
   using interruption = onInterrupt();
   const notices = new SystemdNotifier(run.cli.io.env, log);
@@ -117,7 +118,7 @@ async function runAgent(run: CommandRun, words: string[], flags: AgentFlags): Pr
     ]);
     await checkUser(flags.workersAs, log).catch(explainStart);
     const endpoints = run.globals.endpoints.join(",");
-    log.info(`${name}: looking for the cluster at ${endpoints}`);
+    log.info(`${name}: connecting to the cluster at ${endpoints}`);
     const agent = await openAgent(
       {
         name,
@@ -149,7 +150,7 @@ async function checkUser(workersAs: string | undefined, log: Logger): Promise<vo
     await findUser(workersAs);
   } else if (process.getuid?.() === 0) {
     log.warn(
-      "runs as root, and so do workers that name no user: --workers-as has them run as somebody else",
+      "the agent runs as root, and so will workers that set no user; pass --workers-as to run them as another user",
     );
   }
 }
@@ -157,13 +158,11 @@ async function checkUser(workersAs: string | undefined, log: Logger): Promise<vo
 async function end(agent: Agent, stopsWorkers: boolean, log: Logger): Promise<void> {
   const count = agent.workerCount;
   const workers = count === 1 ? "1 worker" : `${count} workers`;
-  if (stopsWorkers && count > 0) log.info(`stopping ${workers}; once more ends at once`);
+  if (stopsWorkers && count > 0) log.info(`stopping ${workers}; signal again to exit immediately`);
   await agent.end(stopsWorkers ? "stop-workers" : "leave-workers");
   if (stopsWorkers || count === 0) return log.info("ended");
   const seconds = Math.floor(agent.safeForMs / 1_000);
-  log.info(
-    `ended; ${workers} left running: start the agent again within ${seconds} s to keep them`,
-  );
+  log.info(`stopped; ${workers} left running: restart the agent within ${seconds} s to keep them`);
 }
 
 /**
@@ -193,7 +192,10 @@ function parseLabels(text: string): Readonly<Record<string, string>> {
 function parseLeaseTtl(text: string): number {
   const ms = parseDurationMs(text);
   if (ms !== undefined && ms >= LEASE_TTL.leastMs && ms <= LEASE_TTL.mostMs) return ms;
-  throw badArguments(`--lease-ttl: "${text}" is not between 3s and 1h`, "write it like 20s or 1m");
+  throw badArguments(
+    `--lease-ttl: "${text}" is not between 3s and 1h`,
+    "use a value such as 20s or 1m",
+  );
 }
 
 function parseCores(text: string): number {

@@ -8,14 +8,14 @@ import { addingActions, type Cli, commandGroup } from "../command-run.ts";
 export function agentsCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "agents",
-    summary: "The machines that run workers",
+    summary: "Inspect and drain the agents that run workers",
     examples: ["portal agents list", 'portal agents drain node-2 --reason "new disk"'],
   });
   const add = addingActions(cli, group, () => import("../../worker/agent-actions.ts"));
   add(
     {
       usage: "list",
-      summary: "List the machines, what they have and use",
+      summary: "List the agents with their capacity and usage",
       examples: ["portal agents list"],
       aliases: ["ls"],
     },
@@ -24,7 +24,7 @@ export function agentsCommand(cli: Cli, program: Command): Command {
   add(
     {
       usage: "show <name>",
-      summary: "Show one machine and what it runs",
+      summary: "Show an agent and the instances that it runs",
       examples: ["portal agents show node-2"],
     },
     ({ show }) => show,
@@ -32,7 +32,7 @@ export function agentsCommand(cli: Cli, program: Command): Command {
   add<DrainFlags>(
     {
       usage: "drain <name>",
-      summary: "Move a machine's work elsewhere, and give it no more",
+      summary: "Move an agent's instances elsewhere and stop scheduling on it",
       examples: [
         'portal agents drain node-2 --reason "new disk"',
         "portal agents drain node-2 --off",
@@ -40,16 +40,16 @@ export function agentsCommand(cli: Cli, program: Command): Command {
     },
     ({ drain }) => drain,
   )
-    .option("--off", "let it have work again")
-    .option("--reason <text>", "for others to see");
+    .option("--off", "end the drain and allow scheduling on the agent again")
+    .option("--reason <text>", "reason for the drain, shown with the agent's status");
   const observe = addingActions(cli, group, () => import("../../worker/observe-actions.ts"));
   observe<UsageFlags>(
     {
       usage: "usage <name>",
-      summary: "Show a machine's processor and memory of the last hour",
+      summary: "Show an agent's CPU and memory usage over the last hour",
       examples: ["portal agents usage node-2", "portal agents usage node-2 --day -w json"],
     },
     ({ agentUsage }) => agentUsage,
-  ).option("--day", "of the last day");
+  ).option("--day", "show the last day instead");
   return group;
 }

@@ -22,7 +22,7 @@ type Add = AddAction<typeof import("../../worker/worker-actions.ts")>;
 export function workerCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "worker",
-    summary: "Workers: processes that are kept running",
+    summary: "Manage workers, the processes that the scheduler keeps running",
     examples: [
       "portal worker create demo --count 3 -- node server.js",
       "portal worker list",
@@ -44,9 +44,9 @@ function makingCommands(add: Add): void {
   const create = add<SpecFlags & WaitFlags>(
     {
       usage: "create <name> -- <command> [arguments...]",
-      summary: "Run a command, and keep it running",
+      summary: "Create a worker that keeps a command running",
       details:
-        "Creating the same again changes nothing. What has no flag can be written into a file for `portal worker apply`.",
+        "Creating an identical worker again has no effect. For settings that have no flag, write a file and use `portal worker apply`.",
       examples: [
         "portal worker create demo --count 3 -- node server.js",
         "portal worker create web -n 2 --ready-http http://127.0.0.1:8080/ -- node web.js",
@@ -61,9 +61,9 @@ function makingCommands(add: Add): void {
     add<WaitFlags>(
       {
         usage: "apply <file>",
-        summary: "Create or change workers as a JSON or YAML file says; - is standard input",
+        summary: "Create or update workers from a JSON or YAML file (- for standard input)",
         details:
-          "The file has one worker, a list of them, or several YAML documents, with the fields of POST /manage/create. A worker without a count keeps its current one. Files of other supervisors are taken as by `portal worker import --replace`.",
+          "The file holds one worker, a list of workers or several YAML documents, with the fields of POST /manage/create. A worker without a count keeps its current count. Files from other supervisors are handled as by `portal worker import --replace`.",
         examples: [
           "portal worker apply web.yaml",
           "portal worker show web -w json | jq .spec > web.json",
@@ -80,9 +80,9 @@ function importCommand(cli: Cli, group: Command): void {
   const command = add<ImportFlags>(
     {
       usage: "import <file>...",
-      summary: "Make workers of the files of pm2, supervisord, systemd, Compose, or a Procfile",
+      summary: "Create workers from pm2, supervisord, systemd or Compose files, or a Procfile",
       details:
-        "Prints what it made, and every setting that it could not take. A pm2 file in JavaScript is run, also with --dry-run.",
+        "Prints the workers that it created and every setting that it could not convert. A pm2 file written in JavaScript is executed, even with --dry-run.",
       examples: [
         "portal worker import ecosystem.config.js --profile production",
         "portal worker import Procfile --prefix shop-",
@@ -94,14 +94,16 @@ function importCommand(cli: Cli, group: Command): void {
   const formats = ["pm2", "procfile", "supervisord", "systemd", "compose"];
   withWait(
     command
-      .option("--dry-run", "make nothing, and print a file for `portal worker apply`")
-      .option("--only <names>", "these programs alone", names)
-      .option("--prefix <text>", "in front of every name")
-      .option("--replace", "change workers of the same names")
-      .option("-l, --label <name=value>", "only on agents with this label", pairs("label"))
-      .option("--profile <name>", "pm2's --env, Compose's --profile")
-      .option("--on-host", "Compose: run the commands without their containers")
-      .addOption(new Option("--format <name>", "where the file does not tell").choices(formats)),
+      .option("--dry-run", "print a file for `portal worker apply` instead of creating workers")
+      .option("--only <names>", "import only these programs", names)
+      .option("--prefix <text>", "prefix to add to every worker name")
+      .option("--replace", "update existing workers that have the same names")
+      .option("-l, --label <name=value>", "run only on agents with this label", pairs("label"))
+      .option("--profile <name>", "pm2 environment (--env) or Compose profile (--profile) to use")
+      .option("--on-host", "run Compose commands directly on the host, without containers")
+      .addOption(
+        new Option("--format <name>", "file format, if it cannot be detected").choices(formats),
+      ),
   );
 }
 
@@ -110,9 +112,9 @@ function setCommand(cli: Cli, group: Command): void {
   const command = add<SetFlags>(
     {
       usage: "set <name> [KEY=VALUE...] [-- <command> [arguments...]]",
-      summary: "Change variables, command, count or limits, and leave the rest",
+      summary: "Change a worker's environment, command, count or limits",
       details:
-        "A KEY is a variable, unless it names a field of the specification, as count and stop.timeoutMs do.",
+        "Other settings stay unchanged. KEY is an environment variable unless it names a field of the worker's specification, such as count or stop.timeoutMs.",
       examples: [
         "portal worker set demo LOG_LEVEL=debug --unset OLD",
         "portal worker set demo --count 4 --memory-max 512MiB",
@@ -121,7 +123,11 @@ function setCommand(cli: Cli, group: Command): void {
       ],
     },
     ({ set }) => set,
-  ).option("--unset <keys>", "take variables away, or give fields their defaults", names);
+  ).option(
+    "--unset <keys>",
+    "remove environment variables, or reset fields to their defaults",
+    names,
+  );
   // An omitted flag keeps the current value, so the help must not show the defaults of `create`.
   for (const option of addSpecFlags(command).options) {
     option.description = option.description.replace(/ \(default: .*\)$/, "");
@@ -134,8 +140,9 @@ function execCommand(cli: Cli, group: Command): void {
   add<ExecFlags>(
     {
       usage: "exec <name>[/<instance>] [-- <command> [arguments...]]",
-      summary: "Try a command with a worker's variables, secrets, folder and user",
-      details: "On this machine; without a command, a shell. Ends with the command's exit code.",
+      summary: "Run a one-off command with a worker's environment, secrets, directory and user",
+      details:
+        "Runs on this machine unless you pass --remote. Without a command, starts a shell. Exits with the command's exit code.",
       examples: [
         "portal worker exec demo -- npm run migrate",
         "portal worker exec demo --remote -- node --version",
@@ -143,11 +150,14 @@ function execCommand(cli: Cli, group: Command): void {
     },
     ({ exec }) => exec,
   )
-    .option("--shell", "the command is one line for the shell")
-    .option("--remote", "on an agent with the worker's labels; no input, and output at the end")
+    .option("--shell", "run the command as a shell command line")
+    .option(
+      "--remote",
+      "run on an agent that matches the worker's labels, without input; the output is printed at the end",
+    )
     .option(
       "--wait-timeout <duration>",
-      "with --remote: end it after so long (default: 10m)",
+      "with --remote, stop the command after this time (default: 10m)",
       duration("wait-timeout"),
     );
 }
@@ -165,7 +175,7 @@ function readingCommands(add: Add): void {
   add(
     {
       usage: "show <name>",
-      summary: "Show a worker with its instances, and what is wrong",
+      summary: "Show a worker, its instances and any problems",
       examples: ["portal worker show demo"],
     },
     ({ show }) => show,
@@ -173,7 +183,7 @@ function readingCommands(add: Add): void {
   add(
     {
       usage: "why <name>",
-      summary: "Say why a worker is not as it should be",
+      summary: "Explain why a worker is not in its desired state",
       examples: ["portal worker why demo"],
     },
     ({ why }) => why,
@@ -181,7 +191,7 @@ function readingCommands(add: Add): void {
   add(
     {
       usage: "history <name>",
-      summary: "Show what a worker ran before",
+      summary: "Show a worker's earlier generations",
       examples: ["portal worker history demo"],
     },
     ({ history }) => history,
@@ -197,7 +207,7 @@ function readingCommands(add: Add): void {
   add(
     {
       usage: "schema <kind>",
-      summary: "Print the JSON schema of what lies under the scheduler's keys",
+      summary: "Print the JSON schema of a kind of scheduler record",
       examples: ["portal worker schema workers", "portal worker schema claims"],
     },
     ({ schema }) => schema,
@@ -208,7 +218,7 @@ function observingCommands(add: AddAction<typeof import("../../worker/observe-ac
   add<LogFlags>(
     {
       usage: "logs <name>[/<instance>]",
-      summary: "Show what the instances print, wherever they run",
+      summary: "Show the output of a worker's instances on all agents",
       examples: [
         "portal worker logs demo --follow",
         "portal worker logs demo/0 --lines 1000",
@@ -218,27 +228,26 @@ function observingCommands(add: AddAction<typeof import("../../worker/observe-ac
     },
     ({ logs }) => logs,
   )
-    .option("-f, --follow", "go on with what is added")
+    .option("-f, --follow", "keep printing new lines")
     .addOption(
-      new Option(
-        "--lines <number>",
-        "how many of the last lines come first (default: 100)",
-      ).argParser(wholeNumber("lines")),
+      new Option("--lines <number>", "number of recent lines to show (default: 100)").argParser(
+        wholeNumber("lines"),
+      ),
     )
-    .option("--all", "all that is kept, instead of the last lines")
-    .option("--search <text>", "only lines with this text, in whatever letter case")
+    .option("--all", "show all retained lines")
+    .option("--search <text>", "only lines that contain this text (case-insensitive)")
     .option("--stdout", "only standard output (workers with --stderr-apart)")
     .option("--stderr", "only standard error (workers with --stderr-apart)")
-    .option("--agent <name>", "only what was printed on this machine")
-    .option("--list", "list the logs there are, also of instances that are gone");
+    .option("--agent <name>", "only output from this agent")
+    .option("--list", "list the available logs, including those of past instances");
   add<UsageFlags>(
     {
       usage: "usage <name>",
-      summary: "Show processor and memory of the last hour",
+      summary: "Show a worker's CPU and memory usage over the last hour",
       examples: ["portal worker usage demo", "portal worker usage demo --day -w json"],
     },
     ({ workerUsage }) => workerUsage,
-  ).option("--day", "of the last day");
+  ).option("--day", "show the last day instead");
 }
 
 function changingCommands(add: Add): void {
@@ -246,7 +255,7 @@ function changingCommands(add: Add): void {
     add<WaitFlags>(
       {
         usage: "scale <name> <count>",
-        summary: "Change how many instances there are",
+        summary: "Change the number of instances",
         examples: ["portal worker scale demo 5"],
       },
       ({ scale }) => scale,
@@ -256,7 +265,7 @@ function changingCommands(add: Add): void {
     add<WaitFlags>(
       {
         usage: "restart <name>",
-        summary: "Start all instances anew, one after the other",
+        summary: "Restart all instances, one at a time",
         examples: ["portal worker restart demo"],
       },
       ({ restart }) => restart,
@@ -266,7 +275,7 @@ function changingCommands(add: Add): void {
     add<WaitFlags>(
       {
         usage: "stop <name>",
-        summary: "Stop all instances; the worker stays",
+        summary: "Stop all instances but keep the worker",
         examples: ["portal worker stop demo"],
       },
       ({ stop }) => stop,
@@ -276,7 +285,7 @@ function changingCommands(add: Add): void {
     add<WaitFlags>(
       {
         usage: "start <name>",
-        summary: "Start a worker that was stopped",
+        summary: "Start a stopped worker",
         examples: ["portal worker start demo"],
       },
       ({ start }) => start,
@@ -286,7 +295,7 @@ function changingCommands(add: Add): void {
     add<WaitFlags>(
       {
         usage: "roll-back <name> [generation]",
-        summary: "Run again what an earlier generation ran",
+        summary: "Roll a worker back to an earlier generation",
         examples: ["portal worker roll-back demo", "portal worker roll-back demo 3"],
       },
       ({ rollBack }) => rollBack,
@@ -296,7 +305,7 @@ function changingCommands(add: Add): void {
     add<WaitFlags>(
       {
         usage: "delete <name>",
-        summary: "Stop all instances and forget the worker",
+        summary: "Stop all instances and delete the worker",
         examples: ["portal worker delete demo"],
         aliases: ["rm"],
       },
@@ -307,11 +316,14 @@ function changingCommands(add: Add): void {
 
 function withWait(command: Command): Command {
   return command
-    .option("--wait", "wait for the outcome, and exit with 1 on failure (default: on a terminal)")
-    .option("--no-wait", "leave it to the scheduler")
+    .option(
+      "--wait",
+      "wait for the result and exit with status 1 on failure (the default on a terminal)",
+    )
+    .option("--no-wait", "return without waiting for the result")
     .option(
       "--wait-timeout <duration>",
-      "give up waiting after so long (default: after 1m without progress)",
+      "maximum time to wait (default: until there is no progress for 1m)",
       duration("wait-timeout"),
     );
 }

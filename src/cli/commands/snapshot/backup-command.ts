@@ -9,11 +9,11 @@ export function backupCommand(cli: Cli, program: Command): Command {
     cli,
     program,
     {
-      usage: "backup <folder|file>",
-      summary: "Back up a store: all of it, or what changed since the backup before",
+      usage: "backup <dir|file>",
+      summary: "Take a full or incremental backup",
       details: [
-        "With a folder: makes a full backup if there is none yet, else an increment that goes on from the last one; run it from a timer, or with --every. With --since: an increment after that backup, or after that revision.",
-        "`portal restore` makes a member of them, as of any revision. A full backup is etcd's own snapshot file; all of it works on Portal and on etcd. Increments hold keys, values and leases; users and roles are in full backups only.",
+        "Given a directory, takes a full backup if there is none yet, and otherwise an increment with the changes since the last backup. Run it from a timer or with --every. With --since, takes an increment that follows the given backup or revision.",
+        "`portal restore` creates a data directory from the backups, at any revision that they cover. A full backup is an ordinary etcd snapshot, and both kinds of backup work with Portal and etcd servers. Increments hold keys, values and leases. Only full backups hold users and roles.",
       ].join("\n\n"),
       examples: [
         "portal backup ./backups",
@@ -26,18 +26,22 @@ export function backupCommand(cli: Cli, program: Command): Command {
     async (run, words, flags) =>
       (await import("../../backup/backup-run.ts")).backUp(run, words, flags),
   )
-    .option("--since <backup|revision>", "make an increment after it")
+    .option(
+      "--since <backup|revision>",
+      "take an increment that follows this backup file or revision",
+    )
     .option(
       "--every <duration>",
-      "go on until interrupted, with an increment each time something changed",
+      "run until interrupted, taking an increment at this interval if anything changed",
     );
   clientCommand(
     cli,
     group,
     {
-      usage: "full <file|folder>",
-      summary: "Back up all of a store",
-      details: "The same as `portal snapshot save`; in a folder it gets a name by its revision.",
+      usage: "full <file|dir>",
+      summary: "Take a full backup",
+      details:
+        "Equivalent to `portal snapshot save`. In a directory, the file is named after its revision.",
       examples: ["portal backup full monday.db", "portal backup full ./backups"],
     },
     async (run, words) => (await import("../../backup/backup-run.ts")).backUpFully(run, words),
@@ -46,10 +50,10 @@ export function backupCommand(cli: Cli, program: Command): Command {
     cli,
     group,
     {
-      usage: "verify <folder|file...>",
+      usage: "verify <dir|file...>",
       summary: "Check backups, and show which revisions they can restore",
       details:
-        "Reads everything: hashes, pages, checksums, and that increments follow on one another.",
+        "Reads every file completely, and checks its hash, its pages or block checksums, and that the increments form a chain without gaps.",
       examples: ["portal backup verify ./backups", "portal backup verify monday.db tuesday.inc"],
     },
     async (run, words) =>

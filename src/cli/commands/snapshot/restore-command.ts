@@ -11,12 +11,12 @@ export function restoreCommand(cli: Cli, program: Command): Command {
     cli,
     program,
     {
-      usage: "restore <folder|file...>",
-      summary: "Make a member's data directory from backups, as of any revision",
+      usage: "restore <dir|file...>",
+      summary: "Create a data directory from backups, at any revision",
       details: [
-        "Finds the full backup and the increments that lead to the wanted revision, checks them, and makes the data",
-        "directory of a member of a new cluster, or with --snapshot a backup that etcdutl restores, too.",
-        "A time stands for the last backup before it: between two backups only revisions are known.",
+        "Finds and verifies the full backup and the increments that lead to the requested revision. Then creates the data",
+        "directory for a member of a new cluster or, with --snapshot, a snapshot that etcdutl can also restore.",
+        "A time in --to selects the last backup taken at or before it, because individual changes have no timestamps.",
       ].join(" "),
       examples: [
         "portal restore ./backups --data-dir ./restored",
@@ -28,7 +28,10 @@ export function restoreCommand(cli: Cli, program: Command): Command {
     async (run, words, flags) =>
       (await import("../../backup/restore-run.ts")).restoreBackups(run, words, flags),
   )
-    .option("--to <revision|time>", "how far; default: the end of the last backup")
-    .option("--snapshot <file>", "make a snapshot file in the place of a data directory");
+    .option(
+      "--to <revision|time>",
+      "revision or time to restore (default: the end of the latest backup)",
+    )
+    .option("--snapshot <file>", "write a snapshot file instead of a data directory");
   return addRestoreFlags(command);
 }

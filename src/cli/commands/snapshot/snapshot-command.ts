@@ -10,7 +10,7 @@ import type { SaveCommandFlags } from "./snapshot-save.ts";
 export function snapshotCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
     name: "snapshot",
-    summary: "Backups of the whole database, as etcd's tools make and take them",
+    summary: "Save, check and restore etcd-compatible snapshots",
     examples: ["portal snapshot save backup.db", "portal snapshot status backup.db -w table"],
   });
   const save = clientCommand<SaveCommandFlags>(
@@ -18,9 +18,9 @@ export function snapshotCommand(cli: Cli, program: Command): Command {
     group,
     {
       usage: "save <file>",
-      summary: "Save what one member holds to a file",
+      summary: "Save a snapshot of one member to a file",
       details:
-        "The file appears when it is whole and on the disk, and its SHA-256 was checked. Until then it is <file>.part.",
+        "The snapshot is written to <file>.part, and renamed once it is complete, synced to disk and verified against its SHA-256.",
       examples: [
         "portal snapshot save backup.db",
         "portal snapshot save backup.db --endpoints=10.0.0.1:2379",
@@ -33,17 +33,17 @@ export function snapshotCommand(cli: Cli, program: Command): Command {
   )
     .option(
       "--archive",
-      "the database's own files: much faster for a large store, but etcd can not read them",
+      "save the database's native files, which is much faster for a large store but unreadable by etcd",
     )
-    .option("--data-dir <folder>", "read a stopped member's data directory instead of a server");
+    .option("--data-dir <dir>", "read a stopped member's data directory instead of a server");
   const status = clientCommand<DirectoryFlags>(
     cli,
     group,
     {
       usage: "status <file|data-dir>",
-      summary: "Check a file or a stopped member's directory, and show what it holds",
+      summary: "Show the hash, revision and size of a snapshot or a stopped member's data",
       details:
-        "The hash is over all records; etcdutl prints the same. Of an archive it is the start of its SHA-256.",
+        "The hash covers all records and matches the one that etcdutl prints. For an archive, it is the start of the file's SHA-256.",
       examples: ["portal snapshot status backup.db -w table"],
     },
     async (run, words, flags) =>
@@ -54,10 +54,10 @@ export function snapshotCommand(cli: Cli, program: Command): Command {
     group,
     {
       usage: "verify <file|data-dir>",
-      summary: "Check a file from end to end: its hash, every page, every row",
+      summary: "Verify a snapshot's hash and every page and row",
       details: [
-        "Beyond what `status` reads: that revisions ascend, that the versions of each key follow from one another, that",
-        "leases, users and roles can be read. Ends with 1 and says where when the file is damaged.",
+        "In addition to the checks of `status`, verifies that revisions ascend, that each key's versions are consecutive, and that",
+        "leases, users and roles can be decoded. If the file is damaged, prints the location and exits with status 1.",
       ].join(" "),
       examples: ["portal snapshot verify backup.db", "portal snapshot verify ./stopped.etcd"],
     },
@@ -72,8 +72,11 @@ export function snapshotCommand(cli: Cli, program: Command): Command {
 /** Adds the flags that locate or skip a stopped member's WAL. */
 function addSourceLogFlags(command: Command, walDirFlag: string): void {
   command
-    .option(`${walDirFlag} <folder>`, "the stopped member's log, if it ran with --wal-dir")
-    .option("--skip-wal", "ignore the stopped member's log, losing its latest writes");
+    .option(
+      `${walDirFlag} <folder>`,
+      "the stopped member's WAL directory, if it ran with --wal-dir",
+    )
+    .option("--skip-wal", "ignore the stopped member's WAL, losing its latest writes");
 }
 
 function addRestore(cli: Cli, group: Command): Command {
@@ -82,10 +85,10 @@ function addRestore(cli: Cli, group: Command): Command {
     group,
     {
       usage: "restore <file|data-dir>",
-      summary: "Make a member's data directory from a file or from a stopped member's directory",
+      summary: "Create a data directory from a snapshot or a stopped member's data",
       details: [
-        "The data are the file's, the cluster is new: its members are those of --initial-cluster, each restored from",
-        "the same file. A member is then started with the same --name and --data-dir.",
+        "The restored member belongs to a new cluster, whose members are listed in --initial-cluster. Restore each of them from",
+        "the same snapshot, then start it with the --name and --data-dir that you used for the restore.",
       ].join(" "),
       examples: [
         "portal snapshot restore backup.db --data-dir ./restored",
@@ -100,7 +103,7 @@ function addRestore(cli: Cli, group: Command): Command {
       (await import("./snapshot-restore.ts")).restoreSnapshot(run, words, flags),
   ).option(
     "--skip-hash-check",
-    "take a file without SHA-256, as copied from etcd's data directory",
+    "accept a file without a SHA-256, such as one copied from etcd's data directory",
   );
   return addRestoreFlags(command);
 }
@@ -111,28 +114,28 @@ function addRestore(cli: Cli, group: Command): Command {
 export function addRestoreFlags(command: Command): Command {
   return (
     command
-      .option("--data-dir <folder>", "the directory to make; default: <name>.etcd")
-      .option("--wal-dir <folder>", "where the log goes; default: in the data directory")
+      .option("--data-dir <dir>", "data directory to create (default: <name>.etcd)")
+      .option("--wal-dir <dir>", "WAL directory to create (default: inside the data directory)")
       .option("--name <name>", "this member's name", "default")
       .option(
         "--initial-cluster <list>",
-        "all members, as name=url,name=url; default: this one only",
+        "all members, as name=url,name=url (default: only this member)",
       )
-      .option("--initial-cluster-token <text>", "tells clusters apart", "etcd-cluster")
+      .option("--initial-cluster-token <text>", "unique token for the new cluster", "etcd-cluster")
       .option(
         "--initial-advertise-peer-urls <urls>",
-        "where the others reach this member",
+        "peer URLs at which the other members reach this member",
         "http://localhost:2380",
       )
       .addOption(
         new Option(
           "--bump-revision <number>",
-          "raise the revision, so that no client sees it go back",
+          "increase the revision by this amount, so that clients never see it decrease",
         )
           .argParser(integerOption("bump-revision"))
           .default(0),
       )
-      .option("--mark-compacted", "mark all history as compacted; goes with --bump-revision")
+      .option("--mark-compacted", "mark all history as compacted (required with --bump-revision)")
       // This flag is accepted for etcdutl compatibility and ignored, because Portal does not
       // memory-map the database.
       .addOption(new Option("--initial-memory-map-size <bytes>").hideHelp())

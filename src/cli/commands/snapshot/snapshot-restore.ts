@@ -74,11 +74,11 @@ export function restoreFile(
 /** Validates the flags and converts them to restore options. */
 export function restoreOptions(flags: RestoreFlags): RestoreOptions {
   const { name, bumpRevision } = flags;
-  if (bumpRevision < 0) throw badArguments("--bump-revision can not be negative");
+  if (bumpRevision < 0) throw badArguments("--bump-revision cannot be negative");
   if (bumpRevision > 0 !== (flags.markCompacted ?? false)) {
     throw badArguments(
       "--mark-compacted required if --bump-revision > 0",
-      "clients must not read history with a gap in it: give both or none",
+      "pass both flags or neither, so that clients cannot read a history with a gap",
     );
   }
   const peerUrls = parseMemberUrls(flags.initialAdvertisePeerUrls.split(","));
@@ -121,11 +121,15 @@ async function restore(options: RestoreOptions, source: RestoreSource) {
     return restored;
   } catch (error) {
     if (error instanceof DatabaseDamagedError) {
-      throw new CommandError(ExitCode.error, error.finding, "take another copy, or another backup");
+      throw new CommandError(
+        ExitCode.error,
+        error.finding,
+        "use another copy of the file, or another backup",
+      );
     }
     if (error instanceof StatusError) throw new CommandError(ExitCode.error, error.message);
     const isSystems = error instanceof Error && "code" in error;
-    if (isSystems) throw new CommandError(ExitCode.error, `can not restore: ${error.message}`);
+    if (isSystems) throw new CommandError(ExitCode.error, `cannot restore: ${error.message}`);
     throw error;
   }
 }

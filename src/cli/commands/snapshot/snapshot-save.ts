@@ -53,14 +53,14 @@ export async function saveSnapshot(
     throw new CommandError(
       ExitCode.interrupted,
       `snapshot must be requested to one selected node, not multiple [${endpoints.join(" ")}]`,
-      "members may differ by their last changes: choose one with --endpoints",
+      "members may be at different revisions; choose one with --endpoints",
     );
   }
   const version = await run.withClient((client) => fetchSnapshot(run, client, path, { archive }));
   await run.cli.print(`Snapshot saved at ${path}\n`);
   if (version !== "") await run.cli.print(`Server version ${version}\n`);
   if (archive && !(await isArchive(systemDisk, path))) {
-    await run.cli.print("This server has no archive to give: the file is in etcd's format\n");
+    await run.cli.print("This server does not support archives, so the file is in etcd's format\n");
   }
 }
 
@@ -173,7 +173,11 @@ export class Download {
 }
 
 function refused(message: string): CommandError {
-  return new CommandError(ExitCode.interrupted, message, "it was damaged on its way: try again");
+  return new CommandError(
+    ExitCode.interrupted,
+    message,
+    "the snapshot was damaged in transit; try again",
+  );
 }
 
 /** Runs `act`, and converts a disk error into a CommandError that names `path`. */
@@ -183,6 +187,6 @@ async function onDisk<Result>(path: string, act: () => Promise<Result>): Promise
   } catch (error) {
     if (error instanceof CommandError) throw error;
     const reason = errorText(error);
-    throw new CommandError(ExitCode.interrupted, `can not save to ${path}: ${reason}`);
+    throw new CommandError(ExitCode.interrupted, `cannot save to ${path}: ${reason}`);
   }
 }

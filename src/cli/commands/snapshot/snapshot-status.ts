@@ -133,7 +133,7 @@ class HistorySummary {
     const length = end - start;
     if (length !== revisionBytes && length !== revisionBytes + 1) {
       const hex = bytes.toString("hex", start, Math.min(end, start + 40));
-      throw new CommandError(ExitCode.error, `the row ${hex} of the bucket "key" is no revision`);
+      throw new CommandError(ExitCode.error, `row ${hex} in bucket "key" is not a valid revision`);
     }
     this.revision = Number(bytes.readBigInt64BE(start));
     return length > revisionBytes;

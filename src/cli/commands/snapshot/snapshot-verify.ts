@@ -46,7 +46,7 @@ export async function verifySnapshot(
     if (await isIncrement(systemDisk, path)) {
       throw badArguments(
         `${path} is an increment, not a snapshot`,
-        `\`portal backup verify ${path}\` checks it`,
+        `use \`portal backup verify ${path}\` to check it`,
       );
     }
     await say(run, path, await withSpinner(run.cli, "checking", check(path)));
@@ -67,7 +67,7 @@ async function say(run: CommandRun, path: string, report: Report): Promise<void>
   const lines = findingsOf(report).map((finding) => `${green("ok")}  ${finding}`);
   if ("pages" in report && report.keysWithoutTheirLease > 0) {
     lines.push(
-      `${yellow("note")} ${report.keysWithoutTheirLease} keys hang on leases that have ended: they stay until they are deleted`,
+      `${yellow("note")} ${report.keysWithoutTheirLease} keys are attached to leases that no longer exist, so they will not expire`,
     );
   }
   lines.push(`${path} is sound`);
