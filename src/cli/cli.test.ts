@@ -50,12 +50,12 @@ test.each([
 
 test.each([
   [["get"], 128, "get command needs one argument as key"],
-  [["put", "a", "b", "c"], 128, "quote a value with blanks"],
+  [["put", "a", "b", "c"], 128, "quote a value that contains spaces"],
   [["get", "a", "-w", "yaml"], 4, "unsupported output format"],
   [["lease", "grant"], 128, "needs TTL argument"],
   [["lease", "revoke", "xyz"], 128, "expecting ID in Hex"],
   [["member", "add", "m2", "http://a:1"], 128, "did you mean --peer-urls=http://a:1"],
-  [["completion", "fish"], 128, "known are bash and zsh"],
+  [["completion", "fish"], 128, "supported shells are bash and zsh"],
   [["get", "a", "--limit", "x"], 128, "not a whole number"],
   [["get", "a", "--cert", "x"], 128, "--cert and --key must be given together"],
 ])("%j exits with code %d", async (argv, exitCode, message) => {
@@ -74,8 +74,8 @@ test("names the endpoint that refused the connection and suggests a remedy", asy
   const { exitCode, err } = await run(["get", "a", "--endpoints=127.0.0.1:1"]);
   expect(exitCode).toBe(1);
   expect(err).toBe(
-    "Error: nothing listens on 127.0.0.1:1\n" +
-      "Hint: start one with `portal server`, or say where it is with --endpoints\n",
+    "Error: nothing is listening on 127.0.0.1:1\n" +
+      "Hint: start a server with `portal server`, or pass its address with --endpoints\n",
   );
 });
 
@@ -91,7 +91,7 @@ test("does not blame an unreachable endpoint when another one accepts the connec
   ]);
   hangsUp.close();
   expect(err).toMatch(/^Error: /);
-  expect(err).not.toContain("nothing listens");
+  expect(err).not.toContain("nothing is listening");
 });
 
 test("completion scripts include commands, flags and values", async () => {

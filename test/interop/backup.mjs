@@ -243,7 +243,7 @@ async function refused(test, name, start, { client, endpoint, folder }) {
     }
     const { status, stdout } = await portal("backup", "verify", copy);
     assert.equal(status, 1);
-    assert.match(stdout, /of no use: .* is not here/);
+    assert.match(stdout, /unusable: its predecessor, .* is missing/);
   });
   await test("another server is refused", async () => {
     const other = await start();
@@ -252,14 +252,14 @@ async function refused(test, name, start, { client, endpoint, folder }) {
       const to = `--endpoints=${other.endpoint}`;
       const behind = await portal("backup", "--since", full, fresh("a.inc"), to);
       assert.equal(behind.status, 1);
-      assert.match(behind.stderr, /another one or was restored/);
+      assert.match(behind.stderr, /a different server or was restored/);
       const { revision } = (await client.kv.count(allKeys)).header;
       for (let i = 0; i < revision + 5; i += 100) {
         await Promise.all(Array.from({ length: 100 }, (_, j) => writer.put(`o/${i + j}`, "x")));
       }
       const ahead = await portal("backup", "--since", full, fresh("a.inc"), to);
       assert.equal(ahead.status, 1);
-      assert.match(ahead.stderr, /not the one of the backup full-/);
+      assert.match(ahead.stderr, /does not match the backup full-/);
       const more = await portal("backup", "--since", increments.at(-1), fresh("a.inc"), to);
       assert.equal(more.status, 1);
     } finally {
@@ -281,10 +281,10 @@ async function refused(test, name, start, { client, endpoint, folder }) {
     assert.equal(status, 1);
     assert.match(
       stderr,
-      /has compacted revisions \d+ to \d+, which no backup has\nHint: make a full/,
+      /has compacted revisions \d+ to \d+, which no backup contains\nHint: start a new chain with a full/,
     );
     const again = await ok("backup", folder, endpoint, "-w", "json");
-    assert.match(again.stderr, /a new full backup begins a new chain/);
+    assert.match(again.stderr, /starting a new chain with a full backup/);
     assert.equal(JSON.parse(again.stdout).kind, "full");
     await client.put("late", "after");
     assert.equal(

@@ -259,7 +259,7 @@ async function ownHabits(server, endpoint) {
     assert.match(portal(["cluster", "status"]).stdout, /^cluster [0-9a-f]+: 1 member, leader /);
     const health = portal(["cluster", "health"]);
     assert.equal(health.status, 0);
-    assert.match(health.stdout, /^ok +quorum +1 of 1 voting members answer/);
+    assert.match(health.stdout, /^ok +quorum +1 of 1 voting members respond/);
     const nobody = runTool(portalPath, "127.0.0.1:1", ["cluster", "health"]);
     assert.equal(nobody.status, 1);
   });
@@ -375,7 +375,10 @@ async function ownHabits(server, endpoint) {
     const nobody = spawnSync(portalPath, ["get", "a", "--endpoints=127.0.0.1:1"], {
       env: plainEnv,
     });
-    assert.match(nobody.stderr.toString(), /nothing listens on 127\.0\.0\.1:1\n.*portal server/);
+    assert.match(
+      nobody.stderr.toString(),
+      /nothing is listening on 127\.0\.0\.1:1\n.*portal server/,
+    );
     const future = portal(["get", "a", "--rev", "99999999"]);
     assert.match(future.stderr, /future revision\nHint: /);
     const health = spawnSync(

@@ -173,7 +173,7 @@ function move(from, to) {
     await fill(pair.a, 3_000);
     const stop = writeOn(pair.a);
     const migration = migrate(pair);
-    await migration.says(/copied: /);
+    await migration.says(/initial copy complete: /);
     await sleep(1_500);
     migration.cutOver();
     await migration.says(/cutting over/);
@@ -189,12 +189,12 @@ function restarted(side) {
     await fill(pair.a, 2_000);
     const stop = writeOn(pair.a);
     const migration = migrate(pair, "--cut-over");
-    await migration.says(/copied: /);
+    await migration.says(/initial copy complete: /);
     for (let i = 0; i < 2; i++) {
       await pair.restart(side);
       await sleep(1_200);
     }
-    assert.match(migration.err(), new RegExp(`${side}: .*; trying again\n`));
+    assert.match(migration.err(), new RegExp(`${side}: .*; retrying\n`));
     await stop();
     await done(migration, pair);
   });
@@ -204,7 +204,7 @@ function compacted() {
   return withPair("etcd", "portal", async (pair) => {
     await fill(pair.a, 1_000);
     const migration = migrate(pair);
-    await migration.says(/level with the source/);
+    await migration.says(/caught up with the source/);
     migration.child.kill("SIGSTOP");
     const stop = writeOn(pair.a);
     await sleep(1_500);
@@ -214,7 +214,7 @@ function compacted() {
     await pair.a.kv.compact(revision, { physical: true });
     await pair.restart("source"); // else the stream may still hold what was compacted
     migration.child.kill("SIGCONT");
-    await migration.says(/has compacted what was still to be copied: comparing all of it again/);
+    await migration.says(/compacted changes that were not copied yet; comparing again/);
     migration.cutOver();
     await done(migration, pair);
   });
@@ -227,7 +227,7 @@ function withLeases() {
     const short = await pair.a.lease(2, { keepAlive: false });
     await pair.a.put("short", "1", { lease: short });
     const migration = migrate(pair);
-    await migration.says(/level with the source/);
+    await migration.says(/caught up with the source/);
     const later = await pair.a.lease(3);
     await pair.a.put("later", "1", { lease: later });
     const ended = await pair.a.lease(60);
@@ -259,7 +259,7 @@ async function limits() {
     for (let i = 0; i < 3; i++) await a.put(`large/${i}`, Buffer.alloc(most, i));
     const pair = { source, destination, a, b };
     const migration = migrate(pair);
-    await migration.says(/level with the source/);
+    await migration.says(/caught up with the source/);
     await a.put("large/later", Buffer.alloc(most, 7));
     for (let i = 0; i < 50; i++) await a.delete(`k/${i}`);
     await a.delete({ prefix: "k/1" });
@@ -288,7 +288,7 @@ function withUsers() {
     assert.equal(await less.ended, 1);
     assert.match(less.err(), /permission denied/);
     const migration = migrate(pair, "--from-user=root:rp", "--user=root:rp");
-    await migration.says(/the source has users: .*\n[\s\S]*level with the source/);
+    await migration.says(/the source has users, .*\n[\s\S]*caught up with the source/);
     const auth = { name: "root", password: "rp" };
     const a = new Client({ endpoints: [pair.source.endpoint], auth });
     const b = new Client({ endpoints: [pair.destination.endpoint], auth });
@@ -310,10 +310,10 @@ function refusals() {
     await pair.b.put("there", "1");
     const full = migrate(pair);
     assert.equal(await full.ended, 1);
-    assert.match(full.err(), /the destination is not empty: it has 1 keys\nHint: --replace/);
+    assert.match(full.err(), /the destination is not empty: it has 1 keys\nHint: pass --replace/);
     const nowhere = start(["migrate", "--from", "127.0.0.1:1", "--to", pair.destination.endpoint]);
     assert.equal(await nowhere.ended, 1);
-    assert.match(nowhere.err(), /nothing listens on 127\.0\.0\.1:1/);
+    assert.match(nowhere.err(), /nothing is listening on 127\.0\.0\.1:1/);
     const itself = start(["migrate", "--from", pair.source.endpoint, "--to", pair.source.endpoint]);
     assert.equal(await itself.ended, 128);
     assert.equal(await start(["migrate"]).ended, 128);
@@ -324,10 +324,10 @@ function resumed() {
   return withPair("etcd", "portal", async (pair) => {
     await fill(pair.a, 1_000);
     const first = migrate(pair);
-    await first.says(/level with the source/);
+    await first.says(/caught up with the source/);
     first.child.kill("SIGINT");
     assert.equal(await first.ended, 5);
-    assert.match(first.err(), /interrupted before the cut-over.*\nHint: .*--replace/);
+    assert.match(first.err(), /interrupted before the cutover.*\nHint: .*--replace/);
     await pair.a.delete("base/000007");
     await pair.a.put("base/000008", "new");
     await pair.b.put("stray", "1");
@@ -344,7 +344,7 @@ function differing() {
   return withPair("etcd", "portal", async (pair) => {
     await fill(pair.a, 100);
     const migration = migrate(pair);
-    await migration.says(/level with the source/);
+    await migration.says(/caught up with the source/);
     await pair.b.put("base/000001", "by somebody else");
     migration.cutOver();
     assert.equal(await migration.ended, 1);

@@ -52,7 +52,6 @@ interface GlobalFlag {
   readonly name: string;
   readonly help: string;
   readonly default?: string;
-  readonly choices?: readonly string[];
 }
 
 export const GLOBAL_FLAGS: readonly GlobalFlag[] = [
@@ -67,7 +66,6 @@ export const GLOBAL_FLAGS: readonly GlobalFlag[] = [
     name: "write-out",
     help: "output format: simple, json, fields or table",
     default: "simple",
-    choices: OUTPUT_FORMATS,
   },
   { flags: "--hex", name: "hex", help: "print keys and values as hexadecimal bytes" },
   {

@@ -60,7 +60,7 @@ export function describeTree(command: Command, parentPath = ""): CompletionNode 
     help: command.summary(),
     flags: [...command.options.map(describeFlag), HELP],
     children,
-    takesFiles: /<(?:file|folder)\b/.test(command.usage()),
+    takesFiles: /<(?:file|dir)\b/.test(command.usage()),
     words: isRoot ? ["help"] : command.name() === "completion" ? ["bash", "zsh"] : [],
   };
 }

@@ -20,7 +20,6 @@ export interface MigrateFlags {
   readonly to?: string;
   readonly cutOver?: boolean;
   readonly replace?: boolean;
-  readonly fromUser?: string;
 }
 
 /** How long the source must be free of writes before the two sides are compared. */

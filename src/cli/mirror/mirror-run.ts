@@ -19,7 +19,6 @@ export interface MirrorFlags {
   readonly destPrefix?: string | boolean;
   readonly rev: number;
   readonly maxTxnOps: number;
-  readonly destCert?: string;
 }
 
 const reportMs = 30_000;

@@ -207,8 +207,8 @@ export class TablePrinter implements Printer {
       return [name, type, keys];
     });
     // The root role has full access without explicit permissions.
-    if (rows.length === 0) rows.push([name, name === "root" ? "readwrite" : "nothing", ""]);
-    return this.#table(["ROLE", "MAY", "KEYS"], rows);
+    if (rows.length === 0) rows.push([name, name === "root" ? "readwrite" : "none", ""]);
+    return this.#table(["ROLE", "PERMISSION", "KEYS"], rows);
   }
 
   alarms(report: AlarmReport): Output {

@@ -69,7 +69,7 @@ test("lists services and their instances", async () => {
   );
   expect((await run(["list", "greeter"])).out).toContain(service.address);
   expect(JSON.parse((await run(["list", "-w", "json"])).out).services[0].name).toBe("greeter");
-  expect((await run(["list", "shop"])).err).toContain("Nobody offers shop");
+  expect((await run(["list", "shop"])).err).toContain("No instance of shop is registered");
 });
 
 test("calls unary and streaming endpoints", async () => {
@@ -109,7 +109,7 @@ test.each(["list", "watch", "call greeter hello", "stats greeter"])(
     const { io, err } = testIo();
     const argv = ["services", ...line.split(" "), `--endpoints=${guarded.endpoints.join(",")}`];
     expect(await runCommandLine(argv, io)).toBe(1);
-    expect(err()).toMatch(/^Error: .*\nHint: authentication is on.*\n$/);
+    expect(err()).toMatch(/^Error: .*\nHint: authentication is enabled.*\n$/);
   },
 );
 

@@ -37,7 +37,9 @@ test("auth enable lists the clients that will lose access, and does not prompt i
   expect({ exitCode, out }).toEqual({ exitCode: 0, out: "Authentication Enabled\n" });
   const named = [...err.matchAll(/^ {2}(agent|transfer) ([^ ]+):/gm)].map(([, , name]) => name);
   expect(named).toEqual(["deleted", "nobody", "released", "here:1"]);
-  expect(err).toMatch(/agent nobody: its workers run on.*\n.*agent released: its workers end/);
+  expect(err).toMatch(
+    /agent nobody: its workers will keep running.*\n.*agent released: its workers will stop/,
+  );
   expect(err).toContain("--user NAME");
   expect((await run("auth disable --user root:secret")).exitCode).toBe(0);
 });
@@ -82,7 +84,7 @@ test("on a terminal, a change that locks clients out lists them and asks for con
   ]) {
     expect(await asRoot(line, "no\n"), line).toMatchObject({
       exitCode: 1,
-      err: expect.stringContaining("agent one: its workers run on"),
+      err: expect.stringContaining("agent one: its workers will keep running"),
     });
   }
   expect(await asRoot("role revoke-permission agent other", "")).toMatchObject({

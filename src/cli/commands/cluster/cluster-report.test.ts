@@ -12,7 +12,7 @@ function member(number: number, facts: Partial<MemberStatus> | undefined): Membe
   const endpoint = `10.0.0.${number}:2379`;
   const about = { id, name: `m${number}`, peerUrls: [], clientUrls: [], isLearner: false };
   if (facts === undefined) {
-    const problem = `nothing listens on ${endpoint}`;
+    const problem = `nothing is listening on ${endpoint}`;
     const silent = { status: undefined, roundTripMs: undefined };
     return { member: about, role: "unreachable", endpoint, ...silent, problem };
   }
@@ -52,7 +52,7 @@ test("a healthy cluster passes every check", () => {
 test("one unreachable member of three is a warning, and two are a failure", () => {
   const one = report(member(1, {}), member(2, {}), member(3, undefined));
   expect(verdicts(one)).toEqual({ ...well, quorum: "warning" });
-  expect(checkHealth(one, true)[0]?.text).toContain("2 of 3 voting members answer, none of them");
+  expect(checkHealth(one, true)[0]?.text).toContain("2 of 3 voting members respond, no failure");
   const alone = member(1, { leader: 0n, errors: ["etcdserver: no leader"] });
   const two = report(alone, member(2, undefined), member(3, undefined));
   const found = verdicts(two, "context deadline exceeded");
@@ -62,7 +62,7 @@ test("one unreachable member of three is a warning, and two are a failure", () =
 test("a member that cannot serve reads is a warning even if it does not lag", () => {
   const checks = checkHealth(report(member(1, {}), member(2, {}), member(3, {})), true, ["m3"]);
   expect(checks.filter(({ verdict }) => verdict !== "ok")).toMatchObject([
-    { name: "reads", verdict: "warning", text: "a linearizable read was answered, but not by m3" },
+    { name: "reads", verdict: "warning", text: "a linearizable read succeeded, but failed on m3" },
   ]);
 });
 

@@ -23,7 +23,7 @@ export function txnCommand(cli: Cli, program: Command): Command {
         "Reads three sections from standard input, separated by empty lines: the comparisons,",
         "the requests to run if all comparisons succeed, and the requests to run otherwise.",
         "A comparison tests a key's version, create, mod, value or lease with =, !=, > or <.",
-        "flags.",
+        "A request is a put, get or del with its usual flags.",
       ].join("\n"),
       examples: [
         "portal txn --interactive",

@@ -160,7 +160,7 @@ async function end(agent: Agent, stopsWorkers: boolean, log: Logger): Promise<vo
   const workers = count === 1 ? "1 worker" : `${count} workers`;
   if (stopsWorkers && count > 0) log.info(`stopping ${workers}; signal again to exit immediately`);
   await agent.end(stopsWorkers ? "stop-workers" : "leave-workers");
-  if (stopsWorkers || count === 0) return log.info("ended");
+  if (stopsWorkers || count === 0) return log.info("stopped");
   const seconds = Math.floor(agent.safeForMs / 1_000);
   log.info(`stopped; ${workers} left running: restart the agent within ${seconds} s to keep them`);
 }

@@ -198,7 +198,7 @@ test("damage is reported with its offset, and a failed restore leaves no directo
       ["restore", "--skip-hash-check", `--data-dir=${dataDir}`],
     ]) {
       const { exitCode, err } = await run("snapshot", ...words, bad);
-      expect(err).toMatch(/bad.portal is damaged at byte \d+.*take another copy/s);
+      expect(err).toMatch(/bad.portal is damaged at byte \d+.*use another copy/s);
       expect(exitCode).toBe(1);
     }
     expect(existsSync(dataDir)).toBe(false);

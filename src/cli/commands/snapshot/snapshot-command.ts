@@ -72,10 +72,7 @@ export function snapshotCommand(cli: Cli, program: Command): Command {
 /** Adds the flags that locate or skip a stopped member's WAL. */
 function addSourceLogFlags(command: Command, walDirFlag: string): void {
   command
-    .option(
-      `${walDirFlag} <folder>`,
-      "the stopped member's WAL directory, if it ran with --wal-dir",
-    )
+    .option(`${walDirFlag} <dir>`, "the stopped member's WAL directory, if it ran with --wal-dir")
     .option("--skip-wal", "ignore the stopped member's WAL, losing its latest writes");
 }
 

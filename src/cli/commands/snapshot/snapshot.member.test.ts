@@ -44,7 +44,7 @@ beforeAll(async () => {
   expect(several.err).toContain("must be requested to one selected node");
   expect(several.exitCode).toBe(5);
   const nowhere = await run("save", join(folder, "none/a"), `--endpoints=${endpoint}`);
-  expect(nowhere.err).toContain("can not save to");
+  expect(nowhere.err).toContain("cannot save to");
   await portal.close();
 });
 
@@ -143,7 +143,7 @@ describe("restore", () => {
       await writeFile(damaged, content);
       expect((await run("restore", damaged, `--data-dir=${dataDir}`)).err).toContain(why);
     }
-    expect((await run("restore", folder, `--data-dir=${dataDir}`)).err).toContain("is a folder");
+    expect((await run("restore", folder, `--data-dir=${dataDir}`)).err).toContain("is a directory");
     expect(await readdir(dataDir).catch(() => [])).toEqual([]);
     const inUse = await run("restore", saved, `--data-dir=${folder}`);
     expect(inUse.err).toContain("not empty or could not be read");
