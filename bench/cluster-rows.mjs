@@ -1,10 +1,10 @@
-// The rows of a cluster of three members, as data; cluster.mjs measures them.
+// Defines the report rows for a three-member cluster. cluster.mjs measures them.
 import { requests } from "./requests.mjs";
 import { h2loadRow } from "./rows.mjs";
 
 const atFollower = (row) => ({ ...row, at: "follower" });
 
-/** Rows of kind "rate", as in rows.mjs; CPU time is that of all members. */
+/** Rows that report a rate, like those in rows.mjs. CPU time is summed over all members. */
 export const clusterRateRows = [
   h2loadRow("cluster-put", "Put at the leader, 10 x 100", "3 x", requests.put, 10, 100),
   atFollower(
@@ -33,7 +33,10 @@ export const clusterRateRows = [
 
 const value = (id, title, unit, goal) => ({ id, title, unit, goal, better: "less" });
 
-/** Rows of kind "value". Gaps are the longest time between two acknowledged writes at the members that stay. */
+/**
+ * Rows that report a single value. The failover rows show the longest interval between two
+ * acknowledged writes at the surviving members.
+ */
 export const clusterValueRows = [
   value("failover-kill", "no writes after kill -9 of the leader, median", "ms", "1 x"),
   value("failover-kill-worst", "the same, worst", "ms", "1 x"),

@@ -1,6 +1,6 @@
-// Measures a cluster of three members on this machine: rates through the leader and a follower, how long nobody
-// can write when the leader is killed or stopped, how soon an empty member has caught up, and what a snapshot and
-// a compaction cost ordinary writes. The rows are in cluster-rows.mjs.
+// Benchmarks a three-member cluster on this machine. It measures throughput through the leader and
+// a follower, the write outage after the leader is killed or stopped, the catch-up time of an empty
+// member, and write latency during a snapshot and a compaction. cluster-rows.mjs defines the rows.
 import { setTimeout as sleep } from "node:timers/promises";
 import { startCluster } from "../test/support/cluster.mjs";
 import { etcdBenchmark } from "./etcd-benchmark.mjs";
@@ -17,7 +17,9 @@ const settleMs = 500;
 const failoverIds = ["failover-kill", "failover-stop"];
 const filledIds = ["write-p99", "write-p99-snapshot", "write-p99-compaction", "catch-up"];
 
-/** `kind` is etcd or portal. Calls `found(rowId, value)` for each row measured. */
+/**
+ * Measures a cluster of `kind` ("etcd" or "portal"), and calls `record(rowId, value)` for each row.
+ */
 export async function measureCluster({
   kind,
   tools,
@@ -35,7 +37,8 @@ export async function measureCluster({
       kinds: Array.from({ length: size }, () => kind),
       etcdBinary: tools.etcd,
       hasProxies: false,
-      // A member that catches up warns thousands of times a second; nobody should wait for us to read it.
+      // A member that is catching up logs thousands of warnings per second, and must not block on
+      // this process reading them.
       args: ["--log-level=error"],
     });
   if (rates.length > 0) {
@@ -78,13 +81,16 @@ async function measureRates(cluster, { rates, seconds, tools, found }) {
   }
 }
 
-/** Ends the leader `samples` times under writes; resolves to how long nothing was acknowledged each time. */
+/**
+ * Stops the leader `samples` times under write load. Resolves to the length of each write outage,
+ * in milliseconds.
+ */
 async function measureFailover(cluster, end, samples) {
   const gaps = [];
   for (let sample = 0; sample < samples; sample += 1) {
     await cluster.waitUntilHealthy();
     const leader = await cluster.leader();
-    // A member that just came back may not be what others expect to vote for yet.
+    // Let a member that has just restarted catch up, so that it can win votes.
     await sleep(calmMs);
     const probe = new LongestGap(cluster.members.filter((member) => member !== leader));
     await sleep(calmMs);
@@ -131,7 +137,7 @@ async function measureFilled(cluster, { kind, tools, keys, say, found }) {
     ),
   );
   say("writes during a compaction ...");
-  // A third of the keys get a second revision: what the compaction then takes out.
+  // Give a third of the keys a second revision, so that the compaction has something to remove.
   await fill(Math.round(keys / 3));
   const { header } = await leader.client.call("range", { key: Buffer.from("x") });
   const revision = Number(header.revision);
@@ -143,7 +149,10 @@ async function measureFilled(cluster, { kind, tools, keys, say, found }) {
   );
 }
 
-/** Seconds from the start of an empty member's process until it has applied all that the leader then had. */
+/**
+ * Returns the seconds that a new, empty member takes to reach the applied index that the leader had
+ * when it was added.
+ */
 async function measureCatchUp(cluster, kind) {
   const leader = await cluster.leader();
   const { raftAppliedIndex: goal } = await leader.client.call("status");
@@ -160,7 +169,10 @@ async function measureCatchUp(cluster, kind) {
   return seconds;
 }
 
-/** Milliseconds: of 500 writes a second at the leader from a moment before `action` begins until it is done. */
+/**
+ * Returns the p99 latency, in milliseconds, of 500 writes per second to the leader while `action`
+ * runs.
+ */
 async function p99During(leader, action) {
   const writes = new PacedWrites(leader, 500);
   await sleep(settleMs);

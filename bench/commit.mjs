@@ -1,7 +1,7 @@
-// `npm run bench -- commit REVISION`: Put, Txn and Range of this checkout beside those of another commit, in turn, to see
-// whether a change has cost speed. That commit is installed and built once, in bench/.cache.
+// Detects performance regressions by benchmarking Put, Txn and Range alternately on this checkout
+// and on another commit. The other commit is installed and built once, in bench/.cache.
 //
-//   npm run bench -- commit REVISION [--rounds N] [--out FILE]
+//     npm run bench -- commit REVISION [--rounds N] [--out FILE]
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -34,7 +34,8 @@ const rows = rateRows
 const measurements = [];
 
 for (let round = 0; round < Number(options.rounds); round += 1) {
-  // Row by row, so that both meet the machine in the same mood, and neither the files that another row has left.
+  // Alternate row by row, so that both builds see the same machine conditions. Each row gets a
+  // fresh member, so that data from earlier rows does not affect it.
   for (const row of rows) for (const name of Object.keys(scripts)) await measure(row, name);
 }
 const how = `Medians of ${options.rounds} rounds, in turn. ${describeMachine().join("; ")}.`;

@@ -1,26 +1,39 @@
-// The p99 of small puts during a compaction, beside that of a twin which does not compact. A virtual machine's speed changes
-// within seconds by more than a compaction costs, so the two take short turns, each stopped (SIGSTOP) while the other runs.
+// Compares the p99 latency of small puts on a compacting member with that on an identical baseline
+// member, which does not compact.
+//
+// A virtual machine's speed varies within seconds by more than the cost of a compaction. The two
+// members therefore run in short alternating turns, and each is stopped with SIGSTOP while the
+// other runs.
 import { setTimeout as sleep } from "node:timers/promises";
 import { stolenSeconds } from "./process-stats.mjs";
 import { percentile } from "./rows.mjs";
 
 const turnMs = 2500;
-/** The twin was filled last: it must have done with the merges of that. */
+/**
+ * Warm-up time per member. The baseline member was filled last and needs this long to finish
+ * merging its tables.
+ */
 const settleMs = 20_000;
 
-/** `busy` and `calm` are StoreLoads of members that hold the same. `seconds` is the time that the compaction has run. */
+/**
+ * Compacts `busy` and measures both members. `busy` and `baseline` are StoreLoads of members with
+ * the same data. The result's `seconds` counts only the time in which the compacting member was
+ * running.
+ */
 export async function compactionBesideCalm(busy, calm, revision) {
   const [compacting, resting] = [new Turns(busy), new Turns(calm)];
   try {
-    // Not counted: the compiler and the merges that the load has left would raise what is compared with.
+    // Discard the warm-up. JIT compilation and the merges left over from the fill would inflate the
+    // baseline.
     for (const turns of [compacting, resting]) await turns.take(settleMs);
     for (const turns of [compacting, resting]) turns.forget();
     let seconds;
     const done = busy.compact(revision).finally(() => {
       seconds = compacting.seconds;
     });
-    done.catch(() => {}); // it is awaited below
-    // Two turns more, in which its space goes back to the disk.
+    done.catch(() => {}); // The rejection is handled by the await below.
+    // Run for two more turns after the compaction ends, to include the time in which its disk space
+    // is released.
     for (let left = 2; left > 0; left -= seconds === undefined ? 0 : 1) {
       await compacting.take(turnMs);
       await resting.take(turnMs);
@@ -66,7 +79,10 @@ class Turns {
     return (this.#ranMs + nowMs - (this.#begunMs ?? nowMs)) / 1000;
   }
 
-  /** With the share of a core that the machine's host took away: from a few percent on, it raises the p99 of both. */
+  /**
+   * The p99 latency and the CPU steal time, as a percentage of one core. A few percent of steal
+   * time is enough to raise the p99 of both members.
+   */
   get figures() {
     const sorted = this.#timesMs.toSorted((a, b) => a - b);
     const stolenPercent = (100 * this.#stolenSeconds) / this.seconds;

@@ -1,7 +1,8 @@
-// Many connections, and megabytes through the JSON gateway: what they cost a member whose heap is capped at 256 MiB, and
-// how long somebody waits who reads one key all the while. Each row has a fresh member. Linux; after `npm run build`.
+// Measures what many connections and large JSON gateway requests cost a member whose heap is capped
+// at 256 MiB. A probe reads one key throughout and reports its latency. Each row uses a fresh
+// member. Requires Linux and `npm run build`.
 //
-//   node bench/connections.mjs [--only TEXT] [--command PATH/TO/etcd]
+//     node bench/connections.mjs [--only TEXT] [--command PATH/TO/etcd]
 import { once } from "node:events";
 import http from "node:http";
 import http2 from "node:http2";
@@ -56,7 +57,7 @@ async function main() {
     });
     try {
       const url = `http://${server.endpoint}`;
-      // The flush of what was filled in is not what is measured.
+      // Wait for the prepared data to be flushed, so that the flush is not measured.
       await prepare?.(url).then(() => sleep(1500));
       console.log(`| ${name} | ${(await measure(server.pid, url, work)).join(" | ")} |`);
     } finally {
@@ -84,7 +85,10 @@ async function measure(pid, url, work) {
   return [cpu.toFixed(2), ...[peak - memoryBefore, p99, waits.at(-1)].map(Math.round)];
 }
 
-/** In a thread of its own, so that it does not measure the load's maker. */
+/**
+ * Reads one key repeatedly and reports the latencies. It runs on a worker thread so that the load
+ * generator cannot delay it.
+ */
 async function probe(url) {
   const waits = [];
   let isOver = false;

@@ -1,7 +1,10 @@
-// Runs etcd's own `benchmark` and reads its last summary: rate, p50 and p99.
+// Runs etcd's `benchmark` tool and parses the rate, p50 and p99 from its last summary.
 import { capture } from "./h2load.mjs";
 
-/** Resolves to { rate, p50Ms, p99Ms, totalSeconds } of one run, e.g. with ["put", "--total=1000"]. */
+/**
+ * Runs the tool once with `args`, such as ["put", "--total=1000"]. Resolves to { rate, p50Ms,
+ * p99Ms, totalSeconds }.
+ */
 export async function etcdBenchmark({ binary, endpoint, connections, clients, args, timeoutMs }) {
   const output = await capture(
     binary,

@@ -1,4 +1,5 @@
-// The rows that need many keys: fill one member, weigh it, scan and count it, kill it and start it again.
+// Measures the rows that need many keys. It fills one member, reads its memory use, scans and
+// counts the keys, and then kills and restarts it.
 import { spawn } from "node:child_process";
 import { connect } from "../test/support/etcd-client.mjs";
 import { etcdBenchmark } from "./etcd-benchmark.mjs";
@@ -8,8 +9,9 @@ const everything = { key: Buffer.of(0), rangeEnd: Buffer.of(0) };
 const countSamples = 15;
 
 /**
- * Measures all filled-member rows on a fresh member. `start(options)` starts it; a second start with the same
- * folder and ports is the restart. Resolves to row id -> value (memory rows: { total, anonymous, file }).
+ * Measures all of these rows on a fresh member. `start(options)` starts the member, and is called
+ * again with the same directory and ports for the restart. Resolves to the values by row id. The
+ * value of a memory row is { total, anonymous, file }.
  */
 export async function measureFilledMember({ start, tools, keys, progress }) {
   const server = await start({});
@@ -66,7 +68,10 @@ export async function measureFilledMember({ start, tools, keys, progress }) {
   }
 }
 
-/** Median milliseconds of a linearizable count of all keys; checks the answer. */
+/**
+ * Returns the median latency, in milliseconds, of a linearizable count of all keys. Throws if the
+ * count is wrong.
+ */
 async function timeCount(endpoint, keys, samples = countSamples) {
   const client = connect(endpoint);
   try {
@@ -88,7 +93,10 @@ async function timeCount(endpoint, keys, samples = countSamples) {
   }
 }
 
-/** Runs etcdctl and throws its output away; resolves to how long it took and how many bytes it printed. */
+/**
+ * Runs etcdctl and discards its output. Resolves to the elapsed time and the number of bytes
+ * printed.
+ */
 function etcdctl(binary, endpoint, args) {
   return new Promise((resolve, reject) => {
     const startedAt = performance.now();

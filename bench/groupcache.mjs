@@ -1,7 +1,8 @@
-// The shared cache beside lru-cache alone and groupcache for Go: gets that the process's own cache answers, and gets
-// for a key that another process on the same machine owns and has. After `npm run build`:
+// Compares Portal's groupcache with plain lru-cache and with groupcache for Go. It measures gets
+// that hit the local cache, and gets that hit the cache of the key's owner, which is another
+// process on the same machine. Run `npm run build` first.
 //
-//   node bench/groupcache.mjs [seconds] [rounds]
+//     node bench/groupcache.mjs [seconds] [rounds]
 import { spawn, spawnSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -51,7 +52,7 @@ async function compare(seconds, rounds) {
   }
 }
 
-/** False, and a word about it, when there is no Go or no way to the module. */
+/** Builds the Go program. Logs the reason and returns false if Go or the module is unavailable. */
 function buildGo() {
   mkdirSync(dirname(goProgram), { recursive: true });
   const built = spawnSync("go", ["build", "-o", goProgram, "."], {
@@ -96,7 +97,8 @@ async function ask(address, other, seconds) {
   const cache = await GroupCache.start({ listen: address, peers: [other] });
   const local = cache.group("local", { load: () => value });
   await Promise.all(keys.map((key) => local.get(key)));
-  // Hardly any room for copies: every get goes to the owner. What is loaded here is not the other's.
+  // The cache is too small to hold copies, so every get goes to the owner. A key that is loaded in
+  // this process belongs to it, and is left out of the remote rows.
   const loadedHere = new Set();
   const load = (key) => loadedHere.add(key) && value;
   const remote = cache.group("remote", { load, bytesMax: 64 * 1024 });
@@ -117,13 +119,16 @@ async function measureLru(seconds) {
   return measure((key) => lru.get(key), keys, 1, seconds);
 }
 
-/** The second of two equal runs: the first one is for the compiler. */
+/** Runs the load twice and returns the second result. The first run warms up the JIT compiler. */
 async function measure(...args) {
   await run(...args);
   return run(...args);
 }
 
-/** `get` may answer at once: a loop that waits would measure the waiting. */
+/**
+ * Runs `callers` concurrent loops of gets. A synchronous result is not awaited, because the await
+ * would dominate the measurement.
+ */
 async function run(get, asked, callers, seconds) {
   const startedAt = performance.now();
   const cpuBefore = process.cpuUsage();

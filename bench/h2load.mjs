@@ -1,11 +1,11 @@
-// Runs h2load (of nghttp2) with one prepared gRPC request and reads its figures. One client thread, so that
-// the server keeps the other core.
+// Runs nghttp2's h2load with one prepared gRPC request and parses its results. h2load uses one
+// thread, which leaves the other core to the server.
 import { spawn, spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-/** Ends the process with advice when h2load is missing. */
+/** Exits with installation instructions if h2load is missing. */
 export function requireH2load() {
   if (spawnSync("h2load", ["--version"]).status === 0) return;
   console.error(
@@ -15,8 +15,9 @@ export function requireH2load() {
 }
 
 /**
- * Sends `count` requests over `connections` with `streams` in flight on each. Resolves to the rate and to how
- * many succeeded; with `latencies`, also to the sorted times of all requests in milliseconds.
+ * Sends `count` requests over `connections`, with `streams` in flight on each. Resolves to the rate
+ * and the number of successful requests. With `latencies`, the result also has the sorted latencies
+ * in milliseconds.
  */
 export async function h2load({
   endpoint,
@@ -68,7 +69,10 @@ export function parseH2load(output) {
   };
 }
 
-/** The log has a line a request: start in microseconds, status, duration in microseconds. */
+/**
+ * Returns the sorted latencies in milliseconds. Each line of the log has a request's start time
+ * (µs), status and duration (µs).
+ */
 function readTimes(file) {
   const times = readFileSync(file, "utf8")
     .trim()

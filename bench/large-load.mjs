@@ -1,4 +1,5 @@
-// The client of large.mjs. Long replies are counted and not decoded: the client shares the cores with the member.
+// The client that large.mjs uses. It counts the bytes of large responses without decoding them,
+// because it shares the CPU with the member.
 import { Channel } from "../dist/src/rpc/grpc/index.js";
 import * as rpc from "../dist/src/wire/generated/rpc.js";
 
@@ -16,7 +17,7 @@ export const keyOf = (number) => Buffer.from(`k/${String(number).padStart(8, "0"
 export const prefix = { key: Buffer.from("k/"), rangeEnd: Buffer.from("k0") };
 export const operation = ($case, value) => ({ request: { $case, value } });
 
-/** Runs `work` for 0 to below `count`, `width` at a time. */
+/** Calls `work` for each index from 0 to `count - 1`, with `width` calls in flight. */
 export async function each(width, count, work) {
   let next = 0;
   const lane = async () => {
@@ -26,7 +27,7 @@ export async function each(width, count, work) {
 }
 
 export class LargeLoad {
-  /** Of every call. */
+  /** Options that apply to every call. */
   options = {};
   #endpoint;
   #channel;
@@ -37,7 +38,7 @@ export class LargeLoad {
     this.#channel = new Channel(endpoint, { maxReceiveMessageBytes: 2 ** 31 - 1 });
   }
 
-  /** On a connection of its own; closed with this one. */
+  /** Returns another client with its own connection. Closing this client also closes that one. */
   another() {
     this.#others.push(new LargeLoad(this.#endpoint));
     return this.#others.at(-1);
@@ -51,7 +52,10 @@ export class LargeLoad {
     return methods[name].responseType.decode(await this.bytesOf(name, request));
   }
 
-  /** A stream. `until` waits for `holds`, which is asked with the messages and bytes that have come. */
+  /**
+   * Opens a stream. Its `until(predicate)` resolves once the predicate accepts the counts of
+   * received messages and bytes.
+   */
   open(name) {
     const got = { messages: 0, bytes: 0, isOver: false };
     let wake = () => {};
@@ -90,7 +94,10 @@ export class LargeLoad {
     return stream.until(({ isOver }) => isOver);
   }
 
-  /** Resolves to the stream when all are created. */
+  /**
+   * Creates `count` watchers on one stream, and resolves to the stream once the server has
+   * confirmed them all.
+   */
   async watch(count, requestOf) {
     const stream = this.open("watch");
     for (let at = 0; at < count; at += 1) {

@@ -1,5 +1,5 @@
-// The probe of large.mjs, on a thread of its own: a linearizable read of one key every two milliseconds, whether those
-// before have come back or not. After "stop" it tells how long each took, in order.
+// The latency probe of large.mjs, which runs on a worker thread. It starts a linearizable read of
+// one key every 2 ms, without waiting for earlier reads. On "stop" it posts the sorted latencies.
 import { parentPort, workerData } from "node:worker_threads";
 import { LargeLoad } from "./large-load.mjs";
 

@@ -1,12 +1,12 @@
-// The trials of large.mjs. Each gets a client of a new member, how many times the usual size it is to be, and `row`,
-// which measures a piece of work.
+// The trials of large.mjs. Each trial receives a client of a fresh member, a multiplier for its
+// size, and a `row` function that measures one operation.
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { each, keyOf, operation, prefix } from "./large-load.mjs";
 
 export const trials = { reads, deletes, lists, transactions, leases, watches, unread, roles };
 
-/** For the flush of what was written before. */
+/** Waits for earlier writes to be flushed. */
 const settle = () => sleep(1200);
 
 async function reads(load, times, row) {

@@ -1,10 +1,12 @@
-// `npm run bench -- large`: what one large request costs, and what a probe that reads all the time sees meanwhile. Every
-// trial runs at its usual size and at ten times that, each time on a new member. Some two minutes.
+// Measures the cost of single large requests, and the latency of a probe that reads concurrently.
+// Each trial runs at its base size and at ten times that size, each time on a fresh member. A full
+// run takes about two minutes.
 //
-//   npm run bench -- large [--only NAME,...] [--times 1,10] [--server portal|etcd] [--members N] [--limit-mb N] [--out FILE]
-//     --only        of the groups in large-trials.mjs; then the rows are printed and no file is written
-//     --members N   a cluster, of which the leader is asked and measured; no file is written
-//     --limit-mb N  Portal gets no more memory, the kernel's cache of its files included; takes root
+//     npm run bench -- large [--only NAME,...] [--times 1,10] [--server portal|etcd]
+//                            [--members N] [--limit-mb N] [--out FILE]
+//       --only NAME   run these trials of large-trials.mjs; prints the rows and writes no file
+//       --members N   start a cluster and measure its leader; writes no file
+//       --limit-mb N  limit Portal's memory, including the page cache; requires root
 
 import { once } from "node:events";
 import { join } from "node:path";

@@ -1,4 +1,5 @@
-// Describes the machine that a benchmark ran on: what matters to the figures, and nothing that names it.
+// Describes the machine that a benchmark ran on. The description covers what affects the results
+// and omits anything that identifies the machine.
 import {
   closeSync,
   fdatasyncSync,
@@ -23,7 +24,7 @@ export function describeMachine() {
   ];
 }
 
-/** Median microseconds of overwriting 4 KiB in place and making it durable. */
+/** Returns the median time, in microseconds, to overwrite 4 KiB in place and call fdatasync. */
 export function syncMicros() {
   const folder = mkdtempSync(join(tmpdir(), "bench-sync-"));
   try {
@@ -43,7 +44,7 @@ export function syncMicros() {
   }
 }
 
-/** The type of the file system that the temporary folder is on. */
+/** Returns the type of the file system that holds the temporary directory. */
 function fileSystem() {
   const mounts = readFileSync("/proc/mounts", "utf8")
     .split("\n")

@@ -1,8 +1,11 @@
-// A control group below this process's own, for a server that is to get by with little memory. Linux, as root.
+// Limits a server's memory with a child of this process's cgroup. Requires Linux and root.
 import { mkdirSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-/** The words that go before a command. The group is removed when this process ends. */
+/**
+ * Creates the cgroup, and returns a command prefix that runs a program in it. The cgroup is removed
+ * when this process exits.
+ */
 export function withinMemory(megabytes) {
   const groups = readFileSync("/proc/self/cgroup", "utf8");
   const [, first] = /^\d+:memory:(.*)$/m.exec(groups) ?? [];

@@ -1,5 +1,6 @@
-// The native protocol beside Redis 7 that syncs every write: Set and Get, one load generator for both (kv-load.c), one run.
-// Redis comes from Debian's packages and is started here, on a free port.
+// Compares Set and Get over the native protocol with Redis 7, configured to fsync every write. One
+// load generator (kv-load.c) drives both. This script starts the installed redis-server on a free
+// port.
 
 import { spawn, spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
@@ -15,7 +16,7 @@ import { cpuSeconds } from "./process-stats.mjs";
 const here = dirname(fileURLToPath(import.meta.url));
 const program = join(here, ".cache/kv-load");
 const valueBytes = 256;
-/** As redis-benchmark does it: the same key again and again. */
+/** Every request uses the same key, as in redis-benchmark. */
 const keys = 1;
 
 export const nativeRows = [
@@ -29,7 +30,7 @@ function nativeRow(operation, pipeline, title) {
   return { id: `native-${operation}-${pipeline}`, title, goal: "1 x", operation, pipeline };
 }
 
-/** Builds the load generator; throws an Error that says what is missing. */
+/** Builds the load generator. Throws if a required package is missing or the build fails. */
 export function prepareNative() {
   needPackages({ gcc: "cc", "redis-server": "redis-server" });
   mkdirSync(dirname(program), { recursive: true });
@@ -39,7 +40,10 @@ export function prepareNative() {
   if (built.status !== 0) throw new Error(`kv-load.c could not be built: ${built.stderr}`);
 }
 
-/** `kind`: "redis" or "portal". Calls `found` with each row's rate, times and CPU time. */
+/**
+ * Measures a server of `kind` ("redis" or "portal"). Calls `record` with each row's rate, latencies
+ * and CPU time.
+ */
 export async function measureNative({ kind, rows, seconds, nodeFlags, found }) {
   const [port] = await freePorts(1);
   const args = [`--listen-native-urls=127.0.0.1:${port}`];

@@ -1,11 +1,11 @@
-// Writes at a steady pace, to see what else happens: how long none is acknowledged, and how long each takes. A write
-// is due at its time whether the ones before it have come back or not, so a pause counts in full.
+// Open-loop write probes that measure outages and latency. Each write is sent on schedule without
+// waiting for earlier ones, so a stall is counted in full (no coordinated omission).
 const everyMs = 5;
 const probeTimeoutMs = 8_000;
 const key = Buffer.from("probe");
 const value = Buffer.alloc(256, "p");
 
-/** The longest time without an acknowledged write at any of these members. */
+/** Measures the longest interval in which none of the given members acknowledges a write. */
 export class LongestGap {
   #lastMs = performance.now();
   #longestMs = 0;
@@ -22,13 +22,13 @@ export class LongestGap {
     }, everyMs);
   }
 
-  /** Gaps count from now on. */
+  /** Restarts the measurement. */
   mark() {
     this.#longestMs = 0;
     this.#lastMs = performance.now();
   }
 
-  /** Resolves to milliseconds. */
+  /** Stops writing and resolves to the longest interval, in milliseconds. */
   async stop() {
     clearInterval(this.#timer);
     this.#onAcknowledged();
@@ -42,7 +42,9 @@ export class LongestGap {
   }
 }
 
-/** So many writes a second at one member, and how long each took from when it was due. */
+/**
+ * Writes to one member at a fixed rate, and records each write's latency from its scheduled time.
+ */
 export class PacedWrites {
   #timesMs = [];
   #open = new Set();
@@ -66,12 +68,15 @@ export class PacedWrites {
     written.finally(() => this.#open.delete(written));
   }
 
-  /** What was measured so far does not count. */
+  /** Discards the latencies recorded so far. */
   forget() {
     this.#timesMs = [];
   }
 
-  /** Resolves to the times in milliseconds, ascending, when all writes have come back. */
+  /**
+   * Stops writing and waits for the writes in flight. Resolves to the sorted latencies in
+   * milliseconds.
+   */
   async stop() {
     clearInterval(this.#timer);
     await Promise.all(this.#open);

@@ -1,22 +1,25 @@
-// What the kernel says of a running server: CPU time of all its threads, and memory; and of the machine. Linux only.
+// Reads a process's CPU time and memory use, and the machine's steal time, from /proc. Linux only.
 import { readFileSync } from "node:fs";
 
 const ticksPerSecond = 100;
 
-/** CPU time in seconds, user and system, of the whole process so far. */
+/** Returns the user and system CPU time of all threads of the process, in seconds. */
 export function cpuSeconds(pid) {
   const text = readFileSync(`/proc/${pid}/stat`, "utf8");
-  // The command name is in parentheses and may hold blanks; fields count from after it.
+  // The command name is in parentheses and may contain spaces, so count the fields after it.
   const fields = text.slice(text.lastIndexOf(")") + 2).split(" ");
   return (Number(fields[11]) + Number(fields[12])) / ticksPerSecond;
 }
 
-/** Seconds so far in which the host of a virtual machine kept its cores from running ("steal"). */
+/**
+ * Returns the total steal time in seconds: the time in which the hypervisor kept this machine's
+ * cores from running.
+ */
 export function stolenSeconds() {
   return Number(readFileSync("/proc/stat", "utf8").split(/\s+/)[8]) / ticksPerSecond;
 }
 
-/** Resident memory in MiB: all of it, what the process allocated, and mapped file pages. */
+/** Returns the resident memory in MiB: the total, the anonymous pages and the file-backed pages. */
 export function memoryMegabytes(pid) {
   const text = readFileSync(`/proc/${pid}/status`, "utf8");
   const read = (name) =>

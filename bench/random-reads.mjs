@@ -1,5 +1,5 @@
-// Linearizable reads of a different key each, as bare frames of HTTP/2. h2load sends one request over and over, and a
-// whole client takes more of the two cores than the server does.
+// Generates linearizable reads of varying keys as raw HTTP/2 frames. h2load cannot do this, because
+// it repeats one request. A full client would use more CPU than the server under test.
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 
@@ -14,11 +14,17 @@ const fields = Object.entries({
   te: "trailers",
 });
 const text = (word) => [word.length, ...Buffer.from(word)];
-/** The first request puts them into HPACK's table, the others name them there. */
+/**
+ * The first request adds the fields to HPACK's dynamic table, and later requests refer to them by
+ * index.
+ */
 const firstHeaders = fields.flatMap(([name, value]) => [0x40, ...text(name), ...text(value)]);
 const laterHeaders = fields.map((_, at) => 0x80 + 61 + fields.length - at);
 
-/** Resolves when `count` replies have come, each with `value` in it. Keys are shorter than 126 bytes. */
+/**
+ * Sends `count` reads and asserts that every response contains `value`. Keys must be shorter than
+ * 126 bytes.
+ */
 export async function randomReads({ port, count, inFlight, nextKey, value }) {
   const socket = connect({ host: "127.0.0.1", port, noDelay: true });
   const out = [

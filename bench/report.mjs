@@ -1,5 +1,5 @@
-// Turns measurements into the tables of RESULTS.md. A measurement is { row, server, value }, several for each
-// row and server (rounds); the tables show medians.
+// Formats measurements as the tables of RESULTS.md. A measurement is { row, server, value }. Each
+// round adds one per row and server, and the tables show the medians.
 import { readFileSync, writeFileSync } from "node:fs";
 
 export function median(numbers) {
@@ -9,7 +9,7 @@ export function median(numbers) {
   return sorted.length % 2 === 1 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2;
 }
 
-/** 48612.3 -> "48,600"; 0.1334 -> "0.133": three digits that mean something. */
+/** Formats a number with three significant digits: 48612.3 as "48,600", and 0.1334 as "0.133". */
 export function formatNumber(number) {
   if (!Number.isFinite(number)) return "-";
   if (number === 0) return "0";
@@ -21,7 +21,7 @@ export function formatNumber(number) {
   });
 }
 
-/** Portal against etcd, as a factor: "4.1 x" for more, "0.24 x" for less. */
+/** Formats Portal's value divided by etcd's, such as "4.10 x" or "0.24 x". */
 export function formatRatio(portal, etcd) {
   const ratio = portal / etcd;
   return Number.isFinite(ratio) ? `${ratio.toFixed(2)} x` : "-";
@@ -44,7 +44,10 @@ export function table(headings, rows) {
   ].join("\n");
 }
 
-/** `other`: whom Portal is compared with, as it is called in the measurements. */
+/**
+ * Returns the table of rates. `other` is the `server` name of the measurements that Portal is
+ * compared with.
+ */
 export function rateTable(rows, measurements, other = "etcd") {
   const fields = ["rate", "p50Ms", "p99Ms", "cpuMicros"];
   const headings = [
@@ -103,8 +106,8 @@ export function valueTable(rows, measurements) {
 }
 
 /**
- * Writes tables into a file whose prose is written by hand: between the marks of the command `npm run bench...`. A file that
- * has none is written anew.
+ * Replaces the text between the markers of `command` in `file`, and keeps the surrounding prose. A
+ * file without those markers is overwritten.
  */
 export function writeTables(file, tables, command = "npm run bench") {
   const begin = `<!-- tables: written by ${command} -->`;
@@ -114,7 +117,7 @@ export function writeTables(file, tables, command = "npm run bench") {
     const existing = readFileSync(file, "utf8");
     if (existing.includes(begin)) text = existing;
   } catch {
-    // A first run writes a new file.
+    // The file does not exist before the first run.
   }
   const from = text.indexOf(begin) + begin.length;
   const after = text.slice(text.indexOf(end, from));

@@ -1,5 +1,5 @@
-// Request bodies for h2load: a gRPC message (5-byte prefix and protobuf) written to a file. The few fields
-// needed are encoded here by hand, so that the load does not depend on the code that it measures.
+// Request bodies for h2load, each a gRPC message (a 5-byte prefix and a protobuf message). The
+// fields are encoded directly here, so that the load does not depend on the code under test.
 
 export const benchKey = "bench-key";
 const value = Buffer.alloc(256, "v");
@@ -42,7 +42,7 @@ export const requests = {
   txnOfFourPuts: {
     path: "/etcdserverpb.KV/Txn",
     body: grpcMessage(
-      // success = 2, repeated RequestOp { request_put = 2 }
+      // The fields are TxnRequest.success (2) and, inside each element, RequestOp.request_put (2).
       Buffer.concat([1, 2, 3, 4].map((n) => bytesField(2, bytesField(2, put(`${benchKey}-${n}`))))),
     ),
   },

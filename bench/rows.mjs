@@ -1,5 +1,5 @@
-// What is measured. Rate rows run on one member that stays up; the million-key rows fill it first. Every row
-// says its goal against etcd.
+// Defines the report rows for a single member, each with its goal relative to etcd. The rate rows
+// share one running member. The value rows use a member that is first filled with a million keys.
 import { etcdBenchmark } from "./etcd-benchmark.mjs";
 import { h2load } from "./h2load.mjs";
 import { cpuSeconds } from "./process-stats.mjs";
@@ -8,7 +8,10 @@ import { requests } from "./requests.mjs";
 const latencySamples = 20_000;
 const warmUpSeconds = 1;
 
-/** Rows of kind "rate": rate (1/s), p50 and p99 (ms), server CPU time a request (µs). */
+/**
+ * Rows that report requests per second, p50 and p99 latency (ms), and server CPU time per request
+ * (µs).
+ */
 export const rateRows = [
   h2loadRow("put", "Put, 10 connections x 100 in flight", "4 x", requests.put, 10, 100),
   h2loadRow("put-100", "Put, 100 connections, one at a time each", "3 x", requests.put, 100, 1),
@@ -54,7 +57,10 @@ export const rateRows = [
   ]),
 ];
 
-/** Rates of one prepared request; `server.pids` are the processes whose CPU time counts, or `server.pid`. */
+/**
+ * Returns a row that repeats one request with h2load. It counts the CPU time of `server.pids`, or
+ * else of `server.pid`.
+ */
 export function h2loadRow(id, title, goal, request, connections, streams) {
   const load = ({ endpoint, loadOptions }, count, latencies = false) =>
     h2load({ endpoint, request, connections, streams, count, latencies, ...loadOptions });
@@ -64,7 +70,8 @@ export function h2loadRow(id, title, goal, request, connections, streams) {
     goal,
     async measure({ server, seconds }) {
       let warm = await load(server, Math.max(500, connections * streams));
-      // Twice: a count that goes by the rate of a cold process would end the row long before its time.
+      // Warm up twice. A request count derived from a cold process's rate would end the row far too
+      // early.
       for (let i = 0; i < 2; i += 1)
         warm = await load(server, wholeCount(warm.rate * warmUpSeconds, connections));
       const count = wholeCount(warm.rate * seconds, connections);
@@ -84,7 +91,10 @@ export function h2loadRow(id, title, goal, request, connections, streams) {
   };
 }
 
-/** Each on a member of its own, beside the same Put without TLS and without users. */
+/**
+ * Rows for a member with TLS, to compare with the plaintext rows. These and `userRows` each get a
+ * separate member.
+ */
 export const tlsRows = [
   h2loadRow("put-tls", "Put over TLS, 10 x 100", "2 x", requests.put, 10, 100),
   h2loadRow("range-tls", "Range over TLS, 10 x 100", "2 x", requests.linearizableRange, 10, 100),
@@ -117,7 +127,7 @@ function cpuOf({ pid, pids = [pid] }) {
   return pids.reduce((sum, each) => sum + cpuSeconds(each), 0);
 }
 
-/** At least one request on each connection, and the same number on all. */
+/** Rounds `count` so that every connection sends the same number of requests, and at least one. */
 function wholeCount(count, connections) {
   return Math.max(1, Math.round(count / connections)) * connections;
 }
@@ -128,7 +138,7 @@ export function percentile(sorted, percent) {
   return sorted[Math.max(0, index)];
 }
 
-/** Rows of kind "value", in the order in which one filled member gives them. */
+/** Rows that report a single value, in the order in which filled-member.mjs measures them. */
 export const valueRows = [
   {
     id: "start",

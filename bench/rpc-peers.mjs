@@ -1,11 +1,12 @@
-// An echo service and a client for it on the gRPC libraries for Node, which rpc.mjs runs as processes of their own. All of
-// them have their messages from @bufbuild/protobuf. LIBRARY is portal, portal/grpc-js, grpc-js or connect-node.
+// An echo server and client for each of Node's gRPC libraries. rpc.mjs runs them as separate
+// processes. All of them use @bufbuild/protobuf for messages. LIBRARY is portal, portal/grpc-js,
+// grpc-js or connect-node.
 //
-//   node bench/rpc-peers.mjs LIBRARY server              prints the port
-//   node bench/rpc-peers.mjs LIBRARY unary|stream ADDRESS CONNECTIONS CALLS SECONDS
-//   node --expose-gc bench/rpc-peers.mjs LIBRARY memory CONNECTIONS CALLS
+//     node bench/rpc-peers.mjs LIBRARY server              prints the port
+//     node bench/rpc-peers.mjs LIBRARY unary|stream ADDRESS CONNECTIONS CALLS SECONDS
+//     node --expose-gc bench/rpc-peers.mjs LIBRARY memory CONNECTIONS CALLS
 //
-// Each does and prints what test/interop/go/grpc-echo does.
+// The commands and their output match those of test/interop/go/grpc-echo.
 import { once } from "node:events";
 import http2 from "node:http2";
 import { fileURLToPath } from "node:url";
@@ -42,8 +43,12 @@ const Echo = protobuf
 const message = { value: new Uint8Array(100) };
 
 /**
- * Each: serve(hold) -> port, where unary calls wait for the promise of `hold()` if that is given; dial(address) ->
- * { unary() -> promise, stream() -> function that sends one and waits for it }.
+ * Adapters for the libraries. Each provides two functions:
+ *
+ * - `serve(hold)` starts a server and resolves to its port. If `hold` is set, a unary handler
+ *   awaits `hold()` before it responds.
+ * - `dial(address)` returns a client. Its `unary()` makes one call. Its `stream()` opens a stream
+ *   and returns a function that sends one message and waits for the echo.
  */
 const libraries = {
   async portal() {
@@ -159,7 +164,7 @@ function grpcJsLibrary(grpc) {
     },
     dial(address) {
       const Client = grpc.makeGenericClientConstructor(service, "Echo");
-      // Otherwise all clients of an address share one connection.
+      // Without this option, all clients of an address share one connection.
       const options = { "grpc.use_local_subchannel_pool": 1 };
       const client = new Client(address, grpc.credentials.createInsecure(), options);
       const init = () => protobuf.create(BytesValueSchema, message);
@@ -214,7 +219,10 @@ async function measureMemory(library, connections, calls) {
   let hold;
   const port = await library.serve(() => hold());
   const clients = Array.from({ length: connections }, () => library.dial(`127.0.0.1:${port}`));
-  /** Resolves with the memory in use when the server has all the calls. */
+  /**
+   * Makes `count` concurrent calls, and resolves to the memory in use while the server holds all of
+   * them.
+   */
   const round = async (count) => {
     let release;
     let arrived = 0;

@@ -1,11 +1,11 @@
-// `npm run bench -- rpc`: the gRPC library beside grpc-js, connect-node and grpc-go: unary and streaming echo of 100 bytes,
-// one after the other, several rounds, medians. Each server gets the same load, and each client asks the same server.
-// Then the memory of 10,000 calls under way.
+// Compares Portal's gRPC library with grpc-js, connect-node and grpc-go on unary and streaming
+// echoes of 100 bytes. The libraries run in turn for several rounds, and the report shows medians.
+// Every server receives the same load, and every client calls the same server. A last step measures
+// the memory of 10,000 calls in flight.
 //
-//   npm run bench -- rpc [--quick] [--rounds N] [--seconds N] [--out FILE]
-//
-// --quick: one round of a second each; written to bench/.cache/rpc.md. --seconds: for each figure, after half of that to warm
-// up; a busy machine needs more.
+//     npm run bench -- rpc [--quick] [--rounds N] [--seconds N] [--out FILE]
+//       --quick      run one round of one second per figure, and write bench/.cache/rpc.md
+//       --seconds N  duration per figure, after a warm-up of N/2; raise it on a busy machine
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync } from "node:fs";
@@ -55,7 +55,7 @@ const memoryRows = {
 };
 const found = [];
 const loadBefore = loadNow();
-/** A google.protobuf.BytesValue of 100 bytes behind gRPC's prefix. */
+/** A google.protobuf.BytesValue of 100 bytes, after gRPC's 5-byte message prefix. */
 const echoRequest = {
   path: "/bench.Echo/Unary",
   body: Buffer.concat([Buffer.from([0, 0, 0, 0, 102, 10, 100]), Buffer.alloc(100)]),
@@ -71,7 +71,7 @@ for (let round = 1; round <= rounds; round += 1) {
 for (const peer of peers) await measureMemory(peer);
 report();
 
-/** How a peer is run, with what rpc-peers.mjs takes. */
+/** Returns the program and arguments that run a peer. rpc-peers.mjs describes `args`. */
 function commandOf(peer, ...args) {
   if (peer === "grpc-go") return [goEcho, args];
   return [process.execPath, ["--expose-gc", join(here, "rpc-peers.mjs"), peer, ...args]];
@@ -82,7 +82,7 @@ async function measureServer(peer) {
   try {
     const load = { endpoint: server.address, request: echoRequest, connections };
     const streams = calls / connections;
-    // Warms up, and finds how many requests take the wanted time.
+    // Warm up, and estimate the number of requests that fills the measurement time.
     let count = 1_000;
     for (const time of [seconds / 2, seconds]) {
       const { rate } = await h2load({ ...load, streams, count });
@@ -98,7 +98,10 @@ async function measureServer(peer) {
   }
 }
 
-/** The client's first line is the end of warming up: the server's CPU time counts from there. */
+/**
+ * Measures a server with the Go streaming client. The client prints its first line after the
+ * warm-up, and the server's CPU time is counted from then.
+ */
 async function streamTo({ address, pid }) {
   const args = ["stream", address, connections, calls, seconds].map(String);
   const client = spawn(goEcho, args, { stdio: ["ignore", "pipe", "inherit"], timeout: 60_000 });
@@ -130,7 +133,10 @@ async function measureMemory(peer) {
   }
 }
 
-/** Runs a peer's client against a server; resolves to its figures, those from before it was warm first. */
+/**
+ * Runs a peer's client against a server. Resolves to the results of the warm-up and of the measured
+ * run, in that order.
+ */
 async function askWith(peer, kind, address) {
   const [command, args] = commandOf(peer, kind, address, connections, calls, seconds);
   const output = await capture(command, args.map(String), { timeoutMs: 60_000 });
@@ -196,7 +202,9 @@ function report() {
   console.log(`\n${tables}\n\nbench: written to ${relative(root, file)}`);
 }
 
-/** How many processes wanted a core in the last minute; with more than there are, rates say little. */
+/**
+ * Returns the one-minute load average. Rates are unreliable when it exceeds the number of cores.
+ */
 function loadNow() {
   return loadavg()[0].toFixed(1);
 }

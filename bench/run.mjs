@@ -1,14 +1,15 @@
-// `npm run bench`: Portal beside etcd 3.7.3 on this machine: the same flags, the same load generators, fsync
-// on, one after the other, three rounds, medians. Writes bench/RESULTS.md.
+// Benchmarks Portal and etcd 3.7.3 on this machine, and writes bench/RESULTS.md. Both run in turn
+// with the same flags and load generators, and with fsync enabled. The report shows the medians of
+// three rounds. After a single member, the script measures the throughput, failover and catch-up of
+// a three-member cluster.
 //
-// Then three members of each: rates, failover, catching up.
+//     npm run bench [-- --quick] [--only ROW,ROW] [--server etcd|portal] [--rounds N] [--out FILE]
 //
-//   npm run bench [-- --quick] [--only ROW,ROW] [--server etcd|portal] [--rounds N] [--out FILE]
+// --quick runs one round of two seconds per row with 100,000 keys, and writes
+// bench/.cache/quick.md.
 //
-// --quick: one round, two seconds a row, 100,000 keys; written to bench/.cache/quick.md.
-//
-// `npm run bench -- rpc` (the gRPC library), `-- commit`, `-- large`, `-- start` and `-- store` are benchmarks of their own, in
-// files of those names.
+// The subcommands `rpc`, `commit`, `large`, `start` and `store` (as in `npm run bench -- rpc`) are
+// separate benchmarks, in the files of those names.
 import { mkdirSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -70,7 +71,7 @@ const wantedClusterValues = clusterValueRows.filter(isWanted);
 if (servers.includes("portal")) ensureBuilt();
 requireH2load();
 if (wantedNatives.length > 0) prepareNative();
-// Loaded after the build, since the client that it uses is part of it.
+// These modules use the built client, so they are imported after the build.
 const { measureFilledMember } = await import("./filled-member.mjs");
 const { startWithTls, startWithUsers } = await import("./secured.mjs");
 const { measureCluster } = await import("./cluster.mjs");
@@ -98,7 +99,10 @@ function start(server, settings) {
   return startPortal({ nodeFlags: servingFlags, ...settings });
 }
 
-/** `startIt` starts a member with the function that it is given. */
+/**
+ * Measures `rows` on one member. `startIt` receives a function that starts a member with extra
+ * settings, and resolves to the member.
+ */
 async function measureRates(name, rows, startIt) {
   if (rows.length === 0) return;
   const server = await startIt((settings) => start(name, settings));
@@ -147,7 +151,10 @@ async function measureNatives() {
   }
 }
 
-/** Failovers are counted within; the rest of a cluster takes minutes, so that its values are of one run. */
+/**
+ * Measures the cluster rows. The value rows run only in the first round, because failover takes its
+ * own samples and the other rows take minutes.
+ */
 async function measureClusters() {
   for (let round = 1; round <= rounds; round += 1) {
     const values = round === 1 ? wantedClusterValues : [];

@@ -1,5 +1,5 @@
-// Members as operators run them: over TLS, and with users. What the load generator needs to get in is in
-// `loadOptions` of the server.
+// Starts members with TLS or with authentication. The returned server's `loadOptions` holds the
+// scheme or token that the load generator needs.
 
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -8,8 +8,9 @@ import { connect } from "../test/support/etcd-client.mjs";
 import { freePorts } from "../test/support/free-ports.mjs";
 
 /**
- * Serves gRPC over TLS on a port of its own, and /health without TLS on another. With both on one port, etcd passes gRPC
- * through Go's HTTP server, which is about three times slower and which etcd warns against.
+ * Starts a member that serves gRPC over TLS on one port and /health in plaintext on another. With
+ * both on one port, etcd routes gRPC through Go's HTTP server, which is about three times slower
+ * and which etcd warns against.
  */
 export async function startWithTls(start) {
   const { makeSelfSigned } = await import("../dist/src/store/config/tls/self-signed.js");
@@ -32,7 +33,7 @@ export async function startWithTls(start) {
   return { ...secured(server, { scheme: "https" }, remove), endpoint };
 }
 
-/** Authentication is on, and the load comes from root with a token. */
+/** Starts a member with authentication enabled. The load uses a token of the root user. */
 export async function startWithUsers(start) {
   const server = await start({});
   const client = connect(server.endpoint);

@@ -1,7 +1,9 @@
-// `npm run bench -- start`: what it costs to start a member, to run a client command and to import the client, beside
-// etcd and etcdctl. Processor time of all threads, which other work on the machine changes little.
+// Measures the cost of starting a member, running a client command and importing the client, and
+// compares it with etcd and etcdctl. It reports the CPU time of all threads, which other load on
+// the machine barely affects.
 //
-//   npm run bench -- start [--rounds N] [--out FILE] [--checkout FOLDER]     FOLDER: another built Portal
+//     npm run bench -- start [--rounds N] [--out FILE] [--checkout FOLDER]
+//       --checkout FOLDER  measure another built checkout of Portal
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
@@ -22,7 +24,7 @@ const { values: options } = parseArgs({
   },
 });
 ensureBuilt();
-// Node 20 reads all of that file before it runs anything: 50 ms for a system's bundle.
+// Node 20 parses this whole file at startup, which takes 50 ms for a system CA bundle.
 delete process.env.NODE_EXTRA_CA_CERTS;
 
 const portal = join(options.checkout, "bin/portal");
@@ -37,7 +39,10 @@ const both = (words, env) =>
 const there = `--endpoints=${server.endpoint}`;
 const importing = 'import { Client } from "portal-kv"';
 
-/** Title, goal, how Portal is measured, how etcd. */
+/**
+ * Each row lists its title, its goal, a function that measures Portal and, optionally, one that
+ * measures etcd.
+ */
 const rows = [
   ["a member, until `/health` is good", "350", () => memberMs(member), () => memberMs(etcd)],
   ["the same without kept code", "", () => memberMs(() => member(uncached))],
@@ -75,7 +80,10 @@ async function memberMs(start) {
   return seconds * 1000;
 }
 
-/** By bash's `times`, whose last line is user and system time of its children. */
+/**
+ * Returns a command's CPU time in milliseconds. The last line of bash's `times` has the user and
+ * system time of the shell's children.
+ */
 function commandMs(command, env = {}) {
   const output = execFileSync("bash", ["-c", '"$@" > /dev/null && times', "bash", ...command], {
     cwd: options.checkout,

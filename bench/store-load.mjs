@@ -1,4 +1,5 @@
-// The load of store.mjs. Key n is n's bits mixed: no two are the same, none has to be remembered, and every answer is checked.
+// The load generator of store.mjs. Key n is a bijective hash of n, so the keys are distinct and
+// need not be stored. Every response is verified.
 
 import assert from "node:assert/strict";
 import { allKeys, Client, op } from "../dist/src/index.js";
@@ -60,7 +61,10 @@ export class StoreLoad {
     return this.#client.kv.compact(revision, { physical: true });
   }
 
-  /** Of puts that are sent each millisecond, whether those before have come back or not. */
+  /**
+   * Sends a put every millisecond while `work` runs, without waiting for earlier puts. Resolves to
+   * their latencies in milliseconds.
+   */
   async putTimesDuring(work) {
     const calls = [];
     const timer = setInterval(() => {
@@ -107,7 +111,7 @@ function keyOf(number) {
   const key = Buffer.allocUnsafe(12);
   let bits = number + 1;
   for (let at = 0; at < 12; at += 4) {
-    // Each step can be undone, so different numbers stay different.
+    // Each step is invertible, so distinct numbers produce distinct keys.
     bits = Math.imul(bits ^ (bits >>> 16), 0x7feb352d);
     bits = Math.imul(bits ^ (bits >>> 15), 0x846ca68b);
     key.writeInt32BE(bits, at);

@@ -1,10 +1,15 @@
-// `npm run bench -- store`: one member with many keys in no order, beside etcd. Keys of 12 bytes, values of 100, 100
-// puts a transaction, 8 transactions in flight. Some twenty minutes a round.
+// Compares Portal with etcd on one member that holds many keys, written in random order. Keys have
+// 12 bytes and values 100. Each transaction has 100 puts, and 8 transactions are in flight. A round
+// takes about twenty minutes.
 //
-//   npm run bench -- store [--millions N] [--etcd-millions N] [--server etcd|portal] [--rounds N] [--out FILE]
-//     --only PART             million: reading a million keys; upkeep: their compaction and backups; many: filling with all
-//     --limit-mb N            Portal gets no more memory, the kernel's cache of its files included; takes root
-//     valueBytes=N           in the environment: values of another length
+//     npm run bench -- store [--millions N] [--etcd-millions N] [--server etcd|portal]
+//                            [--rounds N] [--out FILE]
+//       --only million  measure only reads of a million keys
+//       --only upkeep   measure only compaction and backups of a million keys
+//       --only many     measure only filling the member with --millions million keys
+//       --limit-mb N    limit Portal's memory, including the page cache; requires root
+//
+// The environment variable VALUE_BYTES sets another value size.
 
 import { execFile, execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -153,7 +158,7 @@ async function measureBackups({ name, endpoint }, found) {
           seconds + restored.server.readyAfterMs / 1000,
           "s",
         );
-        await restored.countMs(million + 1); // with the probe's key
+        await restored.countMs(million + 1); // The extra key is the probe's.
       });
     } finally {
       rmSync(folder, { recursive: true, force: true });

@@ -1,10 +1,10 @@
-// Which policy keeps the right entries: published traces, played through the cache of a group and through lru-cache, and,
-// by libCacheSim, through the policies that the field compares. Prints tables of hits, by requests and by bytes, and
-// what a request costs here.
+// Compares cache eviction policies on published traces. Each trace is replayed through a group's
+// cache and through lru-cache, and libCacheSim simulates other well-known policies. Prints the hit
+// ratios by requests and by bytes, and the CPU time per request.
 //
-//   node bench/cache-traces/run.mjs
+//     node bench/cache-traces/run.mjs
 //
-// Needs python3 with venv, and the way to its packages for the first run.
+// Requires python3 with venv. The first run also needs access to a Python package index.
 import { spawn } from "node:child_process";
 import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
@@ -25,7 +25,7 @@ const simulated = {
   S3FIFO: "S3-FIFO",
   Belady: "the future known",
 };
-/** Where gets and sets are timed, and how often. */
+/** Cache size at which gets and sets are timed, as a fraction of the trace's total bytes. */
 const costShare = 0.1;
 const rounds = 3;
 
@@ -97,7 +97,7 @@ function play({ keys, valueBytes, sizes }, cache) {
   return { hits: hits / keys.length, byteHits: hitBytes / bytes };
 }
 
-/** Of a get, and of a set, for each key of the trace, whether it is there or not. */
+/** Measures the CPU time per get and per set over all keys of the trace, both hits and misses. */
 function measureCost({ keys, valueBytes }, cache) {
   const kept = valueBytes.map(entryOf);
   const calls = {
@@ -121,7 +121,10 @@ function makeLru(maxSize) {
   return { get: (key) => lru.get(key), set: (key, entry) => lru.set(key, entry) };
 }
 
-/** Only lengths matter, so all values share their bytes. */
+/**
+ * Returns an entry with a value of this length. Only the length matters, so all values share one
+ * buffer.
+ */
 function entryOf(valueBytes) {
   let entry = entries.get(valueBytes);
   if (entry === undefined) {
@@ -140,7 +143,7 @@ async function* simulate(file, sizes) {
   showProgress(simulated[policies[0]]);
   let count = 0;
   for await (const line of createInterface({ input: child.stdout })) {
-    // The simulator has remarks of its own.
+    // Skip the simulator's own log lines.
     if (!line.startsWith("{")) continue;
     const one = JSON.parse(line);
     count++;
@@ -151,7 +154,7 @@ async function* simulate(file, sizes) {
   if ((await ended) !== 0) throw new Error("The simulator failed");
 }
 
-/** What begins now; nothing: clears the line. */
+/** Shows the policy that runs next in the progress bar. An empty string clears the line. */
 function showProgress(policy) {
   if (!process.stderr.isTTY) {
     if (policy) done++;

@@ -1,7 +1,8 @@
-// Published cache traces, as the source package of libCacheSim has them: fetched once, by pip, into bench/.cache, and
-// refused when they are not the ones that the figures in RESULTS.md are of.
+// Provides the published cache traces from libCacheSim's source package. pip downloads them once
+// into bench/.cache. A checksum ensures that they are the traces behind the figures in RESULTS.md.
 //
-// An object has the size with which it comes first, and takes what it takes in a group's cache.
+// An object keeps the size of its first occurrence, and is charged the same bytes as in a group's
+// cache.
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -27,7 +28,9 @@ export const traces = [
   },
 ];
 
-/** Gives the Python that has libCacheSim. */
+/**
+ * Installs libCacheSim in a virtual environment, and returns the path of that environment's Python.
+ */
 export function installSimulator() {
   const python = join(folder, "python/bin/python");
   const stamp = join(folder, "python/requirements.txt");
@@ -35,7 +38,7 @@ export function installSimulator() {
   if (existsSync(stamp) && readFileSync(stamp, "utf8") === wanted) return python;
   mkdirSync(folder, { recursive: true });
   run("python3", "-m", "venv", "--clear", join(folder, "python"));
-  // What else it names is for downloads and tests of its own.
+  // libCacheSim needs its other dependencies only for its own downloads and tests.
   run(
     python,
     "-m",
@@ -89,7 +92,10 @@ export function fetchTraces(python) {
   rmSync(source, { recursive: true });
 }
 
-/** `keys[i]` was asked for at `times[i]`; it takes `sizes[i]` bytes, `valueBytes[i]` of them its value. */
+/**
+ * Reads a trace. Request `i` asks for `keys[i]` at `times[i]`. Its entry takes `sizes[i]` bytes, of
+ * which `valueBytes[i]` are the value.
+ */
 export function readTrace({ file, columns }, sizeOf) {
   const trace = { keys: [], times: [], valueBytes: [], sizes: [], bytes: 0, objects: 0 };
   const known = new Map();
@@ -113,7 +119,7 @@ export function readTrace({ file, columns }, sizeOf) {
   return trace;
 }
 
-/** Writes it as libCacheSim reads it ("oracleGeneral"), and gives the path. */
+/** Writes the trace in libCacheSim's "oracleGeneral" format, and returns the file's path. */
 export function writeForSimulator({ keys, times, sizes }, { file }) {
   const recordBytes = 24;
   const records = Buffer.alloc(keys.length * recordBytes);
@@ -125,7 +131,7 @@ export function writeForSimulator({ keys, times, sizes }, { file }) {
     let at = records.writeUInt32LE(times[i], i * recordBytes);
     at = records.writeBigUInt64LE(BigInt(ids.get(key)), at);
     at = records.writeUInt32LE(sizes[i], at);
-    // -1: never again.
+    // This field is the index of the next request for the key, or -1 if there is none.
     records.writeBigInt64LE(BigInt(next.get(key) ?? -1), at);
     next.set(key, i);
   }

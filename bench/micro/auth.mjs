@@ -1,5 +1,8 @@
-// What authentication adds to a Put where it is applied: who asks, from the header's bytes, and whether that user may.
-// In time of the processor, so that others on the machine do not count. After `npm run build`: node bench/micro/auth.mjs
+// Measures what authentication adds to applying a Put: decoding the principal from the entry's
+// header and checking its permission. It reports CPU time, so other load on the machine has little
+// effect. Run `npm run build` first.
+//
+//     node bench/micro/auth.mjs
 const dist = process.env.PORTAL_DIST ?? "../../dist";
 const load = (path) => import(`${dist}/src/${path}.js`);
 const { SlabAllocator } = await load("base/encoding/slab-allocator");

@@ -1,5 +1,7 @@
-// The least that a gRPC server can do over our HTTP/2: every call gets the same small reply. Measures the
-// cost of HTTP/2 alone. Usage: node http2-server.js [PORT] [REPLY_BYTES] [KEY CERT]. Prints the port.
+// A minimal gRPC server that sends the same small response to every call. It isolates the cost of
+// Portal's HTTP/2 implementation. Prints the port that it listens on.
+//
+//     node http2-server.js [PORT] [REPLY_BYTES] [KEY CERT]
 
 import { readFileSync } from "node:fs";
 import { listen } from "../../src/rpc/http2/listener.ts";

@@ -1,6 +1,11 @@
-// Micro-benchmarks of the store on sorted files, on this machine's disk: `node bench/micro/mvcc.mjs [hot] [fill] [read]` after
-// `npm run build`. `fill` puts 1,000,000 keys of 256-byte values in the order of etcd's benchmark and leaves them for `read`, which
-// opens them again in a fresh process state: restart, counts, scans, random reads, memory.
+// Microbenchmarks of the MVCC store over the LSM tree, on this machine's disk. Run `npm run build`
+// first.
+//
+//     node bench/micro/mvcc.mjs [hot] [fill] [read] [overwrite]
+//
+// `fill` puts 1,000,000 keys with 256-byte values, in the order that etcd's benchmark tool uses,
+// and leaves them on disk. `read` reopens that store and measures opening, counts, scans, random
+// reads and memory.
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -23,7 +28,7 @@ async function open() {
   return Store.open({}, { backend: await new LsmDatabaseFiles().open(join(folder, "data")) });
 }
 
-/** Keys as etcd's benchmark makes them: a zig-zag varint in eight bytes. */
+/** Returns a key in the format of etcd's benchmark tool: a zigzag varint padded to eight bytes. */
 function keyOf(n) {
   const key = Buffer.alloc(8);
   let rest = n * 2;

@@ -1,6 +1,9 @@
-// What the raft core costs, without disk and network: `node bench/micro/raft.mjs` after `npm run build`.
-// Rows: a batch of entries through one voter (propose, Ready, durable, commit, apply, compact), and
-// through three, which is the work of a leader and two followers in one thread.
+// Measures the CPU cost of the Raft core, without disk or network. Run `npm run build` first.
+//
+//     node bench/micro/raft.mjs
+//
+// Each row takes batches of entries through propose, Ready, persist, commit, apply and compact.
+// With three voters, the time includes the leader and both followers, which run on one thread.
 
 const dist = process.env.PORTAL_DIST ?? "../../dist";
 const { Random } = await import(`${dist}/src/base/random.js`);
@@ -9,7 +12,7 @@ const { MessageType } = await import(`${dist}/src/store/raft/message.js`);
 const { RawNode } = await import(`${dist}/src/store/raft/raw-node.js`);
 
 const data = new Uint8Array(300);
-/** What a member keeps in memory for followers that lag. */
+/** Number of entries that a member retains in memory for lagging followers. */
 const kept = 5000;
 
 for (const voters of [1, 3]) {
@@ -28,7 +31,7 @@ function measure(voters, count) {
   const entries = count === 1 ? 300_000 : 2_000_000;
   run(Math.ceil(entries / count / 5));
   const rounds = Math.ceil(entries / count / voters);
-  // The process's own time: others on the machine do not count, the collector's threads do.
+  // CPU time excludes other processes on the machine and includes the garbage collector's threads.
   const before = process.cpuUsage();
   run(rounds);
   const { user, system } = process.cpuUsage(before);
@@ -68,7 +71,7 @@ function makeGroup(size) {
   return group;
 }
 
-/** Hands Readys on until nobody has one. */
+/** Processes Readys and delivers their messages until no node has one left. */
 function settle(group) {
   for (let busy = true; busy; ) {
     busy = false;

@@ -1,7 +1,11 @@
-// What a thousand instances of services cost the one member that they are registered in: 100 services of ten instances, each
-// with a connection and a lease of its own, each calling five other services. After `npm run build`:
+// Measures the load that 1,000 service instances put on the member that holds their registry. There
+// are 100 services of ten instances. Each instance has its own connection and lease, and looks up
+// five other services. Run `npm run build` first.
 //
-//   node bench/micro/registry.mjs [instances] [endpoint of an etcd or Portal and its process id]
+//     node bench/micro/registry.mjs [INSTANCES] [ENDPOINT PID]
+//
+// ENDPOINT and PID select a running etcd or Portal. Without them, the script starts a Portal
+// member.
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client } from "../../dist/src/client/client.js";
 import { CachedRegistry } from "../../dist/src/micro/registry/cached-registry.js";
@@ -71,14 +75,19 @@ await measure("deregister", () => inTurns((registry) => registry.close()));
 await Promise.all(all.map(({ client }) => client.close()));
 await started?.stop();
 
-/** Some at a time: all of them are this one process, which would be too slow for its own deadlines. */
+/**
+ * Runs `work` for the instances in batches. They all share this process, which would miss its
+ * deadlines if they ran at once.
+ */
 async function inTurns(work) {
   for (let i = 0; i < instances; i += atOnce) {
     await Promise.all(all.slice(i, i + atOnce).map(({ registry }, k) => work(registry, i + k)));
   }
 }
 
-/** Prints what `work` took, and what the member did for it. */
+/**
+ * Prints the duration of `work`, and the member's requests, traffic, CPU time and memory during it.
+ */
 async function measure(name, work) {
   const before = { ...(await readMetrics()), cpu: cpuSeconds(member.pid), atMs: performance.now() };
   await work();
@@ -97,7 +106,7 @@ async function measure(name, work) {
 }
 
 async function readMetrics() {
-  // A connection that is kept may be closed by the member just when it is used again.
+  // Avoid keep-alive, because the member may close an idle connection just as it is reused.
   const headers = { connection: "close" };
   const text = await (await fetch(`http://${member.endpoint}/metrics`, { headers })).text();
   const sum = (metric) =>

@@ -1,7 +1,8 @@
-// How many unary echoes a second each transport of the service toolkit carries, and what one alone takes. Both ends are in
-// this process, so a figure is the cost of both. After `npm run build`:
+// Measures the throughput and latency of unary echo calls over each transport of the service
+// toolkit. The client and the server both run in this process, so each figure includes both. Run
+// `npm run build` first.
 //
-//   node bench/micro/transport.mjs [SECONDS] [TRANSPORT]
+//     node bench/micro/transport.mjs [SECONDS] [TRANSPORT]
 
 import { GrpcTransport } from "../../dist/src/micro/transport/grpc-transport.js";
 import { HttpTransport } from "../../dist/src/micro/transport/http-transport.js";

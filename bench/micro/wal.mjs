@@ -1,5 +1,7 @@
-// Micro-benchmark of the log on this machine's disk: `node bench/micro/wal.mjs` after `npm run build`.
-// Rows: a lone append (latency), batches as group commit makes them, and encoding alone.
+// Microbenchmark of the WAL on this machine's disk. It measures the latency of a single append,
+// batches such as group commit produces, and record encoding alone. Run `npm run build` first.
+//
+//     node bench/micro/wal.mjs
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,5 +1,7 @@
-// How many events a second leave the watch hub towards 1,000 watchers, encoded and framed, with the network
-// replaced by a counter. Build with the rest, then: node dist/bench/micro/watch.js
+// Measures how many events per second the watch hub encodes and frames for 1,000 watchers. A
+// counter replaces the network. Run `npm run build` first.
+//
+//     node dist/bench/micro/watch.js
 
 import { systemClock } from "../../src/io/time/clock.ts";
 import type { RawStreamCall } from "../../src/rpc/grpc/types.ts";
@@ -31,7 +33,7 @@ const call = {
   end() {},
 } as unknown as RawStreamCall;
 
-/** Delivers to all watchers; `batch` puts are applied between two deliveries. */
+/** Measures delivery to all watchers, with `batch` puts applied between deliveries. */
 function measure(name: string, batch: number, keys: number): void {
   const history = new ArrayHistory();
   const hub = new WatchHub(history);

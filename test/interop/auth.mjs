@@ -1,8 +1,9 @@
-// Authentication beside the real etcd's. The same random calls to a Portal and to an etcd get the same answers, in every
-// text. Then both in one cluster: the same users and rows everywhere, a token of one is good at all, whoever leads; a
-// member that was away gets it all in a snapshot. Prints "N passed, N failed".
+// Checks Portal's authentication against a real etcd. First, both receive the same random calls and
+// must return identical responses and error texts. Then both run in one cluster. All members must
+// store the same users and roles, and accept each other's tokens under either leader. A member that
+// was down must receive the auth state in a snapshot. Prints "N passed, N failed".
 //
-//   node test/interop/auth.mjs [--seed N] [--steps N] [--verbose]
+//     node test/interop/auth.mjs [--seed N] [--steps N] [--verbose]
 
 import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -27,7 +28,9 @@ const option = (name, otherwise) => {
 };
 const seeds = option("seed") === undefined ? [1, 2, 3] : [option("seed")];
 const steps = option("steps", 700);
-/** The least that both take: what a hash costs is not the matter here. */
+/**
+ * Uses the lowest bcrypt cost that both servers accept, because hashing speed is not under test.
+ */
 const args = ["--bcrypt-cost=4", "--auth-token-ttl=3600"];
 const run = promisify(execFile);
 const bytes = (text) => Buffer.from(text);
@@ -54,7 +57,7 @@ async function compare(seed) {
     startPortal({ args }),
   ]);
   const clients = servers.map(({ endpoint }) => connect(endpoint));
-  /** Pairs of tokens of the same user, the last ones last. */
+  /** Pairs of an etcd token and a Portal token for the same user, oldest first. */
   const tokens = [];
   const source = new AuthSteps(random);
   const trail = [];
@@ -99,7 +102,8 @@ async function compare(seed) {
         continue;
       }
       const outcome = await send(step, asker());
-      // Authentication was off for a while, and all tokens are gone.
+      // Status 16 (UNAUTHENTICATED) means that the tokens were invalidated, for example by
+      // disabling authentication. Get new ones.
       if (!outcome.startsWith("16")) continue;
       for (const name of ["root", "ada", "bob"]) {
         await authenticate(["authenticate", { name, password: source.passwordOf(name) }]);
@@ -177,7 +181,7 @@ async function randomCalls(cluster, seed) {
   for (let i = 0; i < 300; i++) {
     if (i % 30 === 0) tokens.push(...(await signInAsRoot(cluster)));
     const step = source.next();
-    // Root keeps its password, so that the next ones can sign in.
+    // Leave root unchanged, so that later steps can still authenticate as root.
     const { name, user, role } = step[1];
     if (name === "root" || user === "root" || role === "root") continue;
     const { client } = random.pick(cluster.members);
@@ -190,7 +194,10 @@ async function randomCalls(cluster, seed) {
   }
 }
 
-/** Turns authentication on if need be, and gives every member's client a token of root. */
+/**
+ * Enables authentication if necessary, and sets a root token on every member's client. Returns the
+ * tokens.
+ */
 async function signInAsRoot(cluster) {
   const tokens = [];
   for (const { client } of cluster.members) {
@@ -205,7 +212,9 @@ async function signInAsRoot(cluster) {
   return tokens;
 }
 
-/** It is on already. */
+/**
+ * Ignores the error that AuthEnable returns without a token when authentication is already enabled.
+ */
 function needsToken(error) {
   if (!error.details.includes("user name is empty")) throw error;
 }
@@ -221,7 +230,7 @@ async function tokensEverywhere(cluster) {
       same(kvs.length, 1, `keys read at ${name} with the token of member ${i}`);
     }
   }
-  // What one may do, one may do everywhere, and no more.
+  // A user must have exactly the same permissions on every member.
   await addVisitor(cluster.members[0].client);
   for (const { client, name } of cluster.members) {
     const visitor = { name: "visitor", password: "p" };
@@ -237,8 +246,9 @@ async function tokensEverywhere(cluster) {
 }
 
 /**
- * etcd waits only for the entry before the one that makes a token, so a member that lags refuses a new one. After a
- * linearizable read it has applied both.
+ * Waits until every etcd member has applied the latest tokens. etcd waits only for the entry before
+ * the one that creates a token, so a lagging member rejects a new token. After a linearizable read,
+ * it has applied both entries.
  */
 async function untilEtcdKnowsTokens(cluster) {
   for (const { kind, client } of cluster.members) {
@@ -246,7 +256,7 @@ async function untilEtcdKnowsTokens(cluster) {
   }
 }
 
-/** A user whom the random calls leave alone; may read and write below visitor/. */
+/** Adds a user that the random calls never modify. It may read and write keys under visitor/. */
 async function addVisitor(client) {
   const perm = { permType: 2, key: bytes("visitor/"), rangeEnd: bytes("visitor0") };
   for (const step of [
@@ -285,7 +295,10 @@ async function leaseEnds(cluster, leader) {
   }, 15_000);
 }
 
-/** `away` misses changes of users among more entries than the log keeps. */
+/**
+ * Kills `away`, adds a user and writes more entries than the log retains. Then restarts `away` and
+ * checks its state.
+ */
 async function lagAndReturn(cluster, away, leader) {
   await moveLeader(cluster, leader);
   await away.kill();
@@ -305,13 +318,13 @@ async function lagAndReturn(cluster, away, leader) {
   await equalHashes(cluster);
 }
 
-/** The rows of users, roles and the rest are byte for byte the same in what every member saves. */
+/** Checks that the auth buckets are byte-identical in the snapshots of all members. */
 async function sameRows(cluster) {
   const rows = [];
   for (const [i, { client, endpoint }] of cluster.members.entries()) {
     await client.call("range", { key: bytes("x") });
     const path = join(folder, `member-${i}.db`);
-    // Members reach each other through this process, so it must not stand still meanwhile.
+    // Peer traffic passes through proxies in this process, so etcdctl must run asynchronously.
     const user = client.token === undefined ? [] : ["--user=root:p"];
     await run(binary("etcdctl"), [`--endpoints=${endpoint}`, "snapshot", "save", path, ...user]);
     rows.push(await authRowsOf(path));

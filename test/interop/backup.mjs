@@ -1,6 +1,6 @@
-// Full and incremental backups of a real etcd and of Portal while they are written: any revision is restored, by our
-// tools and by etcd's, with the source's own hash of all history; what is damaged, missing or of another server is
-// refused. Prints "N passed, N failed".
+// Takes full and incremental backups of a real etcd and of Portal under write load. Portal's and
+// etcd's tools must restore any revision with the same history hash as the source. Backups that are
+// corrupt, incomplete or from another server must be rejected. Prints "N passed, N failed".
 import { strict as assert } from "node:assert";
 import { execFile } from "node:child_process";
 import {
@@ -56,7 +56,7 @@ async function ok(...args) {
   return result;
 }
 
-/** Everything at a revision, as tools and clients see it. */
+/** Returns all keys at a revision, with their values and metadata. */
 async function stateAt(client, revision) {
   const { kvs } = await client.getAll(allKeys, { revision });
   return kvs.map((kv) => [
@@ -69,7 +69,10 @@ async function stateAt(client, revision) {
   ]);
 }
 
-/** Writes of every kind until it is told to stop, and more than 200. */
+/**
+ * Starts a mix of puts, deletes and transactions. Returns a function that stops them once more than
+ * 200 have been made.
+ */
 function writeOn(client, leases) {
   let isStopped = false;
   let i = 0;
@@ -177,7 +180,10 @@ async function chain(name, start) {
   }
 }
 
-/** Bits turned over and files cut off anywhere are found, and nothing is restored from them. */
+/**
+ * Checks that flipped bits and truncated or extended files are detected, and that corrupt data is
+ * not restored.
+ */
 async function damaged(test, folder, revision) {
   const files = readdirSync(folder);
   const increment = files.find((file) => file.endsWith(".inc"));
@@ -218,7 +224,8 @@ async function damaged(test, folder, revision) {
         "--data-dir",
         dataDir,
       );
-      // A full backup's own pages are checked when it is read; a bit in a free page harms nobody.
+      // Restoring checks only the pages that a full backup uses, so a flipped bit in a free page
+      // may go unnoticed and is harmless.
       if (file === increment) assert.equal(restored.status, 1, restored.stdout);
       if (restored.status !== 0)
         assert.deepEqual(readdirSync(copy).sort(), readdirSync(folder).sort());
