@@ -108,7 +108,7 @@ async function chain(name, start) {
   try {
     const leases = [await client.lease(600), await client.lease(900)];
     const stop = writeOn(client, leases);
-    await test("a full backup and increments while it is written", async () => {
+    await test("takes a full backup and increments under write load", async () => {
       for (let i = 0; i < 4; i++) {
         await sleep(700);
         const { stdout } = await ok("backup", folder, endpoint, "-w", "json");
@@ -126,7 +126,7 @@ async function chain(name, start) {
     await shortLived.revoke();
     await ok("backup", folder, endpoint);
     const [first, ...later] = [...hashes.keys()];
-    await test("verify says what it can restore", async () => {
+    await test("verify reports the revisions that can be restored", async () => {
       const { stdout } = await ok("backup", "verify", folder, "-w", "json");
       const [only] = JSON.parse(stdout).chains;
       assert.equal(only.full.revision, first);
@@ -142,7 +142,7 @@ async function chain(name, start) {
       [later[2], "portal"],
       [atShort, "etcd"],
     ]) {
-      await test(`revision ${to} is restored to ${target}`, async () => {
+      await test(`restores revision ${to} to ${target}`, async () => {
         const wanted = await stateAt(client, to);
         const dataDir = fresh("data");
         if (target === "portal") {
@@ -199,7 +199,7 @@ async function damaged(test, folder, revision) {
     [full, 0.7],
     [full, "cut"],
   ]) {
-    await test(`${file.slice(0, 4)} damaged at ${where} is refused`, async () => {
+    await test(`rejects a corrupt ${file.slice(0, 4)} file (damage: ${where})`, async () => {
       const copy = fresh("copy");
       await run("cp", ["-r", folder, copy]);
       const path = join(copy, file);
@@ -242,7 +242,7 @@ async function refused(test, name, start, { client, endpoint, folder }) {
   const increments = files
     .filter((file) => file.endsWith(".inc"))
     .map((file) => join(folder, file));
-  await test("an increment that is missing is told, and what is after it is of no use", async () => {
+  await test("reports a missing increment, and the later ones as unusable", async () => {
     const copy = fresh("copy");
     await run("mkdir", [copy]);
     for (const path of [full, ...increments.slice(1)]) {
@@ -252,7 +252,7 @@ async function refused(test, name, start, { client, endpoint, folder }) {
     assert.equal(status, 1);
     assert.match(stdout, /unusable: its predecessor, .* is missing/);
   });
-  await test("another server is refused", async () => {
+  await test("rejects an increment from a different server", async () => {
     const other = await start();
     const writer = new Client({ endpoints: [other.endpoint] });
     try {
@@ -274,7 +274,7 @@ async function refused(test, name, start, { client, endpoint, folder }) {
       await other.stop();
     }
   });
-  await test("a compaction in between is refused, and a folder begins a new chain", async () => {
+  await test("rejects an increment across a compaction, and starts a new chain in a backup directory", async () => {
     for (let i = 0; i < 5; i++) await client.put("late", String(i));
     const { revision } = (await client.kv.count(allKeys)).header;
     await client.kv.compact(revision, { physical: true });
@@ -310,7 +310,7 @@ async function refused(test, name, start, { client, endpoint, folder }) {
     );
     assert.match(none.stderr, /no backup has revision/);
   });
-  await test("--every goes on by itself until it is interrupted", async () => {
+  await test("--every takes backups until it is interrupted", async () => {
     const watched = fresh("every");
     const child = execFile(process.execPath, [
       program,
