@@ -66,7 +66,8 @@ export class TestBrowser implements AsyncDisposable {
     });
     page.on("request", (request) => {
       const url = request.url();
-      if (!url.startsWith(origin) && !url.startsWith("data:")) this.offences.push(`asks ${url}`);
+      if (!url.startsWith(origin) && !url.startsWith("data:"))
+        this.offences.push(`cross-origin request: ${url}`);
     });
     await page.goto(address);
     return page;

@@ -17,7 +17,7 @@ ignoreStalls();
 const chromium = findChromium();
 if (!chromium) {
   console.log(
-    "No Chromium on this machine: the dashboard's page is not tested. Install one, or name it in CHROMIUM.",
+    "Skipping the dashboard's browser tests: Chromium was not found. Install it, or set CHROMIUM to its path.",
   );
 }
 
@@ -58,9 +58,9 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await expect.poll(() => value(key)).toBe('{"perSecond":250}');
 
     await page.getByRole("button", { name: "History" }).click();
-    await page.getByRole("button", { name: "Put back" }).click();
+    await page.getByRole("button", { name: "Restore" }).click();
     await expect.poll(() => value(key)).toBe('{"perSecond":100}');
-    await page.locator(".toast", { hasText: "holds again" }).getByText("Undo").click();
+    await page.locator(".toast", { hasText: "to revision" }).getByText("Undo").click();
     await expect.poll(() => value(key)).toBe('{"perSecond":250}');
     await page.context().close();
   });
@@ -75,11 +75,11 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await page.getByRole("button", { name: "Edit" }).click();
     await page.getByLabel("Value", { exact: true }).fill("mine");
     await dashboard.client.put(key, "three");
-    await page.getByText("Somebody has changed this key").waitFor();
+    await page.getByText("This key changed while you were editing it").waitFor();
     await page.getByRole("button", { name: "Save" }).click();
-    await page.getByText("has been changed meanwhile").waitFor();
+    await page.getByText("was changed after you loaded it").waitFor();
     expect(await value(key)).toBe("three");
-    await page.getByRole("button", { name: "Write over theirs" }).click();
+    await page.getByRole("button", { name: "Keep my version" }).click();
     await page.getByRole("button", { name: "Save" }).click();
     await expect.poll(() => value(key)).toBe("mine");
     await page.context().close();
@@ -88,7 +88,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
   test("confirms a deletion with the prefix and key count, and can undo it", async () => {
     for (const name of ["a", "b", "c"]) await dashboard.client.put(`${root}gone/${name}`, name);
     const page = await open(`keys?prefix=${root}gone/`);
-    await page.getByRole("button", { name: "Delete all of them" }).click();
+    await page.getByRole("button", { name: "Delete all" }).click();
     const dialog = page.getByRole("dialog");
     await expect.poll(() => dialog.innerText()).toContain(`${root}gone/`);
     await dialog.getByRole("button", { name: "Delete 3 keys" }).click();
@@ -169,7 +169,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await page.evaluate(pressOnce(`!document.querySelector("dialog")`));
     await page.getByRole("button", { name: "Create" }).click();
     await expect.poll(() => page.url()).toContain("quick");
-    await page.getByText("quick created").waitFor();
+    await page.getByText(`Created ${root}quick`).waitFor();
     await help.waitFor();
     // The help dialog must stay open while the page renders the new key.
     await setTimeout(300);
@@ -179,7 +179,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
 
   test("keeps characters that are typed while the key list navigates", async () => {
     const page = await open("keys");
-    const field = page.getByLabel("Show keys that begin with");
+    const field = page.getByLabel("Key prefix");
     await field.waitFor();
     // The script is a string because the tests are compiled without DOM types.
     await page.evaluate(`{
@@ -228,7 +228,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await page.getByRole("button", { name: "Create", exact: true }).click();
     await page.getByRole("heading", { name }).waitFor();
     await page.getByText("No agent is registered").first().waitFor();
-    await page.getByRole("button", { name: "One more" }).click();
+    await page.getByRole("button", { name: "Scale up" }).click();
     await page.getByText("0 of 2 ready").waitFor();
     await page.locator(".toast", { hasText: "from 1 to 2" }).getByText("Undo").click();
     await page.getByText("0 of 1 ready").waitFor();
@@ -262,7 +262,7 @@ test.skipIf(!chromium || isStoreShared)(
       await page.getByRole("button", { name: "Sign in" }).click();
     };
     await signIn("wrong");
-    await page.getByText("Name or password is wrong").waitFor();
+    await page.getByText("Incorrect user name or password").waitFor();
     await signIn("secret");
     await page.getByText("1 member").waitFor();
     await page.reload();
@@ -273,12 +273,12 @@ test.skipIf(!chromium || isStoreShared)(
     await page.getByText("Sign in with a user").waitFor();
 
     await signIn("open", "guest");
-    await page.getByText("Your user may not see the scheduler").waitFor();
+    await page.getByText("You do not have permission to view the scheduler").waitFor();
     const changes = page.getByRole("button", { name: /^(New|Edit|Delete)/ });
     expect(await changes.count()).toBe(0);
     await page.getByRole("link", { name: "Keys", exact: true }).click();
-    await page.getByText("Your user may read what begins with").waitFor();
-    await page.getByText("Changes as they happen").waitFor({ state: "detached" });
+    await page.getByText("You can read keys with these prefixes").waitFor();
+    await page.getByText("Live changes").waitFor({ state: "detached" });
     expect(await page.locator(".notice").count()).toBe(0);
     await page.getByRole("link", { name: "public/" }).click();
     await page.getByRole("link", { name: "word" }).click();

@@ -60,10 +60,10 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
     const page = await open(`workers/${long}?tab=logs&stream=stderr`);
     const shown = () => page.getByRole("log").textContent();
     await expect.poll(shown).toBe("alas\n");
-    await page.getByRole("button", { name: "One more" }).click();
+    await page.getByRole("button", { name: "Scale up" }).click();
     await expect.poll(shown).toMatch(/alas.*alas/s);
     await page.getByRole("combobox").selectOption("0");
-    await page.getByRole("button", { name: "Output" }).click();
+    await page.getByRole("button", { name: "stdout" }).click();
     await expect.poll(shown).toMatch(/^5\d\d\n.*\n1000\n100%\n$/s);
     await page.getByRole("searchbox").fill("NEEDLE");
     await expect.poll(shown).toBe("needle\n");

@@ -67,7 +67,7 @@ function Frame({ session: view }: { readonly session: SessionView }) {
   return (
     <div class="frame">
       <button type="button" class="skip" onClick={skipToContent}>
-        Skip to the content
+        Skip to content
       </button>
       <Menu places={shown} current={now.path[0] ?? "cluster"} session={view} />
       <main id="content" tabIndex={-1}>
@@ -101,8 +101,8 @@ function Page({ route: { path, query } }: { readonly route: Route }) {
       return <LocksPage />;
     default:
       return (
-        <Empty title="There is no such page">
-          The menu has all there are; <kbd>?</kbd> shows the keys.
+        <Empty title="Page not found">
+          Choose a page from the menu, or press <kbd>?</kbd> to list the keyboard shortcuts.
         </Empty>
       );
   }

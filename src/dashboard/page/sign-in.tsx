@@ -32,7 +32,7 @@ export function SignIn() {
         <h1>
           <Mark /> Portal
         </h1>
-        <p class="lead">Sign in with a user of this cluster.</p>
+        <p class="lead">Sign in with a user account of this cluster.</p>
         <FailureNotice failure={failure} />
         <label>
           Name

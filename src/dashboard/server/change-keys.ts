@@ -67,8 +67,8 @@ export async function restore(
   if (count > maxRestoredKeys) {
     throw new RequestError(400, {
       code: "too-many",
-      message: `${count} keys were deleted; at most ${maxRestoredKeys} are put back from here.`,
-      hint: "Put them back in parts, by longer prefixes, or from a backup.",
+      message: `Cannot restore ${count} keys: the dashboard restores at most ${maxRestoredKeys} at a time.`,
+      hint: "Restore them in parts by using longer prefixes, or restore a backup.",
     });
   }
   const reply = { revision: 0, count: 0, skipped: 0 };
@@ -111,13 +111,13 @@ function changed(key: Uint8Array, expected: number, now: KeyValue | undefined): 
   const name = keyText(key);
   const what =
     now === undefined
-      ? `${name} has been deleted meanwhile.`
+      ? `${name} was deleted after you loaded it.`
       : expected === 0
-        ? `${name} exists already.`
-        : `${name} has been changed meanwhile, at revision ${now.modRevision}.`;
+        ? `${name} already exists.`
+        : `${name} was changed after you loaded it, at revision ${now.modRevision}.`;
   return new RequestError(409, {
     code: "changed",
     message: what,
-    hint: "Nothing was written. Look at what it holds now, then decide.",
+    hint: "Nothing was written. Review the key's current state and try again.",
   });
 }

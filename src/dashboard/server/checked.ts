@@ -13,6 +13,6 @@ export function checked<Schema extends z.ZodType>(
   const where = issue?.path.join(".") ?? "";
   throw new RequestError(400, {
     code: "invalid",
-    message: `${where === "" ? "The request" : `"${where}"`} is not as it should be: ${issue?.message}`,
+    message: `${where === "" ? "The request" : `"${where}"`} is invalid: ${issue?.message}`,
   });
 }

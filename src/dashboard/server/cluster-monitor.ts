@@ -193,7 +193,7 @@ export class ClusterMonitor {
     const [status, metrics] = await Promise.allSettled([
       watched.client.maintenance.status(options),
       pages[0] === undefined
-        ? Promise.reject(new Error("no address"))
+        ? Promise.reject(new Error("the member has no client URL"))
         : this.#fetchText(pages[0], patienceMs),
     ]);
     watched.status = status.status === "fulfilled" ? status.value : undefined;

@@ -14,7 +14,9 @@ import { readLeases, readLocks } from "./leases.ts";
 import type { RouteContext } from "./route-context.ts";
 
 const clusterQuery = z.strictObject({ after: z.coerce.number().min(0).default(0) });
-const leaseBody = z.strictObject({ id: z.string().regex(/^[0-9a-f]{1,16}$/, "not a lease") });
+const leaseBody = z.strictObject({
+  id: z.string().regex(/^[0-9a-f]{1,16}$/, "expected a hexadecimal lease id"),
+});
 
 export async function clusterRoutes(server: FastifyInstance, context: RouteContext): Promise<void> {
   server.get("/api/cluster", async (request): Promise<ClusterView> => {

@@ -67,7 +67,7 @@ test("changes a key only if it has the expected revision", async () => {
   expect(created).toMatchObject({ status: 200, body: { count: 1 } });
   expect(await put({ expected: 0, text: "again" })).toMatchObject({
     status: 409,
-    body: { code: "changed", message: `${key} exists already.` },
+    body: { code: "changed", message: `${key} already exists.` },
   });
   const { current } = await get<KeyView>("/api/key", { key });
   expect(current).toMatchObject({ version: 1, value: { text: '{"a":1}', truncated: false } });

@@ -52,7 +52,7 @@ const putBody = z.union([
 ]) satisfies z.ZodType<PutKeyRequest>;
 const deleteBody = z.union([
   z.strictObject({ key, expected }),
-  z.strictObject({ prefix: key.min(1, "deleting all keys is not done from here") }),
+  z.strictObject({ prefix: key.min(1, "the dashboard cannot delete all keys") }),
 ]) satisfies z.ZodType<DeleteKeyRequest>;
 const deletion = z.number().int().min(2);
 const restoreBody = z.union([
@@ -133,8 +133,8 @@ function watchRoute(server: FastifyInstance, context: RouteContext): void {
     if (open.size >= maxStreams) {
       throw new RequestError(503, {
         code: "too-many",
-        message: `${maxStreams} pages watch keys here already.`,
-        hint: "Close some, or use the dashboard of another Transfer.",
+        message: `This server already has the maximum of ${maxStreams} open key watches.`,
+        hint: "Close some dashboard tabs, or use the dashboard of another Transfer server.",
       });
     }
     const client = await context.clientOf(request);

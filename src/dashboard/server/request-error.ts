@@ -37,8 +37,8 @@ export function toRequestError(error: unknown): RequestError {
   }
   return new RequestError(500, {
     code: "internal",
-    message: "The dashboard failed to answer this.",
-    hint: "The server's log says more.",
+    message: "The dashboard server encountered an internal error.",
+    hint: "See the server's log for details.",
   });
 }
 
@@ -47,31 +47,34 @@ function ofStore(error: PortalError): RequestError {
   if (SIGNED_OUT.has(reason)) {
     return new RequestError(401, {
       code: "signed-out",
-      message: "You are not signed in, or have been away for too long.",
+      message: "You are not signed in, or your session has expired.",
       hint: "Sign in again.",
     });
   }
   if (reason === "authFailed") {
-    return new RequestError(401, { code: "wrong-password", message: "Name or password is wrong." });
+    return new RequestError(401, {
+      code: "wrong-password",
+      message: "Incorrect user name or password.",
+    });
   }
   if (reason === "permissionDenied") {
     return new RequestError(403, {
       code: "forbidden",
-      message: "Your user may not do this.",
-      hint: "A role with the permission has to be granted: portal role grant-permission ...",
+      message: "You do not have permission to do this.",
+      hint: "An administrator can grant it with: portal role grant-permission ...",
     });
   }
   if (reason === "compacted") {
     return new RequestError(410, {
       code: "compacted",
-      message: "That revision has been compacted away: the store has forgotten it.",
+      message: "That revision has been compacted and is no longer available.",
     });
   }
   if (code === Status.UNAVAILABLE || code === Status.DEADLINE_EXCEEDED) {
     return new RequestError(503, {
       code: "unavailable",
-      message: `The store does not answer: ${error.message}`,
-      hint: "It may have lost its majority, or be starting. This page tries again by itself.",
+      message: `The store is unavailable: ${error.message}`,
+      hint: "It may have lost quorum or still be starting. This page will retry automatically.",
     });
   }
   const status = code === Status.NOT_FOUND ? 404 : code === Status.INTERNAL ? 500 : 400;
@@ -80,5 +83,5 @@ function ofStore(error: PortalError): RequestError {
 
 function sentence(text: string): string {
   const bare = text.replace(/^(?:etcdserver|portal|auth): (?:mvcc: )?/, "");
-  return `The store says: ${bare}.`;
+  return `The store returned an error: ${bare}.`;
 }

@@ -56,7 +56,7 @@ export function keyOf(text: string, mayBeEmpty = false): Uint8Array {
   if (key === undefined) {
     throw new RequestError(400, {
       code: "invalid",
-      message: "A backslash in a key has to be written as \\\\, and a byte as \\xNN.",
+      message: "Invalid escape in the key. Write a backslash as \\\\ and a byte as \\xNN.",
     });
   }
   if (key.length === 0 && !mayBeEmpty) {

@@ -33,7 +33,7 @@ export function AgentPage({ name }: { readonly name: string }) {
         <Header title={name} />
         <SchedulerNotice state={state} line={line} />
         {state && (
-          <Empty title="There is no such agent">
+          <Empty title="Agent not found">
             It may have been stopped. <a href={linkTo(["agents"])}>All agents</a>
           </Empty>
         )}
@@ -48,7 +48,7 @@ export function AgentPage({ name }: { readonly name: string }) {
           <>
             <Pill tone={agentTone(agent.state)}>{agent.state}</Pill> {agent.host}
             {agent.platform && ` · ${agent.platform}`}
-            {agent.reportedAt !== undefined && ` · heard of ${formatAgo(agent.reportedAt)} `}
+            {agent.reportedAt !== undefined && ` · last report ${formatAgo(agent.reportedAt)} `}
             <Labels labels={agent.labels ?? {}} />
           </>
         }
@@ -58,7 +58,7 @@ export function AgentPage({ name }: { readonly name: string }) {
       <SchedulerNotice state={state} line={line} />
       {agent.drain && (
         <Notice>
-          {agent.drain.by || "Somebody"} drained it {formatAgo(agent.drain.since)}
+          {agent.drain.by || "An unknown user"} drained this agent {formatAgo(agent.drain.since)}
           {agent.drain.reason !== "" && `: ${agent.drain.reason}`}
         </Notice>
       )}
@@ -70,7 +70,7 @@ export function AgentPage({ name }: { readonly name: string }) {
       <Machine agent={agent} />
       <section class="card" aria-label="Instances">
         {agent.instances.length === 0 ? (
-          <Empty title="It runs nothing now" />
+          <Empty title="No instances are running on this agent" />
         ) : (
           <InstanceTable instances={agent.instances} of="agent" />
         )}
@@ -84,7 +84,7 @@ function Machine({ agent }: { readonly agent: AgentView }) {
   const { cpus, memoryBytes, diskBytes, load, startedAt } = agent;
   if (cpus === undefined) return null;
   const facts = [
-    ["Processor", <Used used={agent.cpuUsed} of={1} />, formatNumberOf(cpus, "core")],
+    ["CPU", <Used used={agent.cpuUsed} of={1} />, formatNumberOf(cpus, "core")],
     [
       "Memory",
       <Used used={agent.memoryUsedBytes} of={memoryBytes} />,
@@ -97,7 +97,7 @@ function Machine({ agent }: { readonly agent: AgentView }) {
     ],
     ["Load", load?.map((value) => value.toFixed(2)).join("  "), "1, 5, 15 minutes"],
     [
-      "Set aside",
+      "Reserved",
       `${Number(agent.reservedCpu.toFixed(2))} ${agent.reservedCpu === 1 ? "core" : "cores"}`,
       formatBytes(agent.reservedMemoryBytes),
     ],
@@ -124,7 +124,7 @@ function DrainButton({ agent }: { readonly agent: AgentView }) {
       const address = `/manage/agents/${encodeURIComponent(name)}/drain`;
       await request("POST", address, body);
       const back = { off: !body.off, reason: agent.drain?.reason };
-      const undone = body.off ? `${name} is drained again` : `${name} takes work again`;
+      const undone = body.off ? `Draining ${name} again` : `${name} accepts instances again`;
       tellWithUndo(done, undone, () => request("POST", address, back), address);
     });
   if (agent.drain) {
@@ -132,9 +132,9 @@ function DrainButton({ agent }: { readonly agent: AgentView }) {
       <button
         type="button"
         class="primary"
-        onClick={() => drain({ off: true }, `${name} takes work again`)}
+        onClick={() => drain({ off: true }, `${name} accepts instances again`)}
       >
-        Let it work again
+        Undrain
       </button>
     );
   }
@@ -147,14 +147,12 @@ function DrainButton({ agent }: { readonly agent: AgentView }) {
         <Confirm
           title={`Drain ${name}?`}
           action="Drain"
-          onConfirm={() =>
-            drain({ reason: "by the dashboard" }, `The work of ${name} moves elsewhere`)
-          }
+          onConfirm={() => drain({ reason: "requested from the dashboard" }, `Draining ${name}`)}
           onClose={() => setAsking(false)}
         >
           <p>
-            {formatNumberOf(instances.length, "instance")} will move to other machines, and it gets
-            no new ones until you let it work again.
+            {formatNumberOf(instances.length, "instance")} will move to other agents. This agent
+            will receive no new instances until you undrain it.
           </p>
         </Confirm>
       )}

@@ -30,12 +30,12 @@ export function AgentsPage() {
       </Header>
       <SchedulerNotice state={state} line={line} />
       {state && all.length === 0 && (
-        <Empty title="No machine has an agent yet" command="portal agent --endpoints HOST:2379">
-          An agent runs workers on its machine. Start one on each machine that is to take part:
+        <Empty title="No agents are registered" command="portal agent --endpoints HOST:2379">
+          An agent runs workers on its machine. Start one on each machine that should run workers:
         </Empty>
       )}
       {all.length > 0 && agents.length === 0 && (
-        <p class="hint">No agent has “{search}” in its name or labels.</p>
+        <p class="hint">No agent name or label contains “{search}”.</p>
       )}
       {agents.length > 0 && (
         <section class="card table-box">
@@ -45,7 +45,7 @@ export function AgentsPage() {
                 <th>Agent</th>
                 <th>State</th>
                 <th class="number">Instances</th>
-                <th>Processor</th>
+                <th>CPU</th>
                 <th>Memory</th>
                 <th>Disk</th>
                 <th>Labels</th>
@@ -79,7 +79,7 @@ function AgentRow({ agent }: { readonly agent: AgentView }) {
         <td data-label="Instances" class="number">
           {instances.length}
         </td>
-        <td data-label="Processor">
+        <td data-label="CPU">
           <Used used={agent.cpuUsed} of={1} />
         </td>
         <td data-label="Memory">
@@ -99,7 +99,8 @@ function AgentRow({ agent }: { readonly agent: AgentView }) {
 
 export function whyLost({ advice }: AgentView): string {
   return (
-    advice ?? "Nothing is heard of this machine. Its work moves elsewhere when its lease has ended."
+    advice ??
+    "This agent has stopped reporting. Its instances will move to other agents when its lease expires."
   );
 }
 

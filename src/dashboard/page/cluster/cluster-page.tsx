@@ -25,7 +25,7 @@ export function ClusterPage() {
     return (
       <>
         <Header title="Cluster" />
-        {failure ? <FailureNotice failure={failure} /> : <Loading text="Asking the members" />}
+        {failure ? <FailureNotice failure={failure} /> : <Loading text="Loading members" />}
       </>
     );
   }
@@ -39,7 +39,7 @@ export function ClusterPage() {
           <>
             <Pill tone={health.tone}>{health.word}</Pill>{" "}
             {formatNumberOf(view.members.length, "member")}
-            {leader && <>, led by {leader.name || leader.id}</>} · revision{" "}
+            {leader && <>, leader {leader.name || leader.id}</>} · revision{" "}
             <span class="number">{formatCount(view.revision)}</span>
           </>
         }

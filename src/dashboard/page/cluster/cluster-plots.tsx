@@ -56,7 +56,7 @@ export function ClusterPlots({ ticks: newest, members }: ClusterPlotsProps) {
       <header class="section-head">
         <h2>Activity</h2>
         {kept.length > 0 && (
-          <Choice label="Time shown" options={SPANS} value={span} onChange={setSpan} />
+          <Choice label="Time range" options={SPANS} value={span} onChange={setSpan} />
         )}
       </header>
       <div class="plots">
@@ -95,11 +95,11 @@ function plotsOf(ticks: readonly ClusterTick[], names: string, isLive: boolean) 
     ["Disk sync, p99", eachMember("fsyncMs99"), formatMs, 2],
     // Lag is computed by polling all members at once, so the members' own history does not include
     // it.
-    [isLive ? "Entries behind" : "Keys", eachMember(isLive ? "lag" : "keys"), formatCount, 10],
+    [isLive ? "Lag (entries)" : "Keys", eachMember(isLive ? "lag" : "keys"), formatCount, 10],
     ["Database", eachMember("dbBytes"), formatBytes, 1e6],
     ["Memory", eachMember("memoryBytes"), formatBytes, 1e8],
-    ["Processor, of one core", eachMember("cpu"), formatShare, 0.1],
-    ["Clients' traffic", traffic, formatByteRate, 1000],
+    ["CPU (% of one core)", eachMember("cpu"), formatShare, 0.1],
+    ["Client traffic", traffic, formatByteRate, 1000],
     ["Watch events", [together("", "watchEvents")], formatRate, 10],
   ] as const;
 }

@@ -12,8 +12,8 @@ export interface Health {
 
 const ALARMS: Readonly<Record<string, string>> = {
   nospace:
-    "has no space left. If its disk is full, make room there. If its quota is used up, the cluster takes no writes: compact, then end the alarm: portal alarm disarm",
-  corrupt: "has other data than the rest. Replace that member.",
+    "is out of space. If its disk is full, free some space. If it has reached its quota, the cluster rejects writes until you compact the store and run: portal alarm disarm",
+  corrupt: "has data that differs from the other members. Replace this member.",
 };
 
 export function clusterHealth({ members, alarms }: ClusterView): Health {
@@ -23,16 +23,18 @@ export function clusterHealth({ members, alarms }: ClusterView): Health {
   const needed = Math.floor(voters.length / 2) + 1;
   const problems = alarms.map(({ member, alarm }) => `${member} ${ALARMS[alarm] ?? alarm}`);
   for (const { name, id, problem } of silent) {
-    problems.push(`${name || id} does not answer${problem ? `: ${problem}` : ""}.`);
+    problems.push(`${name || id} is unreachable${problem ? `: ${problem}` : ""}.`);
   }
   if (!members.some(({ isLeader }) => isLeader)) {
-    problems.unshift("There is no leader: nothing can be written until one is elected.");
+    problems.unshift("The cluster has no leader and cannot accept writes until one is elected.");
     return { tone: "bad", word: "No leader", problems };
   }
   if (alarms.length > 0) return { tone: "bad", word: "Alarm", problems };
   if (silent.length === 0) return { tone: "good", word: "Healthy", problems };
   if (answering <= needed && answering < voters.length) {
-    problems.push("If one more member fails, the cluster stops taking writes.");
+    problems.push(
+      "If one more member fails, the cluster will lose quorum and stop accepting writes.",
+    );
   }
   return { tone: "warn", word: "Degraded", problems };
 }

@@ -19,7 +19,7 @@ export function MemberTable({ members, last }: MemberTableProps) {
               <th>Member</th>
               <th>Role</th>
               <th>Version</th>
-              <th class="number">Behind</th>
+              <th class="number">Lag</th>
               <th class="number">Database</th>
               <th class="number">Keys</th>
               <th class="number">Watches</th>
@@ -52,7 +52,7 @@ function MemberRow(props: {
         <Role member={member} />
       </td>
       <td data-label="Version">{status?.version ?? "–"}</td>
-      <td data-label="Behind" class="number">
+      <td data-label="Lag" class="number">
         {status ? formatCount(status.lag) : "–"}
       </td>
       <td data-label="Database" class="number">
@@ -72,14 +72,14 @@ function MemberRow(props: {
 }
 
 function Role({ member: { status, isLeader, isLearner } }: { readonly member: MemberView }) {
-  if (!status) return <Pill tone="bad">No answer</Pill>;
+  if (!status) return <Pill tone="bad">Unreachable</Pill>;
   if (isLeader) return <Pill tone="good">Leader</Pill>;
   return <Pill tone="quiet">{isLearner ? "Learner" : "Follower"}</Pill>;
 }
 
 function Database({ status }: { readonly status: NonNullable<MemberView["status"]> }) {
   const { dbBytes, dbInUseBytes, quotaBytes } = status;
-  const title = `${formatBytes(dbInUseBytes)} in use${quotaBytes > 0 ? `, ${formatBytes(quotaBytes)} allowed` : ""}`;
+  const title = `${formatBytes(dbInUseBytes)} in use${quotaBytes > 0 ? `, quota ${formatBytes(quotaBytes)}` : ""}`;
   return <span title={title}>{formatBytes(dbBytes)}</span>;
 }
 

@@ -44,14 +44,13 @@ export function KeyHistory({ name, current, mayWrite, onChanged }: KeyHistoryPro
       const url = withQuery("/api/history", { key: name, ...query });
       const page = await request<HistoryView>("GET", url);
       setMore([...more, page]);
-      if (page.entries.length === 0)
-        tell("There is nothing before that, as far as the store remembers");
+      if (page.entries.length === 0) tell("No earlier history is available");
     });
   const mayHaveEarlier =
     !isGone && last.before === undefined && !last.compacted && more.length === 0;
   return (
     <>
-      {entries.length === 0 && <p class="hint">The store remembers nothing of this key.</p>}
+      {entries.length === 0 && <p class="hint">This key has no recorded history.</p>}
       <ol class="history">
         {entries.map((entry) => (
           <Version
@@ -71,10 +70,10 @@ export function KeyHistory({ name, current, mayWrite, onChanged }: KeyHistoryPro
           class="wide"
           onClick={() => load({ before: oldest.modRevision, earlier: "true" })}
         >
-          Look before its creation
+          Show history before the key was created
         </button>
       )}
-      {last.compacted && <p class="hint">What was before has been compacted away.</p>}
+      {last.compacted && <p class="hint">Older history has been compacted.</p>}
     </>
   );
 }
@@ -97,10 +96,10 @@ function Version(props: KeyHistoryProps & { readonly entry: HistoryEntry }) {
       const { current: old } = await request<KeyView>("GET", url);
       if (!old) return;
       if (old.value.truncated) {
-        tell("That value is too large to be put back from here", { kind: "problem" });
+        tell("This value is too large to restore from the dashboard", { kind: "problem" });
         return;
       }
-      const done = `${name} holds again what it held at revision ${formatCount(entry.modRevision)}`;
+      const done = `Restored ${name} to revision ${formatCount(entry.modRevision)}`;
       await putKey({ key: name, value: old.value, seen: current, onChanged }, done);
     });
   return (
@@ -119,11 +118,11 @@ function Version(props: KeyHistoryProps & { readonly entry: HistoryEntry }) {
         <span class="number">{formatBytes(entry.value.bytes)}</span>
       </button>
       {isCurrent ? (
-        <span class="tag">now</span>
+        <span class="tag">current</span>
       ) : (
         mayWrite && (
           <button type="button" class="link" onClick={putBack}>
-            Put back
+            Restore
           </button>
         )
       )}

@@ -43,19 +43,19 @@ export function KeyPanel({ name, prefix, onChanged }: KeyPanelProps) {
     attempt(async () => {
       const reply = await request<ChangeReply>("DELETE", "/api/key", { key: name, expected });
       changed();
-      offerRestore({ key: name, revision: reply.revision }, `${name} deleted`, changed);
+      offerRestore({ key: name, revision: reply.revision }, `Deleted ${name}`, changed);
     });
   return (
     <section class="card key-panel" aria-label={`Key ${name}`}>
       <header>
-        <a class="back" href={linkTo(["keys"], { prefix })} aria-label="Back to the names">
+        <a class="back" href={linkTo(["keys"], { prefix })} aria-label="Back to the key list">
           <Icon name="back" />
         </a>
         <h2 class="key-name">{name}</h2>
       </header>
       <FailureNotice failure={failure} isOld={view !== undefined} />
       {view && <Facts view={view} />}
-      <fieldset class="tabs" aria-label="What to show">
+      <fieldset class="tabs" aria-label="View">
         <button type="button" aria-pressed={mode === "value"} onClick={() => setMode("value")}>
           Value
         </button>
@@ -89,18 +89,18 @@ export function KeyPanel({ name, prefix, onChanged }: KeyPanelProps) {
       )}
       {(mode === "value" || mode === "delete") && current && <ValueViewer value={current.value} />}
       {mode === "value" && view && !current && (
-        <p class="hint">This key does not exist now. Its history may still have what it held.</p>
+        <p class="hint">This key does not exist. Its history may contain earlier values.</p>
       )}
       {mode === "delete" && current && (
         <Confirm
           title="Delete this key?"
-          action="Delete it"
+          action="Delete"
           onConfirm={() => remove(current.modRevision)}
           onClose={() => setMode("value")}
         >
           <p>
-            <code>{name}</code> with {formatBytes(current.value.bytes)} goes. It can be put back
-            from its history until the store is compacted.
+            <code>{name}</code> ({formatBytes(current.value.bytes)}) will be deleted. You can
+            restore it from its history until the store is compacted.
           </p>
         </Confirm>
       )}
@@ -121,15 +121,16 @@ function Facts({ view: { current, leaseTtlSeconds } }: { readonly view: KeyView 
         <dd>{formatCount(current.version)}</dd>
       </div>
       <div>
-        <dt>Changed at revision</dt>
+        <dt>Modified at revision</dt>
         <dd>{formatCount(current.modRevision)}</dd>
       </div>
       {current.lease && (
         <div>
-          <dt>Goes with lease</dt>
+          <dt>Lease</dt>
           <dd>
             <a href={linkTo(["leases"], { id: current.lease })}>{current.lease}</a>
-            {leaseTtlSeconds !== undefined && ` in ${formatDuration(leaseTtlSeconds * 1000)}`}
+            {leaseTtlSeconds !== undefined &&
+              `, expires in ${formatDuration(leaseTtlSeconds * 1000)}`}
           </dd>
         </div>
       )}

@@ -43,7 +43,7 @@ export function KeysPage({ prefix, selected }: KeysPageProps) {
         )}
       </Header>
       <div class={`keys-page${selected === undefined ? "" : " has-key"}`}>
-        <section class="card level" aria-label="Names">
+        <section class="card level" aria-label="Key list">
           <PrefixField prefix={prefix} />
           <LevelList prefix={prefix} selected={selected} changes={changes} onChanged={changed} />
         </section>

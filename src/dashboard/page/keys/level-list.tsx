@@ -88,10 +88,10 @@ export function LevelList(props: LevelListProps) {
         </button>
       )}
       <footer class="level-foot">
-        <span>{formatNumberOf(level.count, "key")} in all</span>
+        <span>{formatNumberOf(level.count, "key")} in total</span>
         {prefix !== "" && mayWrite(prefix) && (
           <button type="button" class="link danger" onClick={() => setDeleting(true)}>
-            Delete all of them
+            Delete all
           </button>
         )}
       </footer>
@@ -114,7 +114,7 @@ function Entry(props: {
   const { entry, prefix, isSelected } = props;
   const isFolder = entry.kind === "folder";
   const level = prefix.slice(0, prefix.lastIndexOf("/") + 1);
-  const name = entry.key.slice(level.length) || "(the name of this level itself)";
+  const name = entry.key.slice(level.length) || "(empty name)";
   const query = isFolder ? { prefix: entry.key } : { prefix, key: entry.key };
   return (
     <li>
@@ -134,10 +134,10 @@ function Entry(props: {
 }
 
 function NothingHere({ prefix }: { readonly prefix: string }) {
-  if (prefix !== "") return <Empty title="No key begins so">Take something away at its end.</Empty>;
+  if (prefix !== "") return <Empty title="No keys match this prefix">Try a shorter prefix.</Empty>;
   return (
     <Empty title="There are no keys yet" command="portal put greeting hello">
-      Make the first one here with <kbd>n</kbd>, or in a terminal:
+      Press <kbd>n</kbd> to create one, or run:
     </Empty>
   );
 }
@@ -154,7 +154,7 @@ function DeleteAll(props: {
     attempt(async () => {
       const { revision, count } = await request<ChangeReply>("DELETE", "/api/key", { prefix });
       onChanged();
-      offerRestore({ prefix, revision }, `${formatNumberOf(count, "key")} deleted`, onChanged);
+      offerRestore({ prefix, revision }, `Deleted ${formatNumberOf(count, "key")}`, onChanged);
     });
   return (
     <Confirm
@@ -164,8 +164,8 @@ function DeleteAll(props: {
       onClose={onClose}
     >
       <p>
-        Everything whose name begins with <code>{prefix}</code> goes, at all levels. Programs that
-        use these keys see it at once.
+        All keys that start with <code>{prefix}</code> will be deleted, including those in
+        subfolders. Programs that use these keys are affected immediately.
       </p>
     </Confirm>
   );

@@ -52,21 +52,21 @@ export function LiveChanges({ prefix, onChanged }: LiveChangesProps) {
   // Render nothing here, because the key list already shows which prefixes the user may read.
   if (isForbidden || line === "forbidden") return null;
   return (
-    <section class="card live" aria-label="Changes as they happen">
+    <section class="card live" aria-label="Live changes">
       <header>
-        <h2>Changes as they happen</h2>
+        <h2>Live changes</h2>
         <Pill tone={isPaused ? "quiet" : line === "open" ? "good" : "busy"}>
           {isPaused ? "Paused" : line === "open" ? "Live" : "Connecting"}
         </Pill>
         <button type="button" class="link" onClick={() => setPaused(!isPaused)}>
-          {isPaused ? "Go on" : "Pause"}
+          {isPaused ? "Resume" : "Pause"}
         </button>
       </header>
       {problem && <Notice tone="bad">{problem.message}</Notice>}
       {shown.length === 0 ? (
         <p class="hint">
           Nothing has changed {prefix === "" ? "" : `under ${prefix} `}since this page was opened.
-          Choose a key to see what it holds.
+          Select a key to see its value.
         </p>
       ) : (
         <ol class="feed">

@@ -15,7 +15,7 @@ export function NewKey({ prefix, onClose, onChanged }: NewKeyProps) {
     const key = field("key");
     // Form data may normalize line endings to CRLF, so convert them back to LF.
     const text = field("value").replaceAll("\r\n", "\n");
-    await putKey({ key, value: { text }, seen: undefined, onChanged }, `${key} created`);
+    await putKey({ key, value: { text }, seen: undefined, onChanged }, `Created ${key}`);
     goTo(linkTo(["keys"], { prefix, key }));
   };
   return (

@@ -7,10 +7,10 @@ import { Icon } from "../parts/icon.tsx";
 
 export function OwnPrefixes() {
   const { prefixes = [] } = useRights();
-  if (prefixes.length === 0) return <Empty title="Your user may not read these keys" />;
+  if (prefixes.length === 0) return <Empty title="You do not have permission to read these keys" />;
   return (
     <>
-      <p class="hint level-hint">Your user may read what begins with:</p>
+      <p class="hint level-hint">You can read keys with these prefixes:</p>
       <ul class="names">
         {prefixes.map((prefix) => (
           <li key={prefix}>

@@ -36,14 +36,14 @@ export function PrefixField({ prefix }: { readonly prefix: string }) {
           type="search"
           value={text}
           placeholder="Prefix, such as app/users/"
-          aria-label="Show keys that begin with"
+          aria-label="Key prefix"
           spellcheck={false}
           autocapitalize="off"
           onInput={(event) => setText(event.currentTarget.value)}
           onKeyDown={leaveWithKeys}
         />
       </label>
-      <nav class="crumbs" aria-label="Way back">
+      <nav class="crumbs" aria-label="Breadcrumbs">
         <a href={linkTo(["keys"])}>All keys</a>
         {levels(prefix).map(({ name, path }) => (
           <a key={path} href={linkTo(["keys"], { prefix: path })}>

@@ -30,5 +30,5 @@ export async function putKey({ key, value, seen, onChanged }: Put, done: string)
       : request("DELETE", "/api/key", { key, expected: revision }));
     onChanged();
   };
-  tellWithUndo(done, seen ? `${key} is as it was` : `${key} is gone again`, undo, key);
+  tellWithUndo(done, seen ? `Restored ${key}` : `Deleted ${key}`, undo, key);
 }

@@ -11,8 +11,8 @@ export function offerRestore(what: RestoreRequest, text: string, onChanged: () =
     attempt(async () => {
       const { count, skipped } = await request<RestoreReply>("POST", "/api/restore", what);
       onChanged();
-      const rest = skipped > 0 ? `; ${skipped} left alone: on a lease, or there again` : "";
-      tell(`${formatNumberOf(count, "key")} put back${rest}`);
+      const rest = skipped > 0 ? `; skipped ${skipped} that had a lease or had been recreated` : "";
+      tell(`Restored ${formatNumberOf(count, "key")}${rest}`);
     });
   tell(text, { action: { label: "Undo", run } });
 }

@@ -33,7 +33,7 @@ export function ValueEditor({ name, current, onChanged, onClose }: ValueEditorPr
     setBusy(true);
     try {
       const value = isBinary ? { base64: fromHex(text) } : { text: written(text, seen.value) };
-      await putKey({ key: name, value, seen, onChanged }, `${name} saved`);
+      await putKey({ key: name, value, seen, onChanged }, `Saved ${name}`);
       onClose();
     } catch (error) {
       if (!(error instanceof RequestFailure)) throw error;
@@ -46,7 +46,7 @@ export function ValueEditor({ name, current, onChanged, onClose }: ValueEditorPr
       <FailureNotice failure={failure} />
       {isOvertaken && (
         <Notice tone="warn">
-          Somebody has changed this key while you edit.{" "}
+          This key changed while you were editing it.{" "}
           <button
             type="button"
             class="link"
@@ -55,7 +55,7 @@ export function ValueEditor({ name, current, onChanged, onClose }: ValueEditorPr
               setFailure(undefined);
             }}
           >
-            Write over theirs
+            Keep my version
           </button>{" "}
           or{" "}
           <button
@@ -67,7 +67,7 @@ export function ValueEditor({ name, current, onChanged, onClose }: ValueEditorPr
               setFailure(undefined);
             }}
           >
-            take theirs
+            load the new value
           </button>
         </Notice>
       )}
@@ -83,7 +83,7 @@ export function ValueEditor({ name, current, onChanged, onClose }: ValueEditorPr
           if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) void save(event);
         }}
       />
-      {jsonProblem && <p class="hint warn">This was JSON and is none any more: {jsonProblem}</p>}
+      {jsonProblem && <p class="hint warn">The value is no longer valid JSON: {jsonProblem}</p>}
       <div class="dialog-buttons">
         <button type="button" onClick={onClose}>
           Cancel

@@ -45,7 +45,7 @@ export function ValueViewer({ value }: { readonly value: ValueView }) {
         </button>
       </div>
       {value.bytes === 0 ? (
-        <p class="hint">It is empty.</p>
+        <p class="hint">The value is empty.</p>
       ) : (
         // biome-ignore lint/a11y/noNoninteractiveTabindex: long values are scrolled, also with keys.
         <pre tabIndex={0}>
@@ -54,7 +54,8 @@ export function ValueViewer({ value }: { readonly value: ValueView }) {
       )}
       {value.truncated && (
         <p class="hint">
-          This is the beginning of {formatBytes(value.bytes)}. Read all of it with: portal get
+          Showing the start of a value of {formatBytes(value.bytes)}. To read all of it, run: portal
+          get
         </p>
       )}
     </div>

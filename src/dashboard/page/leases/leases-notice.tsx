@@ -11,8 +11,8 @@ export function LeasesNotice(props: {
 }) {
   if (props.failure?.code !== "forbidden" || props.isOld) return <FailureNotice {...props} />;
   return (
-    <Empty title="Your user may not see leases and locks">
-      The store lists them only for somebody who may read every key that is on a lease.
+    <Empty title="You do not have permission to view leases and locks">
+      Listing leases requires read access to every key that is attached to one.
     </Empty>
   );
 }

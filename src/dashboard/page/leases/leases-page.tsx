@@ -34,8 +34,9 @@ export function LeasesPage({ id = "" }: { readonly id?: string | undefined }) {
       <LeasesNotice failure={failure} isOld={value !== undefined} />
       {!value && !failure && <Loading />}
       {value && value.leases.length === 0 && (
-        <Empty title="No lease is held" command="portal lease grant 60">
-          Keys that are put with a lease go when their owner stops renewing it. Grant one with:
+        <Empty title="No active leases" command="portal lease grant 60">
+          Keys attached to a lease are deleted when its owner stops renewing it. To grant a lease,
+          run:
         </Empty>
       )}
       {leases.length > 0 && (
@@ -44,9 +45,9 @@ export function LeasesPage({ id = "" }: { readonly id?: string | undefined }) {
             <thead>
               <tr>
                 <th>Lease</th>
-                <th>Keys that go with it</th>
-                <th class="number">Left</th>
-                <th class="number">Of</th>
+                <th>Attached keys</th>
+                <th class="number">Remaining</th>
+                <th class="number">TTL</th>
                 <th>
                   <span class="unseen">Actions</span>
                 </th>
@@ -65,7 +66,7 @@ export function LeasesPage({ id = "" }: { readonly id?: string | undefined }) {
         </section>
       )}
       {value && value.leases.length > 0 && leases.length === 0 && (
-        <p class="hint">No lease and no key on one has “{search}” in its name.</p>
+        <p class="hint">No lease id or attached key contains “{search}”.</p>
       )}
       {ending && <EndLease lease={ending} onEnded={reload} onClose={() => setEnding(undefined)} />}
     </>
@@ -94,10 +95,10 @@ function LeaseRow({
         {more > 0 && <span class="muted">and {formatCount(more)} more</span>}
         {lease.keyCount === 0 && <span class="muted">none</span>}
       </td>
-      <td data-label="Left" class="number">
+      <td data-label="Remaining" class="number">
         {formatDuration(lease.ttlSeconds * 1000)}
       </td>
-      <td data-label="Of" class="number">
+      <td data-label="TTL" class="number">
         {formatDuration(lease.grantedTtlSeconds * 1000)}
       </td>
       <td class="row-actions state">
@@ -106,9 +107,9 @@ function LeaseRow({
             type="button"
             class="link danger"
             onClick={onEnd}
-            aria-label={`End lease ${lease.id}`}
+            aria-label={`Revoke lease ${lease.id}`}
           >
-            End
+            Revoke
           </button>
         )}
       </td>
@@ -126,17 +127,17 @@ function EndLease(props: {
     attempt(async () => {
       await request<ChangeReply>("DELETE", "/api/leases", { id: lease.id });
       onEnded();
-      tell(`Lease ${lease.id} ended`);
+      tell(`Revoked lease ${lease.id}`);
     });
   return (
-    <Confirm title="End this lease?" action="End it" onConfirm={end} onClose={onClose}>
+    <Confirm title="Revoke this lease?" action="Revoke" onConfirm={end} onClose={onClose}>
       {lease.keyCount === 0 ? (
-        <p>No key hangs on it. Whoever holds it is told that it is gone.</p>
+        <p>No keys are attached to this lease. Its holder will no longer be able to renew it.</p>
       ) : (
         <>
           <p>
-            {formatNumberOf(lease.keyCount, "key")} would be deleted with it, and not come back by
-            Undo:
+            {formatNumberOf(lease.keyCount, "key")} will be deleted with the lease. This cannot be
+            undone.
           </p>
           <ul class="plain mono">
             {lease.keys.slice(0, 10).map((key) => (

@@ -32,12 +32,12 @@ export function LocksPage() {
       {!value && !failure && <Loading />}
       {value && !value.complete && (
         <Notice tone="warn">
-          There are more leases than this page looks at: some locks may be missing.
+          There are too many leases to inspect them all, so some locks may be missing.
         </Notice>
       )}
       {value && value.locks.length === 0 && (
-        <Empty title="Nobody holds a lock" command="portal lock reports/nightly -- ./make-reports">
-          Locks and elections of all clients stand here while somebody holds or wants them. Try one:
+        <Empty title="No locks are held" command="portal lock reports/nightly -- ./make-reports">
+          Locks and elections appear here while a client holds or waits for them. To try one, run:
         </Empty>
       )}
       <div class="cards">
@@ -54,14 +54,14 @@ function LockCard({ lock: { name, kind, holder, waiting } }: { readonly lock: Lo
     <section class="card lock" aria-label={name}>
       <h2 class="mono">{name}</h2>
       <dl>
-        <dt>{kind === "lock" ? "Held by" : "Led by"}</dt>
+        <dt>{kind === "lock" ? "Held by" : "Leader"}</dt>
         <dd>
           <ContenderLine contender={holder} />
         </dd>
         <dt>Waiting</dt>
         <dd>
           {waiting.length === 0 ? (
-            <span class="muted">nobody</span>
+            <span class="muted">none</span>
           ) : (
             <ol class="plain">
               {waiting.map((contender) => (

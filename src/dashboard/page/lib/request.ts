@@ -38,7 +38,7 @@ export async function request<Reply>(
 }
 
 export function failureOf(reply: ErrorReply | undefined, status: number): RequestFailure {
-  const { code = "failed", message = `The server answered with status ${status}.` } = reply ?? {};
+  const { code = "failed", message = `The server responded with status ${status}.` } = reply ?? {};
   const fields = reply?.fields?.map(({ field, message }) => `${field}: ${message}`) ?? [];
   const hint = [reply?.hint, ...fields].filter(Boolean).join(" ");
   return new RequestFailure({ code, message, ...(hint !== "" && { hint }) });
@@ -67,8 +67,8 @@ async function send(method: Method, url: string, body?: object, signal?: AbortSi
     if (signal?.aborted) throw error;
     throw new RequestFailure({
       code: "offline",
-      message: "The server that this page came from does not answer.",
-      hint: "It may have been stopped. This page goes on by itself when it is back.",
+      message: "Cannot reach the dashboard server.",
+      hint: "It may have been stopped. This page will reconnect automatically.",
     });
   }
 }

@@ -5,13 +5,13 @@ import { useStore } from "../lib/store.ts";
 import { Dialog } from "./dialog.tsx";
 
 const GENERAL: readonly Shortcut[] = [
-  { keys: "/", text: "Search on this page" },
-  { keys: "j k", text: "Next and previous row" },
+  { keys: "/", text: "Search this page" },
+  { keys: "j k", text: "Next or previous row" },
   { keys: "Enter", text: "Open the row" },
-  { keys: "n", text: "New key, or new worker" },
-  { keys: "t", text: "Light, dark, or as the system" },
-  { keys: "Esc", text: "Close, or cancel an edit" },
-  { keys: "?", text: "These shortcuts" },
+  { keys: "n", text: "New key or worker" },
+  { keys: "t", text: "Switch the theme" },
+  { keys: "Esc", text: "Close or cancel" },
+  { keys: "?", text: "Show this help" },
 ];
 
 export function Help({ pages }: { readonly pages: readonly Shortcut[] }) {

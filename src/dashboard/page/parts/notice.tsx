@@ -36,7 +36,7 @@ export function FailureNotice(props: {
           <Sentence text={failure.hint} />
         </span>
       )}
-      {isOld && <span> What you see is from before.</span>}
+      {isOld && <span> The data shown may be out of date.</span>}
     </Notice>
   );
 }

@@ -34,15 +34,12 @@ export function DeploymentsPage() {
     <>
       <Header
         title="Deployments"
-        lead={state && (rolling === 0 ? "None under way" : `${rolling} under way`)}
+        lead={state && (rolling === 0 ? "None in progress" : `${rolling} in progress`)}
       />
       <SchedulerNotice state={state} line={line} />
       {state && deployed.length === 0 && (
-        <Empty
-          title="Nothing has been deployed yet"
-          command="portal worker create hello -- node hello.js"
-        >
-          Each change of what a worker runs is rolled out here, and taken back when it fails.
+        <Empty title="No deployments yet" command="portal worker create hello -- node hello.js">
+          Changing a worker starts a deployment, which is rolled back if it fails.
         </Empty>
       )}
       {deployed.length > 0 && (
@@ -53,9 +50,9 @@ export function DeploymentsPage() {
                 <th>Worker</th>
                 <th class="number">Generation</th>
                 <th>State</th>
-                <th>Replaced</th>
-                <th class="number">Began</th>
-                <th class="number">Took</th>
+                <th>Progress</th>
+                <th class="number">Started</th>
+                <th class="number">Duration</th>
                 <th>
                   <span class="unseen">History</span>
                 </th>
@@ -92,17 +89,17 @@ function DeploymentRow({ worker }: { readonly worker: Deployed }) {
         <td data-label="State" class="state">
           <Pill tone={TONES[state] ?? "quiet"}>{state.replace("-", " ")}</Pill>
         </td>
-        <td data-label="Replaced" class={isRolling ? undefined : "aside"}>
+        <td data-label="Progress" class={isRolling ? undefined : "aside"}>
           {isRolling ? (
             <Meter isGoal share={wanted === 0 ? 1 : done / wanted} text={`${done} of ${wanted}`} />
           ) : (
             <span class="muted">–</span>
           )}
         </td>
-        <td data-label="Began" class="number">
+        <td data-label="Started" class="number">
           {formatAgo(startedAt)}
         </td>
-        <td data-label="Took" class="number">
+        <td data-label="Duration" class="number">
           {formatDuration((isRolling ? Date.now() : progressAt) - startedAt)}
         </td>
         <td class="row-actions">

@@ -17,16 +17,16 @@ export function EventsPage() {
   );
   return (
     <>
-      <Header title="Events" lead="What happened to workers and agents, newest first">
-        {state && <SearchField value={search} onInput={setSearch} label="Worker, agent or word" />}
+      <Header title="Events" lead="Recent worker and agent events, newest first">
+        {state && <SearchField value={search} onInput={setSearch} label="Worker, agent or text" />}
       </Header>
       <SchedulerNotice state={state} line={line} />
       {state && state.events.length === 0 && (
-        <Empty title="Nothing has happened yet">
-          Starts, ends, restarts and moves of workers are told here for a day.
+        <Empty title="No events yet">
+          Worker starts, exits, restarts and moves are listed here for one day.
         </Empty>
       )}
-      {search !== "" && events.length === 0 && <p class="hint">No event has “{search}” in it.</p>}
+      {search !== "" && events.length === 0 && <p class="hint">No event contains “{search}”.</p>}
       {events.length > 0 && (
         <section class="card" aria-label="Events">
           <EventList events={events} />

@@ -24,9 +24,9 @@ export function InstanceTable({ instances, of }: InstanceTableProps) {
             <th>Instance</th>
             <th>State</th>
             {of === "worker" && <th>Agent</th>}
-            <th class="number">Up</th>
+            <th class="number">Uptime</th>
             <th class="number">Restarts</th>
-            <th class="number">Processor</th>
+            <th class="number">CPU</th>
             <th class="number">Memory</th>
             <th>
               <span class="unseen">Logs</span>
@@ -66,13 +66,13 @@ function InstanceRow(props: { readonly instance: InstanceView; readonly of: "wor
           </Pill>
         </td>
         {of === "worker" && <AgentCell agent={agent} />}
-        <td data-label="Up" class="number">
+        <td data-label="Uptime" class="number">
           {isAlive ? formatDuration(Date.now() - startedAt) : "–"}
         </td>
         <td data-label="Restarts" class="number">
           {restarts}
         </td>
-        <td data-label="Processor" class="number">
+        <td data-label="CPU" class="number">
           {isAlive ? formatShare(cpuUsed) : "–"}
         </td>
         <td data-label="Memory" class="number">

@@ -15,19 +15,19 @@ export function SchedulerNotice({ state, line }: SchedulerNoticeProps) {
   if (line === "forbidden") {
     return (
       <Empty
-        title="Your user may not see the scheduler"
+        title="You do not have permission to view the scheduler"
         command="portal role grant-permission ROLE read scheduler --prefix"
       >
-        An administrator can allow it for one of your roles. With <code>readwrite</code> you could
-        also change workers and read their logs.
+        An administrator can grant read access to one of your roles. With <code>readwrite</code>{" "}
+        access, you can also change workers and read their logs.
       </Empty>
     );
   }
   if (line === "broken") {
     return (
       <Notice tone="warn">
-        The connection to the server is broken. What you see may be old; this page tries again by
-        itself.
+        The connection to the server was lost, so the data shown may be out of date. This page will
+        reconnect automatically.
       </Notice>
     );
   }
@@ -35,7 +35,7 @@ export function SchedulerNotice({ state, line }: SchedulerNoticeProps) {
   if (state.storeProblem === undefined) return null;
   return (
     <Notice tone="warn">
-      The store does not answer: {state.storeProblem} What you see may be old.
+      The store is unavailable: {state.storeProblem} The data shown may be out of date.
     </Notice>
   );
 }

@@ -34,7 +34,7 @@ function sentencesOf(worker: WorkerView, now: number): string[] {
   if (last?.state === "failed" && !worker.stopped) return [`The last run failed: ${last.message}`];
   const shaky = instances.find((one) => isShaky(one, now));
   return shaky
-    ? [`${shaky.id} has just started again: ${formatNumberOf(shaky.restarts, "restart")} so far`]
+    ? [`${shaky.id} restarted recently (${formatNumberOf(shaky.restarts, "restart")} so far)`]
     : [];
 }
 

@@ -37,7 +37,7 @@ export function UsagePlots({ of, name, cores }: UsagePlotsProps) {
       <header class="section-head">
         <h2>Usage</h2>
         <Choice
-          label="Time shown"
+          label="Time range"
           options={{ hour: "Hour", day: "Day" }}
           value={span}
           onChange={setSpan}
@@ -46,10 +46,10 @@ export function UsagePlots({ of, name, cores }: UsagePlotsProps) {
       <FailureNotice failure={failure} isOld={value !== undefined} />
       {value && value.missing.length > 0 && (
         <Notice tone="warn">
-          No answer from {value.missing.join(", ")}: that part is missing.
+          No response from {value.missing.join(", ")}, so the plots are incomplete.
         </Notice>
       )}
-      {plots ?? (!failure && <Loading text="Asking the agents" />)}
+      {plots ?? (!failure && <Loading text="Loading usage" />)}
     </section>
   );
 }
@@ -63,7 +63,7 @@ function Plots({
 }) {
   const { at, cpuUsed, memoryBytes, stepMs } = usage;
   const from = memoryBytes.findIndex((bytes) => bytes !== null);
-  if (from < 0) return <p class="card empty">Nothing ran for long enough to be measured.</p>;
+  if (from < 0) return <p class="card empty">No instance has run long enough to be measured.</p>;
   // The latest interval may not have been measured yet.
   const to = memoryBytes.at(-1) === null ? -1 : undefined;
   const line = (values: UsageView["cpuUsed"]) => [{ label: "", values: values.slice(from, to) }];
@@ -71,7 +71,7 @@ function Plots({
   return (
     <div class="plots">
       <Plot
-        title={cores ? "Processor" : "Processor, of one core"}
+        title={cores ? "CPU" : "CPU (% of one core)"}
         lines={line(cpuUsed.map((used) => used && used / (cores || 1)))}
         format={formatShare}
         atLeast={0.1}

@@ -27,7 +27,7 @@ export async function changeWorker(
   if (verb === "restart") return tell(done);
   tellWithUndo(
     done,
-    `${name} is as it was`,
+    `Reverted the change to ${name}`,
     () => {
       if (verb === "scale") return send(verb, { count: spec.count, expectedRevision });
       if (verb === "stop") return send("start", { expectedRevision });

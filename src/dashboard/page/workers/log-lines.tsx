@@ -46,7 +46,7 @@ export function LogLines({ name, lines, search, placeholder }: LogLinesProps) {
       </pre>
       {!isAtEnd && (
         <button type="button" class="to-end" onClick={() => setAtEnd(true)}>
-          To the end
+          Jump to end
         </button>
       )}
     </>

@@ -23,7 +23,7 @@ export function NewWorker({ onClose }: { readonly onClose: () => void }) {
     const { revision } = await request<WorkerView>("POST", "/manage/create", body);
     const address = addressOf(field("name"));
     const stop = () => request("POST", `${address}/stop`, { expectedRevision: revision });
-    tellWithUndo(`${body.name} created`, `${body.name} is stopped`, stop, address);
+    tellWithUndo(`Created ${body.name}`, `Stopped ${body.name}`, stop, address);
     goTo(linkTo(["workers", field("name")]));
   };
   return (
@@ -43,8 +43,8 @@ export function NewWorker({ onClose }: { readonly onClose: () => void }) {
         />
       </label>
       <label>
-        Folder to run it in
-        <input name="directory" spellcheck={false} class="mono" placeholder="The agent's own" />
+        Working directory
+        <input name="directory" spellcheck={false} class="mono" placeholder="The agent's default" />
       </label>
       <div class="fields">
         <label>
@@ -54,14 +54,14 @@ export function NewWorker({ onClose }: { readonly onClose: () => void }) {
         <label>
           Runs
           <select value={when} onChange={({ currentTarget }) => setWhen(currentTarget.value)}>
-            <option value="always">always</option>
-            <option value="once">until it is done</option>
-            <option value="schedule">by a schedule</option>
+            <option value="always">continuously</option>
+            <option value="once">once, to completion</option>
+            <option value="schedule">on a schedule</option>
           </select>
         </label>
         {when === "schedule" && (
           <label>
-            Schedule, in UTC
+            Cron schedule (UTC)
             <input name="cron" required class="mono" placeholder="0 3 * * *" />
           </label>
         )}

@@ -31,8 +31,8 @@ export function RunTable({
             <th>Run</th>
             <th>Result</th>
             <th>Agent</th>
-            <th class="number">Began</th>
-            <th class="number">Took</th>
+            <th class="number">Started</th>
+            <th class="number">Duration</th>
             <th>
               <span class="unseen">Logs</span>
             </th>
@@ -75,10 +75,10 @@ function RunRow({ name, run }: { readonly name: string; readonly run: RunView })
           </Pill>
         </td>
         <AgentCell agent={agent} />
-        <td data-label="Began" class="number">
+        <td data-label="Started" class="number">
           {startedAt ? formatAgo(startedAt) : "–"}
         </td>
-        <td data-label="Took" class="number">
+        <td data-label="Duration" class="number">
           {startedAt ? took(endedAt - startedAt) : "–"}
         </td>
         <td class="row-actions">

@@ -11,28 +11,30 @@ import { addressOf, changeWorker } from "./change-worker.ts";
 
 type Question = "restart" | "stop" | "delete";
 
+const progressLabels = { restart: "Restarting", stop: "Stopping", start: "Starting" } as const;
+
 export function WorkerActions({ worker }: { readonly worker: WorkerView }) {
   const [question, setQuestion] = useState<Question>();
   const { name, stopped, spec } = worker;
   const change = (verb: "restart" | "stop" | "start") =>
-    attempt(() => changeWorker(worker, verb, `${name} ${verb}s`));
+    attempt(() => changeWorker(worker, verb, `${progressLabels[verb]} ${name}`));
   const scale = (count: number) => {
-    const done = `${name} goes from ${spec.count} to ${formatNumberOf(count, "instance")}`;
+    const done = `Scaling ${name} from ${spec.count} to ${formatNumberOf(count, "instance")}`;
     return attempt(() => changeWorker(worker, "scale", done, { count }));
   };
   return (
     <>
-      <fieldset class="stepper" aria-label="Instances wanted">
+      <fieldset class="stepper" aria-label="Instance count">
         <button
           type="button"
-          aria-label="One less"
+          aria-label="Scale down"
           disabled={spec.count === 0}
           onClick={() => scale(spec.count - 1)}
         >
           −
         </button>
         <output>{spec.count}</output>
-        <button type="button" aria-label="One more" onClick={() => scale(spec.count + 1)}>
+        <button type="button" aria-label="Scale up" onClick={() => scale(spec.count + 1)}>
           +
         </button>
       </fieldset>
@@ -78,7 +80,7 @@ async function remove({ name, spec, stopped }: WorkerView): Promise<void> {
     await request("POST", `${address}/stop`, {});
     await request("POST", `${address}/scale`, { count: spec.count });
   };
-  tellWithUndo(`${name} deleted`, `${name} is there again`, undo, address);
+  tellWithUndo(`Deleted ${name}`, `Restored ${name}`, undo, address);
 }
 
 function ActionQuestion(props: {
@@ -95,18 +97,18 @@ function ActionQuestion(props: {
       `Restart ${name}?`,
       "Restart",
       spec.update.order === "start-first"
-        ? `All instances are replaced, ${spec.update.maxParallel} at a time, each new one before its old one ends.`
-        : `All instances are replaced, ${spec.update.maxParallel} at a time. Each is away while it starts.`,
+        ? `All instances will be replaced, ${spec.update.maxParallel} at a time. Each new instance starts before the old one stops.`
+        : `All instances will be replaced, ${spec.update.maxParallel} at a time. Each is unavailable while it restarts.`,
     ],
     stop: [
       `Stop ${name}?`,
       "Stop",
-      `${what} will end. The worker stays, and can be started again.`,
+      `${what} will be stopped. You can start the worker again later.`,
     ],
     delete: [
       `Delete ${name}?`,
       "Delete",
-      `${what} will end, and its history of generations goes with it.`,
+      `${what} will be stopped, and the worker's history will be deleted.`,
     ],
   }[question] as [string, string, string];
   return (

@@ -11,6 +11,6 @@ export function WorkerEvents({ name }: { readonly name: string }) {
   const url = withQuery("/manage/events", { worker: name, limit: 200 });
   const { value, failure } = useResource<Events>(url, 3_000);
   if (!value) return <FailureNotice failure={failure} />;
-  if (value.events.length === 0) return <Empty title="Nothing happened during the last day" />;
+  if (value.events.length === 0) return <Empty title="No events in the last day" />;
   return <EventList events={value.events} />;
 }

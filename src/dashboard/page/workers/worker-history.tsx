@@ -20,7 +20,7 @@ export function WorkerHistory({ worker }: { readonly worker: WorkerView }) {
   if (!value) return <FailureNotice failure={failure} />;
   const rollBack = ({ generation }: GenerationView) =>
     attempt(async () => {
-      const done = `${worker.name} goes back to generation ${generation}`;
+      const done = `Rolling back ${worker.name} to generation ${generation}`;
       await changeWorker(worker, "roll-back", done, { generation });
       reload();
     });
@@ -37,14 +37,15 @@ export function WorkerHistory({ worker }: { readonly worker: WorkerView }) {
       </ol>
       {target && (
         <Confirm
-          title={`Go back to generation ${target.generation}?`}
+          title={`Roll back to generation ${target.generation}?`}
           action="Roll back"
           onConfirm={() => rollBack(target)}
           onClose={() => setTarget(undefined)}
         >
           <p>
-            Instances of {worker.name} are replaced by what ran as of {formatDate(target.at)}, as
-            its update rules say. This makes a new generation: nothing is lost.
+            Instances of {worker.name} will be replaced with the specification from{" "}
+            {formatDate(target.at)}, following the worker's update policy. The rollback creates a
+            new generation, so no history is lost.
           </p>
         </Confirm>
       )}
@@ -62,17 +63,17 @@ function Generation(props: {
       <div class="generation-head">
         <strong class="number">{generation}</strong>
         <span>
-          {reason} <span class="muted">by {by || "somebody"} ·</span>{" "}
+          {reason} <span class="muted">by {by || "an unknown user"} ·</span>{" "}
           <time class="muted" title={formatDate(at)}>
             {formatAgo(at)}
           </time>
         </span>
         {isCurrent ? (
-          <span class="tag">now</span>
+          <span class="tag">current</span>
         ) : (
           props.onRollBack && (
             <button type="button" class="link" data-row onClick={props.onRollBack}>
-              Roll back to this
+              Roll back to this generation
             </button>
           )
         )}

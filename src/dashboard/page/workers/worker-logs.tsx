@@ -32,8 +32,8 @@ const LINES = 500;
 const typingMs = 400;
 const STREAMS: Readonly<Record<string, string>> = {
   "": "Both",
-  stdout: "Output",
-  stderr: "Errors",
+  stdout: "stdout",
+  stderr: "stderr",
 };
 
 export function WorkerLogs({ name, worker, query }: WorkerLogsProps) {
@@ -60,7 +60,7 @@ export function WorkerLogs({ name, worker, query }: WorkerLogsProps) {
   const lost = sources.find((source) => source.isTailOnly && source.slot === (slot ?? source.slot));
   const slots = new Set([...sources.map((source) => source.slot), ...(slot ? [slot] : [])]);
   const isThere = (one: string) => worker?.instances.some((instance) => instance.slot === one);
-  const nothing = follows ? "Nothing printed yet." : "No line has this in it.";
+  const nothing = follows ? "No output yet." : "No matching lines.";
   return (
     <div class="logs">
       <div class="logs-bar">
@@ -73,7 +73,7 @@ export function WorkerLogs({ name, worker, query }: WorkerLogsProps) {
           {[...slots].map((one) => (
             <option key={one} value={one}>
               {slotName(one)}
-              {isThere(one) ? "" : " (ended)"}
+              {isThere(one) ? "" : " (exited)"}
             </option>
           ))}
         </select>
@@ -85,14 +85,16 @@ export function WorkerLogs({ name, worker, query }: WorkerLogsProps) {
             onChange={(to) => show({ stream: to })}
           />
         )}
-        <SearchField value={typed} onInput={setTyped} label="Whole log" />
+        <SearchField value={typed} onInput={setTyped} label="Search all logs" />
         <State log={log} follows={follows} isRunning={slot ? isThere(slot) : !!worker?.running} />
         <a class="button" href={withQuery(address, { slot, stream, download: "true" })} download>
           <Icon name="download" /> <span class="roomy">Download</span>
         </a>
       </div>
       {log.problem && <Notice tone="warn">{log.problem}</Notice>}
-      {lost && <Notice>Nothing is heard of {lost.agent}: only its last lines are here.</Notice>}
+      {lost && (
+        <Notice>Agent {lost.agent} is unreachable, so only its last lines are available.</Notice>
+      )}
       <LogLines
         key={url}
         {...{ name, search }}
@@ -101,7 +103,7 @@ export function WorkerLogs({ name, worker, query }: WorkerLogsProps) {
       />
       {worker && !worker.spec.logs.stderrApart && (
         <p class="hint">
-          To see errors apart from other output:{" "}
+          To view stderr separately from stdout, run:{" "}
           <code>portal worker set {name} --stderr-apart</code>
         </p>
       )}

@@ -16,8 +16,8 @@ export function WorkerOverview({ worker }: { readonly worker: WorkerView }) {
         <InstanceTable instances={instances} of="worker" />
       )}
       {runs.length + instances.length === 0 && (
-        <Empty title={spec.schedule ? "No run yet" : "No instance now"}>
-          {stopped && "It has been stopped. What it printed is still under Logs."}
+        <Empty title={spec.schedule ? "No runs yet" : "No instances"}>
+          {stopped && "This worker is stopped. Its output is still available under Logs."}
         </Empty>
       )}
     </>
@@ -29,19 +29,19 @@ function Facts({ worker }: { readonly worker: WorkerView }) {
   const { run, directory, user, schedule, resources, dependsOn } = spec;
   const facts = {
     Command: <code title={commandOf(run)}>{commandOf(run)}</code>,
-    Folder: directory && <code>{directory}</code>,
+    Directory: directory && <code>{directory}</code>,
     User: user,
-    "Processes of each": "command" in run && run.cluster?.processes,
-    "Threads of each": "module" in run && run.threadCount,
+    "Processes per instance": "command" in run && run.cluster?.processes,
+    "Threads per instance": "module" in run && run.threadCount,
     Schedule: schedule && (
       <code>
         {schedule.cron} ({schedule.timeZone})
       </code>
     ),
     "Next run": nextRunAt && formatDate(nextRunAt),
-    "Processor limit": resources.cpuMax && formatShare(resources.cpuMax),
+    "CPU limit": resources.cpuMax && formatShare(resources.cpuMax),
     "Memory limit": resources.memoryBytesMax && formatBytes(resources.memoryBytesMax),
-    "Starts after": dependsOn.join(", "),
+    "Depends on": dependsOn.join(", "),
     Generation: generation,
     Changed: changedAt > 0 && `${formatAgo(changedAt)}${changedBy && ` by ${changedBy}`}`,
   };

@@ -45,7 +45,10 @@ export function WorkerPage({ name, query }: WorkerPageProps) {
   if (!worker) {
     return (
       <>
-        <Header title={name} lead={state && tab === "logs" && "There is no such worker now"} />
+        <Header
+          title={name}
+          lead={state && tab === "logs" && "This worker does not currently exist"}
+        />
         <SchedulerNotice state={state} line={line} />
         {state && tab === "logs" && (
           <section class="card">
@@ -53,9 +56,9 @@ export function WorkerPage({ name, query }: WorkerPageProps) {
           </section>
         )}
         {state && tab !== "logs" && (
-          <Empty title={wasThere ? "This worker has been deleted" : "There is no such worker"}>
+          <Empty title={wasThere ? "This worker has been deleted" : "Worker not found"}>
             <a href={linkTo(["workers"])}>All workers</a> ·{" "}
-            <a href={linkTo(["workers", name], { tab: "logs" })}>What is left of its logs</a>
+            <a href={linkTo(["workers", name], { tab: "logs" })}>Remaining logs</a>
           </Empty>
         )}
       </>
@@ -69,7 +72,7 @@ export function WorkerPage({ name, query }: WorkerPageProps) {
       <SchedulerNotice state={state} line={line} />
       <WorkerProblems worker={worker} isBrief={tab !== "instances"} />
       <section class="card" aria-label={name}>
-        <nav class="tabs" aria-label="About this worker">
+        <nav class="tabs" aria-label="Worker details">
           {Object.entries(TABS).map(([id, label]) => (
             <a
               key={id}

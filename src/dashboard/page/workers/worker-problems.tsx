@@ -56,7 +56,7 @@ export function WorkerProblems({
               slot: lastWords.instance.split("/")[1],
             })}
           >
-            The whole log
+            View the full log
           </a>
         </>
       )}

@@ -43,7 +43,7 @@ function SpecEditor(props: {
     event.preventDefault();
     try {
       const spec = { ...parsed(text), expectedRevision };
-      await changeWorker(worker, "replace", `${worker.name} saved`, spec);
+      await changeWorker(worker, "replace", `Saved ${worker.name}`, spec);
       onClose();
     } catch (error) {
       if (!(error instanceof RequestFailure)) throw error;
@@ -82,7 +82,7 @@ function parsed(text: string): object {
   } catch (error) {
     throw new RequestFailure({
       code: "invalid",
-      message: `This is not JSON: ${(error as Error).message}`,
+      message: `The specification is not valid JSON: ${(error as Error).message}`,
     });
   }
 }

@@ -10,7 +10,7 @@ import { ReasonRow } from "../scheduler/reason-row.tsx";
 import { isTroubled, lastRunOf, reasonsOf } from "../scheduler/troubles.ts";
 import { RunMarks } from "./run-table.tsx";
 
-const FIGURES = { restarts: "Restarts", cpuUsed: "Processor", memoryBytes: "Memory" } as const;
+const FIGURES = { restarts: "Restarts", cpuUsed: "CPU", memoryBytes: "Memory" } as const;
 type Figure = keyof typeof FIGURES;
 
 /** How long a row shows the "changed" tag after its worker is changed. */
@@ -112,7 +112,7 @@ function Figures({ worker }: { readonly worker: WorkerView }) {
       <td data-label="Restarts" class="number">
         {sum(worker, "restarts")}
       </td>
-      <td data-label="Processor" class="number">
+      <td data-label="CPU" class="number">
         {running === 0 ? "–" : formatShare(sum(worker, "cpuUsed"))}
       </td>
       <td data-label="Memory" class="number">

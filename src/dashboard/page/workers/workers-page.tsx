@@ -41,17 +41,17 @@ export function WorkersPage() {
       <SchedulerNotice state={state} line={line} />
       {state && all.length === 0 && (
         <Empty
-          title="Nothing runs here yet"
+          title="No workers yet"
           command="portal worker create hello --count 2 -- node hello.js"
         >
-          A worker is a program that is kept running, on one machine or on many.{" "}
-          <code>portal worker import</code> reads the files of pm2, supervisord and others. Or make
-          one with <kbd>n</kbd>, or in a terminal:
+          A worker is a program that Portal keeps running on one or more machines.{" "}
+          <code>portal worker import</code> imports workers from pm2, supervisord and other tools.
+          To create one, press <kbd>n</kbd> or run:
         </Empty>
       )}
       {workers.length > 0 && <WorkerTable workers={workers} now={now} />}
       {all.length > 0 && workers.length === 0 && (
-        <p class="hint">No worker has “{search}” in its name.</p>
+        <p class="hint">No worker name or state contains “{search}”.</p>
       )}
       {isNewOpen && mayCreate && <NewWorker onClose={() => setNewOpen(false)} />}
     </>
@@ -63,7 +63,7 @@ function Summary({ workers }: { readonly workers: readonly WorkerView[] }) {
   const troubled = workers.filter((worker) => isTroubled(worker, Date.now())).length;
   return (
     <>
-      {troubled > 0 && <Pill tone="warn">{troubled} in trouble</Pill>}{" "}
+      {troubled > 0 && <Pill tone="warn">{troubled} unhealthy</Pill>}{" "}
       {formatNumberOf(workers.length, "worker")}, {formatNumberOf(ready, "instance")} ready
     </>
   );
