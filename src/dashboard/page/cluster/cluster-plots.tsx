@@ -63,7 +63,11 @@ export function ClusterPlots({ ticks: newest, members }: ClusterPlotsProps) {
         {plots.map(([title, lines, format, atLeast]) => (
           <Plot
             key={title}
-            {...{ title, times, lines, format, atLeast }}
+            title={title}
+            times={times}
+            lines={lines}
+            format={format}
+            atLeast={atLeast}
             leastSpanMs={spansMs[span] / 10}
           />
         ))}

@@ -55,7 +55,11 @@ export function KeyHistory({ name, current, mayWrite, onChanged }: KeyHistoryPro
         {entries.map((entry) => (
           <Version
             key={`${entry.type}${entry.modRevision}`}
-            {...{ name, entry, current, mayWrite, onChanged }}
+            name={name}
+            entry={entry}
+            current={current}
+            mayWrite={mayWrite}
+            onChanged={onChanged}
           />
         ))}
       </ol>

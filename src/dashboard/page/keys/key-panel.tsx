@@ -78,7 +78,9 @@ export function KeyPanel({ name, prefix, onChanged }: KeyPanelProps) {
           </>
         )}
       </fieldset>
-      {mode === "history" && <KeyHistory {...{ name, current, mayWrite }} onChanged={changed} />}
+      {mode === "history" && (
+        <KeyHistory name={name} current={current} mayWrite={mayWrite} onChanged={changed} />
+      )}
       {mode === "edit" && current && (
         <ValueEditor
           name={name}

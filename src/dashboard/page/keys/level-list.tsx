@@ -76,7 +76,8 @@ export function LevelList(props: LevelListProps) {
           entries.map((entry) => (
             <Entry
               key={entry.kind + entry.key}
-              {...{ entry, prefix }}
+              entry={entry}
+              prefix={prefix}
               isSelected={entry.key === selected}
             />
           )),
@@ -97,7 +98,8 @@ export function LevelList(props: LevelListProps) {
       </footer>
       {isDeleting && (
         <DeleteAll
-          {...{ prefix, onChanged }}
+          prefix={prefix}
+          onChanged={onChanged}
           count={level.count}
           onClose={() => setDeleting(false)}
         />

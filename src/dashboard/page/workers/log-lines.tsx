@@ -23,7 +23,7 @@ export function LogLines({ name, lines, search, placeholder }: LogLinesProps) {
   const drawn = useMemo(() => new WeakMap<LogLine, ReturnType<typeof Line>>(), [search]);
   const draw = (line: LogLine) => {
     if (!drawn.has(line))
-      drawn.set(line, <Line key={line.id} {...{ name, search }} text={line.text} />);
+      drawn.set(line, <Line key={line.id} name={name} search={search} text={line.text} />);
     return drawn.get(line);
   };
   useLayoutEffect(() => {

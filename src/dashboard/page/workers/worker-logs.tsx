@@ -97,7 +97,8 @@ export function WorkerLogs({ name, worker, query }: WorkerLogsProps) {
       )}
       <LogLines
         key={url}
-        {...{ name, search }}
+        name={name}
+        search={search}
         lines={log.lines}
         placeholder={log.state === "connecting" || log.problem ? "" : nothing}
       />
