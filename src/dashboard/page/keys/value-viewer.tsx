@@ -47,7 +47,7 @@ export function ValueViewer({ value }: { readonly value: ValueView }) {
       {value.bytes === 0 ? (
         <p class="hint">The value is empty.</p>
       ) : (
-        // biome-ignore lint/a11y/noNoninteractiveTabindex: long values are scrolled, also with keys.
+        // biome-ignore lint/a11y/noNoninteractiveTabindex: keyboard users must be able to scroll.
         <pre tabIndex={0}>
           {form === "json" && json !== undefined ? <JsonText text={json} /> : text}
         </pre>

@@ -1,6 +1,7 @@
-// A line as a terminal would leave it: without colours, and with only the last state of a progress bar.
+// Renders a log line as a terminal would, without escape sequences and with only the last state of
+// a progress bar.
 
-// biome-ignore-all lint/suspicious/noControlCharactersInRegex: they are the subject.
+// biome-ignore-all lint/suspicious/noControlCharactersInRegex: this file parses control characters.
 
 /** Matches ANSI escape sequences for colours, cursor movement, window titles and hyperlinks. */
 const SEQUENCES = /\x1b\[[0-?]*[ -/]*[@-~]|\x1b\][^\x07\x1b]*(?:\x07|\x1b\\)|\x1b\(B/g;

@@ -33,7 +33,7 @@ export function LogLines({ name, lines, search, placeholder }: LogLinesProps) {
     <>
       <pre
         ref={box}
-        // biome-ignore lint/a11y/noNoninteractiveTabindex: logs are scrolled, also with keys.
+        // biome-ignore lint/a11y/noNoninteractiveTabindex: keyboard users must be able to scroll.
         tabIndex={0}
         role="log"
         aria-label={`Logs of ${name}`}
