@@ -1,6 +1,6 @@
-// The entry `portal-kv/micro`: what services and their callers are built with.
+// The `portal-kv/micro` entry point: a toolkit for building services and their clients.
 
-// For users
+// Exports for applications.
 
 export { toJson } from "../base/encoding/strict-json.ts";
 export { createLogger, type Logger, type LogOptions } from "../base/log/logger.ts";
@@ -104,7 +104,7 @@ export { MemoryTransport } from "./transport/memory-transport.ts";
 export { TcpTransport } from "./transport/tcp-transport.ts";
 export type { DialOptions, Headers, ListenOptions, TransportTls } from "./transport/transport.ts";
 
-// For those who build on it
+// Exports for libraries that extend the toolkit.
 
 export type { Disk, DiskFile, OpenMode } from "../io/disk/disk.ts";
 export type {

@@ -1,5 +1,6 @@
-// What a program has got wrong in using the toolkit. Such errors are marked as not executed: by that a service tells its
-// own mistakes from a handler's answers, logs them, and does not blame its caller.
+// Errors for incorrect use of the toolkit. They are marked `notExecuted`, which lets a server
+// distinguish its own bugs from errors that a handler throws on purpose. The server logs them
+// instead of blaming the caller.
 
 import { Status, StatusError } from "../base/status.ts";
 
@@ -7,7 +8,7 @@ export function mistake(text: string): StatusError {
   return new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
 }
 
-/** The same error with the mark. */
+/** Returns a StatusError marked as `notExecuted`. Other errors are returned unchanged. */
 export function asMistake(error: unknown): unknown {
   if (!(error instanceof StatusError) || error.notExecuted) return error;
   return new StatusError(error.code, error.message, { cause: error, notExecuted: true });

@@ -1,4 +1,5 @@
-// How the parts of the toolkit read their options: leniently, with null for "not given", and with any logger as `log`.
+// Option validation for the toolkit's components. It is lenient: null counts as unset, and `log`
+// accepts any logger.
 
 import type { Logger } from "../base/log/logger.ts";
 import { asLogger } from "../base/log/text-log.ts";
@@ -11,7 +12,7 @@ import {
 } from "../base/options/option-rules.ts";
 import type { Clock } from "../io/time/clock.ts";
 
-/** What programs give to all parts alike, also to those that have no use for it. */
+/** Options that every component accepts, even if it does not use them. */
 export interface Surroundings {
   readonly clock?: Clock;
   readonly log?: Logger;
@@ -19,13 +20,15 @@ export interface Surroundings {
 
 export const surroundings = { clock: Kind.object, log: Kind.object };
 
-/** Elsewhere 0 or -1 stands for no limit; here nothing would be kept, or nothing done. */
+/**
+ * A positive limit. Other libraries use 0 or -1 for "no limit", but here those would allow nothing.
+ */
 export const aboveZero: OptionKind = {
   wanted: "a number above 0, or Infinity for no limit",
   accepts: (value) => typeof value === "number" && value > 0,
 };
 
-/** The client is easily given in its place. */
+/** A registry. This catches the common mistake of passing the store's client instead. */
 export const aRegistry: OptionKind = {
   wanted: "a registry, such as new PortalRegistry(client)",
   accepts: (value) => "getService" in Object(value) || "register" in Object(value),
@@ -46,7 +49,7 @@ export class PartRules<Options extends object> extends LenientRules<Options> {
   }
 
   override read<Read extends object = Options>(options: Read): Read {
-    // Lenient rules would take it for "not given".
+    // LenientRules would treat 0 as unset.
     for (const name of this.#limits) {
       if (Reflect.get(Object(options), name) === 0)
         throw this.createError(`The option ${name} must be ${aboveZero.wanted}, not 0`);

@@ -1,12 +1,16 @@
-// What a part can not do without is its first argument: `new PortalRegistry(client, { prefix })`. The deprecated form has
-// it behind the options: `new PortalRegistry({ prefix }, { client })`.
+// Accepts both constructor forms of a component. The current form takes the required dependency
+// first: `new PortalRegistry(client, { prefix })`. The deprecated form takes it after the options:
+// `new PortalRegistry({ prefix }, { client })`.
 
 import { typeName } from "../base/encoding/to-bytes.ts";
 import { Status, StatusError } from "../base/status.ts";
 
 const methodOf = { client: "namespace", registry: "getService" } as const;
 
-/** All that either form gives, in one object. Throws INVALID_ARGUMENT when what is required is missing. */
+/**
+ * Merges the arguments of either form into one object. Throws INVALID_ARGUMENT if the required
+ * dependency is missing.
+ */
 export function requiredFirst<Given>(
   name: keyof typeof methodOf,
   first: object,

@@ -1,5 +1,6 @@
-// Topics as kept logs of messages: what a store of them must do. Consumers, dead letters and brokers are built on this
-// and are the same for every store. A reader takes messages one at a time; those of a group share what there is.
+// The Topics interface, a store of message logs. Consumers, dead letters and brokers are built on
+// it and work with any implementation. A reader takes one message at a time, and the readers of a
+// group share the messages.
 
 import { inspect } from "node:util";
 import { toBytes, typeName } from "../../base/encoding/to-bytes.ts";
@@ -15,42 +16,51 @@ export interface TopicMessage {
 }
 
 export interface StoredMessage extends TopicMessage {
-  /** Unique within the topic. */
+  /** The message's id, unique within the topic. */
   readonly id: string;
-  /** By the publisher's clock. */
+  /** The publish time, according to the publisher's wall clock. */
   readonly publishedAtMs: number;
 }
 
-/** Where reading begins: with what is published from now on, with all that is kept, at a time, or after a message. */
+/**
+ * The position where reading starts: new messages only, the oldest retained message, a point in
+ * time, or after a message id.
+ */
 export type StartAt = "new" | "beginning" | Date | { readonly after: string };
 
-/** A message that one reader has, and nobody else of its group. */
+/** A message that one reader holds exclusively within its group. */
 export interface TakenMessage {
   readonly message: StoredMessage;
-  /** 1 at first. */
+  /** The delivery attempt, starting at 1. */
   readonly attempt: number;
-  /** It is done. False: too late, somebody else was given it. */
+  /** Marks the message as done. Resolves to false if it has already been reassigned. */
   settle(): Promise<boolean>;
-  /** It comes again, to whoever of the group asks first. */
+  /** Releases the message for redelivery to any member of the group. */
   giveBack(): Promise<void>;
 }
 
 export interface TopicReader {
-  /** Waits for the next message, those that were given back first. One call at a time. Rejects when `signal` aborts. */
+  /**
+   * Waits for the next message, starting with redeliveries. Calls must not overlap. Rejects when
+   * `signal` aborts.
+   */
   take(signal: AbortSignal): Promise<TakenMessage>;
-  /** What it has and did not settle comes again to others of its group. */
+  /** Closes the reader. Its unsettled messages are redelivered to other members of the group. */
   close(): Promise<void>;
 }
 
 export interface ReaderOptions {
-  /** Readers of one group share the messages, and the group goes on where it was. Default: this reader gets all. */
+  /**
+   * The consumer group to join. Its readers share the messages, and it resumes from its last
+   * position. Default: this reader receives all messages.
+   */
   readonly group?: string;
-  /** Of no meaning for a group that is there already. */
+  /** The start position. Ignored if the group already exists. */
   readonly from: StartAt;
 }
 
 export interface PublishOptions {
-  /** Only for readers of this group. */
+  /** Delivers the message only to this group. */
   readonly group?: string;
 }
 
@@ -60,40 +70,46 @@ export interface ReadPageOptions {
 }
 
 export interface Topics {
-  /** "memory", "portal". */
+  /** The name of the implementation, such as "memory" or "portal". */
   readonly name: string;
-  /** Resolves to the message's id when it is kept. */
+  /** Publishes a message. Resolves to its id once it is stored. */
   publish(topic: string, message: TopicMessage, options?: PublishOptions): Promise<string>;
-  /** Resolves when it is certain where the reader begins. */
+  /** Opens a reader. Resolves once its start position is fixed. */
   open(topic: string, options: ReaderOptions): Promise<TopicReader>;
-  /** What is kept now, oldest first. */
+  /** Returns stored messages, oldest first. */
   read(topic: string, options: ReadPageOptions): Promise<readonly StoredMessage[]>;
   remove(topic: string, ids: readonly string[]): Promise<void>;
-  /** For a group that will not come again: what it has not read is not kept for it any longer. */
+  /** Deletes the stored state of a group that is no longer used. */
   forgetGroup(topic: string, group: string): Promise<void>;
-  /** Ends what goes on in the background. Close the readers before. */
+  /** Stops background work. Close all readers first. */
   close(): Promise<void>;
 }
 
 const maxNameCharacters = 255;
 const maxBodyBytes = 1024 * 1024;
 const maxHeaderBytes = 16 * 1024;
-/** Room for what a dead letter says beside the headers that it had. */
+/** Extra header space for the headers that a dead letter adds. */
 const deadLetterHeaderBytes = 1024;
 const deadInfix = "/dead/";
 
-/** Throws INVALID_ARGUMENT for a topic or group that no store takes. */
+/** Throws INVALID_ARGUMENT if `name` is not a valid topic or group name. */
 export function checkName(what: "topic" | "group", name: string): void {
   validateText(`The name of a ${what}`, name, maxNameCharacters);
 }
 
-/** As `checkName`. The dead letters of a group are named after both their topic and the group. */
+/**
+ * Like `checkName`, but allows longer names for dead-letter topics, which combine a topic and a
+ * group name.
+ */
 export function checkTopic(name: string): void {
   const isDead = typeof name === "string" && isDeadLetterTopic(name);
   validateText("The name of a topic", name, (isDead ? 3 : 1) * maxNameCharacters);
 }
 
-/** The message with its body as bytes. Throws RESOURCE_EXHAUSTED for what is larger than every store takes. */
+/**
+ * Validates a message and returns it with its body as bytes. Throws RESOURCE_EXHAUSTED if it
+ * exceeds the size limits.
+ */
 export function checkMessage(topic: string, message: TopicMessage): TopicMessage {
   const { headers = {} } = message ?? {};
   if (message?.body === undefined) {
@@ -117,7 +133,10 @@ export function checkMessage(topic: string, message: TopicMessage): TopicMessage
   throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
 }
 
-/** Throws INVALID_ARGUMENT for what is no place to begin: a reader would get nothing, without a word. */
+/**
+ * Throws INVALID_ARGUMENT for an invalid start position, from which a reader would silently receive
+ * nothing.
+ */
 export function checkStart(from: StartAt): void {
   if (from === "new" || from === "beginning") return;
   if (from instanceof Date ? !Number.isNaN(from.getTime()) : /^\d/.test(from?.after)) return;
@@ -125,7 +144,7 @@ export function checkStart(from: StartAt): void {
   throw mistake(text);
 }
 
-/** Where the dead letters of a group are. */
+/** Returns the name of a group's dead-letter topic. */
 export function deadLetterTopic(topic: string, group: string): string {
   checkName("group", group);
   return `${topic}${deadInfix}${group}`;

@@ -1,4 +1,5 @@
-// The endpoints of all services that the registry knows, kept up to date, so that it can be said at once whether there is one.
+// A local copy of all registered endpoints, kept current by a watch, so that the gateway can look
+// them up synchronously.
 
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
@@ -7,7 +8,7 @@ import { endpointIn } from "../client/found-endpoint.ts";
 import type { Endpoint } from "../contract/contract.ts";
 import type { Registry, ServiceRecord } from "../registry/registry.ts";
 
-/** Of services; more are not found. */
+/** Maximum number of services to track. Further services are not found. */
 const maxServices = 10_000;
 const retryMs = 1_000;
 
@@ -31,7 +32,7 @@ export class Catalogue {
     this.#log = log;
   }
 
-  /** Resolves when everything that is registered now is known. */
+  /** Starts the watch and resolves when all currently registered services are loaded. */
   async start(): Promise<void> {
     const { signal } = this.#stopping;
     const events = this.#registry.watch({ signal });

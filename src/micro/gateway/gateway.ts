@@ -1,5 +1,6 @@
-// Services for those who speak plain HTTP: `POST /greeter/hello` with JSON calls the endpoint "hello" of any instance of "greeter" that the
-// registry knows. Messages pass as they are; the service reads and checks them.
+// An HTTP gateway to registered services. `POST /greeter/hello` with a JSON body calls the endpoint
+// "hello" on an instance of "greeter". Bodies pass through unchanged, and the service decodes and
+// validates them.
 
 import { isThenable } from "../../base/encoding/strict-json.ts";
 import type { Logger } from "../../base/log/logger.ts";
@@ -36,23 +37,24 @@ import { Catalogue } from "./catalogue.ts";
 import { handingOn } from "./handed-on.ts";
 
 export interface GatewayOptions {
-  /** Where services are found. It stays the caller's to close. */
+  /** The registry for service discovery. Closing the gateway does not close it. */
   readonly registry: Registry;
-  /** Default "127.0.0.1:0". */
+  /** The address to listen on. Default "127.0.0.1:0". */
   readonly address?: string;
   readonly listen?: ListenOptions;
-  /** Which services are for everyone who reaches the gateway. Default: all. */
+  /** Decides which services are reachable through the gateway. Default: all. */
   readonly expose?: (service: string) => boolean;
   /**
-   * Around every call: who may, and how often. It sees cookies and all else that the service does not get; what it sets in `call.headers`
-   * goes on to the service.
+   * Middleware for every call, for example for authentication or rate limiting. It also sees
+   * headers that are not forwarded, such as cookies. Headers that it sets in `call.headers` are
+   * forwarded to the service.
    */
   readonly middleware?: readonly Middleware[];
-  /** How services are called. */
+  /** Options for the client that calls the services. */
   readonly client?: Omit<NetworkClientOptions, "registry" | "middleware" | "codecs">;
-  /** /health and /metrics, on an address of their own. */
+  /** Serves /health and /metrics on a separate address. */
   readonly pages?: StatusPagesOptions;
-  /** For calls under way at the end. Default 5,000. */
+  /** How long `close` waits for in-flight calls, in milliseconds. Default 5,000. */
   readonly drainMs?: number;
   readonly log?: Logger;
 }
@@ -63,7 +65,7 @@ const rules = new PartRules<GatewayOptions>(
     registry: Kind.object,
     address: Kind.text,
     listen: Kind.object,
-    // A `false` that was passed over would expose everything.
+    // Silently ignoring `expose: false` would expose every service.
     expose: { ...Kind.function, isExact: true },
     middleware: Kind.listOf(Kind.function),
     client: Kind.object,
@@ -75,10 +77,11 @@ const rules = new PartRules<GatewayOptions>(
 );
 
 /**
- * ```ts
- * const gateway = new Gateway({ registry, address: "0.0.0.0:8080" });
- * await gateway.start(); // curl -d '{"name": "Ann"}' -H 'content-type: application/json' localhost:8080/greeter/hello
- * ```
+ * Exposes registered services over plain HTTP.
+ *
+ *     const gateway = new Gateway({ registry, address: "0.0.0.0:8080" });
+ *     await gateway.start();
+ *     // curl -d '{"name": "Ann"}' -H 'content-type: application/json' localhost:8080/greeter/hello
  */
 export class Gateway implements CallHandler {
   readonly #options: GatewayOptions;
@@ -107,7 +110,7 @@ export class Gateway implements CallHandler {
     });
   }
 
-  /** "host:port", "" before it has started. */
+  /** The "host:port" that the gateway listens on, or "" before it has started. */
   get address(): string {
     return this.#listener?.address ?? "";
   }
@@ -116,7 +119,7 @@ export class Gateway implements CallHandler {
     return this.#listener !== undefined;
   }
 
-  /** Resolves when it serves everything that is registered. */
+  /** Starts listening. Resolves when all currently registered services are reachable. */
   async start(): Promise<void> {
     try {
       this.#opening ??= this.#open();
@@ -128,7 +131,8 @@ export class Gateway implements CallHandler {
   }
 
   async close(): Promise<void> {
-    // What is being opened can be closed only afterwards. A failure goes to who called `start`.
+    // Wait for a start in progress, so that its resources can be closed. `start` reports its own
+    // failure.
     if (this.#listener === undefined) await Promise.allSettled([this.#opening]);
     const listener = this.#listener;
     this.#listener = undefined;
@@ -157,7 +161,7 @@ export class Gateway implements CallHandler {
     const endpoint = this.#endpointOf(head);
     const options = optionsOf(head, context);
     const { messages } = socket;
-    // One message is streamed like many: the service sees when it was the last.
+    // Send a single request as a one-message stream. The service sees the stream end after it.
     const streamed: Endpoint = { ...endpoint, kind: "bidi" };
     const request = requestsAreStreamed(endpoint.kind) ? messages : firstOf(messages);
     for await (const reply of this.#client.stream(streamed, request, options)) {
@@ -186,13 +190,14 @@ export class Gateway implements CallHandler {
 
   #endpointOf({ service, endpoint, contentType }: CallHead): Endpoint {
     const found = this.#find(service, endpoint);
-    // The last instance may have gone since its kind was asked for; then the call says so.
+    // The last instance may have left since `kindOf` was called. The call then fails with the
+    // appropriate error.
     const gone = { service, name: endpoint, kind: "unary", idempotent: false } as const;
     return { ...(found ?? gone), contentType };
   }
 }
 
-/** The reply of a unary call as the transport wants it. */
+/** Wraps a unary reply with its headers, as the transport expects. */
 const withHeaders: Middleware = async (call, next) => {
   const body = await next();
   return call.kind === "unary" ? { headers: call.replyHeaders, body } : body;

@@ -1,14 +1,18 @@
-// Which headers of a request go on to the service. Browsers send some that are for the gateway alone, and some that not every
-// transport can carry: they stay behind, and do not fail the call.
+// Selects the request headers that the gateway forwards. Browsers send headers that are meant only
+// for the gateway, or that some transports cannot carry. These are dropped instead of failing the
+// call.
 
 import { type Middleware, runThrough } from "../call/middleware.ts";
 import { canTravel, maxHeadersBytes } from "../transport/calls/call-head.ts";
 import type { Headers } from "../transport/transport.ts";
 
-/** What belongs to the connection is left out by the transport already. */
+/** Headers meant only for the gateway. The transport has already removed hop-by-hop headers. */
 const forGateway: ReadonlySet<string> = new Set(["cookie", "proxy-authorization"]);
 
-/** `middleware` sees all headers that came, the service only those that can travel, and what `middleware` has set. */
+/**
+ * Runs `middleware` with all received headers, then drops those that cannot be forwarded. Headers
+ * that `middleware` set are kept.
+ */
 export function handingOn(middleware: readonly Middleware[]): Middleware {
   return (call, next) => {
     const received = { ...call.headers };
@@ -28,7 +32,7 @@ function leaveBehind(headers: Record<string, string>, received: Headers): void {
   let bytes = 0;
   for (const name in headers) bytes += sizeOf(name);
   if (bytes <= maxHeadersBytes) return;
-  // The longest first: so the fewest are missing.
+  // Drop the longest headers first, to lose as few as possible.
   for (const name of Object.keys(headers).sort((a, b) => sizeOf(b) - sizeOf(a))) {
     if (bytes <= maxHeadersBytes) return;
     if (headers[name] !== received[name]) continue;

@@ -1,4 +1,4 @@
-// The client within a process.
+// A Client that calls services in the same process.
 
 import { inOwnContext } from "../../base/async/call-context.ts";
 import type { Broker } from "../broker/broker.ts";
@@ -104,18 +104,20 @@ function carryBack({ table, served }: Place, endpoint: Endpoint, reply: unknown)
   }
 }
 
-/** What arrives of a message: nothing that only this process could understand. */
+/** Round-trips a message through its codec, so that it arrives as it would over a network. */
 function carry(endpoint: Endpoint, message: unknown, type: ProtoType | undefined): unknown {
   const codec = standardCodecs.of(endpoint.contentType);
   return codec.decode(codec.encode(message, type), type);
 }
 
 /**
- * Calls `handlers` as a client would, for tests: with checks, middleware, deadlines and errors, but without a network.
- * ```ts
- * const greeter = createTestClient(greeterContract, { hello: ({ name }) => ({ text: `Hello ${name}` }) });
- * expect(await greeter.hello({ name: "Ann" })).toEqual({ text: "Hello Ann" });
- * ```
+ * Creates a client that calls `handlers` directly, for tests. Validation, middleware, deadlines and
+ * errors behave as they do over a network.
+ *
+ *     const greeter = createTestClient(greeterContract, {
+ *       hello: ({ name }) => ({ text: `Hello ${name}` }),
+ *     });
+ *     expect(await greeter.hello({ name: "Ann" })).toEqual({ text: "Hello Ann" });
  */
 export function createTestClient<Types extends TypesByEndpoint>(
   contract: Contract<Types>,

@@ -1,4 +1,4 @@
-// The server within a process.
+// A Server that LocalClients in the same process can call.
 
 import type { Logger } from "../../base/log/logger.ts";
 import type { Broker } from "../broker/broker.ts";

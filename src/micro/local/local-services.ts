@@ -1,10 +1,11 @@
-// Servers and clients within one process, without a network: for tests, and for parts that may become services of their own one day.
-// Messages go through their codec all the same, so that what works here works between machines.
+// Connects servers and clients within one process, for tests and for modules that may later become
+// separate services. Messages still pass through their codec, so code that works here also works
+// over a network.
 
 import { Status, StatusError } from "../../base/status.ts";
 import type { HandlerTable, Served } from "../server/handler-table.ts";
 
-/** What a LocalServer and the LocalClients that reach it have in common. */
+/** The table of services that LocalServers and LocalClients share. */
 export class LocalServices {
   readonly #tables = new Map<string, HandlerTable[]>();
 
@@ -25,7 +26,8 @@ export class LocalServices {
   }
 
   /**
-   * The server that started last answers.
+   * Finds an endpoint on the most recently started server.
+   *
    * @deprecated Use a LocalClient.
    */
   find(

@@ -1,4 +1,5 @@
-// Keeps one endpoint from taking everything: so many calls of it at a time, some more wait for their turn, the rest is refused.
+// Bulkhead middleware. It limits the concurrent calls of each endpoint, queues a bounded number of
+// further calls and rejects the rest.
 
 import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -8,15 +9,20 @@ import { type Middleware, untilEnded } from "../call/middleware.ts";
 import { PartRules } from "../part-rules.ts";
 
 export interface BulkheadOptions {
-  /** Calls of one endpoint at a time. Default 10. */
+  /** Maximum number of concurrent calls per endpoint. Default 10. */
   readonly running?: number;
-  /** Calls that wait. More fail with RESOURCE_EXHAUSTED. Default 100. */
+  /**
+   * Maximum number of queued calls per endpoint. Further calls fail with RESOURCE_EXHAUSTED.
+   * Default 100.
+   */
   readonly queued?: number;
 }
 
 interface Compartment {
   running: number;
-  /** What lets each of them in, the first one first. Who gives up leaves its place to others. */
+  /**
+   * Callbacks that admit the queued calls, in FIFO order. A cancelled call removes its own entry.
+   */
   readonly waiting: Set<() => void>;
 }
 
@@ -25,7 +31,10 @@ const rules = new PartRules<BulkheadOptions>("bulkhead", {
   queued: Kind.number,
 });
 
-/** For a client or a server; each endpoint has a bulkhead of its own. A call that waits gives up with its signal. */
+/**
+ * Returns client or server middleware that limits the concurrency of each endpoint separately. A
+ * queued call fails when its signal aborts.
+ */
 export function bulkhead(options: BulkheadOptions = {}): Middleware {
   const { running = 10, queued = 100 } = rules.read(options);
   const compartments = new Map<string, Compartment>();
@@ -52,7 +61,7 @@ export function bulkhead(options: BulkheadOptions = {}): Middleware {
   };
 }
 
-/** Resolves when the call may go on, and is counted. */
+/** Queues the call. Resolves when it has been admitted and counted as running. */
 function turn(compartment: Compartment, call: Call): Promise<void> {
   return new Promise((resolve, reject) => {
     const onAbort = () => {

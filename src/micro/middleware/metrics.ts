@@ -1,4 +1,5 @@
-// Prometheus metrics of calls, at whichever end: how many, how long, how they ended, and how many are under way.
+// Middleware that records Prometheus metrics for calls: count, duration, status and number in
+// flight.
 
 import { Gauge, Histogram, type Registry, register } from "prom-client";
 import { hint } from "../../base/options/lenient-rules.ts";
@@ -7,9 +8,9 @@ import { codeNameOf, type Middleware, untilEnded } from "../call/middleware.ts";
 import { PartRules } from "../part-rules.ts";
 
 export interface MetricsOptions {
-  /** Default: prom-client's own. */
+  /** The prom-client registry to add the metrics to. Default: its global registry. */
   readonly register?: Registry;
-  /** Upper bounds in seconds. Default: 1 ms to 30 s. */
+  /** Upper bounds of the histogram's buckets, in seconds. Default: 1 ms to 30 s. */
   readonly buckets?: readonly number[];
 }
 
@@ -22,8 +23,9 @@ const rules = new PartRules<MetricsOptions>(
 );
 
 /**
- * `micro_call_seconds{side,service,endpoint,code}`, a histogram whose count is the number of calls, and `micro_calls_running{side,service,
- * endpoint}`. A stream is measured to its end. Can be used many times with the same register.
+ * Returns middleware that records the histogram `micro_call_seconds{side,service,endpoint,code}`
+ * and the gauge `micro_calls_running{side,service,endpoint}`. A stream is measured until it ends.
+ * Several instances can share one `register`.
  */
 export function metrics(options: MetricsOptions = {}): Middleware {
   const { register: registry = register, buckets = defaultBuckets } = rules.read(options);

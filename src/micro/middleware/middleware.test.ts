@@ -48,14 +48,14 @@ test("a bulkhead lets some in, keeps some waiting, and refuses the rest", async 
   caller.abort();
   await expect(impatient).rejects.toMatchObject({ code: Status.CANCELLED });
   expect(open.length).toBe(2);
-  // Who has given up does not wait any more.
+  // The cancelled call has freed its place in the queue.
   calls.push(jobs.run("f"));
   for (let i = 0; i < 4; i++) {
     await vi.waitFor(() => expect(open.length).toBeGreaterThan(i), patience);
     open[i]?.();
   }
   expect(await Promise.all(calls)).toEqual(["a", "b", "c", "f"]);
-  // Another endpoint has its own places; a stream gives its place back at its end.
+  // Another endpoint has its own slots, and a stream frees its slot when it ends.
   for (let i = 0; i < 5; i++) for await (const _ of jobs.list());
 });
 

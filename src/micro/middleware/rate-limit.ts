@@ -1,4 +1,4 @@
-// So many calls per second, and no more.
+// Token-bucket rate limiting middleware.
 
 import { TokenBucket } from "../../base/limits/token-bucket.ts";
 import { Kind } from "../../base/options/option-rules.ts";
@@ -10,14 +10,17 @@ import { PartRules } from "../part-rules.ts";
 
 export interface RateLimitOptions {
   readonly perSecond: number;
-  /** At once, after a quiet time. Default: as many as in a second. */
+  /** Maximum number of calls in a burst. Default: `perSecond`, but at least 1. */
   readonly burst?: number;
-  /** Calls with the same text share a limit, e.g. `(call) => call.headers["x-tenant"] ?? ""`. Default: each endpoint has its own. */
+  /**
+   * Returns a call's key, for example `(call) => call.headers["x-tenant"] ?? ""`. Calls with the
+   * same key share a limit. Default: one limit per endpoint.
+   */
   readonly by?: (call: Call) => string | Promise<string>;
   readonly clock?: Clock;
 }
 
-/** Callers who stay away are forgotten; when so many are active, they share what is left of the oldest. */
+/** Maximum number of keys to track. Beyond this, a bucket is evicted for each new key. */
 const maxBuckets = 10_000;
 
 const rules = new PartRules<RateLimitOptions>("rateLimit", {
@@ -27,7 +30,9 @@ const rules = new PartRules<RateLimitOptions>("rateLimit", {
   clock: Kind.object,
 });
 
-/** For a client or a server. Calls over the limit fail with RESOURCE_EXHAUSTED. */
+/**
+ * Returns client or server middleware that rejects calls over the limit with RESOURCE_EXHAUSTED.
+ */
 export function rateLimit(given: RateLimitOptions): Middleware {
   const options = rules.read(given);
   const { perSecond, burst = Math.max(1, perSecond), clock = systemClock } = options;
@@ -37,7 +42,7 @@ export function rateLimit(given: RateLimitOptions): Middleware {
   const buckets = new Map<string, TokenBucket>();
 
   return async (call, next) => {
-    // As a promise, each call would have a limit of its own.
+    // Await the key. A promise used as a key would give every call its own bucket.
     const name = await by(call);
     const nowMs = clock.now();
     let bucket = buckets.get(name);
@@ -55,7 +60,10 @@ export function rateLimit(given: RateLimitOptions): Middleware {
   };
 }
 
-/** One that is full, since a new one would be the same; else the oldest. */
+/**
+ * Evicts a full bucket, which is equivalent to a new one. If the 100 oldest include none, evicts
+ * the last of those.
+ */
 function forgetOne(buckets: Map<string, TokenBucket>, nowMs: number): void {
   let looked = 0;
   for (const [name, bucket] of buckets) {

@@ -1,5 +1,6 @@
-// OpenTelemetry spans of calls. They go where the program's OpenTelemetry SDK sends them; without an SDK this does nothing. Which trace a
-// call belongs to travels in its headers, as W3C Trace Context says.
+// Middleware that creates OpenTelemetry spans for calls. The application's SDK exports them, and
+// without an SDK the middleware has no effect. The trace context is propagated in W3C Trace Context
+// headers.
 
 import {
   type Context,
@@ -18,7 +19,7 @@ import type { Call } from "../call/call.ts";
 import { type Middleware, untilEnded } from "../call/middleware.ts";
 
 export interface TracingOptions {
-  /** Default: the global provider's. */
+  /** The tracer that creates the spans. Default: one from the global provider. */
   readonly tracer?: Tracer;
 }
 
@@ -28,7 +29,10 @@ const kinds = {
   subscriber: SpanKind.CONSUMER,
 } as const;
 
-/** For clients, servers and subscribers alike. A stream's span ends with its last message. */
+/**
+ * Returns tracing middleware for clients, servers and subscribers. A stream's span ends with its
+ * last message.
+ */
 export function tracing(options: TracingOptions = {}): Middleware {
   return (call, next) => {
     const tracer = options.tracer ?? trace.getTracer("portal-kv/micro");
@@ -57,7 +61,7 @@ function withRemoteParent(call: Call): Context {
 
 function tellParent(call: Call, span: Span): void {
   const spanContext = span.spanContext();
-  // Without an SDK the header of the call that is being handled stays.
+  // Without an SDK the span is invalid, so keep the header forwarded from the current call.
   if (!trace.isSpanContextValid(spanContext)) return;
   const { traceId, spanId, traceFlags, traceState } = spanContext;
   const sampled = (traceFlags & TraceFlags.SAMPLED) !== 0;

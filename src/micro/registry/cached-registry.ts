@@ -1,5 +1,6 @@
-// A registry that can be asked for every call: it follows the services that are in use, one watch each, and answers from
-// memory. When the registry behind it is away, what was known stays in use for a while: nodes do not die with it.
+// A caching registry that is cheap enough to query on every call. It keeps one watch per service in
+// use and answers from memory. If the underlying registry is down, it serves stale records for a
+// while, because the nodes are probably still running.
 
 import { inRootContext } from "../../base/async/call-context.ts";
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
@@ -15,14 +16,20 @@ import { nameOf } from "./not-found.ts";
 import type { RegisterOptions, Registry, RegistryEvent, ServiceRecord } from "./registry.ts";
 
 export interface CachedRegistryOptions {
-  /** How long services are used without a word from a registry that does not answer. Default 600,000. */
+  /**
+   * How long cached records are served while the registry is unreachable, in milliseconds. Default
+   * 600,000.
+   */
   readonly staleMs?: number;
   /**
-   * How old a record may get where there is no watch. With watches, one read after so long without any news shows that the registry is
-   * still there. Default 60,000.
+   * Maximum age of a record before it is read again, in milliseconds. With watches, a read happens
+   * only after this long without any response, as a liveness check. Default 60,000.
    */
   readonly refreshMs?: number;
-  /** Services that are followed. Beyond that, those without a node go first, then those that were not asked for longest. Default 1,000. */
+  /**
+   * Maximum number of cached services. Services without nodes are evicted first, then the least
+   * recently used. Default 1,000.
+   */
   readonly servicesMax?: number;
 }
 
@@ -32,7 +39,7 @@ export interface CachedRegistryDependencies {
   readonly log?: Logger;
 }
 
-/** A registry that is away is not asked more often, whatever the number of calls. */
+/** Minimum interval between background reads of a service while the registry is down. */
 const retryMs = 5_000;
 const namesMs = 1_000;
 
@@ -44,9 +51,9 @@ const rules = new PartRules<CachedRegistryOptions & Surroundings>("a CachedRegis
 });
 
 /**
- * ```ts
- * const registry = new CachedRegistry(new PortalRegistry(client));
- * ```
+ * Wraps a registry with a cache that watches keep current.
+ *
+ *     const registry = new CachedRegistry(new PortalRegistry(client));
  */
 export class CachedRegistry implements Registry {
   readonly name: string;
@@ -119,7 +126,10 @@ export class CachedRegistry implements Registry {
     return service.versions;
   }
 
-  /** May be a second old: it is asked for with every service that is not found, and is the largest of all questions. */
+  /**
+   * Returns the service names, cached for one second. Listing is the most expensive query, and
+   * every "not found" error needs it.
+   */
   listServices(): Promise<readonly string[]> {
     const now = this.#clock.now();
     if (this.#names === undefined || now - this.#names.atMs >= namesMs) {
@@ -136,14 +146,14 @@ export class CachedRegistry implements Registry {
     return this.#registry.watch(options);
   }
 
-  /** Stops following services, and leaves the registry behind it open. */
+  /** Stops all watches but leaves the underlying registry open. */
   release(): void {
     this.#isClosed = true;
     for (const service of this.#services.values()) service.close();
     this.#services.clear();
   }
 
-  /** Closes the registry behind it, too. */
+  /** Closes the cache and the underlying registry. */
   async close(): Promise<void> {
     this.release();
     await this.#registry.close();
@@ -170,7 +180,10 @@ export class CachedRegistry implements Registry {
     return service;
   }
 
-  /** Names that do not exist may come from outside, in any number. */
+  /**
+   * Evicts one service, preferring those without nodes. External callers can request any number of
+   * unknown names.
+   */
   #dropOne(): void {
     const rank = ({ versions, usedAtMs }: CachedService) =>
       versions.length === 0 ? usedAtMs - Number.MAX_SAFE_INTEGER : usedAtMs;

@@ -1,5 +1,5 @@
-// What is known of one service: read once, then kept by a watch. While the watch is away, and with registries that can not
-// watch, it is read again now and then; what was known stays in use meanwhile.
+// The cache entry of one service. It is read once and then updated by a watch. Without a working
+// watch it is read again periodically, and the cached records stay in use in between.
 
 import { Backoff } from "../../base/async/backoff.ts";
 import { inRootContext } from "../../base/async/call-context.ts";
@@ -16,11 +16,14 @@ export interface CachedServiceDependencies {
   readonly registry: Registry;
   readonly clock: Clock;
   readonly log: Logger;
-  /** The registry is there: it has answered, or told a change. */
+  /** Called on every reply or event, as evidence that the registry is reachable. */
   readonly onAnswer: () => void;
 }
 
-/** Names that do not exist may come from outside, with every call. */
+/**
+ * Minimum interval between reads of an absent service, since external callers may request it on
+ * every call.
+ */
 const confirmMs = 1_000;
 
 export class CachedService {
@@ -32,7 +35,10 @@ export class CachedService {
   readonly #onAnswer: () => void;
   readonly #abort = new AbortController();
   readonly #table = new ServiceTable();
-  /** What changed while the registry was being read: the reply may be older. */
+  /**
+   * Events received during a read. They are applied again afterwards, because the reply may be
+   * older.
+   */
   #changes: RegistryEvent[] = [];
   #reading: Promise<void> | undefined;
   #readAtMs: number | undefined;
@@ -49,27 +55,27 @@ export class CachedService {
     void inRootContext(() => this.#follow());
   }
 
-  /** The same object until something changes. */
+  /** The service's records. Returns the same object until something changes. */
   get versions(): readonly ServiceRecord[] {
     return this.#table.get(this.name);
   }
 
-  /** Whether changes are heard of by themselves. */
+  /** Whether a watch is currently active. */
   get isWatched(): boolean {
     return this.#isWatched;
   }
 
-  /** When the registry was last read for it; undefined before the first time. */
+  /** When the last successful read finished, or undefined before the first. */
   get readAtMs(): number | undefined {
     return this.#readAtMs;
   }
 
-  /** When reading it was last begun. */
+  /** When the last read started. */
   get askedAtMs(): number {
     return this.#askedAtMs;
   }
 
-  /** Reads the registry; all who ask meanwhile share it. */
+  /** Reads the service from the registry. Concurrent callers share one read. */
   read(): Promise<void> {
     this.#reading ??= inRootContext(() => this.#readOnce()).finally(() => {
       this.#reading = undefined;
@@ -77,7 +83,10 @@ export class CachedService {
     return this.#reading;
   }
 
-  /** For a service without a node: the watch may be a moment behind one that has just started. */
+  /**
+   * Reads a service that has no nodes again, because the watch may lag behind a node that just
+   * started.
+   */
   async confirmAbsence(): Promise<void> {
     const nowMs = this.#clock.now();
     if (nowMs - this.#confirmedAtMs < confirmMs) return this.#reading;
@@ -85,7 +94,7 @@ export class CachedService {
     return this.read();
   }
 
-  /** Ahead of the watch, for nodes that this process has deregistered. */
+  /** Removes nodes that this process deregistered, without waiting for the watch. */
   remove(service: ServiceRecord): void {
     const nodes = service.nodes.filter((node) => {
       const listed = this.#table.node(this.name, node.id);
@@ -136,7 +145,8 @@ export class CachedService {
       try {
         const events = this.#registry.watch({ service: this.name, signal });
         this.#isWatched = true;
-        // What changed since the last watch ended has not been told. If this fails, who needs the service tries again.
+        // Catch up on changes missed since the last watch ended. If this read fails, a later lookup
+        // retries it.
         if (this.#readAtMs !== undefined) this.read().catch(() => undefined);
         for await (const event of events) {
           backoff.reset();
@@ -144,7 +154,7 @@ export class CachedService {
           this.#onAnswer();
         }
         this.#isWatched = false;
-        return; // The registry is closed.
+        return; // The watch ends normally only when it or the registry is closed.
       } catch (error) {
         this.#isWatched = false;
         if (error instanceof ClosedError || isImpossible(error)) return;

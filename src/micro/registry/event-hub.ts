@@ -1,5 +1,5 @@
-// Hands what changes in a registry to those who watch it. Each watch has a queue of its own: a reader that falls too far
-// behind loses its watch and is told so, the others notice nothing.
+// Distributes registry events to watchers. Each watch has its own bounded queue. A watcher that
+// falls too far behind gets an error, without affecting the others.
 
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { BoundedQueue } from "../../base/collections/bounded-queue.ts";
@@ -8,13 +8,16 @@ import type { Registry, RegistryEvent } from "./registry.ts";
 
 export type WatchOptions = NonNullable<Parameters<Registry["watch"]>[0]>;
 
-/** Events that one watch keeps for its reader. */
+/** Maximum number of events queued per watch. */
 const maxEvents = 100_000;
 
 export class EventHub {
   readonly #feeds = new Set<EventFeed>();
 
-  /** Everything that is sent from now on, until the signal aborts, the reader leaves or the hub is closed. */
+  /**
+   * Returns a feed of all later events. It ends when the signal aborts, the reader stops or the hub
+   * closes.
+   */
   watch(options: WatchOptions = {}, onEnd?: () => void): EventFeed {
     const feed = new EventFeed(options, () => {
       this.#feeds.delete(feed);
@@ -34,7 +37,7 @@ export class EventHub {
   }
 }
 
-/** One watch; to be iterated once. */
+/** The events of one watch. It can be iterated only once. */
 export class EventFeed implements AsyncIterableIterator<RegistryEvent, undefined> {
   readonly #options: WatchOptions;
   readonly #onEnd: () => void;
@@ -66,7 +69,9 @@ export class EventFeed implements AsyncIterableIterator<RegistryEvent, undefined
     this.end(new StatusError(Status.RESOURCE_EXHAUSTED, `${what}. Read faster, and watch again`));
   }
 
-  /** What has been pushed is still delivered, then the failure, if there is one. */
+  /**
+   * Ends the feed. The reader still gets the queued events, followed by `failure` if there is one.
+   */
   end(failure?: StatusError): void {
     if (this.#isOver) return;
     this.#isOver = true;

@@ -1,5 +1,5 @@
-// A node as DNS records: listed under the toolkit's service type for whoever browses the network, and with its JSON in the
-// texts of a TXT record, which is all that registries read.
+// Converts between nodes and DNS records. PTR and SRV records make a node visible to DNS-SD
+// browsers. Registries read only the TXT record, which holds the node's JSON.
 
 import { createHash } from "node:crypto";
 import { Status, StatusError } from "../../base/status.ts";
@@ -10,21 +10,22 @@ import type { NodeRecord } from "./service-record.ts";
 
 export const serviceType = "_portal-micro._tcp.local";
 
-/** Larger packets than 9,000 bytes are not for multicast DNS. */
+/** A multicast DNS packet is limited to 9,000 bytes. */
 const maxJsonBytes = 8_000;
-/** A text has 255 bytes at most, its number included. */
+/** A TXT string holds at most 255 bytes, including the chunk's index prefix. */
 const pieceBytes = 250;
 
 export interface Announced {
   readonly record: NodeRecord;
-  /** Who announces it: changes with every registry that is made. */
+  /** The random id of the registry instance that announced the node. */
   readonly sender: string;
-  /** 0: it is gone. */
+  /** The record's TTL. Zero announces that the node has left. */
   readonly ttlSeconds: number;
 }
 
 /**
- * Endpoints' schemas are left out where they do not fit into a packet. Throws INVALID_ARGUMENT when the rest does not fit either.
+ * Drops the endpoints' schemas if the record does not fit in a packet. Throws INVALID_ARGUMENT if
+ * it is still too large.
  */
 export function fitToPacket(record: NodeRecord): NodeRecord {
   if (Buffer.byteLength(encodeRecord(record)) <= maxJsonBytes) return record;
@@ -59,7 +60,7 @@ export function toDnsRecords({ record, sender, ttlSeconds }: Announced): readonl
   ];
 }
 
-/** The nodes among what somebody on the network sent, whatever else that is. */
+/** Extracts the nodes from received DNS records, ignoring unrelated and malformed ones. */
 export function fromDnsRecords(records: readonly DnsRecord[]): readonly Announced[] {
   return records.flatMap(({ name, type, ttl, data }) => {
     if (type !== "TXT" || !name.endsWith(serviceType) || !Array.isArray(data)) return [];
@@ -70,13 +71,13 @@ export function fromDnsRecords(records: readonly DnsRecord[]): readonly Announce
   });
 }
 
-/** What stands after "=". */
+/** Returns the bytes after the first "=". */
 function afterEquals(text: Uint8Array): Buffer {
   const bytes = Buffer.from(text);
   return bytes.subarray(bytes.indexOf("=") + 1);
 }
 
-/** Readable, and of 63 bytes at most, without dots. */
+/** Returns a readable, unique DNS label of at most 63 bytes, without dots. */
 function labelOf({ name, nodes: [{ id }] }: NodeRecord): string {
   const readable = `${name}-${id}`.replaceAll(/[^\w-]+/g, "-").slice(0, 50);
   const unique = createHash("sha256").update(`${name}\n${id}`).digest("hex").slice(0, 8);

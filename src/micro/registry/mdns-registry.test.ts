@@ -76,7 +76,8 @@ test("a flood of nodes and of nonsense is borne", async () => {
   socket.setMulticastInterface("127.0.0.1");
   for (let length = 0; length < 200; length++) {
     const nonsense = Buffer.alloc(length, length * 37);
-    if (length > 12) nonsense.set([0, 0, 0x84, 0, 0, 0, 0, 1, 0, 0, 0, 0]); // An answer, it says.
+    // This header marks the packet as a response.
+    if (length > 12) nonsense.set([0, 0, 0x84, 0, 0, 0, 0, 1, 0, 0, 0, 0]);
     socket.send(nonsense, port, "224.0.0.251");
   }
   const flood = open();

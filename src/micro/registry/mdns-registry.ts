@@ -1,5 +1,6 @@
-// Services on the local network that find each other without any server: each process says by multicast what it offers, again
-// and again, and remembers what others say for as long as they said it lasts. Whoever is on the network can take part.
+// A registry that uses multicast DNS and needs no server. Each process announces its nodes
+// periodically, and caches the announcements of others until their TTL expires. There is no
+// authentication, so any host on the local network can take part.
 
 import { randomBytes } from "node:crypto";
 import { repeat } from "../../base/async/repeat.ts";
@@ -23,9 +24,11 @@ import { isStillListed, type NodeRecord, nodeRecords } from "./service-record.ts
 import { ServiceTable } from "./service-table.ts";
 
 export interface MdnsRegistryOptions extends MdnsOptions {
-  /** How long others are given to answer when a service is not known yet. Default 500. */
+  /**
+   * How long to wait for responses when a service is not known yet, in milliseconds. Default 500.
+   */
   readonly answerMs?: number;
-  /** Of others. What is announced beyond that is not heard. Default 4,096. */
+  /** Maximum number of remote nodes to keep. Further nodes are ignored. Default 4,096. */
   readonly nodesMax?: number;
 }
 
@@ -43,9 +46,9 @@ interface Heard {
 const ttlDefaultMs = 10_000;
 const ttlMaxSeconds = 3_600;
 const lookMs = 500;
-/** Several who ask at the same time get one answer. */
+/** Responses are delayed so that simultaneous queries share one. */
 const answerDelayMs = 20;
-/** Records that go into one packet: most networks carry 1,500 bytes in one piece. */
+/** Target size of a packet. Most networks have an MTU of 1,500 bytes. */
 const packetBytes = 1_300;
 
 const rules = new PartRules<MdnsRegistryOptions & Surroundings>("an MdnsRegistry", {
@@ -100,7 +103,10 @@ export class MdnsRegistry implements Registry {
     await sendInPackets(socket, nodes);
   }
 
-  /** Packets may be lost: those who miss the news use the nodes until their time is over. */
+  /**
+   * Announces that the nodes have left. A process that misses the packets keeps using them until
+   * their TTL expires.
+   */
   async deregister(service: ServiceRecord): Promise<void> {
     const keys = service.nodes.flatMap((node) => {
       const key = keyOf({ name: service.name, nodes: [node] });
@@ -122,20 +128,20 @@ export class MdnsRegistry implements Registry {
 
   watch(options: WatchOptions = {}): AsyncIterable<RegistryEvent> {
     const feed = this.#events.watch(options);
-    // Where there is no multicast, the watch says so.
+    // If multicast is unavailable, the watch fails with that error.
     this.#open().catch((error) => feed.end(error));
     return feed;
   }
 
   async close(): Promise<void> {
     if (this.#isClosed) return;
-    // Without a good-bye the records run out by themselves.
+    // If the goodbye packets cannot be sent, the records expire anyway.
     await this.#leave([...this.#own.keys()]).catch(() => undefined);
     this.#isClosed = true;
     this.#looks?.cancel();
     this.#answer?.cancel();
     this.#events.close();
-    // Who needed the socket was told if there is none.
+    // A failure to open the socket was already reported to the call that needed it.
     await this.#socket?.then((socket) => socket.close()).catch(() => undefined);
   }
 
@@ -162,7 +168,7 @@ export class MdnsRegistry implements Registry {
     return opening;
   }
 
-  /** Resolves when all had time to answer, or `wanted` is there. */
+  /** Sends a query. Resolves when the response period ends or the service `wanted` appears. */
   async #ask(wanted?: string): Promise<void> {
     const socket = await this.#open();
     this.#question ??= socket
@@ -191,26 +197,27 @@ export class MdnsRegistry implements Registry {
       const key = keyOf(record);
       if (sender === this.#sender) continue;
       if (this.#own.has(key)) {
-        // Another one of this id has left, and who heard that one last has none now.
+        // Another node with this id has left, so listeners may have dropped the id. Announce it
+        // again.
         if (ttlSeconds === 0) this.#asked([serviceType]);
         continue;
       }
       const known = this.#heard.get(key);
       if (ttlSeconds === 0) {
-        // Another process may have taken the name over.
+        // Ignore the goodbye if another process has taken over the id.
         if (known?.sender === sender) this.#forget(key, record);
       } else if (known !== undefined || this.#heard.size < nodesMax) {
         const untilMs = this.#clock.now() + Math.min(ttlSeconds, ttlMaxSeconds) * 1_000;
         this.#heard.set(key, { record, sender, untilMs });
         this.#events.send(this.#table.put(record));
       } else if (!this.#isFull) {
-        this.#isFull = true; // Once is enough.
+        this.#isFull = true; // Warn only once.
         this.#log.warn("there are more nodes on the network than are kept", { nodesMax });
       }
     }
   }
 
-  /** Forgets who is silent, and repeats what is offered here before others forget it. */
+  /** Expires remote nodes, and announces the local ones again before their TTL runs out. */
   #look(): void {
     const now = this.#clock.now();
     for (const [key, { record, untilMs }] of this.#heard) {
@@ -244,7 +251,7 @@ export class MdnsRegistry implements Registry {
     if (left.length === 0) return;
     const socket = await this.#open();
     await sendInPackets(socket, left);
-    await sendInPackets(socket, left); // One of them may be lost.
+    await sendInPackets(socket, left); // Send twice, in case a packet is lost.
   }
 }
 

@@ -1,5 +1,6 @@
-// Multicast DNS packets, in and out. Of bonjour-service it uses the layer that sends and receives: its own list of services
-// grows without a bound, keeps the dead for hours, and forgets the living when one of them goes.
+// Sends and receives multicast DNS packets. It uses only the packet layer of bonjour-service. That
+// library's service list is unbounded, keeps dead services for hours, and drops live instances when
+// one of them leaves.
 
 import type { EventEmitter } from "node:events";
 import { Server } from "bonjour-service/dist/lib/mdns-server.js";
@@ -8,15 +9,15 @@ import { createMulticastSocket } from "../../io/net/multicast-socket.ts";
 
 export interface MdnsOptions {
   /**
-   * The address of the one network interface to use; with 127.0.0.1 nothing leaves this machine, and nothing comes in. Default: all
-   * interfaces.
+   * The address of the network interface to use. With 127.0.0.1, traffic stays on this machine.
+   * Default: all interfaces.
    */
   readonly interface?: string;
-  /** Default 5353, the port of multicast DNS. */
+  /** The UDP port. Default 5353, the standard port for multicast DNS. */
   readonly port?: number;
 }
 
-/** A resource record, as far as it is used here. */
+/** The fields of a DNS resource record that this module uses. */
 export interface DnsRecord {
   readonly name: string;
   readonly type: string;
@@ -25,7 +26,7 @@ export interface DnsRecord {
 }
 
 export interface MdnsHandler {
-  /** Names that somebody asks for. */
+  /** Called with the names in a received query. */
   onQuery(names: readonly string[]): void;
   onRecords(records: readonly DnsRecord[]): void;
 }
@@ -38,7 +39,7 @@ interface Packet {
 
 type Sent = (error?: Error | null) => void;
 
-/** What multicast-dns gives, which has no types of its own. */
+/** The interface of the multicast-dns package, which ships no types. */
 interface Multicast extends EventEmitter {
   query(name: string, type: string, sent: Sent): void;
   respond(records: readonly DnsRecord[], sent: Sent): void;
@@ -52,16 +53,16 @@ export class MdnsSocket {
     this.#multicast = multicast;
   }
 
-  /** Rejects with UNAVAILABLE where there is no multicast. */
+  /** Opens the socket. Rejects with UNAVAILABLE if multicast is not available. */
   static open(options: MdnsOptions, handler: MdnsHandler): Promise<MdnsSocket> {
     const { interface: only, port = 5353 } = options;
-    // Bound to the interface's own address, a socket would not be given what is sent to the group.
+    // A socket bound to the interface's own address would not receive multicast packets.
     const onlyOne = only === undefined ? {} : { interface: only, bind: "0.0.0.0" };
     const isLocal = only?.startsWith("127.") ?? false;
     return new Promise((resolve, reject) => {
       const socket = createMulticastSocket();
       const settings = { port, socket, ...onlyOne };
-      // Nobody asks that server for anything, so it has no errors of its own.
+      // The error callback is unused, because nothing is published through this Server.
       const multicast = new Server(settings, () => undefined).mdns as Multicast;
       let hasGroup = false;
       let reason = "";
@@ -72,7 +73,7 @@ export class MdnsSocket {
       multicast.on("networkInterface", () => {
         hasGroup = true;
       });
-      // Damaged packets, and interfaces that do not take multicast.
+      // Warnings report malformed packets and interfaces without multicast.
       multicast.on("warning", (error: Error) => {
         reason = error.message;
       });
@@ -92,7 +93,7 @@ export class MdnsSocket {
     });
   }
 
-  /** Asks everybody for their records of this name; they answer everybody. */
+  /** Multicasts a query for `name`. The responses are multicast too. */
   query(name: string): Promise<void> {
     return this.#send((sent) => this.#multicast.query(name, "PTR", sent));
   }

@@ -1,5 +1,5 @@
-// A registry within one process, for tests and for services that live together. Those who are given the same
-// `MemoryServices` see each other.
+// An in-process registry, for tests and for services in the same process. Registries that share a
+// `MemoryServices` object see each other's nodes.
 
 import { Kind } from "../../base/options/option-rules.ts";
 import { ClosedError } from "../../client/errors.ts";
@@ -9,7 +9,7 @@ import type { Registry, RegistryEvent, ServiceRecord } from "./registry.ts";
 import { isStillListed, type NodeRecord, nodeRecords } from "./service-record.ts";
 import { ServiceTable } from "./service-table.ts";
 
-/** What several memory registries share. */
+/** The state that several MemoryRegistry instances share. */
 export class MemoryServices {
   /** @deprecated Use `getService` of a MemoryRegistry. */
   readonly table = new ServiceTable();
@@ -22,10 +22,10 @@ const rules = new PartRules<{ services?: MemoryServices }>("a MemoryRegistry", {
 });
 
 /**
- * ```ts
- * const services = new MemoryServices();
- * const registry = new MemoryRegistry({ services });
- * ```
+ * A registry within one process.
+ *
+ *     const services = new MemoryServices();
+ *     const registry = new MemoryRegistry({ services });
  */
 export class MemoryRegistry implements Registry {
   readonly name = "memory";
@@ -35,7 +35,7 @@ export class MemoryRegistry implements Registry {
   readonly #feeds = new Set<EventFeed>();
   #isClosed = false;
 
-  /** Without `services`, it shares with nobody. */
+  /** Without `services`, the registry has its own private state. */
   constructor(options: { readonly services?: MemoryServices } = {}) {
     this.#services = rules.read(options).services ?? new MemoryServices();
   }
@@ -83,7 +83,7 @@ export class MemoryRegistry implements Registry {
     return this.close();
   }
 
-  /** If another registry has registered the same node by now, it stays. */
+  /** Removes a node, unless another registry has since registered the same id. */
   #remove(record: NodeRecord): void {
     const { table, events } = this.#services;
     const { id } = record.nodes[0];

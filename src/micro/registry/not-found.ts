@@ -1,12 +1,15 @@
-// The error of a service that is not there. It names the registry that was asked and what that knows instead: mostly the
-// name is misspelt, or two programs look into different registries.
+// Builds the errors for a service that is not found. They name the registry and the services it
+// lists, because the usual cause is a misspelled name or two programs using different registries.
 
 import { Status, StatusError } from "../../base/status.ts";
 import type { Registry, ServiceRecord } from "./registry.ts";
 
 const maxNames = 10;
 
-/** Never rejects: when the registry can not tell its services, the error says so. */
+/**
+ * Returns the error for an unknown service. It never rejects, and mentions a failure to list the
+ * services in the message.
+ */
 export async function serviceNotFound(registry: Registry, service: string): Promise<StatusError> {
   const action = `Cannot find the service "${service}" in ${nameOf(registry)}`;
   const knows = await registry.listServices().then(
@@ -17,7 +20,7 @@ export async function serviceNotFound(registry: Registry, service: string): Prom
   return new StatusError(Status.NOT_FOUND, `${action}: ${knows}. ${advice}`, { notExecuted: true });
 }
 
-/** The service is there, but no node of it passes the filters. */
+/** Returns the error for a service whose nodes all fail the filters. */
 export function nodeNotFound(
   registry: Registry,
   service: string,
@@ -31,7 +34,7 @@ export function nodeNotFound(
   });
 }
 
-/** "the portal registry at 127.0.0.1:2379". */
+/** Describes a registry for error messages, for example "the portal registry at 127.0.0.1:2379". */
 export function nameOf({ name, address }: Registry): string {
   return `the ${name} registry${address === undefined ? "" : ` at ${address}`}`;
 }

@@ -84,7 +84,7 @@ test("a process that is killed is forgotten when its lease ends", async () => {
     }
   })();
   expect(await registry.getService("killed")).toHaveLength(1);
-  await client.close(); // Nobody renews the lease, and nobody revokes it.
+  await client.close(); // The lease is now neither renewed nor revoked.
   await vi.waitFor(() => expect(events).toEqual(["delete a"]), patience);
   expect(await registry.getService("killed")).toEqual([]);
   await registry.close();

@@ -1,5 +1,6 @@
-// Services in Portal or etcd, under the keys and in the JSON of go-micro, so that programs of both find each other. All
-// nodes of a process hang on one lease, renewed on one stream; a lease that is lost is replaced, and the keys with it.
+// A registry in Portal or etcd. It uses go-micro's keys and JSON, so services of both toolkits can
+// discover each other. All nodes of a process share one lease and one keep-alive stream. If the
+// lease is lost, the keys are written again under a new one.
 
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { Kind } from "../../base/options/option-rules.ts";
@@ -22,24 +23,24 @@ import { isStillListed, type NodeRecord, nodeRecords } from "./service-record.ts
 import { byVersion, changeOf } from "./service-table.ts";
 
 export interface PortalRegistryOptions {
-  /** Where the services are. Default "/micro/registry/", as in go-micro. */
+  /** The prefix of all keys. Default "/micro/registry/", as in go-micro. */
   readonly prefix?: string;
-  /** For nodes that are registered without one. Default 10,000. */
+  /** The TTL of nodes that are registered without one, in milliseconds. Default 10,000. */
   readonly ttlMs?: number;
 }
 
 export interface PortalRegistryDependencies {
-  /** Stays open when the registry is closed. */
+  /** The store's client. Closing the registry does not close it. */
   readonly client: KeyspaceClient;
   readonly clock?: Clock;
   readonly log?: Logger;
 }
 
-/** How long the store has for whatever it is asked: callers and services have better things to do than to wait for it. */
+/** Timeout for each registry operation. */
 const answerMs = 5_000;
-/** The part of it that may go to watches that are just beginning: see `#afterWatches`. */
+/** How much of that timeout may be spent waiting for watches to start. See `#afterWatches`. */
 const watchStartMs = 2_500;
-/** At the end nobody waits for a store that does not answer: leases run out by themselves. */
+/** Maximum time that `close` waits for the store. The leases expire anyway. */
 const closeMs = 2_000;
 
 const rules = new PartRules<PortalRegistryOptions & Surroundings>("a PortalRegistry", {
@@ -49,9 +50,9 @@ const rules = new PartRules<PortalRegistryOptions & Surroundings>("a PortalRegis
 });
 
 /**
- * ```ts
- * const registry = new PortalRegistry(new Client({ endpoints: "127.0.0.1:2379" }));
- * ```
+ * A registry in Portal or etcd that is compatible with go-micro.
+ *
+ *     const registry = new PortalRegistry(new Client({ endpoints: "127.0.0.1:2379" }));
  */
 export class PortalRegistry implements Registry {
   readonly name = "portal";
@@ -62,9 +63,9 @@ export class PortalRegistry implements Registry {
   readonly #clock: Clock;
   readonly #log: Logger;
   readonly #source: ClientKeySource;
-  /** By their time to live in seconds: one, unless services ask for different ones. */
+  /** The leases by TTL in seconds. There is only one unless services use different TTLs. */
   readonly #leases = new Map<number, KeptKeys>();
-  /** What is registered here, and on which lease. */
+  /** The nodes registered through this registry, each with its lease. */
   readonly #owned = new Map<string, { readonly record: NodeRecord; readonly keys: KeptKeys }>();
   readonly #feeds = new Map<EventFeed, LiveView>();
   readonly #starting = new Set<Promise<void>>();
@@ -93,7 +94,10 @@ export class PortalRegistry implements Registry {
     this.#source = new ClientKeySource(client);
   }
 
-  /** When it rejects because the store does not answer, it is tried again all the same, until the nodes are deregistered. */
+  /**
+   * Registers the nodes. If this rejects because the store is unreachable, registration is still
+   * retried in the background until the nodes are deregistered.
+   */
   async register(service: ServiceRecord, options: RegisterOptions = {}): Promise<void> {
     const records = nodeRecords(service);
     await this.#attempt(`register ${service.name}`, async () => {
@@ -137,7 +141,7 @@ export class PortalRegistry implements Registry {
       feed.end();
       return feed;
     }
-    // A deleted key does not say what it held.
+    // Remember each record, because a delete event does not include the old value.
     const seen = new Map<string, NodeRecord>();
     const take = ({ type, entry: { key, value } }: KeyChange) => {
       const old = seen.get(key);
@@ -152,7 +156,7 @@ export class PortalRegistry implements Registry {
         prefixes: [service === undefined ? this.#prefix : this.#prefixOf(service)],
         onChange: (changes) => {
           const events = changes.flatMap(take);
-          // What was there when the watch began is no news.
+          // The initial read does not produce events.
           if (isReady) for (const event of events) feed.push(event);
         },
       },
@@ -167,7 +171,7 @@ export class PortalRegistry implements Registry {
     return feed;
   }
 
-  /** Does not wait long for a store that does not answer. */
+  /** Deregisters all nodes and ends all watches. Waits only briefly for an unresponsive store. */
   async close(): Promise<void> {
     this.#isClosed = true;
     const views = [...this.#feeds.values()];
@@ -185,7 +189,7 @@ export class PortalRegistry implements Registry {
     const before = this.#owned.get(key)?.keys;
     this.#owned.set(key, { record, keys });
     await keys.put(key, encodeRecord(record));
-    // By now the key hangs on the new lease: the old one only has to forget it.
+    // The key is now attached to the new lease, so this only stops the old lease from tracking it.
     if (before !== undefined && before !== keys) await before.delete(key);
   }
 
@@ -212,8 +216,9 @@ export class PortalRegistry implements Registry {
   }
 
   /**
-   * A watch tells what changes after it has read the keys once. Whoever has called `watch` and then does something here finds it
-   * among the events; and whoever reads then, to follow from there, misses nothing between the two.
+   * Waits for the initial read of any watch that is starting. A watch reports only changes after
+   * that read. Waiting ensures that a write issued after `watch` appears in its events, and that a
+   * read issued after `watch` leaves no gap before them.
    */
   async #afterWatches(): Promise<void> {
     if (this.#starting.size > 0)
@@ -233,13 +238,13 @@ export class PortalRegistry implements Registry {
     throw new StatusError(Status.UNAVAILABLE, `${failed}: no answer within ${answerMs} ms`);
   }
 
-  /** Of all nodes of a service. */
+  /** Returns the key prefix of a service's nodes. */
   #prefixOf(service: string): string {
     return `${this.#prefix}${inKey(service)}/`;
   }
 }
 
-/** Names are between slashes. */
+/** Replaces slashes, which separate the segments of a key. */
 function inKey(name: string): string {
   return name.replaceAll("/", "-");
 }

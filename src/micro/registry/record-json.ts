@@ -1,5 +1,5 @@
-// Records as go-micro writes them: one JSON text for each node. What others have written may lack anything, and may be
-// anything; what can not be called is left out.
+// Encodes and decodes go-micro's JSON format, which has one record per node. Records from other
+// programs may be incomplete or malformed. Those without a usable name, id and address are ignored.
 
 import type { EndpointRecord } from "./registry.ts";
 import type { NodeRecord } from "./service-record.ts";
@@ -8,7 +8,7 @@ export function encodeRecord({ name, version, metadata, endpoints, nodes }: Node
   return JSON.stringify({ name, version, metadata, endpoints, nodes });
 }
 
-/** Undefined when `json` is not the record of a node. */
+/** Decodes a node's record. Returns undefined if `json` is not one. */
 export function decodeRecord(json: Uint8Array | string): NodeRecord | undefined {
   let value: unknown;
   try {

@@ -1,5 +1,5 @@
-// What services cost the store they are registered in: counted in requests, streams and leases, since those decide how many
-// instances a member bears. bench/micro/registry.mjs measures the same in time.
+// Counts the requests, streams and leases that the registry uses, because they determine how many
+// instances a member can support. bench/micro/registry.mjs measures the time.
 
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
@@ -14,7 +14,10 @@ import { countingTransport } from "./testing/counting-transport.ts";
 
 ignoreStalls();
 
-/** Time stands still: on a slow machine nothing is given up, asked again or looked after, which would cost more calls. */
+/**
+ * The clock is frozen, so that a slow machine causes no extra calls through timeouts, retries or
+ * refreshes.
+ */
 const clock = new ManualClock();
 let portal: Portal;
 beforeAll(async () => {
@@ -22,7 +25,7 @@ beforeAll(async () => {
 });
 afterAll(() => portal.close());
 
-/** A process with a client and a registry of its own. */
+/** Simulates a process with its own client and registry. */
 function openProcess() {
   const { transport, calls } = countingTransport(portal.endpoints);
   const client = new Client({ endpoints: portal.endpoints, timeoutMs: patienceMs }, { transport });

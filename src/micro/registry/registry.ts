@@ -1,19 +1,20 @@
-// Which services there are, and where. The records have go-micro's shape, so that programs of both see each other.
+// The Registry interface for service discovery. Records have go-micro's shape, so services of both
+// toolkits can discover each other.
 
-/** One running instance. */
+/** A running instance of a service. */
 export interface ServiceNode {
-  /** Unique among all nodes, e.g. "greeter-7f3a". */
+  /** An id that is unique among all nodes, such as "greeter-7f3a". */
   readonly id: string;
-  /** "host:port". */
+  /** The node's address, as "host:port". */
   readonly address: string;
-  /** `transport` names what reaches it, `protocol` what it speaks. */
+  /** The node's labels. `transport` names its transport, and `protocol` its protocol. */
   readonly metadata: Readonly<Record<string, string>>;
 }
 
-/** What is told of one endpoint, for people and tools. */
+/** Describes an endpoint for people and tools. */
 export interface EndpointRecord {
   readonly name: string;
-  /** JSON schema, where the contract has one. */
+  /** The request's JSON Schema, if the contract provides one. */
   readonly request?: unknown;
   readonly response?: unknown;
   readonly metadata: Readonly<Record<string, string>>;
@@ -29,42 +30,49 @@ export interface ServiceRecord {
 }
 
 export interface RegisterOptions {
-  /** How long nodes are listed after their process died. Default 10,000. */
+  /** How long the nodes stay listed after their process dies, in milliseconds. Default 10,000. */
   readonly ttlMs?: number;
 }
 
 export interface RegistryEvent {
   readonly type: "create" | "update" | "delete";
-  /** With the nodes that the event is about. */
+  /** The service, with only the nodes that the event concerns. */
   readonly service: ServiceRecord;
 }
 
 export interface Registry {
-  /** "memory", "mdns", "portal": named in every error about a service that is not found. */
+  /**
+   * The name of the implementation, such as "memory", "mdns" or "portal". It appears in "not found"
+   * errors.
+   */
   readonly name: string;
-  /** Where it is, where it is at a place: named in those errors too. */
+  /** The registry's network address, if it has one. It appears in "not found" errors. */
   readonly address?: string;
-  /** True when `getService` answers from this process's memory, so that it can be asked for every call. */
+  /** True if `getService` answers from local memory and is cheap enough to use on every call. */
   readonly isLocal?: boolean;
   /**
-   * Lists the nodes of `service` until they are deregistered or this is closed; calling it again with the same node ids replaces
-   * them. What a lost lease or a restarted registry forgets is listed again without the caller's doing.
+   * Registers the nodes of `service` until they are deregistered or the registry is closed.
+   * Registering the same node ids again replaces them. Nodes are registered again automatically
+   * after a lost lease or a registry restart.
    */
   register(service: ServiceRecord, options?: RegisterOptions): Promise<void>;
-  /** Resolves when nobody who asks from now on is given these nodes. One of the same id at another address stays. */
+  /**
+   * Removes the nodes. Once this resolves, lookups no longer return them. A node with the same id
+   * but a different address is kept.
+   */
   deregister(service: ServiceRecord): Promise<void>;
-  /** One record for each version, none when nobody offers it. */
+  /** Returns one record per version, or an empty array if the service has no nodes. */
   getService(name: string): Promise<readonly ServiceRecord[]>;
-  /** Names, sorted. */
+  /** Returns the sorted names of all services. */
   listServices(): Promise<readonly string[]>;
   /**
-   * Everything that changes from the moment of the call on, in order. Goes on through lost connections, and tells afterwards what was
-   * missed. Ends when `signal` aborts.
+   * Yields every change after this call, in order. It survives lost connections and then reports
+   * the missed changes. Ends when `signal` aborts.
    */
   watch(options?: {
     readonly service?: string;
     readonly signal?: AbortSignal;
   }): AsyncIterable<RegistryEvent>;
-  /** Deregisters what was registered through it. */
+  /** Closes the registry and deregisters the nodes that were registered through it. */
   close(): Promise<void>;
 }

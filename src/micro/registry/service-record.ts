@@ -1,5 +1,6 @@
-// What may be registered. Registries keep one record for each node, with what its service says of itself beside it: so
-// does go-micro, and so nodes of different versions come and go without touching each other.
+// Validates service records and splits them by node. As in go-micro, registries store one record
+// per node, with a copy of the service's description. Nodes of different versions can then register
+// and deregister independently.
 
 import { Status, StatusError } from "../../base/status.ts";
 import type { ServiceNode, ServiceRecord } from "./registry.ts";
@@ -10,10 +11,13 @@ export interface NodeRecord extends ServiceRecord {
 }
 
 const maxNameCharacters = 255;
-/** Schemas of many endpoints fit; a store's limit for one value (1.5 MiB) is far. */
+/**
+ * Large enough for the schemas of many endpoints, and well below the store's limit of 1.5 MiB per
+ * value.
+ */
 const maxRecordCharacters = 512 * 1024;
 
-/** One record for each node. Throws INVALID_ARGUMENT for what no registry could list. */
+/** Splits `service` into one record per node. Throws INVALID_ARGUMENT if it is invalid. */
 export function nodeRecords(service: ServiceRecord): readonly NodeRecord[] {
   checkName("The name of a service", service.name);
   if (service.nodes.length === 0) {
@@ -46,7 +50,10 @@ function refusal(why: string): StatusError {
   return new StatusError(Status.INVALID_ARGUMENT, `Cannot register the service: ${why}`);
 }
 
-/** Whether `leaving` means the node that is listed under its id, and not one whose place that has taken. */
+/**
+ * Reports whether `leaving` is still the node listed under its id, and has not been replaced by one
+ * at another address.
+ */
 export function isStillListed(
   listed: NodeRecord | undefined,
   leaving: ServiceNode,

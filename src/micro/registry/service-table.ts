@@ -1,14 +1,14 @@
-// Services and their nodes as somebody knows them at the moment. What is read of it stays the same object until
-// something changes, so that whoever asks for every call can tell at a glance that nothing did.
+// An in-memory table of services and their nodes. Reads return the same object until the service
+// changes, so callers can detect changes by identity.
 
 import { isDeepStrictEqual } from "node:util";
 import type { RegistryEvent, ServiceRecord } from "./registry.ts";
 import type { NodeRecord } from "./service-record.ts";
 
 interface Service {
-  /** By the node's id. */
+  /** The records by node id. */
   readonly nodes: Map<string, NodeRecord>;
-  /** One record for each version; made when it is asked for. */
+  /** One record per version, built lazily. */
   versions: readonly ServiceRecord[] | undefined;
 }
 
@@ -17,7 +17,10 @@ const nothing: readonly ServiceRecord[] = Object.freeze([]);
 export class ServiceTable {
   readonly #services = new Map<string, Service>();
 
-  /** Adds the node, or replaces the one with its id. Returns what that changed, if anything. */
+  /**
+   * Adds a node, or replaces the one with the same id. Returns the resulting event, if anything
+   * changed.
+   */
   put(record: NodeRecord): RegistryEvent | undefined {
     let service = this.#services.get(record.name);
     if (service === undefined) {
@@ -46,7 +49,7 @@ export class ServiceTable {
     return this.#services.get(name)?.nodes.get(id);
   }
 
-  /** One record for each version, none when there is no such service. */
+  /** Returns one record per version, or an empty array for an unknown service. */
   get(name: string): readonly ServiceRecord[] {
     const service = this.#services.get(name);
     if (service === undefined) return nothing;
@@ -54,19 +57,21 @@ export class ServiceTable {
     return service.versions;
   }
 
-  /** Every node of `name`, or of all services. */
+  /** Returns the nodes of service `name`, or of all services. */
   nodes(name?: string): readonly NodeRecord[] {
     if (name !== undefined) return [...(this.#services.get(name)?.nodes.values() ?? [])];
     return [...this.#services.values()].flatMap(({ nodes }) => [...nodes.values()]);
   }
 
-  /** Sorted. */
+  /** Returns the sorted service names. */
   names(): readonly string[] {
     return [...this.#services.keys()].sort();
   }
 }
 
-/** What it means that a node was `old` and is `record` now. Nothing when it was only registered again. */
+/**
+ * Returns the event for a node that changed from `old` to `record`, or undefined if they are equal.
+ */
 export function changeOf(
   old: NodeRecord | undefined,
   record: NodeRecord | undefined,
@@ -76,7 +81,7 @@ export function changeOf(
   return isDeepStrictEqual(old, record) ? undefined : { type: "update", service: record };
 }
 
-/** Nodes of one version together. What the version says of itself is what its last node said. */
+/** Groups nodes by version. Each version takes its metadata and endpoints from its last node. */
 export function byVersion(records: readonly ServiceRecord[]): readonly ServiceRecord[] {
   const versions = new Map<string, ServiceRecord[]>();
   for (const record of records) {

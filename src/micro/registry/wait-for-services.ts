@@ -1,4 +1,4 @@
-// Waiting for the services that a program depends on, so that programs can be started in any order.
+// Waits for the services that a program depends on, so that programs can start in any order.
 
 import { Backoff } from "../../base/async/backoff.ts";
 import type { Logger } from "../../base/log/logger.ts";
@@ -14,10 +14,10 @@ import { nameOf } from "./not-found.ts";
 import type { Registry } from "./registry.ts";
 
 export interface WaitOptions {
-  /** Default 60,000. */
+  /** Maximum time to wait, in milliseconds. Default 60,000. */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
-  /** Is told what is missing. */
+  /** The logger that periodically reports the missing services. */
   readonly log?: Logger | undefined;
   readonly clock?: Clock | undefined;
 }
@@ -30,8 +30,8 @@ const rules = new OptionRules<WaitOptions>("waitForServices", {
 });
 
 /**
- * Resolves when the registry lists an instance of each service; waits for the registry itself, too. Rejects with
- * DEADLINE_EXCEEDED, naming what is missing, or with CANCELLED.
+ * Resolves when the registry lists an instance of every service. It also waits for the registry to
+ * become reachable. Rejects with DEADLINE_EXCEEDED, naming the missing services, or with CANCELLED.
  */
 export async function waitForServices(
   registry: Registry,

@@ -1,21 +1,22 @@
-// Which nodes a call may go to at all. A filter takes one version of a service and gives what is left of it.
+// Filters restrict the nodes that a call may use. A filter takes one version of a service and
+// returns it with only the matching nodes.
 
 import type { ServiceRecord } from "../registry/registry.ts";
 
 export type Filter = (service: ServiceRecord) => ServiceRecord | undefined;
 
-/** Only nodes of this version. */
+/** Selects the nodes of this version. */
 export function byVersion(version: string): Filter {
   return (service) => (service.version === String(version) ? service : undefined);
 }
 
-/** Only nodes that say they have this endpoint. */
+/** Selects the nodes that advertise this endpoint. */
 export function byEndpoint(name: string): Filter {
   return (service) =>
     service.endpoints.some((endpoint) => endpoint.name === name) ? service : undefined;
 }
 
-/** Only nodes with this in their metadata, e.g. `byLabel("zone", "eu-1")`. */
+/** Selects the nodes with this metadata entry, for example `byLabel("zone", "eu-1")`. */
 export function byLabel(label: string, value: string): Filter {
   return (service) => {
     const nodes = service.nodes.filter(({ metadata }) => metadata[label] === String(value));
@@ -23,7 +24,7 @@ export function byLabel(label: string, value: string): Filter {
   };
 }
 
-/** What is left of each version after all filters; versions without a node are left out. */
+/** Applies all filters to each version, and drops the versions that have no nodes left. */
 export function passing(
   services: readonly ServiceRecord[],
   filters: readonly Filter[],

@@ -1,5 +1,6 @@
-// Chooses the node for each call: from what the registry lists, by a strategy, past nodes that do not answer. A killed
-// instance is out of use with the first call that fails there, long before the registry forgets it.
+// The default Selector. It picks a registered node by a load-balancing strategy and avoids nodes
+// that fail. A killed instance is ejected after its first failed call, long before its registration
+// expires.
 
 import { Kind } from "../../base/options/option-rules.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
@@ -14,26 +15,34 @@ import type { Mark, SelectOptions, Selector } from "./selector.ts";
 import { type Strategy, type StrategyName, strategies } from "./strategies.ts";
 
 export interface NodeSelectorOptions {
-  /** Default "random". */
+  /** The load-balancing strategy. Default "random". */
   readonly strategy?: StrategyName | Strategy;
 }
 
 export interface NodeSelectorDependencies {
-  /** Stays open when the selector is closed. One that is not local is asked through a cache. */
+  /**
+   * The source of nodes. A remote registry is wrapped in a cache. Closing the selector does not
+   * close it.
+   */
   readonly registry: Registry;
   readonly clock?: Clock;
-  /** A number in [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly random?: () => number;
 }
 
 interface Pool {
-  /** What the states were made from: while the registry gives the same, they stay. */
+  /**
+   * The records that `states` was built from. It is rebuilt when the registry returns a different
+   * object.
+   */
   services: readonly ServiceRecord[];
   states: ReadonlyMap<string, NodeState>;
   all: readonly NodeState[];
 }
 
-/** Services of which marks are kept. The one whose nodes changed longest ago is forgotten first. */
+/**
+ * Maximum number of services whose node states are kept. The least recently changed one is evicted.
+ */
 const maxPools = 1_000;
 
 const rules = new PartRules<
@@ -45,11 +54,11 @@ const rules = new PartRules<
 });
 
 /**
- * ```ts
- * const selector = new NodeSelector(registry, { strategy: "leastLoaded" });
- * const next = await selector.select("greeter");
- * const node = next(); // and again, for another one
- * ```
+ * Selects nodes from a registry.
+ *
+ *     const selector = new NodeSelector(registry, { strategy: "leastLoaded" });
+ *     const next = await selector.select("greeter");
+ *     const node = next(); // Call it again for another node.
  */
 export class NodeSelector implements Selector {
   readonly #strategy: Strategy;
@@ -124,7 +133,8 @@ export class NodeSelector implements Selector {
         fresh = candidates;
         choice = usable(fresh, nowMs);
       }
-      // All have gone meanwhile. The call finds out.
+      // All candidates have been deregistered since `select`. Return one anyway and let the call
+      // fail.
       if (choice.length === 0) choice = candidates;
       last = this.#strategy(choice, { nowMs, random: this.#random, key });
       last.choose(++this.#turn, nowMs);
@@ -152,7 +162,10 @@ export class NodeSelector implements Selector {
   }
 }
 
-/** Rather nodes that may be dead than none: it is not the selector that gives up. */
+/**
+ * Returns the listed nodes that are not ejected. If all are ejected it returns them anyway, so that
+ * the call is still attempted.
+ */
 function usable(states: readonly NodeState[], nowMs: number): readonly NodeState[] {
   const listed = states.filter(({ isListed }) => isListed);
   const awake = listed.filter((state) => !state.isResting(nowMs));

@@ -1,5 +1,5 @@
-// What was marked of one node, and whether it is left alone: a node that does not answer gets no calls for a while, then
-// one call tries it. If that goes well all is forgotten, else the node rests twice as long.
+// The load, latency and health of one node. A failing node is ejected for a while and then gets one
+// trial call. A success clears its failures, and another failure doubles the ejection time.
 
 import { backoffDelayMs } from "../../base/async/backoff.ts";
 import { Status, type StatusCode } from "../../base/status.ts";
@@ -9,15 +9,18 @@ import type { Mark } from "./selector.ts";
 import type { Candidate } from "./strategies.ts";
 
 const rest = { initialMs: 1_000, maxMs: 30_000 } as const;
-/** Whoever tries a node may never say how that went; then somebody else tries. */
+/** If a trial call reports no result within this time, another trial is allowed. */
 const trialMs = 5_000;
 const maxFailures = 5;
-/** A failure counts as an answer that took so long: else those who fail fast would seem the best. */
+/** A failure counts as at least this latency. Otherwise nodes that fail fast would look best. */
 const failureLatencyMs = 1_000;
-/** How far back the average of latencies reaches. */
+/** Time constant of the exponentially weighted moving average of latency. */
 const latencyWindowMs = 5_000;
 
-/** Failures that may be the node's. All others are answers, which only a living node gives. */
+/**
+ * The codes that may indicate a faulty node. Other errors, except UNAVAILABLE, show that the node
+ * is working.
+ */
 const faults: ReadonlySet<StatusCode> = new Set([
   Status.UNKNOWN,
   Status.DEADLINE_EXCEEDED,
@@ -27,10 +30,10 @@ const faults: ReadonlySet<StatusCode> = new Set([
 ]);
 
 export class NodeState implements Candidate {
-  /** As it was registered last. */
+  /** The node's latest registration. */
   node: ServiceNode;
   readonly idHash: number;
-  /** False when the registry has dropped it since: a call that is tried again does not go there. */
+  /** False once the registry has dropped the node, so that retries skip it. */
   isListed = true;
   callsUnderWay = 0;
   latencyMs: number | undefined;
@@ -50,7 +53,7 @@ export class NodeState implements Candidate {
     return nowMs < this.#restsUntilMs;
   }
 
-  /** The node is given to a call, as the `turn`th of all. */
+  /** Records that the node was chosen. `turn` is the selector's running count of choices. */
   choose(turn: number, nowMs: number): void {
     this.chosenAt = turn;
     if (this.#rests === 0 || this.isResting(nowMs)) return;
@@ -63,10 +66,10 @@ export class NodeState implements Candidate {
       this.callsUnderWay++;
       return;
     }
-    // After a reset, calls end whose start was forgotten.
+    // After a reset, calls may end whose start was not counted.
     this.callsUnderWay = Math.max(0, this.callsUnderWay - 1);
     const code = mark.error?.code ?? Status.OK;
-    if (code === Status.CANCELLED) return; // By the caller, which says nothing of the node.
+    if (code === Status.CANCELLED) return; // A cancellation says nothing about the node.
     if (code === Status.UNAVAILABLE || faults.has(code)) {
       this.#measured(Math.max(failureLatencyMs, mark.latencyMs), nowMs);
       this.#failed(code, nowMs);
@@ -90,10 +93,10 @@ export class NodeState implements Candidate {
   }
 
   #rest(nowMs: number): void {
-    // All calls that were under way fail at once when a process dies; that is one reason to rest, not many.
+    // All in-flight calls fail together when a process dies. Count them as one ejection.
     if (this.isResting(nowMs) && !this.#isTried) return;
     this.#isTried = false;
-    this.latencyMs = undefined; // Whoever comes back may be another process.
+    this.latencyMs = undefined; // The node may come back as a different process.
     this.#restsUntilMs = nowMs + backoffDelayMs(rest, this.#rests);
     this.#rests++;
   }

@@ -1,29 +1,35 @@
-// Which node the next call goes to.
+// The Selector interface, which chooses the node for each call.
 
 import type { StatusError } from "../../base/status.ts";
 import type { ServiceNode, ServiceRecord } from "../registry/registry.ts";
 
 export interface SelectOptions {
-  /** All must hold. See `byVersion`, `byEndpoint`, `byLabel`. */
+  /** Filters that a node must all pass. See `byVersion`, `byEndpoint` and `byLabel`. */
   readonly filters?: readonly ((service: ServiceRecord) => ServiceRecord | undefined)[];
-  /** Calls with the same key go to the same node, as long as it is there (strategy "hash"). */
+  /**
+   * The routing key for the "hash" strategy. Calls with the same key go to the same node while it
+   * is available.
+   */
   readonly key?: string;
 }
 
-/** How a call at a node goes: one "started", and one "ended" for each of them. */
+/** Reports a call's progress on a node. Each "started" is followed by one "ended". */
 export type Mark =
   | { readonly type: "started" }
   | { readonly type: "ended"; readonly latencyMs: number; readonly error?: StatusError };
 
 export interface Selector {
   /**
-   * Rejects with NOT_FOUND, naming service and registry, when there is no node that passes the filters. The function gives a node
-   * each time, another one as long as there are any that it has not given: for trying again elsewhere.
+   * Returns a function that yields a node on each call. It avoids repeats while untried nodes
+   * remain, so retries go elsewhere. Rejects with NOT_FOUND if no node passes the filters.
    */
   select(service: string, options?: SelectOptions): Promise<() => ServiceNode>;
-  /** Nodes that fail are left alone for a while; where calls are slow or many, fewer go. */
+  /**
+   * Records the start or result of a call. The selector uses this to avoid failing, slow or busy
+   * nodes.
+   */
   mark(service: string, node: ServiceNode, mark: Mark): void;
-  /** Forgets what was marked. */
+  /** Discards everything that `mark` recorded for the service. */
   reset(service: string): void;
   close(): Promise<void>;
 }

@@ -1,32 +1,35 @@
-// How one of several nodes is chosen: pure functions of what is known about the nodes. What a strategy has to remember
-// (whose turn it is, how fast a node answers) stands in the nodes' own records, so nothing is lost between two calls.
+// Load-balancing strategies. Each is a pure function of the candidates. State such as round-robin
+// order and latency is stored with each node, so it persists between calls.
 
 import { hashText, mixBits } from "../../base/text/hash-text.ts";
 import type { ServiceNode } from "../registry/registry.ts";
 
-/** A node that may be chosen, and what was marked of it. */
+/** A node that may be chosen, with its call statistics. */
 export interface Candidate {
   readonly node: ServiceNode;
   readonly callsUnderWay: number;
-  /** Moving average over the calls that went well; undefined before the first. */
+  /**
+   * Moving average of the latency, or undefined if it is not known. A failure counts as at least
+   * one second.
+   */
   readonly latencyMs: number | undefined;
-  /** When the average was last brought up to date, by the selector's clock. */
+  /** When the average was last updated, on the selector's clock. */
   readonly latencyAtMs: number;
-  /** Grows with every choice: the smallest has waited longest. 0: never chosen. */
+  /** The sequence number of the last choice of this node, or 0 if it was never chosen. */
   readonly chosenAt: number;
-  /** Of the node's id; see `hashText`. */
+  /** The hash of the node's id, from `hashText`. */
   readonly idHash: number;
 }
 
 export interface StrategyContext {
   readonly nowMs: number;
-  /** A number in [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number;
-  /** Of the call, where it has one. */
+  /** The call's routing key, if any. */
   readonly key: string | undefined;
 }
 
-/** Returns one of `candidates`, of which there is at least one. Must not keep them. */
+/** Returns one of `candidates`, which is never empty. It must not retain the array. */
 export type Strategy = <C extends Candidate>(
   candidates: readonly C[],
   context: StrategyContext,
@@ -34,30 +37,39 @@ export type Strategy = <C extends Candidate>(
 
 export type StrategyName = "random" | "roundRobin" | "leastLoaded" | "latency" | "hash";
 
-/** After this time without a call a node seems e times as fast as it was: so the slow ones are tried again. */
+/**
+ * An idle node's latency estimate decays by a factor of e in this time, so that slow nodes are
+ * eventually tried again.
+ */
 const forgetLatencyMs = 10_000;
 
 const random: Strategy = (candidates, context) => draw(candidates, context);
 
-/** Whoever has waited longest: goes on where it was, whatever nodes come, go or are passed over. */
+/**
+ * Picks the least recently chosen node, which keeps the rotation stable when nodes are added,
+ * removed or skipped.
+ */
 const roundRobin: Strategy = (candidates) => least(candidates, ({ chosenAt }) => chosenAt);
 
-/** The less busy of two that are drawn: nearly as even as looking at all, and no two callers rush to the same node. */
+/**
+ * Picks the less busy of two random nodes (power of two choices). This balances almost as well as a
+ * full scan, and keeps clients from herding to one node.
+ */
 const leastLoaded: Strategy = (candidates, context) =>
   lesserOfTwo(candidates, context, ({ callsUnderWay }) => callsUnderWay);
 
-/** Of two that are drawn, the one that will probably answer first: by its latency, and by how many wait there already. */
+/** Picks, of two random nodes, the one with the lower latency weighted by its in-flight calls. */
 const latency: Strategy = (candidates, context) =>
   lesserOfTwo(candidates, context, ({ latencyMs, latencyAtMs, callsUnderWay }) => {
-    // Nobody knows it: one call finds out, and the others wait for what it finds.
+    // Probe a node of unknown latency with one call at a time.
     if (latencyMs === undefined) return callsUnderWay === 0 ? 0 : Number.MAX_VALUE;
     const idleMs = context.nowMs - latencyAtMs;
     return latencyMs * Math.exp(-idleMs / forgetLatencyMs) * (callsUnderWay + 1);
   });
 
 /**
- * The node that a key's hash gives most weight (rendezvous hashing). When a node goes, its keys are spread over the others and no
- * other key moves; a new one takes an equal share from each. A call without a key goes anywhere.
+ * Picks a node by rendezvous hashing. When a node leaves, only its own keys move. A new node takes
+ * an equal share from each of the others. A call without a key goes to a random node.
  */
 const hash: Strategy = (candidates, context) => {
   if (context.key === undefined) return draw(candidates, context);
@@ -77,7 +89,10 @@ function draw<C>(candidates: readonly C[], { random }: StrategyContext): C {
   return candidates[Math.floor(random() * candidates.length)] as C;
 }
 
-/** Two different ones are drawn, so that of two nodes the better one is always found. */
+/**
+ * Returns the cheaper of two distinct random candidates. With only two nodes, the better one always
+ * wins.
+ */
 function lesserOfTwo<C extends Candidate>(
   candidates: readonly C[],
   context: StrategyContext,

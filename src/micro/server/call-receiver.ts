@@ -1,4 +1,5 @@
-// Between a transport and the handlers: bytes become messages by the codec that the caller named, and back.
+// Connects a transport to the handlers. It decodes requests and encodes replies with the codec that
+// the caller specified.
 
 import { assert } from "../../base/assert.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -83,7 +84,10 @@ function incoming(head: CallHead, context: CallContext): IncomingCall {
   return { headers, timeoutMs, signal: context.signal, peer: context.peer };
 }
 
-/** The rest is left unread: a caller that sends one message need not say that it was the last. */
+/**
+ * Reads only the first message, because a caller that sends a single request need not end its
+ * stream.
+ */
 async function onlyOne(messages: AsyncGenerator<unknown>): Promise<unknown> {
   const { done, value } = await messages.next();
   if (!done) return value;

@@ -1,10 +1,14 @@
-// What the registry tells of a service, so that people, gateways and tools can call it without its contract.
+// Describes a contract's endpoints for the registry, so that people, gateways and tools can call
+// the service without its contract.
 
 import type { StandardSchemaV1 } from "@standard-schema/spec";
 import type { Contract, Endpoint } from "../contract/contract.ts";
 import type { EndpointRecord } from "../registry/registry.ts";
 
-/** Of one schema as JSON; longer ones are left out, since every watcher gets them. */
+/**
+ * Maximum length of a schema as JSON. Longer schemas are omitted, because every watcher receives
+ * them.
+ */
 const maxSchemaCharacters = 8_192;
 
 export function describeEndpoints(contract: Contract): readonly EndpointRecord[] {
@@ -23,7 +27,10 @@ export function describeEndpoints(contract: Contract): readonly EndpointRecord[]
   });
 }
 
-/** Many schema libraries tell it of themselves, though not in the types of the standard's first version. */
+/**
+ * The JSON Schema export that many libraries offer. The first version of Standard Schema has no
+ * types for it.
+ */
 interface JsonSchemas {
   readonly jsonSchema?: Record<
     "input" | "output",
@@ -37,7 +44,7 @@ function jsonSchemaOf(schema: StandardSchemaV1 | undefined, side: "input" | "out
     const found = jsonSchema?.[side]({ target: "draft-2020-12" });
     return JSON.stringify(found ?? null).length <= maxSchemaCharacters ? found : undefined;
   } catch {
-    // There are types that JSON schema has no form for.
+    // Some types cannot be expressed in JSON Schema.
     return undefined;
   }
 }

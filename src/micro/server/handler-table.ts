@@ -1,5 +1,5 @@
-// The handlers of a server by service and endpoint, and everything between a message that has been read and the reply:
-// the bound on calls under way, the check against the contract, middleware, the handler, and what its exceptions mean.
+// A server's handlers by service and endpoint, and the pipeline from a decoded request to its
+// reply: the concurrency limit, middleware, validation, the handler and error mapping.
 
 import { Stream } from "node:stream";
 import type { Logger } from "../../base/log/logger.ts";
@@ -18,24 +18,30 @@ import type { Headers } from "../transport/transport.ts";
 import { meaningOf } from "./own-faults.ts";
 
 export interface ServerOptions {
-  /** Around every handler and subscriber; the first is the outermost. */
+  /** Middleware around every handler and subscriber, outermost first. */
   readonly middleware?: readonly Middleware[];
   /**
-   * Replies go through their schema before they leave: what it does not name stays here, and a wrong one is an error in this log. Needs
-   * schemas that take what they give, since the client checks as well. Default false.
+   * Whether to pass replies through their schema before sending them. Fields that the schema strips
+   * are not sent, and an invalid reply is logged as an error. The schema must accept its own
+   * output, because the client validates too. Default false.
    */
   readonly checkReplies?: boolean;
-  /** Calls under way at a time; more are refused with UNAVAILABLE. Default 10,000. */
+  /**
+   * Maximum number of in-flight calls. Further calls are rejected with UNAVAILABLE. Default 10,000.
+   */
   readonly callsMax?: number;
 }
 
-/** What a handler gives for one reply, at once or later. */
+/** A handler's single reply, or a promise of it. */
 export type HandlerResult<Reply> = undefined extends Reply
   ? // biome-ignore lint/suspicious/noConfusingVoidType: a handler that returns nothing has this type
     Reply | void | Promise<Reply | void>
   : Reply | Promise<Reply>;
 
-/** Gets the message, or an async iterable of them; returns the reply, or an async iterable (a generator). */
+/**
+ * Handles an endpoint. It receives the request or an async iterable of requests, and returns the
+ * reply or an async iterable of replies.
+ */
 export type Handler<Types extends EndpointTypes> = (
   request: Types["kind"] extends "client-stream" | "bidi"
     ? AsyncIterable<Types["received"]>
@@ -56,7 +62,7 @@ export interface Served {
   readonly handler: AnyHandler;
 }
 
-/** What came with a request. */
+/** The metadata of an incoming request. */
 export interface IncomingCall {
   readonly headers: Headers;
   readonly timeoutMs: number;
@@ -66,11 +72,14 @@ export interface IncomingCall {
 
 export interface HandlerTableDependencies {
   readonly clock?: Clock;
-  /** Default: what handlers throw is a process warning. */
+  /** The logger for handler errors. Default: they are emitted as process warnings. */
   readonly log?: Logger | undefined;
 }
 
-/** Throws a TypeError that names the first handler which is missing or no function: JavaScript has no types that say so. */
+/**
+ * Throws a TypeError that names the first handler that is missing or not a function. JavaScript
+ * callers have no compiler to catch this.
+ */
 export function checkHandlers<Types extends TypesByEndpoint>(
   { name, endpoints }: Contract<Types>,
   handlers: Handlers<Types>,
@@ -112,7 +121,10 @@ export class HandlerTable {
     return this.#contracts;
   }
 
-  /** Throws a TypeError when the service is there already, or a handler is missing or no function. */
+  /**
+   * Adds a service. Throws a TypeError if it was already added, or if a handler is missing or not a
+   * function.
+   */
   add<Types extends TypesByEndpoint>(contract: Contract<Types>, handlers: Handlers<Types>): void {
     checkHandlers(contract, handlers);
     if (this.#services.has(contract.name)) {
@@ -132,8 +144,8 @@ export class HandlerTable {
   }
 
   /**
-   * Resolves to the reply, or to an async iterable of them that has to be read to its end or left. Everything that is thrown is a
-   * StatusError.
+   * Runs a call and resolves to its reply. The caller must consume or close a streamed reply. All
+   * errors are StatusErrors.
    */
   async run(
     served: Served,
@@ -163,7 +175,10 @@ export class HandlerTable {
     }
   }
 
-  /** For a reply that can not be written, which is no fault of the caller: says so here, and returns what the caller gets. */
+  /**
+   * Logs that a reply cannot be encoded, which is the server's fault, and returns the error for the
+   * caller.
+   */
   unsendable({ endpoint }: Served, error: unknown): StatusError {
     this.#tell(endpoint.service, endpoint.name, error);
     const text = `The reply of ${endpoint.service}/${endpoint.name} can not be written`;
@@ -189,7 +204,7 @@ export class HandlerTable {
   async #handle({ endpoint, handler }: Served, call: Call): Promise<unknown> {
     const name = `${endpoint.service}/${endpoint.name}`;
     const read = (message: unknown) => {
-      // Nobody has said what it is.
+      // The endpoint declares no request, so the handler gets none.
       if (endpoint.request === undefined && endpoint.requestType === undefined) return undefined;
       const what = `The request to ${name} is not valid`;
       return checkReceived(endpoint.request, message, Status.INVALID_ARGUMENT, what);
@@ -198,7 +213,8 @@ export class HandlerTable {
       if (message instanceof StatusError) {
         throw new TypeError(`The handler gave an error as its reply; throw it: ${message.message}`);
       }
-      // What a short function happens to return is not meant for callers.
+      // The endpoint declares no response, so do not leak whatever an arrow function happens to
+      // return.
       if (endpoint.response === undefined && endpoint.responseType === undefined) return undefined;
       if (message instanceof Stream) {
         throw new TypeError(
@@ -217,16 +233,19 @@ export class HandlerTable {
     const request = requestsAreStreamed(endpoint.kind)
       ? mapEach(call.request as AsyncIterable<unknown>, read)
       : await read(call.request);
-    // Nobody waits any more: no work is begun for them.
+    // Do not start work for a caller that has already given up.
     if (call.signal.aborted) throw abortReason(call.signal);
     const reply = await handler(request, call);
     if (!repliesAreStreamed(endpoint.kind)) return write(reply);
-    // What middleware has entered for the handler is there for all that it yields.
+    // Run the handler's generator in the async context that middleware set up.
     const messages = iterateHere(reply as AsyncIterable<unknown>);
     return mapEach(untilAborted(messages, call.signal), write);
   }
 
-  /** The most common wrong reply, and one that costs nothing to find. The caller's own check refuses it. */
+  /**
+   * Logs a missing reply, which is the most common invalid reply and is free to detect. The
+   * client's own validation rejects it.
+   */
   async #tellOfNoReply({ service, name, response }: Endpoint): Promise<void> {
     const what = "There is no reply; is a return missing in the handler or a middleware?";
     await checkMessage(response, undefined, Status.INTERNAL, what).catch((error: unknown) =>
@@ -242,7 +261,10 @@ export class HandlerTable {
     }
   }
 
-  /** What is not meant for callers is logged and stays here. */
+  /**
+   * Converts a handler's error for the caller. Internal errors are logged, and their details are
+   * not sent.
+   */
   #toStatusError(call: Call, error: unknown): StatusError {
     if (error instanceof StatusError && error.code !== Status.OK && statusName(error.code)) {
       const meaning = meaningOf(error, call.signal.aborted);
@@ -253,7 +275,7 @@ export class HandlerTable {
       if (meaning === "fault") this.#tell(call.service, call.endpoint, error, error.message);
       if (meaning !== "mistake") return asBegun(error);
     }
-    // What a handler waited for with the call's signal ends so when the caller gives up.
+    // An operation that used the call's signal throws AbortError when the caller gives up.
     const isAbort = error instanceof Error && error.name === "AbortError";
     if (isAbort && call.signal.aborted) return abortReason(call.signal);
     this.#tell(call.service, call.endpoint, error);

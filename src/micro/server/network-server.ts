@@ -1,5 +1,6 @@
-// The server that listens on a transport and is found by a registry. It stops in an order that loses no call: out of the registry, a
-// moment for clients to hear of it, no new calls, time for those under way, closed.
+// The Server that listens on a transport and announces itself in a registry. To lose no calls, it
+// stops in this order: deregister, wait for clients to notice, reject new calls, drain in-flight
+// calls, and close.
 
 import { randomBytes } from "node:crypto";
 import { toJson } from "../../base/encoding/strict-json.ts";
@@ -29,40 +30,58 @@ import type { Server, SubscriberOptions } from "./server.ts";
 import { Subscribers } from "./subscribers.ts";
 
 export interface NetworkServerOptions extends ServerOptions, RegistrationOptions {
-  /** Where callers find it. Without one they need its address. It stays the caller's to close. */
+  /**
+   * The registry to register in. Without one, callers need the server's address. Stopping the
+   * server does not close it.
+   */
   readonly registry?: Registry;
-  /** What callers reach it by. Default: http. */
+  /** The transport to listen on. Default: http. */
   readonly transport?: Transport;
   readonly codecs?: Codecs;
-  /** For `subscribe`. It stays the caller's to close. */
+  /** The broker that `subscribe` uses. Stopping the server does not close it. */
   readonly broker?: Broker;
-  /** Where it listens. Default "127.0.0.1:0": a free port, for this machine only. "0.0.0.0:0" is for others too. */
+  /**
+   * The address to listen on. Default "127.0.0.1:0", a free port that only this machine can reach.
+   * Use "0.0.0.0:0" to accept remote callers.
+   */
   readonly address?: string;
-  /** What the registry tells: "host" or "host:port". Default: the address, with one that others reach where it is "0.0.0.0". */
+  /**
+   * The "host" or "host:port" to register. Default: the listen address, with "0.0.0.0" replaced by
+   * a reachable address.
+   */
   readonly advertise?: string;
   readonly listen?: ListenOptions;
-  /** Of two instances with one id, the later one is listed. Default: the service's name and some random characters. */
+  /**
+   * The instance's id. If two instances share an id, the later one is listed. Default: the
+   * service's name with a random suffix.
+   */
   readonly id?: string;
-  /** Default "latest". */
+  /** The version to register. Default "latest". */
   readonly version?: string;
   readonly metadata?: Readonly<Record<string, string>>;
-  /** Between leaving the registry and taking no more calls, for clients to hear of it. Default 500. */
+  /**
+   * The delay between deregistering and rejecting new calls, which lets clients notice the change.
+   * Default 500.
+   */
   readonly propagateMs?: number;
-  /** How long calls under way may go on at a stop. Default 5,000. */
+  /** How long `stop` waits for in-flight calls, in milliseconds. Default 5,000. */
   readonly drainMs?: number;
   readonly clock?: Clock;
-  /** Default: that of `debug`; without one, what goes wrong is a process warning. */
+  /** The logger. Default: the log of `debug`, or else process warnings for problems. */
   readonly log?: Logger;
   /**
-   * Remembers calls and log lines, and answers who asks for them. All who may call the service may ask, and lines and names can say more than
-   * is meant for them; so this is for a service that few reach, or one with `requireAccount`. Default: none.
+   * Records recent calls and log lines, and serves them to any caller of the service. They may be
+   * sensitive, so enable this only on a private service or with `requireAccount`. Default: none.
    */
   readonly debug?: Debug;
 }
 
-/** For the registry to take this server out. One that does not answer forgets it by itself, or learns it a little later. */
+/**
+ * Maximum time to wait for deregistration. If the registry is unresponsive, the entry is removed
+ * later or expires.
+ */
 const leaveMs = 2_000;
-/** For subscribers that heed their signal, once their time is over. */
+/** Extra time for subscribers to finish after their signal aborts. */
 const lastWordMs = 500;
 
 export class NetworkServer implements Server {
@@ -95,7 +114,7 @@ export class NetworkServer implements Server {
       onHealth: (isHealthy) => this.#tellHealth(isHealthy),
     });
     this.#health.register({
-      // Its handlers look at nothing of their call but the signal.
+      // The cast is safe because the health handlers use only the call's signal.
       addService: (definition, handlers) =>
         this.#handlers.add(defineService(definition), handlers as never),
     });
@@ -141,7 +160,8 @@ export class NetworkServer implements Server {
       await this.#subscribers.start();
       await this.#registration.start(this.#contracts.map((contract) => this.#record(contract)));
     } catch (error) {
-      // Also what could not be registered: the registry would go on trying.
+      // Deregister even if registration failed, because the registry keeps retrying in the
+      // background.
       await this.#leaveRegistry();
       await this.#close(0);
       throw error;
@@ -162,7 +182,7 @@ export class NetworkServer implements Server {
     return this.stop();
   }
 
-  /** A registry that does not answer holds nothing up for long. */
+  /** Deregisters, waiting at most `deregisterTimeoutMs` for the registry. */
   async #leaveRegistry(): Promise<void> {
     const left = this.#registration.stop().catch((error: unknown) => {
       this.#log.warn("cannot leave the registry, its entry runs out by itself", { error });
@@ -207,7 +227,7 @@ export class NetworkServer implements Server {
   }
 }
 
-/** Registries on a network keep nothing but texts. */
+/** Converts metadata values to strings, because remote registries store only strings. */
 function asTexts(metadata: Readonly<Record<string, unknown>>): Record<string, string> {
   const entries = metadata instanceof Map ? [...metadata] : Object.entries(metadata);
   const given = entries.filter(([, value]) => value !== undefined);
@@ -217,6 +237,6 @@ function asTexts(metadata: Readonly<Record<string, unknown>>): Record<string, st
 function asText(value: unknown): string {
   if (typeof value !== "object") return String(value);
   const json = toJson(value);
-  // A date or a URL.
+  // A date or URL serializes to a JSON string, so remove the quotes.
   return json.startsWith('"') ? (JSON.parse(json) as string) : json;
 }

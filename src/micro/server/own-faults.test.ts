@@ -1,4 +1,4 @@
-// Whose fault a failed call is: what the service got wrong is in its log, and never looks like the caller's mistake.
+// Tests that a service's own errors are logged and are never reported as the caller's mistake.
 
 import { Readable } from "node:stream";
 import { expect, onTestFinished, test } from "vitest";

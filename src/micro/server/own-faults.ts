@@ -1,16 +1,22 @@
-// Whose fault a StatusError is that comes out of a handler. One that a step of the handler's own ran into must not reach the
-// caller with its code: the caller would look for the fault in the request.
+// Classifies a StatusError thrown by a handler. An error from one of the handler's own operations
+// must not keep its code, because the caller would look for the problem in its request.
 
 import { Status, type StatusCode, type StatusError } from "../../base/status.ts";
 import { PortalError } from "../../client/errors.ts";
 
 /**
- * All but an "answer" are the service's own, and logged. A "fault" is told as it is, what is "missing" as UNAVAILABLE, and
- * a "mistake" as INTERNAL without details.
+ * How a handler's error is treated. All classes except "answer" are logged.
+ *
+ * - "answer": a deliberate response, sent unchanged.
+ * - "fault": a failure in the service, sent unchanged.
+ * - "missing": an unavailable dependency, sent as UNAVAILABLE.
+ * - "mistake": a bug in the service, sent as INTERNAL without details.
  */
 export type Meaning = "answer" | "fault" | "missing" | "mistake";
 
-/** Of steps that nobody began: what the service needs is not there or is closed, or the service has asked in a wrong way. */
+/**
+ * On an operation that was not executed, these codes mean that a dependency is absent or closed.
+ */
 const missingCodes: ReadonlySet<StatusCode> = new Set([
   Status.NOT_FOUND,
   Status.UNAVAILABLE,
@@ -23,10 +29,10 @@ const mistakeCodes: ReadonlySet<StatusCode> = new Set([
   Status.UNKNOWN,
 ]);
 
-/** No answers to a request. */
+/** These codes are never a deliberate response to a request. */
 const faultCodes: ReadonlySet<StatusCode> = new Set([Status.UNKNOWN, Status.DATA_LOSS]);
 
-/** From Portal or etcd, these speak of the service's own keys, leases and rights. */
+/** From Portal or etcd, these codes concern the service's own keys, leases and permissions. */
 const refusalCodes: ReadonlySet<StatusCode> = new Set([
   Status.INVALID_ARGUMENT,
   Status.FAILED_PRECONDITION,
@@ -36,7 +42,10 @@ const refusalCodes: ReadonlySet<StatusCode> = new Set([
   Status.UNAUTHENTICATED,
 ]);
 
-/** `isGivenUp`: the call was cancelled or has run out of time, and its steps with it. */
+/**
+ * Classifies `error`. `isAborted` means that the call was cancelled or timed out, which also aborts
+ * its nested operations.
+ */
 export function meaningOf(error: StatusError, isGivenUp: boolean): Meaning {
   const { code, notExecuted } = error;
   if (isGivenUp && (code === Status.CANCELLED || code === Status.DEADLINE_EXCEEDED))

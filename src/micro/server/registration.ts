@@ -1,18 +1,21 @@
-// Keeps a server's services in the registry as long as it is well: a check that fails takes them out, one that passes puts them back.
-// That they stay there otherwise is the registry's care.
+// Keeps a server's services registered while it is healthy. A failed health check deregisters them,
+// and a passing one registers them again. The registry itself keeps the registrations alive.
 
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
 import type { RegisterOptions, Registry, ServiceRecord } from "../registry/registry.ts";
 
 export interface RegistrationOptions extends RegisterOptions {
-  /** Whether calls should come here: false, or a rejection, takes the server out of the registry. */
+  /**
+   * The health check. If it returns false or rejects, the server is deregistered until the check
+   * passes again.
+   */
   readonly check?: () => boolean | Promise<boolean>;
-  /** Where it is given, another instance may have it too. */
+  /** The instance's id. Another instance may use the same one. */
   readonly id?: string;
-  /** Between two checks. Default 5,000. */
+  /** Interval between health checks, in milliseconds. Default 5,000. */
   readonly checkMs?: number;
-  /** A check that takes longer has failed. Default 30,000. */
+  /** A health check that takes longer than this fails. Default 30,000. */
   readonly checkTimeoutMs?: number;
 }
 
@@ -34,7 +37,7 @@ export class Registration {
   #isStopped = true;
   readonly #stopping = new AbortController();
   #timer: Timer | undefined;
-  /** What the registry is being told by a check. */
+  /** The chain of pending registry updates. */
   #telling: Promise<void> = Promise.resolve();
 
   constructor(options: RegistrationOptions, dependencies: RegistrationDependencies) {
@@ -45,7 +48,7 @@ export class Registration {
     this.#onHealth = dependencies.onHealth;
   }
 
-  /** Resolves when the first check has passed or failed, and the registry has the services if it has passed. */
+  /** Runs the first health check, and registers the services if it passes. */
   async start(records: readonly ServiceRecord[]): Promise<void> {
     this.#records = records;
     this.#isStopped = false;
@@ -58,17 +61,20 @@ export class Registration {
     if (this.#options.id !== undefined) for (const record of records) void this.#stayListed(record);
   }
 
-  /** Resolves when the registry gives the services to nobody any more. */
+  /** Stops the health checks and deregisters the services. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#stopping.abort();
     this.#timer?.cancel();
-    // Not for the check itself, which may hang.
+    // Wait for pending registry updates, but not for the health check, which may hang.
     await this.#telling;
     await this.#deregister();
   }
 
-  /** Instances of one id share an entry, which the later one takes over. When that one leaves first, it is this one's again. */
+  /**
+   * Registers again when this instance's entry is deleted. Instances with the same id share one
+   * entry, so a later instance that leaves removes it for both.
+   */
   async #stayListed({ name: service }: ServiceRecord): Promise<void> {
     const warn = (error: unknown) =>
       this.#log.warn("cannot look after the entry in the registry", { error });

@@ -1,4 +1,5 @@
-// What answers calls and hears messages. Services are added before it starts.
+// The Server interface, which handles calls and broker messages. Add all services before starting
+// it.
 
 import type { Call } from "../call/call.ts";
 import type { Contract, TypesByEndpoint } from "../contract/contract.ts";
@@ -6,27 +7,39 @@ import type { Topic } from "../contract/topic.ts";
 import type { Handlers } from "./handler-table.ts";
 
 export interface SubscriberOptions {
-  /** Subscribers that name the same queue share the messages. Default: each gets all. */
+  /**
+   * The queue group to join. Each message goes to one subscriber of the group. Default: this
+   * subscriber receives every message.
+   */
   readonly queue?: string;
-  /** How many handlers run side by side. Default 1. */
+  /** Maximum number of concurrent handlers. Default 1. */
   readonly handlersMax?: number;
 }
 
 export interface Server {
-  /** Where it is reached; "" before it has started. */
+  /** The server's address, or "" before it has started. */
   readonly address: string;
-  /** It takes calls, its check passes, and it is not about to stop. */
+  /** True if the server accepts calls, passes its health check and is not stopping. */
   readonly isHealthy: boolean;
-  /** Throws a TypeError when the service is there already, or a handler is missing or no function. */
+  /**
+   * Adds a service. Throws a TypeError if it was already added, or if a handler is missing or not a
+   * function.
+   */
   handle<Types extends TypesByEndpoint>(contract: Contract<Types>, handlers: Handlers<Types>): void;
-  /** A message is acknowledged when the handler's promise resolves; where the broker keeps messages, it comes again after a failure. */
+  /**
+   * Subscribes to a topic. A message is acknowledged when the handler resolves. If the handler
+   * fails, a broker that stores messages redelivers it.
+   */
   subscribe<Value>(
     topic: string | Topic<Value>,
     handler: (value: Value, call: Call) => void | Promise<void>,
     options?: SubscriberOptions,
   ): void;
-  /** Resolves when callers find it. */
+  /** Starts the server. Resolves when callers can discover it. */
   start(): Promise<void>;
-  /** Resolves when nobody calls any more, and what was under way is done, or was cut off when its time was over. It is not started again. */
+  /**
+   * Stops the server. Resolves when in-flight calls have finished or the drain timeout has aborted
+   * them. A stopped server cannot be restarted.
+   */
   stop(): Promise<void>;
 }

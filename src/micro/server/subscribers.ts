@@ -1,4 +1,4 @@
-// The topics that a server hears. Messages go through the same middleware as calls.
+// A server's broker subscriptions. Messages pass through the same middleware as calls.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { hint } from "../../base/options/lenient-rules.ts";
@@ -43,7 +43,7 @@ export class Subscribers {
     this.#wanted.push({ ...subscriber, options: rules.read(subscriber.options) });
   }
 
-  /** Rejects when a topic can not be heard; then none is. */
+  /** Subscribes to all topics. If one subscription fails, closes the others and rejects. */
   async start(): Promise<void> {
     const log = this.#log;
     this.#stopping = new AbortController();
@@ -55,7 +55,7 @@ export class Subscribers {
           (event) => this.#deliver(subscriber, event),
           {
             ...subscriber.options,
-            // Without a log here the broker tells it.
+            // Without a logger, the broker reports the error itself.
             ...(log && {
               onError: (error) => log.error("a subscriber failed", { topic: name, error }),
             }),
@@ -69,14 +69,14 @@ export class Subscribers {
     }
   }
 
-  /** Resolves when handlers that run have finished. */
+  /** Closes the subscriptions and waits for the running handlers. */
   async stop(): Promise<void> {
     const subscriptions = this.#subscriptions;
     this.#subscriptions = [];
     await Promise.all(subscriptions.map((subscription) => subscription.close()));
   }
 
-  /** Tells handlers that run that their time is over. */
+  /** Aborts the signal of the running handlers. */
   abort(): void {
     this.#stopping.abort();
   }

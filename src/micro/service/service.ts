@@ -1,4 +1,4 @@
-// A service as a program: what it offers, where it listens and is found, and the order in which it starts and stops.
+// A Service combines handlers with a server, and manages their startup and shutdown.
 
 import type { Logger } from "../../base/log/logger.ts";
 import { warningLog } from "../../base/log/text-log.ts";
@@ -21,20 +21,30 @@ import { untilSignal } from "./until-signal.ts";
 export type ServiceStep = () => void | Promise<void>;
 
 export interface ServiceOptions extends NetworkServerOptions {
-  /** Services that have to be in the `registry` before this one starts. Two that name each other never start. */
+  /**
+   * Services that must be in the `registry` before this one starts. Services that depend on each
+   * other never start.
+   */
   readonly dependsOn?: readonly (string | Contract)[];
-  /** After so long without them the start fails. Default 60,000. */
+  /**
+   * Maximum time to wait for `dependsOn` before the start fails, in milliseconds. Default 60,000.
+   */
   readonly dependsOnTimeoutMs?: number;
-  /** Opens what the handlers need; nobody finds the service yet. */
+  /**
+   * Runs before the service listens and registers. Use it to open the resources that handlers need.
+   */
   readonly beforeStart?: ServiceStep;
   readonly afterStart?: ServiceStep;
-  /** Callers still find the service. */
+  /** Runs when stopping begins, while the service is still registered. */
   readonly beforeStop?: ServiceStep;
-  /** Closes what `beforeStart` opened: nobody calls any more. Also after a start that failed. */
+  /**
+   * Runs after the last call has ended, and also after a failed start. Use it to close what
+   * `beforeStart` opened.
+   */
   readonly afterStop?: ServiceStep;
-  /** Pages for who looks after the service: /health and /metrics. Default: none. */
+  /** Serves /health and /metrics on a separate address. Default: disabled. */
   readonly pages?: StatusPagesOptions;
-  /** Instead of one on the network, for example a LocalServer. */
+  /** A server to use instead of a NetworkServer, such as a LocalServer. */
   readonly server?: Server;
 }
 
@@ -76,14 +86,15 @@ const rules = new PartRules<ServiceOptions>(
 );
 
 /**
- * ```ts
- * const service = new Service(greeter, { hello: ({ name }) => ({ text: `Hello ${name}` }) }, { registry });
- * await service.run();
- * ```
+ * Serves a contract.
+ *
+ *     const hello = ({ name }) => ({ text: `Hello ${name}` });
+ *     const service = new Service(greeter, { hello }, { registry });
+ *     await service.run();
  */
 export class Service<Types extends TypesByEndpoint> {
   #options: ServiceOptions;
-  /** Told to the server once there is one. */
+  /** Steps that add the handlers and subscribers to the server, once `start` has created it. */
   readonly #parts: ((server: Server) => void)[] = [];
   #server: Server | undefined;
   #pages: StatusPages | undefined;
@@ -93,23 +104,28 @@ export class Service<Types extends TypesByEndpoint> {
   #hasStarted = false;
   #hasGivenUpStart = false;
   #stopping: Promise<void> | undefined;
-  /** The start, from `beforeStart` until callers find the service. */
+  /** The startup in progress, from `beforeStart` until the service is registered. */
   #opening: Promise<void> | undefined;
 
-  /** Throws a TypeError when a handler is missing or no function. */
+  /** Throws a TypeError if a handler is missing or not a function. */
   constructor(contract: Contract<Types>, handlers: Handlers<Types>, options: ServiceOptions = {}) {
     this.#options = rules.read(options);
     this.handle(contract, handlers);
   }
 
-  /** Adds to the options, or replaces them: for a service that is written in one place and set up in another. Not after the start. */
+  /**
+   * Merges `options` into the current options, for a service that is defined in one place and
+   * configured in another. Call it before `start`.
+   */
   init(options: ServiceOptions): this {
     this.#checkNew();
     this.#options = { ...this.#options, ...rules.read(options) };
     return this;
   }
 
-  /** Offers another contract from the same process. Throws a TypeError when a handler is missing or no function. */
+  /**
+   * Serves an additional contract. Throws a TypeError if a handler is missing or not a function.
+   */
   handle<More extends TypesByEndpoint>(contract: Contract<More>, handlers: Handlers<More>): this {
     this.#checkNew();
     checkHandlers(contract, handlers);
@@ -117,7 +133,7 @@ export class Service<Types extends TypesByEndpoint> {
     return this;
   }
 
-  /** Hears a topic of the broker. */
+  /** Subscribes to a topic of the broker. */
   subscribe<Value>(
     topic: string | Topic<Value>,
     handler: (value: Value, call: Call) => void | Promise<void>,
@@ -128,17 +144,20 @@ export class Service<Types extends TypesByEndpoint> {
     return this;
   }
 
-  /** "host:port", "" while it does not run. */
+  /** The service's "host:port", or "" while it is not running. */
   get address(): string {
     return this.#server?.address ?? "";
   }
 
-  /** Where the status pages are, "" without them. */
+  /** The address of /health and /metrics, or "" if they are disabled. */
   get pagesAddress(): string {
     return this.#pages?.address ?? "";
   }
 
-  /** Resolves when callers find it, or it was stopped before. When that fails, what was begun is taken back. */
+  /**
+   * Starts the service. Resolves when callers can discover it, or when it is stopped first. A
+   * failed start is rolled back.
+   */
   async start(): Promise<void> {
     this.#checkNew();
     this.#state = "started";
@@ -159,8 +178,8 @@ export class Service<Types extends TypesByEndpoint> {
   }
 
   /**
-   * Leaves the registry, waits until clients know it, finishes the calls that are under way, for at most `drainMs`, and ends. Can be
-   * called again, and resolves when all of it is done.
+   * Deregisters, waits for clients to notice, and drains in-flight calls for at most `drainMs`.
+   * Repeated calls return the same promise.
    */
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
@@ -171,9 +190,12 @@ export class Service<Types extends TypesByEndpoint> {
     return this.stop();
   }
 
-  /** Starts, and stops at SIGTERM or SIGINT, when `signal` aborts, or with `stop`. A second signal ends the process at once. */
+  /**
+   * Starts the service and runs it until SIGTERM, SIGINT, `signal` or `stop`. A second SIGTERM or
+   * SIGINT exits the process immediately.
+   */
   async run(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
-    // Heard from now on: one that comes during the start counts after it.
+    // Listen before starting, so that a signal during startup takes effect afterwards.
     const ending = untilSignal(this.#unwanted.signal, options.signal);
     void ending.then(() => this.#unwanted.abort());
     try {
@@ -200,7 +222,7 @@ export class Service<Types extends TypesByEndpoint> {
     if (pages !== undefined) this.#pages = await openStatusPages(pages, server);
     await server.start();
     this.#hasStarted = true;
-    // The stop may have been unable to wait for so long.
+    // `stop` timed out waiting for this startup, so clean up here.
     if (this.#hasGivenUpStart) await Promise.all([server.stop(), this.#pages?.close()]);
   }
 
@@ -220,7 +242,8 @@ export class Service<Types extends TypesByEndpoint> {
     this.#unwanted.abort();
     this.#state = "stopped";
     if (this.#opening !== undefined && !this.#hasStarted) {
-      // What is being opened can be closed only afterwards. A failure goes to who called `start`.
+      // Wait for the startup in progress, so that its resources can be closed. `start` reports its
+      // own failure.
       await waitAtMost(clock, drainMs, Promise.allSettled([this.#opening]));
       this.#hasGivenUpStart = true;
     }
@@ -231,7 +254,7 @@ export class Service<Types extends TypesByEndpoint> {
       wasBegun ? afterStop : undefined,
     ];
     const failures: unknown[] = [];
-    // One that fails does not keep the others from being done.
+    // Run every step, even if an earlier one fails.
     for (const step of steps) {
       try {
         await step?.();

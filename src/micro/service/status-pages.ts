@@ -1,5 +1,5 @@
-// Two pages beside a service, for load balancers, Kubernetes and Prometheus: GET /health and GET /metrics. On an address of their own, so
-// that callers of the service do not see them.
+// Serves GET /health and GET /metrics for load balancers, Kubernetes and Prometheus. They use a
+// separate address, so that they are not exposed to the service's callers.
 
 import { type Registry, register } from "prom-client";
 import type { HttpHandler } from "../../rpc/http2/http-handler.ts";
@@ -8,19 +8,21 @@ import type { Server } from "../server/server.ts";
 import { placeOf } from "../transport/calls/address.ts";
 
 export interface StatusPagesOptions {
-  /** "0.0.0.0:9090" is for other machines too; port 0 takes a free one. */
+  /**
+   * The address to listen on. Use "0.0.0.0:9090" to allow remote access, or port 0 for a free port.
+   */
   readonly address: string;
-  /** What /metrics shows. Default: prom-client's own register. */
+  /** The prom-client registry that /metrics exports. Default: the global registry. */
   readonly register?: Registry;
 }
 
 export interface StatusPages {
-  /** "host:port" with the real port. */
+  /** The bound address, as "host:port". */
   readonly address: string;
   close(): Promise<void>;
 }
 
-/** /health answers 200 while the server takes calls, and 503 before, after, and when its check fails. */
+/** Starts the listener. /health returns 200 while the server is healthy, and 503 otherwise. */
 export async function openStatusPages(
   { address, register: registry = register }: StatusPagesOptions,
   server: Pick<Server, "isHealthy">,

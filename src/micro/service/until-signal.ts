@@ -1,12 +1,12 @@
-// Waits for the signals by which people and process managers end a program.
+// Waits for the process signals that request a shutdown.
 
 import { anySignal } from "../../base/async/any-signal.ts";
 
 const names = ["SIGTERM", "SIGINT"] as const;
 
 /**
- * Resolves at the first one, or with undefined when one of `signals` aborts. Afterwards they have their usual effect again: a second one ends the
- * process at once.
+ * Resolves to the first SIGTERM or SIGINT, or to undefined when one of `signals` aborts. It then
+ * removes its handlers, so a second signal exits the process immediately.
  */
 export function untilSignal(
   ...signals: readonly (AbortSignal | undefined)[]

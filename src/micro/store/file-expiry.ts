@@ -1,16 +1,17 @@
-// When a record in a file expires. A wall clock may be set by days, so the file also says it on the clock that all processes of
-// a machine share, which nobody can set. After a restart, and on another machine, the wall clock counts.
+// Computes the expiry of FileStore records. The wall clock can jump by days, so a record also
+// stores its expiry in system uptime, which all processes share and which cannot be set. The wall
+// clock applies after a reboot and on other machines.
 
 import { readBootId } from "../../io/process/process-table.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { uptimeMs } from "../../io/time/suspend-aware-clock.ts";
 
-/** As the file has it; empty for what never expires. */
+/** The expiry as stored in the file. It is empty if the record never expires. */
 export interface Expiry {
-  /** Milliseconds since 1970. */
+  /** The expiry time, in milliseconds since the Unix epoch. */
   readonly expiresAtMs?: number;
   readonly machine?: {
-    /** Of the machine's start from which it counts. */
+    /** Identifies the boot that the uptime is counted from. */
     readonly bootId: string;
     readonly expiresAtMs: number;
   };
@@ -39,7 +40,7 @@ export class FileExpiry {
     return expiresAtMs <= this.#clock.wallNow();
   }
 
-  /** Undefined where the system tells none, and where the time is not the machine's. */
+  /** Returns undefined if the system has no boot id or a custom clock is in use. */
   #readBootId(): Promise<string | undefined> {
     this.#bootId ??=
       this.#clock === systemClock

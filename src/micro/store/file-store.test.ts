@@ -32,7 +32,7 @@ test("a clock that is set by days neither takes records away nor keeps them", as
   await store.write("short", "1", { ttlMs: 50 });
   wall.mockReturnValue(now - 5 * dayMs);
   await expect.poll(() => other.read("short"), patience).toBeUndefined();
-  // As after a restart of the machine: its own clock has begun anew.
+  // Simulate a reboot, which changes the boot id.
   const path = join(folder, "default", "default", "long.record");
   const record = JSON.parse(readFileSync(path, "utf8"));
   writeFileSync(path, JSON.stringify({ ...record, machine: { ...record.machine, bootId: "" } }));

@@ -1,6 +1,6 @@
-// A store in a folder: a file for each record, replaced as a whole, so that several processes of one machine may share
-// it and a crash leaves the old record or the new one. For some thousands of records; what expired is deleted when it is
-// come upon.
+// A Store that keeps one file per record in a directory. Files are replaced atomically, so
+// processes on one machine can share the store, and a crash leaves either the old or the new
+// record. It suits a few thousand records. Expired records are deleted when they are read.
 
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
@@ -30,7 +30,7 @@ import {
 } from "./store.ts";
 
 export interface FileStoreOptions extends StoreOptions {
-  /** Made when it is not there. */
+  /** The store's directory. It is created if it does not exist. */
   readonly folder: string;
 }
 
@@ -39,16 +39,19 @@ export interface FileStoreDependencies {
   readonly clock?: Clock;
 }
 
-/** What a file says. */
+/** The JSON content of a record's file. */
 interface FileRecord extends Expiry {
   readonly value: string;
 }
 
 const ending = ".record";
-/** Of a record that was taken for expired, and of the file that says who looks at it. As long as `ending`. */
+/**
+ * The suffixes of a record that was moved aside for an expiry check, and of the lock file for that
+ * check. Both must have the same length as `recordSuffix`.
+ */
 const asideEnding = ".parked";
 const lockEnding = ".locked";
-/** File systems take names of 255 bytes. */
+/** File systems limit names to 255 bytes. */
 const maxNameBytes = 255 - ending.length;
 
 const rules = new PartRules<FileStoreOptions>("a FileStore", { folder: Kind.text, ...storeKinds });
@@ -73,7 +76,7 @@ export class FileStore implements Store {
   }
 
   async read(key: string): Promise<StoreRecord | undefined> {
-    // In this order: files move that way only.
+    // Read in this order, because a file only ever moves from the first path to the second.
     const record =
       (await this.#readFile(this.#pathOf(key))) ??
       (await this.#readFile(this.#pathOf(key, asideEnding)));
@@ -91,13 +94,13 @@ export class FileStore implements Store {
     const text = Buffer.from(bytes).toString("base64");
     const record: FileRecord = { value: text, ...(await this.#expiry.after(ttlMs)) };
     await this.#disk.makeFolder(this.#folder);
-    // Under a name of its own first: somebody else may write the same key.
+    // Write to a unique temporary file first, because another process may be writing the same key.
     const draft = this.#draftPath();
     try {
       await writeTextFile(this.#disk, draft, JSON.stringify(record), { durable: true });
       await this.#disk.rename(draft, path);
     } catch (error) {
-      // The first failure is the one to tell.
+      // Report the original error, not a failure to clean up.
       await this.#disk.remove(draft).catch(() => undefined);
       throw error;
     }
@@ -105,7 +108,8 @@ export class FileStore implements Store {
   }
 
   async delete(key: string): Promise<void> {
-    // What lies aside is older, and must not show meanwhile; and the record may be moved there at any moment.
+    // Remove the parked file first, because it is older and must not become visible. Remove it
+    // again at the end, because a reader may have just parked the record.
     for (const one of [asideEnding, ending, asideEnding])
       await this.#disk.remove(this.#pathOf(key, one));
   }
@@ -146,13 +150,15 @@ export class FileStore implements Store {
   }
 
   /**
-   * Somebody may have written the key since it was read: the file is set aside, where readers still find it, and is deleted
-   * there only if it has expired. A fresh one stays there, since putting it back could replace a later one.
+   * Deletes an expired record without losing a concurrent write. The file is first renamed to its
+   * parked path, where readers still find it, and is deleted only if it really has expired. A live
+   * record stays parked, because moving it back could overwrite a newer one.
    */
   async #removeExpired(key: string): Promise<void> {
     const [aside, lock] = [this.#pathOf(key, asideEnding), this.#pathOf(key, lockEnding)];
     const held = await this.#disk.open(lock, "create-exclusive").catch(ignoring("EEXIST"));
-    // Another reader is at it, or died at it: then an expired file stays until the key is written or deleted.
+    // Another reader holds the lock. If that reader crashed, the expired file stays until the key
+    // is written or deleted.
     if (held === undefined) return;
     try {
       await held.close();
@@ -168,7 +174,7 @@ export class FileStore implements Store {
     return join(this.#folder, `${randomBytes(8).toString("hex")}.draft`);
   }
 
-  /** Undefined for a file that no write has made: somebody put it there. */
+  /** Returns the key that a file stores, or undefined if this store did not write the file. */
   #keyOf(file: string): string | undefined {
     const its = [ending, asideEnding].find((one) => file.endsWith(one));
     if (its === undefined) return undefined;
@@ -186,7 +192,7 @@ export class FileStore implements Store {
   }
 }
 
-/** A name that is no path, whatever is in it. */
+/** Escapes `text` as a file name that cannot be interpreted as a path. */
 function nameOf(text: string): string {
   const name = encodeURIComponent(text).replaceAll("*", "%2A").replace(/^\./, "%2E");
   if (name.length <= maxNameBytes) return name;

@@ -30,14 +30,14 @@ it("loses nothing while members die, leave and come, and history is compacted", 
   const twice: unknown[] = [];
   const staying: { close(): Promise<void> }[] = [];
 
-  /** Works until it is killed, says good bye, or for good. */
+  /** Runs a consumer that crashes, leaves cleanly or keeps running. */
   async function work(fate: "dies" | "leaves" | "stays") {
     const world = connect();
     const stream = world.events.consume("jobs", { group: "g", from: "beginning" });
     if (fate === "stays") staying.push(stream);
     let left = fate === "stays" ? Number.POSITIVE_INFINITY : 5 + random.below(10);
     for (let event = await stream.next(); event; event = await stream.next()) {
-      if (--left < 0) break; // With a message in its hands.
+      if (--left < 0) break; // Stop while holding an unacknowledged message.
       if (!(await event.ack())) continue;
       if (acked.has(event.value)) twice.push(event.value);
       acked.set(event.value, event.attempt);

@@ -1,6 +1,8 @@
-// One member of a group that shares a topic: it follows the topic and the group, and claims what is free. What a dead
-// member had is free when its lease ends. What is settled is forgotten in order, so that a group keeps a few keys,
-// however many messages it has handled.
+// One member of a consumer group. It watches the topic and the group's keys, and claims unowned
+// messages. A dead member's messages become claimable when its lease expires.
+//
+// Members advance the group's acknowledgement floor (the key `at`) and delete the claims below it.
+// A group therefore keeps only a few keys, however many messages it has handled.
 
 import { randomBytes } from "node:crypto";
 import { Backoff } from "../../../base/async/backoff.ts";
@@ -27,23 +29,28 @@ import { type GroupKeys, revisionText, type TopicKeys } from "./topic-keys.ts";
 
 export interface GroupDependencies {
   readonly client: KeyspaceClient;
-  /** For the members' keys. */
+  /** Keeps the member keys alive on a lease. */
   readonly kept: KeptKeys;
   readonly clock: Clock;
   readonly log?: Logger;
 }
 
-/** How often a reader that has nothing to do looks whether its client is still there. */
+/** How often an idle reader checks whether its client has been closed. */
 const lookMs = 1_000;
-/** So many messages are claimed at once when the last ones were taken within `fastMs`. */
+/**
+ * Maximum number of messages claimed at once. The batch grows while claims are less than `fastMs`
+ * apart.
+ */
 const maxBatch = 16;
 const fastMs = 100;
-/** What is settled is forgotten in one step for so many messages, or so much later. */
+/**
+ * The acknowledgement floor advances after this many settled messages, or after `advanceDelayMs`.
+ */
 const forgetMessages = 100;
 const forgetMs = 1_000;
-/** Keys that one transaction may delete. */
+/** Maximum number of claim keys that one transaction deletes. */
 const maxForgotten = 1_000;
-/** A store that does not answer holds up no stop for longer. */
+/** Maximum time that closing waits for an unresponsive store. */
 export const leaveMs = 2_000;
 
 export class GroupReader implements TopicReader {
@@ -58,11 +65,11 @@ export class GroupReader implements TopicReader {
   readonly #claims: GroupClaims;
   #picture: GroupPicture;
   #views: readonly LiveView[];
-  /** How far each view had come when it was last looked at. */
+  /** The revision of each view at the last check, used to detect a rollback of the store. */
   #reached: readonly number[] = [];
   #isSetBack = false;
   readonly #backoff = new Backoff({ initialMs: 20, maxMs: 5_000, jitter: "half" });
-  /** Claimed, and not taken yet. */
+  /** Messages that are claimed but not yet returned by `take`. */
   readonly #ready: { readonly message: StoredMessage; readonly claim: Claim }[] = [];
   #batch = 1;
   #claimedAtMs = Number.NEGATIVE_INFINITY;
@@ -87,7 +94,7 @@ export class GroupReader implements TopicReader {
     this.#views = this.#follow();
   }
 
-  /** `start` is asked for the revision after which a group begins that is not there yet. */
+  /** Joins a group. If the group is new, `start` supplies the revision after which it begins. */
   static async open(
     topic: TopicKeys,
     group: string,
@@ -102,7 +109,7 @@ export class GroupReader implements TopicReader {
       await Promise.all(reader.#views.map((view) => view.ready));
       return reader;
     } catch (error) {
-      // The first failure is the one to tell.
+      // Report the original error, not a failure to clean up.
       await reader.close().catch(() => undefined);
       throw error;
     }
@@ -134,12 +141,12 @@ export class GroupReader implements TopicReader {
 
   async close(): Promise<void> {
     this.#forgetting?.cancel();
-    // Nobody has seen these: it does not count as an attempt.
+    // These messages were never delivered, so release them without counting an attempt.
     const unseen = this.#ready.splice(0).map(({ claim }) => claim);
     await Promise.allSettled(
       unseen.map((claim) => this.#settle({ ...claim, attempt: claim.attempt - 1 }, false)),
     );
-    // Everything that it has is free with this.
+    // Deleting the member key releases all of this member's claims.
     const left = unlessClosed(this.#kept.delete(this.#keys.member(this.#id))).catch(
       (error: unknown) => this.#log.warn("cannot leave the group, the lease will do it", { error }),
     );
@@ -167,7 +174,10 @@ export class GroupReader implements TopicReader {
     this.#reached = reached;
   }
 
-  /** The revisions that are known here mean other messages now. */
+  /**
+   * Rebuilds the local state after a rollback of the store, because known revisions now refer to
+   * different messages.
+   */
   async #beginAnew(): Promise<void> {
     this.#log.error("the store was set back: the group goes on from what it has there");
     const at = await placeOf(this.#client, this.#keys, async () => 0);
@@ -179,7 +189,10 @@ export class GroupReader implements TopicReader {
     this.#isSetBack = false;
   }
 
-  /** One at a time, and more while they are taken as fast as they come: what waits here is not there for others. */
+  /**
+   * Starts at one and doubles while the consumer keeps up. Batches stay small because other members
+   * cannot take claimed messages.
+   */
   #batchSize(): number {
     const isFast = this.#clock.now() - this.#claimedAtMs < fastMs;
     return isFast ? Math.min(maxBatch, this.#batch * 2) : 1;
@@ -205,11 +218,11 @@ export class GroupReader implements TopicReader {
     this.#batch = candidates.length;
     this.#claimedAtMs = this.#clock.now();
     if (isNews) this.#backoff.reset();
-    // The views are behind, or this member's lease was lost and its key is being written again.
+    // Either the views are lagging, or this member lost its lease and its key is being recreated.
     else await this.#change(this.#backoff.nextDelayMs(), signal);
   }
 
-  /** Somebody has deleted what the group knew. */
+  /** Recreates the group's keys after they were deleted externally. */
   async #createAgain(): Promise<void> {
     const reached = Math.max(...this.#reached);
     const { revision } = await this.#client.kv.count(this.#keys.at);
@@ -300,13 +313,13 @@ export class GroupReader implements TopicReader {
     if (work) this.#picture.noteWork(revision, work);
   }
 
-  /** Resolves when something has changed, after `ms`, or when `signal` aborts. */
+  /** Waits for a change, for at most `ms` or until `signal` aborts. */
   #change(ms: number, signal: AbortSignal): Promise<void> {
     return this.#wakeup.waitAtMost(this.#clock, ms, { signal, unref: true });
   }
 }
 
-/** Up to where a group has settled everything. `start` says it for one that is not there yet. */
+/** Returns the group's acknowledgement floor. For a new group, initializes it from `start`. */
 async function placeOf(
   client: KeyspaceClient,
   { at }: GroupKeys,

@@ -1,5 +1,5 @@
-// Reads a topic in the order of publishing and goes on with what comes: pages of what is there, then a watch. When the
-// store is away, or has forgotten the history that the watch needs, it reads on from where it was.
+// Reads a topic in publish order, first by paging through the stored messages and then with a
+// watch. After an outage or a compaction, it resumes from its last position.
 
 import { Backoff } from "../../../base/async/backoff.ts";
 import { type Logger, silentLogger } from "../../../base/log/logger.ts";
@@ -20,10 +20,10 @@ export interface LogDependencies {
   readonly log?: Logger;
 }
 
-/** Messages may be large: so few of a watch wait here. */
+/** Kept small because messages can be large. */
 const maxBufferedEvents = 64;
 
-/** What was created after `revision`, at most `limit`, in order. */
+/** Reads up to `limit` messages created after `revision`, in order. */
 export function readAfter(
   client: KeyspaceClient,
   keys: TopicKeys,
@@ -35,7 +35,7 @@ export function readAfter(
   return client.getAll({ prefix: keys.log }, options);
 }
 
-/** Undefined for what is no message, or not meant for this reader. */
+/** Decodes a stored message. Returns undefined if it is malformed or addressed to another group. */
 export function messageOf(
   keys: TopicKeys,
   kv: KeyValue,
@@ -46,7 +46,10 @@ export function messageOf(
   return message && { ...message, id, publishedAtMs: timeOf(id) };
 }
 
-/** Goes on after the revision `position.at`, and keeps it. Ends when `signal` aborts; throws what would fail again. */
+/**
+ * Yields the messages after revision `position.at`, and advances that position. Ends when `signal`
+ * aborts. Throws only permanent errors.
+ */
 async function* follow(
   keys: TopicKeys,
   position: { at: number },
@@ -59,7 +62,7 @@ async function* follow(
     try {
       const page = await readAfter(client, keys, position.at, size.limit);
       if (page.revision < position.at) {
-        // Nobody knows what of it is new.
+        // After a rollback there is no way to know which messages are new.
         log.error("the store was set back: the topic is read from its beginning", {
           keys: keys.log,
         });
@@ -85,7 +88,7 @@ async function* follow(
       for await (const { events } of batches) {
         for (const { kv } of events) {
           position.at = kv.modRevision;
-          // A publisher that was not sure has written the same again.
+          // A higher version is a rewrite of the same message, such as a retried publish.
           const message = kv.version === 1 ? messageOf(keys, kv) : undefined;
           if (message) yield message;
         }
@@ -100,7 +103,7 @@ async function* follow(
   }
 }
 
-/** A reader that shares with nobody: what was given back waits here. */
+/** A reader without a group. It keeps messages that await redelivery in memory. */
 export class LogReader implements TopicReader {
   readonly #follow: () => AsyncGenerator<StoredMessage, void>;
   readonly #stop = new AbortController();
@@ -134,7 +137,8 @@ export class LogReader implements TopicReader {
         throw new Error("the reader is closed");
       } catch (error) {
         this.#next = undefined;
-        this.#messages = this.#follow(); // For when its cause is removed.
+        // Start over, so that a later call can succeed once the cause is fixed.
+        this.#messages = this.#follow();
         throw error;
       } finally {
         signal.removeEventListener("abort", onAbort);
@@ -144,7 +148,7 @@ export class LogReader implements TopicReader {
 
   async close(): Promise<void> {
     this.#stop.abort();
-    // Nobody waits for that message any more.
+    // The pending read has no consumer any more, so ignore its failure.
     this.#next?.catch(() => undefined);
     await this.#messages.return();
   }

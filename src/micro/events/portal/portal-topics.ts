@@ -1,5 +1,6 @@
-// Topics in Portal or etcd: a message is a key, publishing is a put, and readers watch. They are bounded by age and
-// number; see `retention.ts`. How a group shares a topic is in `group-reader.ts`.
+// Topics stored in Portal or etcd. Each message is a key, publishing is a put, and readers use
+// watches. `retention.ts` limits the age and number of messages, and `group-reader.ts` implements
+// consumer groups.
 
 import type { Logger } from "../../../base/log/logger.ts";
 import { warningLog } from "../../../base/log/text-log.ts";
@@ -32,20 +33,23 @@ import { Retention } from "./retention.ts";
 import { TopicKeys } from "./topic-keys.ts";
 
 export interface PortalTopicsOptions {
-  /** Before all keys. Default "/micro/topics/". */
+  /** The prefix of all keys. Default "/micro/topics/". */
   readonly prefix?: string;
-  /** Of one topic. Default 10,000. */
+  /** Maximum number of messages per topic. Default 10,000. */
   readonly messagesMax?: number;
-  /** Default: one day. */
+  /** Maximum age of a message, in milliseconds. Default: one day. */
   readonly ageMsMax?: number;
-  /** After so long what a dead reader had comes again. Default 10,000. */
+  /**
+   * The TTL of a reader's lease. A dead reader's messages are redelivered when it expires. Default
+   * 10,000.
+   */
   readonly ttlMs?: number;
   /** @deprecated Use `ttlMs`. */
   readonly ttlSeconds?: number;
 }
 
 export interface PortalTopicsDependencies {
-  /** Stays open when this is closed. */
+  /** The store's client. Closing the topics does not close it. */
   readonly client: KeyspaceClient;
   readonly clock?: Clock;
   readonly log?: Logger;
@@ -101,7 +105,7 @@ export class PortalTopics implements Topics {
     await this.#retention.beforePublishing(topic);
     const keys = new TopicKeys(topic);
     const key = keys.newMessage(this.#world.clock.wallNow(), options.group);
-    // The same key again is the same message: readers leave out what is written twice.
+    // Retrying is safe, because readers ignore a second write to the same key.
     await this.#retention.keep((lease) =>
       this.#world.client.put(key, value, { lease, repeatable: true }),
     );
@@ -149,7 +153,7 @@ export class PortalTopics implements Topics {
     return this.close();
   }
 
-  /** The revision after which reading begins. */
+  /** Returns the revision after which reading starts. */
   async #start(keys: TopicKeys, from: StartAt): Promise<number> {
     const { client } = this.#world;
     checkStart(from);
@@ -157,10 +161,11 @@ export class PortalTopics implements Topics {
     if (from === "new") return (await client.kv.count(keys.log)).revision;
     if (!(from instanceof Date)) {
       const found = await client.get(keys.message(from.after));
-      // The oldest go first, so all that is left came after one that is gone. The time in its id is only its publisher's.
+      // Retention deletes the oldest messages first, so if this one is gone, all remaining ones are
+      // newer. The timestamp in its id is not used, because it comes from the publisher's clock.
       return found?.createRevision ?? 0;
     }
-    // The first character after the "/" that ends the prefix.
+    // "0" is the character after "/", so this is the end of the prefix range.
     const range = { from: keys.since(from.getTime()), to: `${keys.log.slice(0, -1)}0` };
     const order = { sortBy: "createRevision", limit: 1, keysOnly: true } as const;
     const { kvs, revision } = await client.getAll(range, order);

@@ -1,4 +1,4 @@
-// Also on an etcd when PORTAL_TEST_STORE names its endpoint.
+// Runs against etcd if PORTAL_TEST_STORE is set to its endpoint.
 
 import { expect, it, vi } from "vitest";
 import { logTo } from "../../../base/log/text-log.ts";
@@ -21,7 +21,7 @@ it("gives a lease to messages that were published without one, and gives them ou
   await Promise.all([alone.ready, shared.ready]);
   const log = `/micro/topics/${encodeURIComponent(topic)}/log/`;
   const headers = JSON.stringify({ "content-type": "application/json" });
-  // By a clock that is years ahead.
+  // This key comes from a publisher whose clock is years ahead.
   await client.put(`${log}09999999999999-0123456789abcdef`, `${headers}\n"old"`);
   await events.publish(topic, "new");
   await events.publish(topic, "newer");
@@ -63,7 +63,7 @@ it("deletes no more than is too much when two clean up at once, and names the gr
       { messagesMax: 10, ageMsMax: 60_000 },
       { client: keys, clock: systemClock, log },
     ).trim("t");
-  // The second one comes between the first one's counting and its deleting.
+  // Run the second trim between the first one's count and its delete.
   const count = keys.kv.count.bind(keys.kv);
   vi.spyOn(keys.kv, "count").mockImplementationOnce((...given) => count(...given).finally(trim));
   await trim();

@@ -1,7 +1,11 @@
-// Keeps topics bounded. How old a message gets is up to the store: it hangs on a lease of that length. How many there are
-// is up to who publishes: the first that the store was given go first. A topic has at most `messagesMax` messages, and a
-// tenth more for each process that publishes to it. The times in the keys are the publishers' and decide nothing here:
-// one wrong clock would delete what the others have published.
+// Enforces the retention limits of topics.
+//
+// The store enforces the age limit, because each message is attached to a lease. Publishers enforce
+// the count limit by deleting the messages with the lowest create revisions. A topic holds at most
+// `messagesMax` messages, plus 10% for each publishing process.
+//
+// Retention ignores the timestamps in keys. They come from the publishers, and one wrong clock
+// could otherwise delete the other publishers' messages.
 
 import { inRootContext } from "../../../base/async/call-context.ts";
 import { repeat } from "../../../base/async/repeat.ts";
@@ -24,19 +28,19 @@ export interface RetentionDependencies {
 }
 
 interface Publishing {
-  /** How many messages were published since it was last looked. */
+  /** Number of messages published since the last trim. */
   count: number;
-  /** Up to this key it was looked for messages without a lease. */
+  /** The key at which the scan for messages without a lease resumes. */
   lookedUpTo: string;
 }
 
 const lookMs = 60_000;
 const maxTopics = 10_000;
-/** Keys that are read at once to be deleted. */
+/** Maximum number of keys to delete per read. */
 const maxDeleted = 1_000;
-/** etcd takes 128 steps in a transaction. */
+/** etcd allows 128 operations per transaction by default. */
 const maxSteps = 100;
-/** Ten years: what is to stay for longer than that has no lease. */
+/** Ten years. Messages with a longer retention get no lease. */
 const maxLeaseMs = 10 * 365 * 24 * 60 * 60 * 1_000;
 
 export class Retention {
@@ -56,7 +60,10 @@ export class Retention {
     this.#leases = new SharedLeases(dependencies);
   }
 
-  /** To be awaited before each message: whoever publishes a flood also cleans up. */
+  /**
+   * Must be awaited before each publish. It periodically trims the topic, so a fast publisher pays
+   * for its own cleanup.
+   */
   async beforePublishing(topic: string): Promise<void> {
     this.#timer ??= inRootContext(() => repeat(this.#clock, lookMs, () => void this.#lookAtAll()));
     const published = this.#of(topic);
@@ -65,14 +72,14 @@ export class Retention {
     if (published.count >= Math.max(1, Math.floor(messagesMax / 10))) await this.trim(topic);
   }
 
-  /** Calls `write` with the lease that ends what it writes; 0 for none. */
+  /** Calls `write` with the lease that enforces the age limit, or with 0 if there is none. */
   async keep(write: (lease: bigint) => Promise<unknown>): Promise<void> {
     const { ageMsMax } = this.#options;
     if (ageMsMax <= maxLeaseMs) await this.#leases.write(Math.max(1, ageMsMax), write);
     else await write(0n);
   }
 
-  /** Deletes the oldest of what is too much. Resolves to how many are left. */
+  /** Deletes the oldest messages above the count limit. Resolves to the number that remain. */
   async trim(topic: string): Promise<number> {
     const published = this.#of(topic);
     published.count = 0;
@@ -85,7 +92,7 @@ export class Retention {
       const limit = Math.min(maxDeleted, count - messagesMax);
       const order = { sortBy: "createRevision", order: "ascending", keysOnly: true } as const;
       const oldest = await this.#client.getAll({ prefix: keys.log }, { ...order, limit });
-      // By the count of this very read: others may have deleted what was too much a moment ago.
+      // Use the count from this read, because another process may have just trimmed the topic.
       const kvs = oldest.kvs.slice(0, Math.max(0, oldest.count - messagesMax));
       if (kvs.length === 0) return oldest.count;
       await this.#tellOfUnread(topic, kvs);
@@ -110,7 +117,7 @@ export class Retention {
         );
       }
     } catch (error) {
-      // A publisher need not have the right to read the groups.
+      // A publisher may lack permission to read the groups' keys.
       this.#log.warn("cannot see how far the groups are", { topic, error });
     }
   }
@@ -129,17 +136,20 @@ export class Retention {
     return published;
   }
 
-  /** Gives a lease to messages of publishers that know of none, some of the topic's at a time. */
+  /**
+   * Attaches a lease to messages that were published without one. Each call scans one page of the
+   * topic.
+   */
   async #adopt({ log }: TopicKeys, published: Publishing): Promise<void> {
     if (this.#options.ageMsMax > maxLeaseMs) return;
-    // The first character after the "/" that ends the prefix.
+    // "0" is the character after "/", so this is the end of the prefix range.
     const rest = { from: published.lookedUpTo || log, to: `${log.slice(0, -1)}0` };
     const { kvs, more } = await this.#client.getAll(rest, { limit: maxSteps, keysOnly: true });
     const [first] = kvs;
     if (first === undefined) return;
     const end = `${(kvs.at(-1) ?? first).keyText}\0`;
     published.lookedUpTo = more ? end : "";
-    // etcd does not tell leases with keys alone.
+    // etcd omits leases from a keys-only read, so check them with a comparison.
     const haveLeases = compare.lease({ from: first.keyText, to: end }, "!=", 0n);
     if ((await this.#client.txn().when(haveLeases).commit()).succeeded) return;
     await this.keep((lease) => {

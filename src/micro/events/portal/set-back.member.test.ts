@@ -33,6 +33,6 @@ it("consumers and views go on when the store has begun anew", async () => {
   expect(await coming).toEqual([2, 2]);
   expect(errors.filter((line) => line.includes("set back"))).toHaveLength(2);
   await second.close();
-  // A stop does not fail for want of a store.
+  // Closing must succeed without a store.
   for (const one of [...streams, config, topics]) await one.close();
 });

@@ -1,10 +1,10 @@
-// Which key holds what of a topic. Names of messages begin with the time of publishing, so
-// that the oldest are one range; their order is that of their creation in the store, which has no two at once.
+// The key layout of a topic. A message's key starts with its publish time, so a time span is a key
+// range. Messages are ordered by create revision, which is unique.
 //
-//   <topic>/log/<time>-<chance>[@<group>]     a message: its headers as a line of JSON, then the body
-//   <topic>/groups/<group>/at                 the revision up to which the group has settled everything
-//   <topic>/groups/<group>/claims/<revision>  what the group knows of the message that was created then
-//   <topic>/groups/<group>/members/<id>       on its lease: who is there
+//     <topic>/log/<time>-<random>[@<group>]     a message: a line of JSON headers, then the body
+//     <topic>/groups/<group>/at                 the acknowledgement floor, as a revision
+//     <topic>/groups/<group>/claims/<revision>  the claim on the message with that create revision
+//     <topic>/groups/<group>/members/<id>       a live member, attached to its lease
 
 import { randomBytes } from "node:crypto";
 
@@ -31,7 +31,7 @@ export class TopicKeys {
     return this.log + id;
   }
 
-  /** No message of this time or later is below it. */
+  /** Returns the lower bound of the keys of messages published at or after `timeMs`. */
   since(timeMs: number): string {
     return this.log + String(Math.max(0, Math.floor(timeMs))).padStart(timeDigits, "0");
   }
@@ -63,7 +63,7 @@ export class GroupKeys {
   }
 }
 
-/** Texts of revisions are in the order of the revisions. */
+/** Formats a revision with zero padding, so that string order matches numeric order. */
 export function revisionText(revision: number): string {
   return String(revision).padStart(revisionDigits, "0");
 }
@@ -72,7 +72,7 @@ export function timeOf(id: string): number {
   return Number(id.slice(0, timeDigits));
 }
 
-/** Whether a message with this key or id is for readers of `group`. */
+/** Reports whether the message with this key or id should be delivered to `group`. */
 export function isFor(key: string, group: string | undefined): boolean {
   const at = key.lastIndexOf("@");
   return at === -1 || (group !== undefined && key.slice(at + 1) === encodeURIComponent(group));

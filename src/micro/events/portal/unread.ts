@@ -1,10 +1,12 @@
-// Which groups lose something when messages of their topic are deleted.
+// Determines which consumer groups lose messages when a topic is trimmed.
 
 import type { KeyspaceClient, KeyValue } from "../../../client/index.ts";
 import { decodeWork } from "./group-picture.ts";
 import { isFor, type TopicKeys } from "./topic-keys.ts";
 
-/** By group, how many of `messages` it has not settled; without the groups that have settled all. */
+/**
+ * Counts, for each group, how many of `messages` it has not settled. Groups with none are omitted.
+ */
 export async function countUnread(
   client: KeyspaceClient,
   keys: TopicKeys,

@@ -1,11 +1,11 @@
-// For tests of what something costs its store: a real connection that counts the calls that are begun on it.
+// A real client transport that counts calls, for tests that measure the load on the store.
 
 import { connectTransport } from "../../../client/connection/grpc-transport.ts";
 import type { Transport } from "../../../client/connection/transport.ts";
 
 export interface CountingTransport {
   readonly transport: Transport;
-  /** By method, e.g. "leaseGrant"; streams count once. */
+  /** Call counts by method, such as "leaseGrant". A stream counts once. */
   readonly calls: Record<string, number>;
 }
 

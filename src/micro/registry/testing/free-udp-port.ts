@@ -1,4 +1,4 @@
-// For tests of multicast: a port that nobody uses. Those who talk to each other share it.
+// Finds a free UDP port for the participants of a multicast test to share.
 
 import { createSocket } from "node:dgram";
 
