@@ -50,7 +50,7 @@ async function enter(options: Partial<GatewayOptions> = {}) {
   return { registry, service, serve, gateway, post };
 }
 
-test("a POST with JSON is a call, and failures have a fitting status", async () => {
+test("turns a JSON POST into a call and maps errors to HTTP statuses", async () => {
   const { post } = await enter();
   expect(await post("/greeter/hello", '{"name": "Ann"}')).toEqual({
     status: 200,
@@ -64,7 +64,7 @@ test("a POST with JSON is a call, and failures have a fitting status", async () 
   expect((await post("/shop/buy", "{}")).status).toBe(404);
 });
 
-test("services are found as they come and go", async () => {
+test("follows services as they register and deregister", async () => {
   const { post, service, serve } = await enter();
   await service.stop();
   const status = async () => (await post("/greeter/hello", '{"name": "Ann"}')).status;
@@ -73,7 +73,7 @@ test("services are found as they come and go", async () => {
   await vi.waitFor(async () => expect(await status()).toBe(200), patience);
 });
 
-test("streams pass through", async () => {
+test("proxies streams", async () => {
   const { gateway } = await enter();
   const { address } = gateway;
   const { count, close } = createClient(greeter, { transports: [new HttpTransport()] });
@@ -83,7 +83,7 @@ test("streams pass through", async () => {
   expect(numbers).toEqual([1, 2, 3, 4]);
 });
 
-test("what is not exposed is not there, and middleware guards the rest", async () => {
+test("hides services that are not exposed and applies middleware to the rest", async () => {
   const hidden = await enter({ expose: (service) => service !== "greeter" });
   expect((await hidden.post("/greeter/hello", '{"name": "Ann"}')).status).toBe(404);
   const { post } = await enter({
@@ -99,7 +99,7 @@ test("what is not exposed is not there, and middleware guards the rest", async (
   expect((await post("/greeter/hello", '{"name": "Ann"}', headers)).status).toBe(200);
 });
 
-test("headers that can not travel on stay behind, and middleware sees them", async () => {
+test("shows all headers to middleware but forwards only valid ones", async () => {
   const seen: Record<string, string>[] = [];
   const { post, registry } = await enter({
     middleware: [
@@ -127,7 +127,7 @@ test("headers that can not travel on stay behind, and middleware sees them", asy
   for (const name of ["cookie", "x-name", "x-long"]) expect(arrived[0]).not.toHaveProperty(name);
 });
 
-test("a gateway asks for an account where the rules do", async () => {
+test("enforces access rules with requireAccount", async () => {
   const auth = new MemoryAuth({ key: "a key of at least thirty-two bytes" });
   await auth.setRule({ id: "members", scope: "*", endpoint: "hello" });
   const { id, secret } = await auth.generate("ann");

@@ -33,7 +33,7 @@ async function* list() {
   yield "b";
 }
 
-test("a bulkhead lets some in, keeps some waiting, and refuses the rest", async () => {
+test("bulkhead runs, queues or rejects calls according to its limits", async () => {
   const open: (() => void)[] = [];
   const jobs = createTestClient(
     contract,
@@ -59,7 +59,7 @@ test("a bulkhead lets some in, keeps some waiting, and refuses the rest", async 
   for (let i = 0; i < 5; i++) for await (const _ of jobs.list());
 });
 
-test("a rate limit counts by whatever the call says", async () => {
+test("rateLimit keeps a separate limit for each key", async () => {
   const clock = new ManualClock();
   const by = (call: { readonly headers: Readonly<Record<string, string>> }) =>
     call.headers["x-tenant"] ?? "";
@@ -79,7 +79,7 @@ test("a rate limit counts by whatever the call says", async () => {
   await expect(jobs.run("f", blue)).rejects.toMatchObject(tooMuch);
 });
 
-test("metrics count calls at both ends, streams to their end", async () => {
+test("metrics counts calls on both sides and measures streams until they end", async () => {
   const register = new Registry();
   const services = new LocalServices();
   const server = new LocalServer({ services, middleware: [metrics({ register })] });
@@ -107,7 +107,7 @@ test("metrics count calls at both ends, streams to their end", async () => {
   }
 });
 
-test("spans of both ends belong to one trace, by W3C headers", async () => {
+test("tracing links client and server spans with W3C headers", async () => {
   const spans: { name: string; parent: SpanContext | undefined; own: SpanContext; code: number }[] =
     [];
   const tracer = {

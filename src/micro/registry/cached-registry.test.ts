@@ -27,7 +27,7 @@ async function idsOf(registry: Registry, name = "greeter"): Promise<readonly str
   return (await registry.getService(name)).flatMap(({ nodes }) => nodes.map(({ id }) => id));
 }
 
-test("many who ask cost one read and one watch, and the answer stays the same object", async () => {
+test("shares one read, one watch and one result among concurrent callers", async () => {
   await store.register(record("greeter", "a"));
   const reads = vi.spyOn(store, "getService");
   const watches = vi.spyOn(store, "watch");
@@ -37,7 +37,7 @@ test("many who ask cost one read and one watch, and the answer stays the same ob
   expect(watches).toHaveBeenCalledTimes(1);
 });
 
-test("a node that is deregistered is out of use at once, a new one in use", async () => {
+test("reflects registrations and deregistrations immediately", async () => {
   await store.register(record("greeter", "a"));
   expect(await idsOf(cache)).toEqual(["a"]);
   await store.register(record("greeter", "b"));
@@ -47,7 +47,7 @@ test("a node that is deregistered is out of use at once, a new one in use", asyn
   expect(await idsOf(cache)).toEqual([]);
 });
 
-test("what changes while the registry is read is not lost to an older answer", async () => {
+test("keeps changes that arrive while a read is in flight", async () => {
   await store.register(record("greeter", "a"));
   const old = await store.getService("greeter");
   let answer: (services: readonly ServiceRecord[]) => void = () => undefined;
@@ -64,7 +64,7 @@ test("what changes while the registry is read is not lost to an older answer", a
   expect(await reading).toEqual(["b"]);
 });
 
-test("when the registry is away, what is known is used for ten minutes", async () => {
+test("serves cached records for ten minutes while the registry is down", async () => {
   await store.register(record("greeter", "a"));
   expect(await idsOf(cache)).toEqual(["a"]);
   const reads = vi.spyOn(store, "getService").mockRejectedValue(away);
@@ -83,7 +83,7 @@ test("when the registry is away, what is known is used for ten minutes", async (
   expect(await idsOf(cache)).toEqual(["a"]);
 });
 
-test("a watch that fails is begun again, and what it missed is read", async () => {
+test("restarts a failed watch and reads the changes it missed", async () => {
   await store.register(record("greeter", "a"));
   vi.spyOn(store, "watch").mockImplementationOnce(async function* () {
     yield await Promise.reject(away);
@@ -96,7 +96,7 @@ test("a watch that fails is begun again, and what it missed is read", async () =
   }, patience);
 });
 
-test("a registry that can not watch is read once a minute", async () => {
+test("polls once a minute if the registry does not support watches", async () => {
   await store.register(record("greeter", "a"));
   vi.spyOn(store, "watch").mockImplementation(async function* () {
     yield await Promise.reject(new StatusError(Status.UNIMPLEMENTED, "no watches"));
@@ -111,7 +111,7 @@ test("a registry that can not watch is read once a minute", async () => {
   expect(await idsOf(cache)).toEqual(["a", "b"]);
 });
 
-test("names that nobody has are not followed without end, and push out no service", async () => {
+test("bounds the watches for unknown names without evicting real services", async () => {
   await store.register(record("greeter", "a"));
   await idsOf(cache);
   const watches = vi.spyOn(store, "watch");
@@ -126,7 +126,7 @@ test("names that nobody has are not followed without end, and push out no servic
   expect(lists).toHaveBeenCalledTimes(1);
 });
 
-test("a registry that is closed is not watched again", async () => {
+test("does not restart the watch of a closed registry", async () => {
   await store.register(record("greeter", "a"));
   await idsOf(cache);
   const watches = vi.spyOn(store, "watch");

@@ -34,7 +34,7 @@ async function idsOf(registry: MdnsRegistry, name: string): Promise<readonly str
   return (await registry.getService(name)).flatMap(({ nodes }) => nodes.map(({ id }) => id));
 }
 
-test("a process that says nothing any more is forgotten, one that goes on is not", async () => {
+test("expires a node that stops announcing and keeps one that continues", async () => {
   const [listener, living, dead] = [open(), open(), open({}, new ManualClock())];
   const seen: string[] = [];
   const watching = (async () => {
@@ -50,7 +50,7 @@ test("a process that says nothing any more is forgotten, one that goes on is not
   await watching;
 });
 
-test("who comes later asks, and is told of everything that fits", async () => {
+test("discovers existing nodes by query and drops oversized schemas", async () => {
   const first = open();
   const schema = { description: "x".repeat(10_000) };
   const ids = Array.from({ length: 40 }, (_, i) => `node-${i}`);
@@ -66,7 +66,7 @@ test("who comes later asks, and is told of everything that fits", async () => {
   expect(service?.endpoints).toEqual([{ name: "hello", metadata: {} }]);
 });
 
-test("a flood of nodes and of nonsense is borne", async () => {
+test("survives malformed packets and limits the number of nodes", async () => {
   const listener = open({ nodesMax: 10 });
   await listener.listServices();
   const socket = createSocket("udp4");
@@ -87,7 +87,7 @@ test("a flood of nodes and of nonsense is borne", async () => {
   socket.close();
 });
 
-test("without multicast, every call says so", async () => {
+test("fails every call if multicast is unavailable", async () => {
   const registry = open({ interface: "192.0.2.77" });
   const error = { code: Status.UNAVAILABLE, message: expect.stringContaining("another registry") };
   await expect(registry.register(record("a", ["a"]))).rejects.toMatchObject(error);

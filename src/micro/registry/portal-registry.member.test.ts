@@ -24,7 +24,7 @@ function record(name: string, id: string): ServiceRecord {
   return { name, version: "1.2", metadata: { a: "b" }, endpoints: [], nodes };
 }
 
-test("the keys and the JSON are go-micro's, and its records are understood", async () => {
+test("writes and reads go-micro's keys and JSON", async () => {
   const { client } = portal;
   const registry = new PortalRegistry(client);
   await registry.register(record("team/greeter", "greeter-1"));
@@ -54,7 +54,7 @@ test("the keys and the JSON are go-micro's, and its records are understood", asy
   await registry.close();
 });
 
-test("a lost lease registers again, and those who watch see the node again", async () => {
+test("registers again after losing its lease, and watchers see the node return", async () => {
   const { client } = portal;
   const registry = new PortalRegistry(client, { ttlMs: 2_000 });
   const cache = new CachedRegistry(new PortalRegistry(client));
@@ -72,7 +72,7 @@ test("a lost lease registers again, and those who watch see the node again", asy
   await Promise.all([registry.close(), cache.close()]);
 });
 
-test("a process that is killed is forgotten when its lease ends", async () => {
+test("removes a killed process's node when its lease expires", async () => {
   const client = new Client({ endpoints: portal.endpoints });
   const killed = new PortalRegistry(client, { ttlMs: 1_000 });
   await killed.register(record("killed", "a"));
@@ -91,7 +91,7 @@ test("a process that is killed is forgotten when its lease ends", async () => {
   await watching;
 });
 
-test("services with times of their own get leases of their own, and can change", async () => {
+test("uses one lease per TTL and moves a node whose TTL changes", async () => {
   const { client } = portal;
   const registry = new PortalRegistry(client);
   const leaseOf = async (id: string) => (await client.get(`/micro/registry/times/${id}`))?.lease;
@@ -106,7 +106,7 @@ test("services with times of their own get leases of their own, and can change",
   expect(await leaseOf("c")).toBeUndefined();
 });
 
-test("a store that does not answer is named in the error", async () => {
+test("names an unreachable store in the error", async () => {
   const client = new Client({
     endpoints: "127.0.0.1:1",
     timeoutMs: 200,
@@ -121,7 +121,7 @@ test("a store that does not answer is named in the error", async () => {
   await client.close();
 });
 
-test("nobody waits for long when a store takes connections and says nothing", async () => {
+test("times out when the store accepts connections but never replies", async () => {
   const deaf = createServer(() => {});
   await new Promise<void>((resolve) => deaf.listen(0, "127.0.0.1", resolve));
   const place = `127.0.0.1:${(deaf.address() as AddressInfo).port}`;

@@ -42,7 +42,7 @@ function record(name: string, id: string): ServiceRecord {
   return { name, version: "1", metadata: {}, endpoints: [], nodes };
 }
 
-test("a thousand services of one process hang on one lease and one stream", async () => {
+test("uses one lease and one stream for a thousand services", async () => {
   const { registry, calls, close } = openProcess();
   const records = Array.from({ length: 1_000 }, (_, i) => record(`many-${i}`, "a"));
   await Promise.all(records.map((service) => registry.register(service)));
@@ -56,7 +56,7 @@ test("a thousand services of one process hang on one lease and one stream", asyn
   expect((await portal.client.leases.list()).ids).toHaveLength(0);
 });
 
-test("calls cost the store nothing: each service in use is read twice and watched once", async () => {
+test("reads each service twice and watches it once, however many calls are made", async () => {
   const servers = openProcess();
   const names = Array.from({ length: 20 }, (_, i) => `used-${i}`);
   await Promise.all(names.map((name) => servers.registry.register(record(name, "a"))));

@@ -95,14 +95,14 @@ test.each<[string, (call: Call) => unknown]>([
     },
   ],
   ["no code of gRPC", () => Promise.reject(new StatusError(404 as never, "no code of gRPC"))],
-])("the caller gets INTERNAL, and the log says: %s", async (text, work) => {
+])("returns INTERNAL to the caller and logs: %s", async (text, work) => {
   expect(await outcomeOf(work)).toEqual({
     code: Status.INTERNAL,
     lines: [expect.stringContaining(text)],
   });
 });
 
-test("a service that misses another one is unavailable, and does not say NOT_FOUND", async () => {
+test("returns UNAVAILABLE instead of NOT_FOUND when a dependency is missing", async () => {
   await using nobody = createClient(back, { registry: new MemoryRegistry() });
   expect(await outcomeOf(() => nobody.take(1))).toEqual({
     code: Status.UNAVAILABLE,
@@ -110,14 +110,14 @@ test("a service that misses another one is unavailable, and does not say NOT_FOU
   });
 });
 
-test("what the handler of another service has said is handed on", async () => {
+test("passes on an error thrown by another service's handler", async () => {
   expect(await outcomeOf(() => behind.take(99))).toEqual({
     code: Status.INVALID_ARGUMENT,
     lines: [],
   });
 });
 
-test("a store that is full is logged, and told as it is", async () => {
+test("logs a full store and passes the error on", async () => {
   const full = new PortalError(Status.RESOURCE_EXHAUSTED, "database space exceeded");
   expect(await outcomeOf(() => Promise.reject(full))).toEqual({
     code: Status.RESOURCE_EXHAUSTED,
@@ -125,7 +125,7 @@ test("a store that is full is logged, and told as it is", async () => {
   });
 });
 
-test("a service that has closed its own client is unavailable", async () => {
+test("returns UNAVAILABLE when the service has closed its own client", async () => {
   const closed = createClient(back);
   await closed.close();
   expect(await outcomeOf(() => closed.take(1))).toEqual({
@@ -137,7 +137,7 @@ test("a service that has closed its own client is unavailable", async () => {
 test.each<[string, () => unknown]>([
   ["the database is down", () => Promise.reject(new Error("the database is down"))],
   ["its value is a number", () => 5],
-])("a cache's load fails alike, whichever process runs it: %s", async (text, load) => {
+])("returns INTERNAL for a failed cache load on either peer: %s", async (text, load) => {
   await using one = await GroupCache.start({});
   await using other = await GroupCache.start({});
   const group = one.group("prices", { load: load as never });

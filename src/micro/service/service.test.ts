@@ -17,7 +17,7 @@ const greeter = defineService("greeter", {
   hello: { request: z.string(), response: z.string() },
 });
 
-test("health and metrics are pages beside the service", async () => {
+test("serves health and metrics on a separate address", async () => {
   const register = new Registry();
   const registry = new MemoryRegistry();
   let isWell = true;
@@ -48,7 +48,7 @@ test("health and metrics are pages beside the service", async () => {
   await registry.close();
 });
 
-test("a handler that is missing or no function is named at once", () => {
+test("immediately rejects a handler that is missing or not a function", () => {
   const none = undefined as never;
   const missing = "greeter/hello has no handler";
   expect(() => new Service(greeter, none)).toThrow(missing);
@@ -60,7 +60,7 @@ test("a handler that is missing or no function is named at once", () => {
   expect(() => listener.handle(greeter, none)).toThrow(missing);
 });
 
-test("gRPC's own health check is answered", async () => {
+test("answers the standard gRPC health check", async () => {
   const transport = new GrpcTransport();
   const service = new Service(greeter, { hello: (name) => name }, { transport });
   await service.start();
@@ -75,7 +75,7 @@ test("gRPC's own health check is answered", async () => {
   await service.stop();
 });
 
-test("calls under way are finished at a stop", async () => {
+test("finishes in-flight calls when stopping", async () => {
   const registry = new MemoryRegistry();
   let finish = () => {};
   const service = new Service(
@@ -108,7 +108,7 @@ test("calls under way are finished at a stop", async () => {
   await registry.close();
 });
 
-test("a subscriber that never ends does not keep the service from stopping", async () => {
+test("stops even if a subscriber never finishes", async () => {
   const broker = new MemoryBroker();
   let hasHeard = false;
   const service = new Service(greeter, { hello: (name) => name }, { broker, drainMs: 20 });
@@ -124,7 +124,7 @@ test("a subscriber that never ends does not keep the service from stopping", asy
   await client.close();
 });
 
-test("a registry that does not answer does not keep a service from stopping", async () => {
+test("stops even if the registry is unresponsive", async () => {
   const registry = new MemoryRegistry();
   vi.spyOn(registry, "deregister").mockReturnValue(new Promise(() => {}));
   const options = { registry, propagateMs: 1, drainMs: 3_600_000 };
@@ -134,7 +134,7 @@ test("a registry that does not answer does not keep a service from stopping", as
   await registry.close();
 });
 
-test("a start that fails leaves nothing behind", async () => {
+test("cleans up after a failed start", async () => {
   const registry = new MemoryRegistry();
   const steps: string[] = [];
   vi.spyOn(registry, "register").mockRejectedValue(new Error("closed"));
@@ -155,7 +155,7 @@ test("a start that fails leaves nothing behind", async () => {
   expect(service.address).toBe("");
 });
 
-test("without a log, what handlers throw is a process warning", async () => {
+test("emits handler errors as process warnings if there is no logger", async () => {
   const broker = new MemoryBroker();
   const fail = () => {
     throw new TypeError("secret");
@@ -188,7 +188,7 @@ test("without a log, what handlers throw is a process warning", async () => {
 const hello = (name: string) => name;
 const front = defineService("front", {});
 
-test("a service starts when those that it depends on are there, and the registry too", async () => {
+test("waits for its dependencies and the registry before starting", async () => {
   const registry = new MemoryRegistry();
   const asked = vi
     .spyOn(registry, "getService")
@@ -208,7 +208,7 @@ test("a service starts when those that it depends on are there, and the registry
   await Promise.all([service.stop(), needed.stop()]);
 });
 
-test("waiting for other services ends with its time, a signal or a stop, and has opened nothing", async () => {
+test("stops waiting for dependencies on timeout, abort or stop, without running hooks", async () => {
   const afterStop = vi.fn();
   const waiting = () =>
     new Service(
@@ -225,7 +225,7 @@ test("waiting for other services ends with its time, a signal or a stop, and has
   expect(afterStop).not.toHaveBeenCalled();
 });
 
-test("an instance is listed again when a later one of its id has left", async () => {
+test("registers again after a later instance with the same id leaves", async () => {
   const registry = new MemoryRegistry();
   const instance = () => new Service(greeter, { hello }, { registry, id: "web-1", propagateMs: 1 });
   const [old, next] = [instance(), instance()];

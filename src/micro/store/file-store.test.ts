@@ -7,7 +7,7 @@ import { systemDisk } from "../../io/disk/disk.ts";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { FileStore } from "./file-store.ts";
 
-test("files that are not its own are passed over", async () => {
+test("ignores files that it did not write", async () => {
   const folder = mkdtempSync(join(tmpdir(), "portal-store-"));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const store = new FileStore({ folder });
@@ -18,7 +18,7 @@ test("files that are not its own are passed over", async () => {
   expect(await store.list()).toEqual(["100%"]);
 });
 
-test("a clock that is set by days neither takes records away nor keeps them", async () => {
+test("expires records correctly when the wall clock jumps by days", async () => {
   const folder = mkdtempSync(join(tmpdir(), "portal-store-"));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const [store, other] = [new FileStore({ folder }), new FileStore({ folder })];
@@ -41,7 +41,7 @@ test("a clock that is set by days neither takes records away nor keeps them", as
   expect(await store.read("long")).toBeUndefined();
 });
 
-test("a record that is written while the expired one is cleared away is never hidden", async () => {
+test("never hides a record that is written while its expired version is being removed", async () => {
   const folder = mkdtempSync(join(tmpdir(), "portal-store-"));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const clock = new ManualClock();
@@ -66,7 +66,7 @@ test("a record that is written while the expired one is cleared away is never hi
   }
 });
 
-test("a file that holds no record is told as damaged", async () => {
+test("reports a file without a valid record as damaged", async () => {
   const folder = mkdtempSync(join(tmpdir(), "portal-store-"));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const store = new FileStore({ folder });

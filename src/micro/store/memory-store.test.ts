@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { ManualClock } from "../../io/testing/manual-clock.ts";
 import { MemoryStore } from "./memory-store.ts";
 
-test("what has expired in one table makes room for the others", async () => {
+test("reclaims expired records of one table to make room in another", async () => {
   const clock = new ManualClock();
   const store = new MemoryStore({ bytesMax: 10 }, { clock });
   await store.table("sessions").write("a", "12345678", { ttlMs: 1_000 });

@@ -22,7 +22,7 @@ function connect() {
   return { client, topics, events: new Events({ topics }) };
 }
 
-it("loses nothing while members die, leave and come, and history is compacted", async () => {
+it("loses no message while members crash, leave and join, and history is compacted", async () => {
   const random = new Random(7);
   const publisher = connect();
   const total = 80;
@@ -67,7 +67,7 @@ it("loses nothing while members die, leave and come, and history is compacted", 
   await publisher.client.close();
 });
 
-it("forgets what is settled", async () => {
+it("deletes the claims of settled messages", async () => {
   const { client, topics, events } = connect();
   const stream = events.consume("small", { group: "g" });
   await stream.ready;
@@ -86,7 +86,7 @@ it("forgets what is settled", async () => {
   await client.close();
 });
 
-it("offers each message first to one member, and to all of them after a while", () => {
+it("assigns each message to one member first, and to any member after a delay", () => {
   const members = ["a", "b", "c"];
   const pictures = members.map((self) => {
     const picture = new GroupPicture("g", self, 10);
@@ -112,7 +112,7 @@ it("offers each message first to one member, and to all of them after a while", 
   expect(pictures[0]?.settledUpTo(1_000)).toBe(40);
 });
 
-it("ends when its client is closed, also when that comes first", async () => {
+it("fails pending reads and still closes when its client is closed first", async () => {
   const { client, topics, events } = connect();
   const shared = events.consume("ended", { group: "g" });
   const alone = events.consume("ended");
@@ -124,7 +124,7 @@ it("ends when its client is closed, also when that comes first", async () => {
   await Promise.all([shared.close(), alone.close(), topics.close()]);
 });
 
-it("goes on when somebody has deleted what its group knew", async () => {
+it("continues after the group's keys are deleted", async () => {
   const { client, topics, events } = connect();
   const stream = events.consume("wiped", { group: "g" });
   await stream.ready;

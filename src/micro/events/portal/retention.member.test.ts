@@ -9,7 +9,7 @@ import { Events } from "../events.ts";
 import { PortalTopics } from "./portal-topics.ts";
 import { Retention } from "./retention.ts";
 
-it("gives a lease to messages that were published without one, and gives them out once", async () => {
+it("attaches a lease to messages published without one and delivers them once", async () => {
   const { PORTAL_TEST_STORE: given } = process.env;
   const portal = given ? undefined : await Portal.start({ memory: true });
   const client = new Client({ endpoints: portal?.endpoints ?? [given as string] });
@@ -44,7 +44,7 @@ it("gives a lease to messages that were published without one, and gives them ou
   await portal?.close();
 });
 
-it("deletes no more than is too much when two clean up at once, and names the group that misses it", async () => {
+it("deletes only the excess when two trims race, and logs the group that loses messages", async () => {
   await using portal = await Portal.start({ memory: true });
   await using client = new Client({ endpoints: portal.endpoints });
   const lines: string[] = [];

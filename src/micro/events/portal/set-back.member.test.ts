@@ -8,7 +8,7 @@ import { fromKeys } from "../../config/sources.ts";
 import { Events } from "../events.ts";
 import { PortalTopics } from "./portal-topics.ts";
 
-it("consumers and views go on when the store has begun anew", async () => {
+it("consumers and views continue after the store is replaced by an empty one", async () => {
   await using first = await Portal.start({ memory: true });
   await using client = new Client({ endpoints: first.endpoints });
   for (let i = 0; i < 50; i++) await client.put("config/era", "old");
