@@ -1,4 +1,5 @@
-// Getting a connection within a time, and what to tell somebody for whom there is none.
+// Opens a TCP or TLS connection with a timeout, and turns system errors from connecting or
+// listening into errors that suggest a remedy.
 
 import { anySignal } from "../../base/async/any-signal.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -10,7 +11,7 @@ import {
 } from "../../io/net/network.ts";
 import { systemClock } from "../../io/time/clock.ts";
 
-/** What a newcomer meets, with what to do about it. */
+/** Explanations of common system error codes, with a remedy where there is one. */
 const advice: Readonly<Record<string, string>> = {
   EADDRINUSE: "another program listens there. Stop it, or choose another port",
   EADDRNOTAVAIL: "this machine has no such address",
@@ -20,7 +21,7 @@ const advice: Readonly<Record<string, string>> = {
   ERR_SOCKET_BAD_PORT: "a port is a number up to 65535",
 };
 
-/** Rejects with UNAVAILABLE, whose cause is the system's error. */
+/** Opens a connection. On failure, rejects with UNAVAILABLE and the system error as its cause. */
 export async function dial(
   options: NetworkConnectOptions & HostPort,
   timeoutMs = Number.POSITIVE_INFINITY,

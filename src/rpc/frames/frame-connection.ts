@@ -1,6 +1,8 @@
-// Frames of any program's own kind over one connection: `| type 4 B | length 4 B | payload |`, big-endian. Frames are read when
-// somebody asks for them, and the other end is slowed down meanwhile; sending waits while the other end does not read. So
-// neither direction holds more than a bounded number of bytes.
+// The public connection type of `portal-kv/frames`. It sends and receives application-defined
+// frames in the format `| type 4 B | length 4 B | payload |`, big-endian.
+//
+// Both directions apply backpressure, so memory use is bounded. The socket is paused while the
+// application does not receive frames, and `send` waits while the peer does not read.
 
 import { markHandled } from "../../base/async/mark-handled.ts";
 import { Wakeup } from "../../base/async/wakeup.ts";
@@ -12,19 +14,25 @@ import { frameHeaderBytes } from "./frame-reader.ts";
 import { hasRoom, maxOutputBytes } from "./output-room.ts";
 
 export interface Frame {
-  /** What the two programs agree on: 0 to 4,294,967,295. */
+  /** Application-defined frame type, from 0 to 4,294,967,295. */
   readonly type: number;
-  /** Stays as it is. A part of a larger buffer: copy it to keep a short one for long. */
+  /**
+   * The frame's bytes, which are never overwritten. The payload is a slice of a larger buffer, so
+   * copy a short payload if you keep it for a long time.
+   */
   readonly payload: Buffer;
 }
 
 const maxType = 0xffff_ffff;
-/** With more than this unread, the other end is held up. */
+/** The socket is paused when more than this many received bytes are unread. */
 const maxUnreadBytes = 64 * 1024;
 
-/** One end of a connection; both ends can do the same. Failures are StatusErrors. */
+/**
+ * One end of a framed connection. Clients and servers use the same API. All failures are
+ * `StatusError`s.
+ */
 export class FrameConnection implements AsyncIterable<Frame>, AsyncDisposable {
-  /** Of the other end: "address:port". */
+  /** The peer's address, as "address:port". */
   readonly remoteAddress: string;
   readonly #wire: Wire;
 
@@ -35,8 +43,10 @@ export class FrameConnection implements AsyncIterable<Frame>, AsyncDisposable {
   }
 
   /**
-   * Frames arrive in the order of these calls; a text is sent as UTF-8. Resolves when more may be sent: who does not wait for it is
-   * refused with RESOURCE_EXHAUSTED in the end.
+   * Sends a frame. Frames arrive in the order of the calls, and a string is encoded as UTF-8.
+   *
+   * Resolves when the connection can accept more data. If the caller keeps sending without waiting,
+   * `send` eventually rejects with RESOURCE_EXHAUSTED.
    */
   send(type: number, payload: Uint8Array | string): Promise<void> {
     try {
@@ -46,12 +56,18 @@ export class FrameConnection implements AsyncIterable<Frame>, AsyncDisposable {
     }
   }
 
-  /** The next frame; undefined when the other end has sent its last. Rejects when the connection is lost. One call at a time. */
+  /**
+   * Resolves with the next frame, or with undefined once the peer has finished sending. Rejects if
+   * the connection is lost. Only one call may be pending at a time.
+   */
   receive(): Promise<Frame | undefined> {
     return markHandled(this.#wire.receive());
   }
 
-  /** All frames that come, until the other end has sent its last. Leaving the loop leaves the connection open. */
+  /**
+   * Yields received frames until the peer finishes sending. Leaving the loop does not close the
+   * connection.
+   */
   async *[Symbol.asyncIterator](): AsyncGenerator<Frame, void> {
     for (;;) {
       const frame = await this.#wire.receive();
@@ -60,17 +76,19 @@ export class FrameConnection implements AsyncIterable<Frame>, AsyncDisposable {
     }
   }
 
-  /** This was our last frame. The other end's may still be received. */
+  /** Finishes sending. Frames from the peer can still be received. */
   end(): void {
     this.#wire.end();
   }
 
-  /** Sends what is under way, drops what still comes, and resolves when the connection is gone. */
+  /**
+   * Flushes pending frames, discards further input, and resolves once the connection has closed.
+   */
   close(): Promise<void> {
     return this.#wire.close();
   }
 
-  /** Cuts it off. */
+  /** Closes the connection immediately, without flushing pending frames. */
   destroy(): void {
     this.#wire.destroy();
   }
@@ -80,7 +98,10 @@ export class FrameConnection implements AsyncIterable<Frame>, AsyncDisposable {
   }
 }
 
-/** Apart from the class above, so that programs can not call what the link calls. */
+/**
+ * Implements `FrameConnection`. It is a separate class so that the link's callbacks are not part of
+ * the public API.
+ */
 class Wire implements FrameLinkOwner {
   readonly #link: FrameLink;
   readonly #remoteAddress: string;
@@ -88,13 +109,16 @@ class Wire implements FrameLinkOwner {
   readonly #readable = new Wakeup();
   readonly #writable = new Wakeup();
   readonly #closed = new Wakeup();
-  /** From `#nextUnread` on. An error stands for a frame that can not be taken, and is the last. */
+  /**
+   * Received frames. Those from index `#nextUnread` on are unread. An error represents a rejected
+   * frame and is always the last entry.
+   */
   #unread: (Frame | StatusError)[] = [];
   #nextUnread = 0;
   #unreadBytes = 0;
-  /** We send no more. */
+  /** True once this side has finished sending. */
   #isEnding = false;
-  /** The other end has sent its last, whole frame. */
+  /** True once the peer has finished sending, at a frame boundary. */
   #hasEnded = false;
   #failure: StatusError | undefined;
 
@@ -104,7 +128,10 @@ class Wire implements FrameLinkOwner {
     this.#link = new FrameLink(connection, this, parts);
   }
 
-  /** That the connection is over may be ignored, but not that a frame can not be sent. */
+  /**
+   * Sends a frame. A rejection caused by a closed connection is marked as handled, so callers may
+   * ignore it. A rejection of the frame itself is not.
+   */
   send(type: number, payload: Uint8Array): Promise<void> {
     if (this.#failure !== undefined || this.#isEnding || this.#link.isClosing) {
       const ended = this.#unsent(Status.UNAVAILABLE, "the connection has ended");
@@ -208,7 +235,7 @@ class Wire implements FrameLinkOwner {
     this.#closed.wake();
   }
 
-  /** The frames before it are still received; what comes behind is not worth to be read. */
+  /** Queues an error after the frames received so far, and stops reading. */
   #refuse(error: StatusError): void {
     this.#link.pause();
     this.#unread.push(error);

@@ -1,4 +1,5 @@
-// A server and a client that speak in frames of their own, with any bytes in them.
+// `listenFrames` and `connectFrames`: a server and a client that exchange application-defined
+// frames with arbitrary payloads.
 
 import { inOwnContext } from "../../base/async/call-context.ts";
 import { invokeCallback } from "../../base/async/invoke-callback.ts";
@@ -16,35 +17,53 @@ import type { FrameLinkDependencies } from "./frame-link.ts";
 
 export interface FrameOptions {
   readonly port: number;
-  /** Default "127.0.0.1": this machine alone. */
+  /**
+   * The host to listen on or connect to. The default is "127.0.0.1", which is reachable only from
+   * this machine.
+   */
   readonly host?: string;
-  /** The longest payload, sent or received. Default 1 MiB. */
+  /** Maximum size of a sent or received payload, in bytes. The default is 1 MiB. */
   readonly payloadBytesMax?: number;
 }
 
 export interface FrameListenOptions extends FrameOptions {
-  /** More are turned away. Default 10,000. */
+  /**
+   * Maximum number of open connections. Further connections are closed immediately. The default is
+   * 10,000.
+   */
   readonly connectionsMax?: number;
-  /** Gets what ended one connection: it was lost, or the handler threw. The others go on. */
+  /**
+   * Called when the handler of a connection throws, for example because the connection was lost.
+   * Other connections are not affected.
+   */
   readonly onError?: (error: Error, connection: FrameConnection) => void;
 }
 
 export interface FrameConnectOptions extends FrameOptions {
-  /** Gives up connecting. */
+  /** Cancels the connection attempt. */
   readonly signal?: AbortSignal;
-  /** Default Infinity: as long as the system tries. */
+  /**
+   * Time limit for connecting. The default is Infinity, which leaves the limit to the operating
+   * system.
+   */
   readonly connectTimeoutMs?: number;
 }
 
 export interface FrameListener extends AsyncDisposable {
-  /** "address:port" with the real port, where port 0 took a free one. */
+  /** The bound address, as "address:port". If port 0 was requested, this has the assigned port. */
   readonly address: string;
   readonly port: number;
-  /** Accepts no more, sends what is under way, and resolves when all connections are gone. */
+  /**
+   * Stops accepting connections, flushes pending frames, and resolves once all connections have
+   * closed.
+   */
   close(): Promise<void>;
 }
 
-/** A port from the environment is a text. */
+/**
+ * Option types shared by both functions. The port may be a string because it often comes from an
+ * environment variable.
+ */
 const kinds = {
   port: Kind.either(Kind.number, Kind.text),
   host: Kind.text,
@@ -63,12 +82,15 @@ const connectRules = new LenientRules<FrameConnectOptions>("connectFrames", {
 
 const payloadBytes = 1024 * 1024;
 const connections = 10_000;
-/** What the unfinished frames of one listener's connections may hold together. */
+/** Memory limit for the incomplete frames of all connections of one listener. */
 const maxUnfinishedBytes = 64 * 1024 * 1024;
-/** After such a silence the system asks whether the other end is still there. */
+/** Idle time after which TCP keepalive probes start. */
 const keepAliveMs = 60_000;
 
-/** Calls `serve` with every connection, and closes the connection when `serve` is done. */
+/**
+ * Starts a server. Calls `serve` for each connection, and closes the connection when the returned
+ * promise settles.
+ */
 export async function listenFrames(
   given: FrameListenOptions,
   serve: (connection: FrameConnection) => Promise<void>,
@@ -110,7 +132,7 @@ export async function listenFrames(
   return { address: listener.address, port: listener.port, close, [Symbol.asyncDispose]: close };
 }
 
-/** Resolves when connected. */
+/** Connects to a frame server. Rejects with UNAVAILABLE if the connection cannot be established. */
 export async function connectFrames(given: FrameConnectOptions): Promise<FrameConnection> {
   const options = connectRules.read(given);
   const { port, host = "127.0.0.1", signal, connectTimeoutMs } = options;

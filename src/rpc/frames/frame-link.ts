@@ -1,5 +1,9 @@
-// Frames on one connection, for either end and for every protocol that has them: finds them in what comes, gathers what goes,
-// holds the other end up on request, and ends so that the last frames arrive. What a frame means is its owner's affair.
+// The framing layer of one connection, for clients and servers. `FrameLink` parses incoming frames,
+// batches outgoing frames, applies backpressure on request, and closes gracefully so that the last
+// frames arrive.
+//
+// It does not interpret frames. Its owner does: `FrameConnection`, the native protocol in
+// ../native, or micro's framed transport.
 
 import type { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { linger } from "../../io/net/linger.ts";
@@ -9,33 +13,42 @@ import { FrameReader } from "./frame-reader.ts";
 import { writeFrame } from "./write-frame.ts";
 
 export interface FrameLinkOwner {
-  /** The payload is source[start, end), and is never overwritten. */
+  /** Called for each frame. The payload is source[start, end) and is never overwritten. */
   onFrame(type: number, source: Buffer, start: number, end: number): void;
-  /** Its payload is skipped; the frames behind it come as usual. */
+  /**
+   * Called for a frame over the size limit. Its payload is skipped, and later frames are delivered
+   * as usual.
+   */
   onTooLong(type: number, length: number): void;
-  /** The budget has no room for the frame that has begun. Nothing more is read: end the link. */
+  /**
+   * Called when an incomplete frame does not fit the memory budget. The link reads nothing more,
+   * and the owner must close it.
+   */
   onNoMemory(): void;
-  /** The socket has taken a write that it had no room for at first. */
+  /** Called when a socket write that could not complete immediately has completed. */
   onWritable(): void;
-  /** The other end sends no more. While the link is paused, frames may still wait in it. */
+  /** Called when the peer has finished sending. A paused link may still hold undelivered frames. */
   onEnd(): void;
-  /** Once, at last. `error` is undefined after an orderly end. */
+  /** Called once, after all other callbacks. `error` is undefined after a graceful close. */
   onClose(error: Error | undefined): void;
 }
 
-/** What links share, and what one frame may have. */
+/** Resources that links share, and the frame size limit. */
 export interface FrameLinkDependencies {
   readonly host: OutputHost;
-  /** For unfinished frames. */
+  /** Memory budget for incomplete frames. */
   readonly budget: ByteBudget;
   readonly payloadBytesMax: number;
 }
 
 export class FrameLink implements ConnectionHandler {
-  /** Frames may be written into it in place; its bound is the owner's to keep. */
+  /**
+   * The output buffer. The owner may write frames directly into it, and is responsible for limiting
+   * its size.
+   */
   readonly output: Output;
   isClosed = false;
-  /** When the last bytes came, or were let in again. */
+  /** The time when bytes last arrived or reading last resumed. */
   receivedMs: number;
   readonly #connection: Connection;
   readonly #owner: FrameLinkOwner;
@@ -61,40 +74,48 @@ export class FrameLink implements ConnectionHandler {
     return this.#isPaused;
   }
 
-  /** Closed, or on the way there by `close` or `destroy`. */
+  /** True if the link is closed, or `close` or `destroy` has been called. */
   get isClosing(): boolean {
     return this.#isClosing;
   }
 
-  /** A frame has begun and its rest has not come; not so when it is us who do not read. */
+  /**
+   * True if the link is waiting for the rest of a frame. It is false while the link itself is not
+   * reading.
+   */
   get isMidFrame(): boolean {
     return !this.#isPaused && !this.#isDeaf && this.#reader.isMidFrame;
   }
 
-  /** Of the last frame whose header has come. */
+  /** The type of the last frame whose header has arrived. */
   get lastType(): number {
     return this.#reader.type;
   }
 
-  /** Copies the payload. All frames of one turn of the event loop leave in one write. */
+  /** Sends a frame, copying the payload. All frames of one event loop turn go out in one write. */
   send(type: number, payload: Uint8Array): void {
     if (!this.#isClosing) writeFrame(this.output, type, payload, 0, payload.length);
   }
 
-  /** No frame until `resume`. Those that wait when the connection closes are lost. */
+  /**
+   * Stops delivering frames until `resume`. Undelivered frames are lost if the connection closes.
+   */
   pause(): void {
     this.#isPaused = true;
     this.pauseSocket();
   }
 
-  /** Takes no more bytes until `resume`; the frames in those that are here still come. */
+  /**
+   * Stops reading from the socket until `resume`. Frames that were already read are still
+   * delivered.
+   */
   pauseSocket(): void {
     if (this.#isSocketPaused || this.#isClosing) return;
     this.#isSocketPaused = true;
     this.#connection.pause();
   }
 
-  /** Frames that wait come from within this call. */
+  /** Resumes reading. Buffered frames are delivered synchronously. */
   resume(): void {
     if (!this.#isSocketPaused) return;
     this.#isPaused = false;
@@ -105,27 +126,32 @@ export class FrameLink implements ConnectionHandler {
     this.#connection.resume();
   }
 
-  /** Drops the bytes that come from now on; frames that wait still come. */
+  /** Discards all bytes that arrive from now on. Buffered frames are still delivered. */
   stopListening(): void {
     this.#isDeaf = true;
   }
 
-  /** Sends what waits, then closes this side. The other end's frames still come. */
+  /**
+   * Flushes pending output and half-closes the connection. The peer's frames are still delivered.
+   */
   end(): void {
     this.output.end();
   }
 
-  /** Sends what waits, drops what still comes, and cuts the connection off if the other end does not close it in time. */
+  /**
+   * Flushes pending output and discards further input. Destroys the connection if the peer does not
+   * close it in time.
+   */
   close(): void {
     if (this.#isClosing) return;
     this.#letGo();
     this.output.end();
-    // Unread bytes would turn the end into a reset, which takes our last frames along.
+    // Closing with unread bytes would send a TCP reset, which can discard our last frames.
     this.#connection.resume();
     linger(this, this.#host.clock);
   }
 
-  /** Cuts it off. */
+  /** Closes the connection immediately. */
   destroy(error?: Error): void {
     this.#letGo();
     this.#connection.destroy(error);
@@ -161,7 +187,10 @@ export class FrameLink implements ConnectionHandler {
     this.#reader.release();
   }
 
-  /** Not entered twice: an owner may pause and resume from inside. */
+  /**
+   * Delivers buffered frames. It guards against reentry because the owner may pause and resume from
+   * a callback.
+   */
   #read(): void {
     if (this.#isReading) return;
     this.#isReading = true;

@@ -1,25 +1,34 @@
-// Finds the frames in what a socket brings. A frame that lies whole in one chunk is shown in place; only one that is cut
-// by the end of a chunk is copied, into memory that grows with what has come and never with what was promised.
-// A frame that is too long is skipped as it comes, so that the connection stays usable.
+// Splits a socket's byte stream into frames.
+//
+// A frame that lies within one chunk is exposed in place. A frame that spans chunks is copied into
+// a buffer that grows with the bytes received, never with the length that the header declares. An
+// oversized frame is skipped as it arrives, so the connection stays usable.
 
 import { readUint32 } from "../../base/bytes.ts";
 import type { ByteBudget } from "../../base/limits/byte-budget.ts";
 
-/** Type and length, 4 bytes each, big-endian. */
+/** Size of a frame header: type and length, 4 bytes each, big-endian. */
 export const frameHeaderBytes = 8;
 const leastHeldBytes = 4096;
-/** What each may hold besides the budget: who begins many long requests and never ends them holds up no short ones. */
+/**
+ * Bytes that each reader may buffer outside the shared budget. Clients that exhaust the budget with
+ * large incomplete frames therefore cannot block short requests.
+ */
 const ownBytes = 32 * 1024;
 
 /**
- * What `next` found: a frame; one whose payload is skipped; nothing until more has come; or that there is no memory for
- * the frame that has begun, which ends the connection.
+ * The result of `next`:
+ *
+ * - "frame": a complete frame is available.
+ * - "too long": the frame is over the size limit, and its payload is skipped.
+ * - "no memory": an incomplete frame does not fit the budget, and the connection must close.
+ * - "nothing": more input is needed.
  */
 export type Found = "frame" | "too long" | "no memory" | "nothing";
 
 export class FrameReader {
   type = 0;
-  /** Of the payload, also where it is skipped. */
+  /** The payload length, which is also set for a skipped frame. */
   length = 0;
   /** The payload is source[start, end). The bytes are never overwritten. */
   source: Buffer = noBytes;
@@ -29,23 +38,23 @@ export class FrameReader {
   readonly #budget: ByteBudget;
   #chunk: Buffer = noBytes;
   #at = 0;
-  /** The beginning of a frame whose rest has not come. */
+  /** The first part of an incomplete frame. */
   #held: Buffer = noBytes;
   #heldBytes = 0;
   #skipBytes = 0;
 
-  /** `budget`: what the unfinished frames of all connections may hold together. */
+  /** `budget` limits the memory that the incomplete frames of all connections use together. */
   constructor(maxPayloadBytes: number, budget: ByteBudget) {
     this.#maxPayloadBytes = maxPayloadBytes;
     this.#budget = budget;
   }
 
-  /** A frame has begun and not ended. */
+  /** True if only part of the current frame has arrived. */
   get isMidFrame(): boolean {
     return this.#heldBytes > 0 || this.#skipBytes > 0;
   }
 
-  /** Takes what came; it must not change any more. */
+  /** Adds a chunk of input. The caller must not modify the chunk afterwards. */
   push(chunk: Buffer): void {
     const isRead = this.#at === this.#chunk.length;
     this.#chunk = isRead ? chunk : Buffer.concat([this.#chunk.subarray(this.#at), chunk]);
@@ -71,7 +80,7 @@ export class FrameReader {
     return "frame";
   }
 
-  /** Lets go of everything. */
+  /** Discards all buffered input and returns its memory to the budget. */
   release(): void {
     this.#drop();
     this.#chunk = noBytes;
@@ -104,7 +113,10 @@ export class FrameReader {
     return "nothing";
   }
 
-  /** Moves bytes of the chunk behind the held ones until there are `bytes`. False: no memory. */
+  /**
+   * Appends input to the incomplete frame until it has `bytes` bytes or the chunk ends. Returns
+   * false if the budget is exhausted.
+   */
   #take(bytes: number): boolean {
     const from = this.#at;
     const count = Math.min(bytes - this.#heldBytes, this.#chunk.length - from);
@@ -139,7 +151,7 @@ export class FrameReader {
     return found;
   }
 
-  /** False while there is more to skip than has come. */
+  /** Skips payload bytes. Returns false if more bytes remain to be skipped. */
   #skip(): boolean {
     const count = Math.min(this.#skipBytes, this.#chunk.length - this.#at);
     this.#at += count;

@@ -1,15 +1,23 @@
-// A request of a few bytes may have a long answer, and thousands of them may be read before the first is answered. So
-// answers wait where the client has not read the ones before.
+// The limit on a connection's pending output. A small request can have a large reply, and a server
+// may read thousands of requests before it answers the first. Replies therefore wait until the
+// client has read the earlier ones.
 
 import type { Output } from "../../io/net/output.ts";
 
-/** With this much waiting for the client nothing more is read from it, and nothing long is answered. */
+/**
+ * Once this much output is pending, the server stops reading from the client and defers large
+ * replies.
+ */
 export const maxOutputBytes = 1024 * 1024;
 
-/** False: there will be once the output has drained. */
+/**
+ * Returns whether the output is below the limit. If it is not, the caller must wait for it to
+ * drain.
+ */
 export function hasRoom(output: Output): boolean {
   if (output.pendingBytes < maxOutputBytes) return true;
-  // What was only gathered may be taken at once; else a write is under way now, whose end is told.
+  // The socket may accept the buffered bytes immediately. If it does not, a write is now in flight,
+  // and its completion triggers `onWritable`.
   output.flush();
   return output.pendingBytes < maxOutputBytes;
 }

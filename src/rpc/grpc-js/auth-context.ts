@@ -1,4 +1,4 @@
-// What both ends can learn of how their connection is secured.
+// The auth context, which tells a client or server how a call's connection is secured.
 
 import type { PeerCertificate } from "node:tls";
 import type { Peer } from "../grpc/types.ts";

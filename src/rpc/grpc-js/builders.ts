@@ -1,4 +1,4 @@
-// The builders of grpc-js: each puts a plain object together, part by part.
+// The builder classes of grpc-js. Each one assembles a plain object property by property.
 
 import type { Listener, Requester } from "./client/intercepting-call.ts";
 import type { Responder, ServerListener } from "./server/server-intercepting-call.ts";

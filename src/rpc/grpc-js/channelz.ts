@@ -1,4 +1,5 @@
-// Channelz as grpc-js offers it: about all servers and channels of the process, unless their options say no.
+// The channelz API of grpc-js. It reports all servers and channels of the process, except those
+// that disable it with "grpc.enable_channelz".
 
 import { ChannelzDefinition } from "../../wire/generated/channelz.ts";
 import { ChannelzService } from "../grpc/channelz/channelz-service.ts";
@@ -8,7 +9,10 @@ import type { ServiceDefinition, Untyped } from "./definitions.ts";
 import { definitionOf } from "./own-services.ts";
 import type { handleUnaryCall, ServiceHost, UntypedServiceImplementation } from "./server/serve.ts";
 
-/** Their owners add them, and take them out when they close. */
+/**
+ * The servers and channels that channelz reports. Their owners add them on creation and remove them
+ * on close.
+ */
 export const listed = { servers: new Set<GrpcServer>(), channels: new Set<Channel>() };
 
 export function getChannelzServiceDefinition(): ServiceDefinition {

@@ -1,4 +1,4 @@
-// The numbers that grpc-js has names for.
+// The enums that grpc-js exports.
 // biome-ignore-all lint/style/noEnum: programs look names up by their numbers, and use members as types
 
 export enum Status {
@@ -42,7 +42,7 @@ export enum CompressionAlgorithms {
   gzip,
 }
 
-/** What a call takes from its `parent`, a bit each. */
+/** Bit flags that select what a call inherits from its `parent`. */
 export enum Propagate {
   DEADLINE = 1,
   CENSUS_STATS_CONTEXT = 2,

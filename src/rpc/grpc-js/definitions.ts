@@ -1,4 +1,5 @@
-// How generated code and @grpc/proto-loader describe services, and the other words that both ends share.
+// Service and method definitions in the form that generated code and @grpc/proto-loader produce,
+// and other types shared by client and server.
 
 import type { Readable, Writable } from "node:stream";
 
@@ -8,14 +9,14 @@ export type Untyped = any;
 export type Serialize<Message> = (value: Message) => Buffer;
 export type Deserialize<Message> = (bytes: Buffer) => Message;
 
-/** A point in time; as a number, milliseconds since 1970 or Infinity. */
+/** A point in time: a Date, milliseconds since the Unix epoch, or Infinity for no deadline. */
 export type Deadline = Date | number;
 
 interface MethodShape {
   path: string;
   requestStream: boolean;
   responseStream: boolean;
-  /** A second name for it, in clients and among handlers. */
+  /** An alias for the method's name, valid on clients and in handler objects. */
   originalName?: string;
 }
 
@@ -43,7 +44,7 @@ export interface ProtobufTypeDefinition {
   fileDescriptorProtos: Buffer[];
 }
 
-/** By full name. */
+/** Service and type definitions, keyed by fully qualified name. */
 export type PackageDefinition = Record<string, ServiceDefinition | ProtobufTypeDefinition>;
 
 export type WriteCallback = (error?: Error | null) => void;
@@ -55,5 +56,5 @@ export type WritableOf<Message> = {
   write(message: Message, flags?: Untyped, callback?: WriteCallback): boolean;
 } & Writable;
 
-/** A step of an interceptor: it passes the value on, or another, now or later. */
+/** An interceptor hook. It calls `next` with the value or a replacement, immediately or later. */
 export type Hook<Value> = (value: Value, next: (value: Value) => void) => void;

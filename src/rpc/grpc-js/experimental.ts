@@ -1,4 +1,4 @@
-// Of what grpc-js calls experimental, that which resolvers of one's own need.
+// The part of grpc-js's `experimental` namespace that custom resolvers need.
 
 import type { GrpcUri, StatusOr } from "./client/targets.ts";
 import { Metadata } from "./metadata.ts";

@@ -1,6 +1,9 @@
-// One direction of a call through one interceptor: metadata, messages, the end. Each hook is called as soon as its value
-// comes, and may take its time; what the hooks pass on leaves in that order. Whoever feeds it gives the next message only
-// when the last one has left, which bounds what waits here.
+// Preserves the order of metadata, messages and the end of the stream in one direction of an
+// interceptor.
+//
+// Each hook is called as soon as its value arrives and may complete asynchronously, but the results
+// are forwarded in that order. The caller supplies the next message only after the previous one was
+// forwarded, which bounds the queue.
 
 import type { Hook } from "./definitions.ts";
 
@@ -35,7 +38,7 @@ export class InOrder {
     });
   }
 
-  /** An end that has no value. */
+  /** Ends the stream like `end`, but without a value. */
   halfClose(hook: ((next: () => void) => void) | undefined, pass: () => void): void {
     this.end<void>(hook && ((_, next) => hook(next)), undefined, pass);
   }

@@ -1,5 +1,5 @@
-// What programs import from "portal-kv/grpc-js" instead of "@grpc/grpc-js". That one is CommonJS, so ES modules also take
-// it whole, as its default export. docs/grpc/migrate-from-grpc-js.md shows it.
+// The entry point `portal-kv/grpc-js`, a replacement for `@grpc/grpc-js`. That package is CommonJS,
+// so ES modules may also import it as a default export. See docs/coming-from-grpc-js.md.
 
 export * from "./names.ts";
 export * as default from "./names.ts";

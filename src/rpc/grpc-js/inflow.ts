@@ -1,5 +1,6 @@
-// Fills a Node stream with the messages of a call, on either end. It asks for one message at a time, so that interceptors
-// that wait can not change their order, and for the next at once while the stream has room.
+// Feeds a call's messages into a Node stream, on the client or the server. It requests one message
+// at a time, so that asynchronous interceptors cannot reorder them. It requests the next message
+// immediately unless the stream's buffer is full.
 
 import type { Readable } from "node:stream";
 import { afterPromises } from "./after-promises.ts";
@@ -16,7 +17,7 @@ export class Inflow {
     stream._read = () => this.#ask();
   }
 
-  /** Asks no sooner than after the promises that are due. */
+  /** Requests the next message after pending promise jobs have run. */
   askLater(): void {
     this.#isWaiting = true;
     afterPromises(() => {
@@ -29,7 +30,8 @@ export class Inflow {
     const stream = this.#stream;
     this.#hasAsked = false;
     if (!stream.push(message)) return;
-    // Who listens `once` would miss the next one.
+    // A consumer that uses `once("data")` has not added its next listener yet, and would miss the
+    // message.
     if (stream.readableFlowing && stream.listenerCount("data") === 0) this.askLater();
     else this.#ask();
   }

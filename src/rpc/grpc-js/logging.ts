@@ -1,4 +1,5 @@
-// Where the few things go that no call can be told. As in grpc-js, there is one setting for the whole process.
+// Logs the few events that cannot be reported through a call. As in grpc-js, the logger and
+// verbosity are process-wide.
 
 import { LogVerbosity } from "./constants.ts";
 

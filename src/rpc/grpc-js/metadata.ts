@@ -1,5 +1,6 @@
-// Metadata with the methods of grpc-js, and its ways to and from the transport's. Names that the transport sets itself may
-// stand in it, since programs pass on what they have received; they are not sent.
+// The `Metadata` class of grpc-js, and its conversion to and from the transport's metadata. It may
+// contain headers that the transport sets itself, because applications forward the metadata that
+// they receive. Those headers are not sent.
 
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from "node:http2";
 import { Metadata as TransportMetadata } from "../grpc/metadata.ts";
@@ -7,7 +8,10 @@ import { Metadata as TransportMetadata } from "../grpc/metadata.ts";
 export type MetadataValue = string | Buffer;
 
 export interface MetadataOptions {
-  /** The call waits for a connection instead of failing without one. The others have no effect in grpc-js either. */
+  /**
+   * Makes the call wait for a connection instead of failing when there is none. The other options
+   * have no effect, as in grpc-js.
+   */
   waitForReady?: boolean;
   idempotentRequest?: boolean;
   cacheableRequest?: boolean;
@@ -15,7 +19,10 @@ export interface MetadataOptions {
 }
 
 export class Metadata {
-  /** Open and under this name: tests compare metadata by its properties, and loggers read it. */
+  /**
+   * The entries. The property is visible under grpc-js's name because tests compare metadata by its
+   * properties and loggers read it.
+   */
   readonly internalRepr = new Map<string, MetadataValue[]>();
   private options: MetadataOptions;
   #opaque: Map<string, unknown> | undefined;
@@ -24,7 +31,7 @@ export class Metadata {
     this.options = options;
   }
 
-  /** Leaves out what is no metadata. */
+  /** Creates metadata from HTTP/2 headers, skipping pseudo-headers and invalid entries. */
   static fromHttp2Headers(headers: IncomingHttpHeaders): Metadata {
     const metadata = new Metadata();
     for (const [name, given = []] of Object.entries(headers)) {
@@ -39,7 +46,7 @@ export class Metadata {
     return metadata;
   }
 
-  /** Throws when name or value can not be sent, as `add` does. */
+  /** Replaces the values of a key. Like `add`, it throws if the key or value is invalid. */
   set(key: string, value: MetadataValue): void {
     this.internalRepr.set(checkedName(key, value), [value]);
   }
@@ -59,7 +66,7 @@ export class Metadata {
     return this.internalRepr.get(key.toLowerCase()) ?? [];
   }
 
-  /** The first value of each name. */
+  /** Returns the first value of each key. */
   getMap(): Record<string, MetadataValue> {
     return byName(this, ([first]) => copyOf(first as MetadataValue));
   }
@@ -83,7 +90,7 @@ export class Metadata {
     return this.options;
   }
 
-  /** Keeps a value that is never sent. */
+  /** Stores a local value that is never sent. */
   setOpaque(key: string, value: unknown): void {
     this.#opaque ??= new Map();
     this.#opaque.set(key, value);
@@ -102,12 +109,18 @@ export class Metadata {
   }
 }
 
-/** Also that of grpc-js itself, which a dependency of the program may still have made. */
+/**
+ * Returns whether `value` is metadata. It also accepts instances from the real grpc-js, which a
+ * dependency of the application may still use.
+ */
 export function isMetadata(value: unknown): value is Metadata {
   return (value as Metadata | undefined)?.internalRepr instanceof Map;
 }
 
-/** Texts of one name are joined, as Node's HTTP/2 does it for grpc-js. */
+/**
+ * Converts received metadata. String values of the same key are joined, as node:http2 does for
+ * grpc-js.
+ */
 export function receivedMetadata(received: TransportMetadata): Metadata {
   const metadata = new Metadata();
   if (received.isEmpty) return metadata;
@@ -121,7 +134,10 @@ export function receivedMetadata(received: TransportMetadata): Metadata {
   return metadata;
 }
 
-/** Undefined when there is nothing to send, which is the transport's short way. Throws for what is no Metadata. */
+/**
+ * Converts metadata for sending. Returns undefined if it is empty, which lets the transport take
+ * its fast path. Throws if the argument is not a `Metadata`.
+ */
 export function sentMetadata(metadata: Metadata | null | undefined): TransportMetadata | undefined {
   if (metadata === undefined || metadata === null) return undefined;
   if (!isMetadata(metadata)) throw new TypeError("Metadata must be made with new Metadata()");
@@ -148,7 +164,10 @@ function checkedName(key: string, value: MetadataValue): string {
   return name;
 }
 
-/** Numbers and the like pass: programs without types give them, and they are sent as text. */
+/**
+ * Returns why an entry is invalid, or undefined if it is valid. Numbers and similar values are
+ * accepted and sent as text, because untyped programs pass them.
+ */
 function faultOf(name: string, value: MetadataValue): string | undefined {
   if (!/^[:0-9a-z_.-]+$/.test(name)) return "contains illegal characters";
   if (value === undefined || value === null) return undefined;

@@ -1,5 +1,6 @@
-// Everything that @grpc/grpc-js exports, under its names. They, the signatures, and the texts that programs compare are its
-// interface; what stands behind them is a layer on ../grpc.
+// Everything that @grpc/grpc-js exports, under the same names. The names, the signatures and the
+// texts that applications match follow that package. The implementation is a layer on top of
+// ../grpc.
 
 export {
   ListenerBuilder,
@@ -114,7 +115,7 @@ export {
 export { ServerMetricRecorder } from "./server/server-metric-recorder.ts";
 export type { ServerErrorResponse, ServiceError, StatusObject } from "./statuses.ts";
 
-/** @deprecated It throws in grpc-js too. Use `loadPackageDefinition`. */
+/** @deprecated This function always throws, as in grpc-js. Use `loadPackageDefinition`. */
 export function load(..._arguments: unknown[]): never {
   throw new Error(
     "Read .proto files with @grpc/proto-loader, and give the result to loadPackageDefinition",

@@ -1,5 +1,5 @@
-// The options of grpc-js ("grpc.keepalive_time_ms" ...) in the transport's words. Names that are not known are passed over,
-// as they are there: libraries keep settings of their own in the same object.
+// Translates grpc-js options, such as "grpc.keepalive_time_ms", to transport options. Unknown
+// options are ignored, as in grpc-js, because libraries keep their own settings in the same object.
 
 import type { ChannelOptions as TransportOptions } from "../grpc/client/channel-options.ts";
 import type { GrpcServerOptions } from "../grpc/server/server.ts";
@@ -46,10 +46,13 @@ export interface ChannelOptions
   [name: string]: Untyped;
 }
 
-/** What gRPC's options say for "no limit", in bytes and in milliseconds. */
+/** The value that means "no limit" in gRPC options, for both bytes and milliseconds. */
 export const unlimited = 0x7fffffff;
 
-/** grpc-js has no such bound, so programs begin whole batches at once. */
+/**
+ * Maximum number of queued calls. It is high because grpc-js has no such limit, so applications
+ * start whole batches at once.
+ */
 const maxWaitingCalls = 1_000_000;
 
 export function channelSettings(options: ChannelOptions): TransportOptions {
@@ -85,7 +88,7 @@ export function serverSettings(options: ChannelOptions): GrpcServerOptions {
   return given({
     ...messageLimits(options),
     keepalive: keepaliveOf(options, true),
-    // grpc-js lets its clients ping as they like.
+    // grpc-js does not limit how often clients may ping.
     pingPolicy: { minTimeMs: 0, permitWithoutStream: true },
     maxConcurrentStreams: amountOf(options, "grpc.max_concurrent_streams"),
     maxConnectionAgeMs: amountOf(options, "grpc.max_connection_age_ms"),
@@ -99,7 +102,10 @@ export function http2Settings(options: ChannelOptions): Http2Options {
   return given({ streamWindowBytes: bytes, connectionWindowBytes: bytes });
 }
 
-/** Also takes the text of one, as it comes out of the environment. All else is logged: grpc-js runs with it. */
+/**
+ * Returns a numeric option. Numeric strings are accepted, since they often come from environment
+ * variables. Any other value is logged and ignored, because grpc-js does not reject it either.
+ */
 export function numberOf(options: ChannelOptions, name: NumberOption): number | undefined {
   const value = options[name];
   if (value === undefined || value === null) return undefined;
@@ -108,7 +114,10 @@ export function numberOf(options: ChannelOptions, name: NumberOption): number | 
   return undefined;
 }
 
-/** Zero and less leave the default. */
+/**
+ * Returns a positive numeric option. Zero and negative values return undefined, which selects the
+ * default.
+ */
 function amountOf(options: ChannelOptions, name: NumberOption): number | undefined {
   const amount = numberOf(options, name) ?? 0;
   return amount > 0 ? amount : undefined;

@@ -1,4 +1,5 @@
-// The services that come with the library, described as grpc-js describes services.
+// Converts the generated definitions of the built-in services (channelz and ORCA) to grpc-js
+// service definitions.
 
 import type { ServiceDefinition as Generated, MessageType } from "../grpc/types.ts";
 import type { MethodDefinition, ServiceDefinition } from "./definitions.ts";

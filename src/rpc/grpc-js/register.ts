@@ -1,15 +1,17 @@
-// "portal-kv/grpc-js/register": from here on, whoever loads @grpc/grpc-js in this thread gets the layer.
+// The entry point `portal-kv/grpc-js/register`. Once it is loaded, any code in this thread that
+// loads @grpc/grpc-js gets Portal's layer instead.
 //
-// It takes the place of the package's main file as that is loaded, and leaves the name's resolution alone. So it works for
-// `import` and `require` alike and for every copy in node_modules, needs no loader thread, and libraries that read the
-// package's version or patch it for tracing still find it.
+// It replaces the package's main file at load time and does not change module resolution. It
+// therefore works for both `import` and `require`, covers every copy in node_modules, and needs no
+// loader thread. Libraries that read the package's version or patch it for tracing still find the
+// package.
 
 import { createRequire } from "node:module";
 import * as names from "./names.ts";
 
 const mainFile = /[\\/]@grpc[\\/]grpc-js[\\/]build[\\/]src[\\/]index\.js$/;
 
-// Both are the same for every path.
+// The module cache and the extension hooks are global, so any path works here.
 const { cache, extensions } = createRequire(process.execPath);
 
 const early = Object.values(cache).find((one) => one?.loaded && mainFile.test(one.filename));
@@ -22,6 +24,6 @@ if (early !== undefined) {
 const loadScript = extensions[".js"];
 extensions[".js"] = (module, file) => {
   if (!mainFile.test(file)) return loadScript(module, file);
-  // A plain object: tracing and tests replace its functions.
+  // Export a plain object, because tracing libraries and tests replace its functions.
   module.exports = Object.defineProperty({ ...names }, "__esModule", { value: true });
 };

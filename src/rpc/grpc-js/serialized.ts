@@ -1,9 +1,10 @@
-// Runs a program's serializer, on either end. Nothing but bytes may reach a connection that other calls share.
+// Runs an application's serializer, on the client or the server. The result is checked because only
+// bytes may reach a connection that other calls share.
 
 import type { Serialize } from "./definitions.ts";
 import { messageOf } from "./statuses.ts";
 
-/** The bytes, or as a text why there are none. */
+/** Returns the serialized bytes, or an error message if serialization failed. */
 export function serialized<Message>(
   serialize: Serialize<Message>,
   message: Message,

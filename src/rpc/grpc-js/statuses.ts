@@ -1,4 +1,4 @@
-// How a call ended, as an object and as an error, and the way from either to the other.
+// The final status of a call, as an object and as an error, and the conversions between the two.
 
 import { Status } from "./constants.ts";
 import type { Metadata } from "./metadata.ts";
@@ -16,14 +16,20 @@ export interface PartialStatusObject extends Omit<StatusObject, "metadata"> {
 export type ServiceError = StatusObject & Error;
 export type ServerErrorResponse = Partial<StatusObject> & Error;
 
-/** What a caller gets. Its stack ends with the method: to note the caller's would cost each call as much as all else. */
+/**
+ * Creates the error that a client receives. The stack names the method instead of the call site,
+ * because capturing the caller's stack would double the cost of every call.
+ */
 export function serviceError(status: StatusObject, path: string): ServiceError {
   const error = new Error(`${status.code} ${Status[status.code]}: ${status.details}`);
   error.stack += `\nfor a call of ${path}`;
   return Object.assign(error, status);
 }
 
-/** What a handler's error tells the caller. `details` count only beside a code. */
+/**
+ * Converts a handler's error to the status sent to the client. `details` is used only if the error
+ * also has an integer code.
+ */
 export function statusOfFailure(
   error: Partial<ServerErrorResponse>,
   trailers?: Metadata,

@@ -1,5 +1,6 @@
-// The client's end of a connection: numbers its requests, keeps to what the server allows at once
-// (the rest waits, bounded), and tells apart what may be repeated (REFUSED_STREAM) from what may not.
+// The client side of an HTTP/2 connection. It assigns stream ids and respects the server's
+// SETTINGS_MAX_CONCURRENT_STREAMS, holding excess requests in a bounded queue. Requests that the
+// server never processed fail with REFUSED_STREAM, so callers know that a retry is safe.
 
 import type { Connection } from "../../io/net/network.ts";
 import { maxStreamId, PREFACE, readUint32 } from "./frames.ts";
@@ -22,7 +23,7 @@ import {
   type StreamReceiver,
 } from "./types.ts";
 
-/** What we open before the server has said how much it takes. */
+/** Maximum number of concurrent streams until the server's SETTINGS arrive. */
 const streamsMaxBeforeSettings = 100;
 
 interface PendingRequest {
@@ -39,7 +40,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
   streamsSucceeded = 0;
   readonly #handler: ClientHandler;
   #nextStreamId = 1;
-  /** In their order. */
+  /** Requests that are waiting for the concurrency limit, oldest first. */
   readonly #pending = new Map<Stream, PendingRequest>();
 
   constructor(
@@ -81,7 +82,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
   #open(stream: Stream, headers: HeaderList | PreparedHeaders, endStream: boolean): void {
     stream.id = this.#nextStreamId;
     this.#nextStreamId += 2;
-    // The window may have changed while the request waited.
+    // The initial window size may have changed while the request was queued.
     stream.sendWindow = this.peerWindowBytes;
     this.streams.add(stream);
     this.streamsStarted++;
@@ -91,7 +92,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
     if (this.#nextStreamId > maxStreamId) this.draining = true;
   }
 
-  /** Opens what waits, as far as the server allows. */
+  /** Opens queued requests up to the server's concurrency limit. */
   #openPending(): void {
     for (const [stream, { headers, endStream }] of this.#pending) {
       if (this.streams.size >= this.streamsMax || this.draining) return;
@@ -101,7 +102,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
   }
 
   override dropStream(stream: Stream): void {
-    // One that was given up while it waited.
+    // A stream without an id was cancelled while it was queued.
     if (stream.id === 0) this.#pending.delete(stream);
     const { REMOTE_ENDED, CLOSED } = StreamState;
     if ((stream.state & (REMOTE_ENDED | CLOSED)) === REMOTE_ENDED) this.streamsSucceeded++;
@@ -167,7 +168,8 @@ export class ClientSession extends Session implements ClientHttp2Session {
     if (this.isIdle(streamId)) {
       return this.connectionError(ErrorCode.PROTOCOL_ERROR, "HEADERS on an idle stream");
     }
-    // Replies to requests that we have reset are ignored, however long ago that was.
+    // Responses on streams that we reset are ignored, even if the reset is too old to be
+    // remembered.
     if (this.closedStreams.lookUp(streamId) === "ended") {
       this.connectionError(ErrorCode.STREAM_CLOSED, "HEADERS on a closed stream");
     }
@@ -182,13 +184,15 @@ export class ClientSession extends Session implements ClientHttp2Session {
     const reason = `the server went away with ${errorCodeName(errorCode)}${detail}`;
     this.draining = true;
     this.farewell = { errorCode, isRenewal: isOrderly && lastStreamId > 0 };
-    // First, so that what is refused below finds the way to another connection.
+    // Notify the handler first, so that the streams refused below are retried on another
+    // connection.
     this.#handler.onGoAway?.(this, errorCode, debug);
     for (const stream of this.streams.list()) {
       if (stream.id > lastStreamId) refuse(stream, reason);
     }
     this.#refusePending(reason);
-    // After an error the server answers no more, but not every server closes: node:http2 waits for us.
+    // A server sends no more responses after a GOAWAY with an error. Close from this side, because
+    // some servers, such as node:http2, wait for the client to do so.
     if (isOrderly) this.onStreamGone();
     else this.close(ErrorCode.CANCEL, reason, new Error(reason));
   }
@@ -197,7 +201,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
     if ((stream.state & StreamState.REMOTE_ENDED) !== 0) this.completeStream(stream);
   }
 
-  /** We open the streams: how many of them hold a window is our own choice. */
+  /** Unlimited, because the client opens the streams and so controls how many hold unread data. */
   protected get unreadBytesAllowed(): number {
     return Number.POSITIVE_INFINITY;
   }
@@ -221,7 +225,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
 
   protected onStreamGone(): void {
     if (this.draining) {
-      // What has not begun may begin elsewhere.
+      // Requests that have not started can be retried on another connection.
       this.#refusePending("connection draining");
       if (this.streams.size === 0) this.closeWhenIdle();
     } else if (this.#pending.size > 0) this.#openPending();
@@ -238,7 +242,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
   }
 }
 
-/** Ends a stream that the server never began. */
+/** Fails a stream that the server never processed with REFUSED_STREAM. */
 function refuse(stream: Stream, reason: string): void {
   if ((stream.state & StreamState.CLOSED) !== 0) return;
   stream.session.dropStream(stream);

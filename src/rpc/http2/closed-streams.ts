@@ -1,5 +1,6 @@
-// Remembers the last streams that closed, because what a frame on a closed stream means depends on how
-// it closed: frames that crossed our RST_STREAM are ignored, others are the peer's error. Fixed memory.
+// Remembers recently closed streams in fixed-size ring buffers. The handling of a frame on a closed
+// stream depends on how the stream closed. Frames that were in flight when we sent RST_STREAM are
+// ignored, and any other frame is an error by the peer.
 
 const RING_SLOTS = 256;
 const RESET_RING_SLOTS = 1024;
@@ -12,7 +13,7 @@ export class ClosedStreams {
   #reset: Int32Array | undefined = undefined;
   #resetAt = 0;
 
-  /** The stream ended on both sides, or the peer reset it. */
+  /** Records a stream that both sides ended or that the peer reset. */
   addEnded(streamId: number): void {
     this.#ended[this.#endedAt] = streamId;
     this.#endedAt = (this.#endedAt + 1) & (RING_SLOTS - 1);

@@ -1,4 +1,4 @@
-// Opens a client session: connects, with TLS agrees on "h2", and starts HTTP/2.
+// Opens a client session: connects, negotiates "h2" by ALPN if TLS is used, and starts HTTP/2.
 
 import type { ConnectionOptions } from "node:tls";
 import { type Network, systemNetwork } from "../../io/net/network.ts";
@@ -9,12 +9,12 @@ import type { ClientHandler, Http2Options } from "./types.ts";
 export interface ConnectOptions {
   readonly host?: string;
   readonly port?: number;
-  /** A unix socket instead of host and port. */
+  /** The path of a Unix socket, used instead of host and port. */
   readonly path?: string;
   readonly tls?: ConnectionOptions | undefined;
   readonly signal?: AbortSignal | undefined;
   readonly http2Options?: Http2Options;
-  /** The connection does not keep the process alive. */
+  /** If true, the connection does not keep the process alive. */
   readonly unref?: boolean;
 }
 
@@ -23,7 +23,10 @@ export interface ConnectDependencies {
   readonly host?: SessionHost;
 }
 
-/** Resolves when the connection stands; `handler.onReady` follows with the server's SETTINGS. */
+/**
+ * Resolves once the connection is established. `handler.onReady` is called later, when the server's
+ * SETTINGS arrive.
+ */
 export async function connect(
   options: ConnectOptions,
   handler: ClientHandler,

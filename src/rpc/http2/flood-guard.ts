@@ -1,5 +1,6 @@
-// Counts frames that cost the peer little. Each kind may come so many times a second, plus what useful
-// work done in the same time justifies. The clock is read only when a counter reaches its limit.
+// Rate-limits frames that are cheap for the peer to send. Each kind has a limit per second, plus an
+// allowance for useful work done in the same period. The clock is read only when a counter reaches
+// its limit.
 
 import type { Clock } from "../../io/time/clock.ts";
 
@@ -43,8 +44,8 @@ export class FloodGuard {
   }
 
   /**
-   * Counts one frame. False: it is a flood. `credit` is a total that only grows (work done for this
-   * peer); what it grew by since the counter started again is allowed on top of the limit.
+   * Counts one frame, and returns false if the peer is flooding. `credit` is a monotonic total of
+   * the work done for this peer. Its growth since the counter was last reset is added to the limit.
    */
   allow(kind: FloodKind, credit: number): boolean {
     const counter = this.#counters[kind];

@@ -1,16 +1,21 @@
-// Finds frames in what the socket delivers and checks what can be checked without knowing any stream:
-// lengths, ids, padding, the order of HEADERS and CONTINUATION. Frames are parsed in place; only one
-// that is cut by the end of a chunk is copied together. DATA is passed on as it comes, piece by piece.
+// Splits a socket's byte stream into HTTP/2 frames. It performs the checks that need no stream
+// state: lengths, stream ids, padding, and the order of HEADERS and CONTINUATION.
+//
+// Frames are parsed in place, and only a frame that spans chunks is copied. The payload of an
+// unpadded DATA frame is delivered incrementally as it arrives.
 
 import { assert } from "../../base/assert.ts";
 import { Flag, FrameType, frameHeaderBytes, PREFACE, readUint32 } from "./frames.ts";
 import { ErrorCode } from "./types.ts";
 
-/** What a session does with frames. Every offset pair is a half-open range of `source`. */
+/** Receives parsed frames. Each pair of offsets is a half-open range of `source`. */
 export interface FrameSink {
-  /** False once the connection is beyond repair: the reader drops everything. */
+  /** False after a connection error or close. The reader then discards all input. */
   readonly reading: boolean;
-  /** A piece of a DATA frame. `flowBytes` includes padding. `first` and `last` mark the frame's ends. */
+  /**
+   * Called with all or part of a DATA frame's payload. `flowBytes` is the amount that counts for
+   * flow control, which includes padding.
+   */
   onDataFrame(
     source: Buffer,
     start: number,
@@ -19,7 +24,7 @@ export interface FrameSink {
     flowBytes: number,
     endStream: boolean,
   ): void;
-  /** A DATA frame without bytes that does not end the stream. */
+  /** Called for a DATA frame that has no data and does not end the stream. */
   onEmptyDataFrame(): void;
   onHeaderBlock(
     source: Buffer,
@@ -43,7 +48,7 @@ export interface FrameSink {
 
 export interface FrameReaderLimits {
   readonly maxFrameBytes: number;
-  /** Compressed header block over several frames. */
+  /** Maximum compressed size of a header block that spans several frames. */
   readonly headerBlockBytesMax: number;
   readonly continuationsMax: number;
 }
@@ -51,23 +56,26 @@ export interface FrameReaderLimits {
 const EMPTY = Buffer.alloc(0);
 
 export class FrameReader {
-  /** A header block has begun and is not complete; counts them, for timeouts. */
+  /**
+   * Counts the frames and header blocks that arrived incomplete. The session uses it to detect one
+   * that is stalled.
+   */
   blocksBegun = 0;
   readonly #sink: FrameSink;
   readonly #limits: FrameReaderLimits;
   #prefaceLeft: number;
   #settingsSeen = false;
 
-  // A frame cut by the end of a chunk: its first #carryBytes bytes.
+  // A frame that spans chunks. Its first #carryBytes bytes have arrived.
   #carry: Buffer = EMPTY;
   #carryBytes = 0;
 
-  // A DATA frame (without padding) of which bytes are still to come.
+  // An unpadded DATA frame whose payload is still arriving.
   #dataLeft = 0;
   #dataStreamId = 0;
   #dataEndStream = false;
 
-  // A header block whose CONTINUATION is still to come.
+  // A header block that is waiting for a CONTINUATION frame.
   #blockStreamId = 0;
   #block: Buffer = EMPTY;
   #blockBytes = 0;
@@ -81,22 +89,22 @@ export class FrameReader {
     this.#prefaceLeft = expectPreface ? PREFACE.length : 0;
   }
 
-  /** The peer's preface and first SETTINGS have come. */
+  /** True once the peer's connection preface, including its first SETTINGS frame, has arrived. */
   get settingsSeen(): boolean {
     return this.#settingsSeen;
   }
 
-  /** In the middle of a header block (of several frames, or of a frame in several chunks). */
+  /** True while a header block or a buffered frame is incomplete. */
   get midBlock(): boolean {
     return this.#blockStreamId !== 0 || this.#carryBytes > 0;
   }
 
-  /** What is held for a header block whose CONTINUATION is still to come. */
+  /** The memory held for a header block that is waiting for a CONTINUATION frame. */
   get blockBytes(): number {
     return this.#block.length;
   }
 
-  /** For a sink that reads no more. */
+  /** Frees the incomplete header block. Call it only after the sink has stopped reading. */
   dropBlock(): void {
     this.#block = EMPTY;
   }
@@ -148,18 +156,24 @@ export class FrameReader {
     return bytes;
   }
 
-  /** Keeps the beginning of a frame of `frameBytes` (at least its header) for the next chunk. */
+  /**
+   * Buffers the start of an incomplete frame until the next chunk. `frameBytes` is the size of the
+   * frame, or of its header if the length is not yet known.
+   */
   #keep(chunk: Buffer, at: number, frameBytes: number): void {
     const bytes = chunk.length - at;
     if (bytes === 0) return;
-    // A new buffer each time: DATA that is delivered from it may be kept by the receiver.
+    // Allocate a new buffer each time, because a receiver may keep DATA that is delivered from it.
     this.#carry = Buffer.allocUnsafeSlow(frameBytes);
     chunk.copy(this.#carry, 0, at);
     this.#carryBytes = bytes;
     this.blocksBegun++;
   }
 
-  /** Completes the kept frame as far as the chunk reaches. Returns where the chunk goes on. */
+  /**
+   * Continues the buffered frame with bytes from `chunk`. Returns the offset of the first unused
+   * byte.
+   */
   #readCarry(chunk: Buffer, from: number): number {
     let at = from;
     if (this.#carryBytes < frameHeaderBytes) {
@@ -202,7 +216,10 @@ export class FrameReader {
     this.#carryBytes = 0;
   }
 
-  /** Starts delivering a DATA frame whose payload is incomplete. False: it must be completed first. */
+  /**
+   * Starts delivering a DATA frame whose payload is incomplete. Returns false if the frame must be
+   * buffered in full instead.
+   */
   #beginData(source: Buffer, at: number, length: number): boolean {
     const flags = source[at + 4] as number;
     if (source[at + 3] !== FrameType.DATA || (flags & Flag.PADDED) !== 0) return false;

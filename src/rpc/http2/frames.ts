@@ -1,5 +1,5 @@
-// The numbers of the HTTP/2 wire format (RFC 9113) and the smallest frame writers. Frame header:
-// length 3 bytes, type 1, flags 1, stream id 4, all big-endian.
+// Constants of the HTTP/2 wire format (RFC 9113) and low-level frame writers. A frame header has a
+// 3-byte length, a 1-byte type, 1 byte of flags and a 4-byte stream id, all big-endian.
 
 export { readUint32, writeUint32 } from "../../base/bytes.ts";
 
@@ -44,7 +44,7 @@ export const Setting = {
   MAX_HEADER_LIST_SIZE: 6,
 } as const;
 
-/** Writes a frame header at `at` and returns the offset behind it. */
+/** Writes a frame header at `at` and returns the offset after it. */
 export function writeFrameHeader(
   target: Uint8Array,
   at: number,
@@ -65,7 +65,10 @@ export function writeFrameHeader(
   return at + frameHeaderBytes;
 }
 
-/** Copies source[start, end) to `at` and returns the offset behind it. A loop beats the call for short pieces. */
+/**
+ * Copies source[start, end) to `at` and returns the offset after it. For short ranges a loop is
+ * faster than `set`.
+ */
 export function copyBytes(
   target: Buffer,
   at: number,

@@ -1,10 +1,11 @@
-// Which header lists are well formed (RFC 9113 section 8). Each check returns "" or what is wrong, and
-// keeps its verdict on the block, so that a repeated block is checked once.
+// Validates header lists (RFC 9113 section 8). Each check returns "" for a well-formed list, and
+// otherwise a description of the problem. The result is cached on the block, so a repeated block is
+// checked only once.
 
 import type { HeaderBlock } from "./hpack-decoder.ts";
 import type { HeaderList } from "./types.ts";
 
-// Lower-case token characters of field names.
+// The characters allowed in field names: token characters, excluding uppercase letters.
 const NAME_CHARS = new Uint8Array(256);
 for (const char of "!#$%&'*+-.^_`|~0123456789abcdefghijklmnopqrstuvwxyz") {
   NAME_CHARS[char.charCodeAt(0)] = 1;
@@ -66,7 +67,7 @@ function findResponseFault(block: HeaderBlock): string {
   return findFieldFault(block, 2);
 }
 
-/** Checks the ordinary fields from `first` on, and reads content-length. */
+/** Checks the regular fields starting at index `first`, and records content-length on the block. */
 function findFieldFault(block: HeaderBlock, first: number): string {
   const list = block.list;
   for (let i = first; i < list.length; i += 2) {
@@ -103,12 +104,15 @@ function isValue(value: string): boolean {
   return true;
 }
 
-/** A header that comes several times, as one text. HTTP/2 cuts a cookie line into its parts. */
+/**
+ * Appends another value of a repeated header. Cookies are joined with "; ", because HTTP/2 may
+ * split the cookie header into several fields.
+ */
 export function joinedValue(name: string, before: string | undefined, value: string): string {
   return before === undefined ? value : `${before}${name === "cookie" ? "; " : ", "}${value}`;
 }
 
-/** The first value of `name`. */
+/** Returns the first value of the header `name`. */
 export function findHeader(headers: HeaderList, name: string): string | undefined {
   for (let i = 0; i + 1 < headers.length; i += 2) {
     if (headers[i] === name) return headers[i + 1];
@@ -116,7 +120,10 @@ export function findHeader(headers: HeaderList, name: string): string | undefine
   return undefined;
 }
 
-/** The size that peers set their limits on: names, values, and 32 for each field. */
+/**
+ * Returns the size of a header list as SETTINGS_MAX_HEADER_LIST_SIZE defines it: names, values, and
+ * 32 bytes per field.
+ */
 export function headerListBytes(headers: HeaderList): number {
   let bytes = headers.length * 16;
   for (const text of headers) bytes += text.length;

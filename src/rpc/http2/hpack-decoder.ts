@@ -1,6 +1,8 @@
-// HPACK decoding (RFC 7541). Owns the dynamic table that the peer's encoder drives, so every header
-// block of a connection must pass through `decode`, in order, wanted or not. Blocks that do not
-// change the table are remembered: the same bytes under the same table give the same HeaderBlock.
+// The HPACK decoder (RFC 7541). The peer's encoder controls the dynamic table, so every header
+// block of a connection must pass through `decode` in order, even if its stream is refused.
+//
+// Blocks that do not modify the table are cached. The same bytes with the same table state return
+// the same `HeaderBlock`.
 
 import { defaultTableBytes } from "./frames.ts";
 import { huffmanDecode, huffmanDecodedBytesMax } from "./huffman.ts";
@@ -11,19 +13,25 @@ const entryOverheadBytes = 32;
 const CACHE_SLOTS = 64;
 const maxCachedBlockBytes = 192;
 const maxKeptScratchBytes = 16 << 10;
-/** Past this multiple of the list limit a block is an attack, not a big request. */
+/**
+ * A header list larger than this multiple of the limit is treated as an attack, and ends the
+ * connection.
+ */
 const FAR_TOO_LARGE = 8;
 
-/** A decoded block, with what the session worked out about it once. */
+/** A decoded header block, with the cached results of its validation. */
 export class HeaderBlock {
   readonly list: HeaderList;
-  /** HTTP/2's count: name + value + 32 for each field. */
+  /** The size of the header list: name, value and 32 bytes for each field. */
   readonly listBytes: number;
-  /** Over the list limit: `list` holds only what fitted. */
+  /** True if the list exceeds the size limit. `list` then holds only the fields that fit. */
   readonly tooLarge: boolean;
-  /** What `checkRequest`, `checkResponse` or `checkTrailers` said: undefined before, "" when good. */
+  /**
+   * The result of `checkRequest`, `checkResponse` or `checkTrailers`. It is undefined until
+   * checked, and "" if the block is valid.
+   */
   verdict: string | undefined = undefined;
-  /** -1 when there is none. Set by the checks. */
+  /** The value of content-length, or -1 if it is absent. Validation sets it. */
   contentLength = -1;
 
   constructor(list: HeaderList, listBytes: number, tooLarge: boolean) {
@@ -33,7 +41,7 @@ export class HeaderBlock {
   }
 }
 
-/** Why a block ends the connection. */
+/** The reason that decoding failed. Both reasons are connection errors. */
 export type DecodeFailure = "compression" | "far-too-large";
 
 class CacheSlot {
@@ -45,34 +53,37 @@ class CacheSlot {
 }
 
 export class HpackDecoder {
-  /** Why the last `decode` returned undefined. */
+  /** The reason that the last `decode` returned undefined. */
   failure: DecodeFailure = "compression";
 
   readonly #maxListBytes: number;
-  /** The most that a size update may ask for: our acknowledged SETTINGS_HEADER_TABLE_SIZE. */
+  /**
+   * The largest size that a dynamic table size update may request: our SETTINGS_HEADER_TABLE_SIZE,
+   * but at least the default size.
+   */
   readonly #allowedTableBytes: number;
   #maxTableBytes: number;
   #tableBytes = 0;
-  // A ring: entry i (0 = newest) is at (#first - i) & mask.
+  // The dynamic table is a ring buffer. Entry i (0 is the newest) is at (#first - i) & #mask.
   readonly #names: string[];
   readonly #values: string[];
   readonly #sizes: Uint32Array;
   readonly #mask: number;
   #first = 0;
   #count = 0;
-  /** Changes whenever the table does. */
+  /** Incremented whenever the dynamic table changes, which invalidates cached blocks. */
   #generation = 0;
   readonly #cache: (CacheSlot | undefined)[] = new Array(CACHE_SLOTS).fill(undefined);
   #scratch = Buffer.allocUnsafeSlow(256);
 
-  // Cursor of the block being decoded.
+  // The cursor into the block being decoded.
   #source: Buffer = this.#scratch;
   #at = 0;
   #end = 0;
 
   constructor(maxTableBytes: number, maxListBytes: number) {
     this.#maxListBytes = maxListBytes;
-    // Until our SETTINGS is acknowledged the peer may use the default size.
+    // The peer may use the default size until it acknowledges our SETTINGS.
     this.#allowedTableBytes = Math.max(maxTableBytes, defaultTableBytes);
     this.#maxTableBytes = defaultTableBytes;
     let slots = 16;
@@ -84,8 +95,9 @@ export class HpackDecoder {
   }
 
   /**
-   * Decodes source[start, end), one whole block. `kind` separates cached verdicts (0 headers, 1
-   * trailers). Undefined: the connection can not go on, see `failure`.
+   * Decodes the complete header block in source[start, end). `kind` is 0 for headers and 1 for
+   * trailers, which are cached separately because they are validated differently. Returns undefined
+   * on a connection error, with the reason in `failure`.
    */
   decode(source: Buffer, start: number, end: number, kind: number): HeaderBlock | undefined {
     const length = end - start;
@@ -120,7 +132,10 @@ export class HpackDecoder {
     return block;
   }
 
-  /** Keeps nothing of its size: the connection may be idle for long afterwards. */
+  /**
+   * Decodes a block that is too long to cache. It retains no large buffers, because the connection
+   * may then be idle for a long time.
+   */
   #decodeLong(source: Buffer, start: number, end: number): HeaderBlock | undefined {
     const scratch = this.#scratch;
     const block = this.#decodeAll(source, start, end);
@@ -146,7 +161,7 @@ export class HpackDecoder {
         value = this.#valueAt(index);
         if (name === undefined || value === undefined) return this.#fail("compression");
       } else if ((byte & 0xe0) === 0x20) {
-        // A size update is legal only at the start of a block.
+        // A dynamic table size update is allowed only at the start of a block.
         const bytes = this.#integer(5);
         if (fields > 0 || bytes < 0 || bytes > this.#allowedTableBytes) {
           return this.#fail("compression");
@@ -175,7 +190,10 @@ export class HpackDecoder {
     return undefined;
   }
 
-  /** A prefixed integer at the cursor; -1 when it is cut off or over 2^28. */
+  /**
+   * Reads a prefixed integer at the cursor. Returns -1 if it is truncated or larger than about
+   * 2^28.
+   */
   #integer(prefixBits: number): number {
     const source = this.#source;
     const maxPrefix = (1 << prefixBits) - 1;
@@ -190,7 +208,10 @@ export class HpackDecoder {
     return -1;
   }
 
-  /** A string literal at the cursor; undefined when it is cut off or badly coded. */
+  /**
+   * Reads a string literal at the cursor. Returns undefined if it is truncated or its Huffman
+   * coding is invalid.
+   */
   #string(): string | undefined {
     if (this.#at >= this.#end) return undefined;
     const huffman = ((this.#source[this.#at] as number) & 0x80) !== 0;

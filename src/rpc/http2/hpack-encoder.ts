@@ -1,6 +1,8 @@
-// HPACK encoding (RFC 7541). Owns the dynamic table that the peer's decoder mirrors: blocks must be
-// sent in the order in which they were encoded. Fields that vary from request to request stay out of
-// the table, so that the constant ones keep their index and prepared lists their cached bytes.
+// The HPACK encoder (RFC 7541). The peer's decoder mirrors the dynamic table, so blocks must be
+// sent in the order in which they were encoded.
+//
+// Fields that vary between requests are not indexed. Constant fields therefore keep their indexes,
+// and the cached encodings of prepared lists stay valid.
 
 import { assert } from "../../base/assert.ts";
 import { defaultTableBytes } from "./frames.ts";
@@ -12,7 +14,7 @@ import type { HeaderList, PreparedHeaders } from "./types.ts";
 const entryOverheadBytes = 32;
 const maxSizeUpdateBytes = 12;
 const maxFieldOverheadBytes = 16;
-/** Longer values do not pay for their place in the table. */
+/** Longer values are not indexed, because they would take too much of the dynamic table. */
 const maxIndexedValueBytes = 512;
 
 const INDEXED = 0x80;
@@ -21,9 +23,12 @@ const SIZE_UPDATE = 0x20;
 const LITERAL_NEVER = 0x10;
 const LITERAL = 0x00;
 
-/** Secrets: no proxy may put them in a table either. */
+/**
+ * Sensitive fields. They are sent as never-indexed literals, so intermediaries must not index them
+ * either.
+ */
 const NEVER_INDEXED = new Set(["authorization", "cookie", "proxy-authorization", "set-cookie"]);
-/** Different on most requests. */
+/** Fields whose values differ on most requests, and which are therefore not indexed. */
 const VOLATILE = new Set([
   "connect-timeout-ms",
   "content-length",
@@ -34,7 +39,7 @@ const VOLATILE = new Set([
   "traceparent",
 ]);
 
-/** The bytes of an encoded block: bytes[0, length). Valid until the next call to the encoder. */
+/** An encoded header block in bytes[0, length). It is valid until the next call to the encoder. */
 export interface EncodedBlock {
   readonly bytes: Buffer;
   readonly length: number;
@@ -47,39 +52,42 @@ class CachedBlock implements EncodedBlock {
 }
 
 export class HpackEncoder implements EncodedBlock {
-  /** The block that `encode` made. */
+  /** The output of the last `encode`. */
   bytes = Buffer.allocUnsafeSlow(256);
   length = 0;
 
   readonly #tableBytesLimit: number;
   #maxTableBytes: number;
   #tableBytes = 0;
-  /** The smallest size announced by the peer since the last block; -1 without a change. */
+  /** The smallest table size set since the last block, or -1 if the size has not changed. */
   #pendingShrinkBytes = -1;
   #sizeChanged = false;
-  /** Oldest first; entry i has the absolute number #dropped + i. */
+  /** The dynamic table, oldest entry first. Entry i has the absolute index #dropped + i. */
   #entries: { readonly name: string; readonly key: string; readonly bytes: number }[] = [];
   #dropped = 0;
   readonly #byField = new Map<string, number>();
   readonly #byName = new Map<string, number>();
-  /** By their place in the last list. Most come again, and a key that is made anew has to be hashed anew. */
+  /**
+   * The fields of the previous list, by position. Most fields repeat, and reusing a key string
+   * avoids hashing it again.
+   */
   readonly #lastFields: { readonly name: string; readonly value: string; readonly key: string }[] =
     [];
-  /** Changes whenever the table does. */
+  /** Incremented whenever the dynamic table changes, which invalidates cached blocks. */
   #generation = 0;
 
   #lastPrepared: PreparedHeaders | undefined = undefined;
   #lastCached: CachedBlock | undefined = undefined;
   readonly #prepared = new WeakMap<PreparedHeaders, CachedBlock>();
 
-  /** `tableBytesLimit`: the most we want to use, whatever the peer allows. */
+  /** `tableBytesLimit` caps the size of the dynamic table, even if the peer allows more. */
   constructor(tableBytesLimit: number) {
     this.#tableBytesLimit = tableBytesLimit;
     this.#maxTableBytes = defaultTableBytes;
     if (tableBytesLimit < defaultTableBytes) this.setTableBytes(tableBytesLimit);
   }
 
-  /** The peer's SETTINGS_HEADER_TABLE_SIZE. */
+  /** Applies the peer's SETTINGS_HEADER_TABLE_SIZE. */
   setTableBytes(allowedBytes: number): void {
     const bytes = Math.min(allowedBytes, this.#tableBytesLimit);
     if (bytes === this.#maxTableBytes) return;
@@ -96,7 +104,9 @@ export class HpackEncoder implements EncodedBlock {
     return this.encode(headers as HeaderList);
   }
 
-  /** The block of a prepared list: from the second time on, usually the same few bytes. */
+  /**
+   * Encodes a prepared list. After the first use, this usually returns the same few cached bytes.
+   */
   encodePrepared(prepared: PreparedHeaders): EncodedBlock {
     let cached = prepared === this.#lastPrepared ? this.#lastCached : this.#prepared.get(prepared);
     if (cached !== undefined && cached.generation === this.#generation) {

@@ -1,5 +1,6 @@
-// Plain HTTP beside gRPC: pages such as health and metrics, the same handler for HTTP/1.1 and HTTP/2.
-// A request is handed over when its body is complete; bodies are bounded.
+// Serves plain HTTP requests, such as health checks and metrics, alongside gRPC. The same handler
+// serves HTTP/1.1 and HTTP/2. It is called once the request body is complete, and body sizes are
+// limited.
 
 import type { PeerCertificate } from "node:tls";
 import { inOwnContext } from "../../base/async/call-context.ts";
@@ -11,43 +12,58 @@ import { joinedValue } from "./header-rules.ts";
 import { type BodyRefusal, RequestBody } from "./request-body.ts";
 import type { HeaderList, Http2Stream, StreamReceiver } from "./types.ts";
 
-/** Of a request, where the listener does not say. */
+/** Default maximum size of a request body. */
 const defaultMaxBodyBytes = 4 << 20;
-/** Of all requests together that are not complete yet, or more when one may be very long. */
+/**
+ * Memory limit for all request bodies of a listener. It is raised if the limit for a single body is
+ * large.
+ */
 const maxAllBodiesBytes = 64 << 20;
-/** Of a reply, before its writer has to wait. */
+/** Number of buffered response bytes above which `write` waits. */
 const maxBufferedBytes = 1 << 20;
 
 export interface HttpRequest {
   readonly method: string;
-  /** With the query. */
+  /** The request path, including the query string. */
   readonly path: string;
-  /** Lower-case names; ":authority" of HTTP/2 is also `host`. */
+  /** The headers, with lowercase names. HTTP/2's `:authority` is also available as `host`. */
   readonly headers: Readonly<Record<string, string | undefined>>;
   readonly body: Buffer;
-  /** It came over TLS. */
+  /** True if the request arrived over TLS. */
   readonly secure: boolean;
   readonly remoteAddress: string;
   peerCertificate(): PeerCertificate | undefined;
-  /** Aborts when nobody waits for the reply any more. */
+  /** Aborts when the client cancels the request or disconnects. */
   readonly signal: AbortSignal;
 }
 
 export interface HttpReply {
-  /** A whole reply. HEAD requests get the headers only. */
+  /** Sends a complete response. For a HEAD request, only the headers are sent. */
   send(status: number, headers: Readonly<Record<string, string>>, body: string | Uint8Array): void;
-  /** A reply in pieces: head, write..., end. `write` resolves when the next piece is welcome. */
+  /**
+   * Starts a streamed response. Follow it with calls to `write`, and then `end`. `write` resolves
+   * when more data may be written.
+   */
   head(status: number, headers: Readonly<Record<string, string>>): void;
   write(chunk: Uint8Array): Promise<void>;
   end(): void;
-  /** Called when the request's signal aborts from now on; cheaper than listening to that. */
+  /**
+   * Called if the request's signal aborts after this property is set. It is cheaper than listening
+   * to the signal.
+   */
   onGone?: (() => void) | undefined;
 }
 
-/** Answers every request exactly once. A rejection is answered with status 500. */
+/**
+ * Handles a plain HTTP request, and must respond exactly once. If it throws or rejects, the client
+ * gets status 500.
+ */
 export interface HttpHandler {
   (request: HttpRequest, reply: HttpReply): void | Promise<void>;
-  /** Words what the listener refuses by itself; `headers` are the request's, if they were read. Default: plain text. */
+  /**
+   * Formats the error responses that the listener generates itself. `headers` holds the request
+   * headers if they were read. The default format is plain text.
+   */
   refusal?(status: number, reason: string, headers: HttpRequest["headers"]): HttpRefusal;
 }
 
@@ -56,7 +72,10 @@ export interface HttpRefusal {
   readonly body: string;
 }
 
-/** What requests of one listener share. */
+/**
+ * Dispatches the plain HTTP requests of one listener to its handler, and holds their shared body
+ * limits.
+ */
 export class HttpEntrance {
   readonly handler: HttpHandler;
   readonly bodyBytesMax: number;
@@ -72,7 +91,7 @@ export class HttpEntrance {
     return new RequestBody(this.bodyBytesMax, this.bodies);
   }
 
-  /** Runs the handler in an asynchronous context of its own, and lets go of the body once it has returned. */
+  /** Runs the handler in a new async context, and releases the body when the handler finishes. */
   answer(request: HttpRequest, reply: HttpReply, body: RequestBody): void {
     const run = async () => {
       try {
@@ -99,7 +118,7 @@ export class HttpEntrance {
   }
 }
 
-/** The receiver of one plain request over HTTP/2; also its reply. */
+/** One plain HTTP request over HTTP/2. It receives the request and sends the response. */
 class Http2Exchange implements StreamReceiver, HttpReply {
   onGone: (() => void) | undefined = undefined;
   readonly #stream: Http2Stream;
@@ -220,7 +239,7 @@ function headerList(status: number, headers: Readonly<Record<string, string>>): 
   return list;
 }
 
-/** Takes a request that is not gRPC. */
+/** Serves a request that is not gRPC, and returns the receiver for its body. */
 export function serveHttp2(
   stream: Http2Stream,
   headers: HeaderList,
@@ -232,7 +251,7 @@ export function serveHttp2(
   return exchange;
 }
 
-/** Answers a request that is not gRPC without reading it. */
+/** Sends an error response to a request that is not gRPC, without reading its body. */
 export function refuseHttp2(
   stream: Http2Stream,
   headers: HeaderList,

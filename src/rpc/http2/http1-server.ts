@@ -1,5 +1,6 @@
-// HTTP/1.1 by node:http, with etcd's limits in the place of Node's: headers of a mebibyte, and no end to an idle
-// connection, since a proxy would send its next request into one that is just being closed.
+// Serves HTTP/1.1 with node:http, using etcd's limits instead of Node's. Headers may total 1 MiB.
+// Idle connections never time out, because a proxy could send its next request on a connection that
+// is just being closed.
 
 import http from "node:http";
 import type { TLSSocket } from "node:tls";
@@ -13,13 +14,16 @@ import { plainAddress } from "../../io/net/tls-accept.ts";
 import type { HttpEntrance, HttpRefusal, HttpReply, HttpRequest } from "./http-handler.ts";
 import type { BodyRefusal } from "./request-body.ts";
 
-/** A node:http server without a socket of its own: connections are emitted into it. */
+/**
+ * Creates a node:http server that does not listen. The caller passes it sockets by emitting
+ * "connection".
+ */
 export function makeHttp1Server(entrance: HttpEntrance): http.Server {
   const server = http.createServer({
     maxHeaderSize: maxHeaderBytes,
     keepAliveTimeout: 0,
     connectionsCheckingInterval: 5_000,
-    // Node would refuse without a word.
+    // Node would reject the request without an explanation, so `serve` checks the Host header.
     requireHostHeader: false,
   });
   limitHeaders(server, (status, reason) => entrance.refusal(status, reason, {}));
@@ -37,7 +41,7 @@ export function makeHttp1Server(entrance: HttpEntrance): http.Server {
     response.on("error", () => {}).on("close", closeIfOver);
     serve(incoming, response, entrance);
   });
-  // node starts its watch over idle and slow connections when a server begins to listen.
+  // Node starts its checks for idle and slow connections on the "listening" event.
   server.emit("listening");
   return server;
 }
@@ -127,7 +131,10 @@ class Http1Reply implements HttpReply {
     });
   }
 
-  /** Made when it is asked for: it is a fifth of what a short request costs. */
+  /**
+   * The request's abort signal. It is created lazily because it accounts for a fifth of the cost of
+   * a short request.
+   */
   get signal(): AbortSignal {
     this.#abort ??= callAbortController();
     if (this.#gone !== undefined) this.#abort.abort(this.#gone);

@@ -1,6 +1,8 @@
-// HPACK's Huffman code (RFC 7541 appendix B). The code is canonical: within one length the codes
-// ascend with the symbols, so the lengths alone determine it. Decoding walks four bits at a time
-// through a state machine of 256 states; no code is shorter than five bits, so a step emits at most one byte.
+// HPACK's Huffman code (RFC 7541 appendix B). The code is canonical: codes of the same length
+// ascend in symbol order, so the lengths alone determine it.
+//
+// The decoder is a state machine with 256 states that consumes four bits per step. No code is
+// shorter than five bits, so a step emits at most one byte.
 
 // biome-ignore format: sixteen symbols a row
 const CODE_BITS = [
@@ -25,7 +27,8 @@ const CODE_BITS = [
 const EOS = 256;
 const LONGEST_BITS = 30;
 
-// A step of the decoder: bits 0-7 the byte, bit 8 "emit it", bits 9-16 the next state; -1 is a failure.
+// A decoder step is packed into an integer. Bits 0-7 hold the decoded byte, bit 8 says whether to
+// emit it, and bits 9-16 hold the next state. -1 means invalid input.
 const EMIT = 0x100;
 const FAIL = -1;
 
@@ -44,7 +47,9 @@ function makeCodes(): Uint32Array {
 const codes = makeCodes();
 const codeBits = Uint8Array.from(CODE_BITS);
 
-/** Inner nodes of the code tree: two children each; a leaf is ~symbol. */
+/**
+ * Builds the code tree as an array with two children per inner node. A leaf is stored as ~symbol.
+ */
 function makeTree(): Int32Array {
   const children = new Int32Array(256 * 2);
   let nodes = 1;
@@ -85,7 +90,10 @@ function makeSteps(tree: Int32Array): Int32Array {
   return steps;
 }
 
-/** Where a string may end: at a symbol's end, or after up to seven one-bits of padding. */
+/**
+ * Marks the states in which a string may end: after a complete symbol, followed by up to seven 1
+ * bits of padding.
+ */
 function makeEnds(tree: Int32Array): Uint8Array {
   const ends = new Uint8Array(256);
   let node = 0;
@@ -102,8 +110,8 @@ const steps = makeSteps(tree);
 const ends = makeEnds(tree);
 
 /**
- * Decodes source[start, end) to `target` from offset 0. Returns the decoded length, or -1 for an
- * invalid code or padding. `target` needs `huffmanDecodedBytesMax(end - start)` bytes.
+ * Decodes source[start, end) into `target` at offset 0. Returns the decoded length, or -1 if a code
+ * or the padding is invalid. `target` must have `maxHuffmanDecodedBytes(end - start)` bytes.
  */
 export function huffmanDecode(
   source: Uint8Array,
@@ -131,14 +139,14 @@ export function huffmanDecodedBytesMax(encodedBytes: number): number {
   return ((encodedBytes * 8) / 5 + 1) | 0;
 }
 
-/** Bytes of `text` (latin1) when Huffman coded. */
+/** Returns the Huffman-encoded length of the latin1 string `text`, in bytes. */
 export function huffmanLength(text: string): number {
   let bits = 0;
   for (let i = 0; i < text.length; i++) bits += codeBits[text.charCodeAt(i) & 0xff] as number;
   return (bits + 7) >>> 3;
 }
 
-/** Writes `text` (latin1) Huffman coded at `at`; returns the offset behind it. */
+/** Huffman-encodes the latin1 string `text` at `at`, and returns the offset after it. */
 export function huffmanEncode(text: string, target: Uint8Array, at: number): number {
   let pending = 0;
   let pendingBits = 0;
@@ -147,7 +155,7 @@ export function huffmanEncode(text: string, target: Uint8Array, at: number): num
     const symbol = text.charCodeAt(i) & 0xff;
     const bits = codeBits[symbol] as number;
     const code = codes[symbol] as number;
-    // At most 7 bits are pending, so long codes go in two parts to stay within 32 bits.
+    // Up to 7 bits are pending, so a long code is written in two parts to stay within 32 bits.
     if (bits > 16) {
       pending = (pending << (bits - 16)) | (code >>> 16);
       pendingBits += bits - 16;

@@ -1,5 +1,6 @@
-// One address for everything: HTTP/2 (by ALPN, or by its preface on a connection without TLS) and
-// HTTP/1.1. gRPC streams go to `onGrpcStream`, all other requests to `httpHandler`.
+// Serves HTTP/2 and HTTP/1.1 on one address. HTTP/2 is detected by ALPN or by its connection
+// preface. gRPC streams go to `onGrpcStream`, and other requests go to `onPlainStream` or
+// `httpHandler`.
 
 import type http from "node:http";
 import type { Duplex } from "node:stream";
@@ -32,34 +33,49 @@ import type {
 
 export interface ListenOptions {
   readonly host?: string;
-  /** 0 (the default) takes a free one. */
+  /** The port to listen on. The default, 0, picks a free port. */
   readonly port?: number;
-  /** A unix socket instead of host and port. */
+  /** The path of a Unix socket, used instead of host and port. */
   readonly path?: string;
   /**
-   * Whether the address belongs to this process alone, instead of being shared among the workers of `node:cluster`.
-   * Default: true for port 0, otherwise false.
+   * Whether this process owns the address exclusively, instead of sharing it among `node:cluster`
+   * workers. The default is true for port 0, and false otherwise.
    */
   readonly exclusive?: boolean | undefined;
-  /** Also client certificates: `requestCert`, `rejectUnauthorized`, `ca`. ALPN is set here. */
+  /**
+   * TLS options. Use `requestCert`, `rejectUnauthorized` and `ca` for client certificates. The
+   * listener sets the ALPN protocols.
+   */
   readonly tls?: TlsOptions | undefined;
-  /** With `tls`: connections without it are served as well. */
+  /** If `tls` is set, also accepts plaintext connections. */
   readonly alsoPlain?: boolean | undefined;
   readonly tlsRules?: TlsRules | undefined;
   readonly http2Options?: Http2Options;
-  /** Requests whose content-type begins with "application/grpc". */
+  /** Handles requests whose content-type starts with "application/grpc". */
   readonly onGrpcStream?: ServerHandler["onStream"] | undefined;
-  /** Asked about all others that come over HTTP/2: who wants the body as it comes gives a receiver for it. */
+  /**
+   * Called for every other HTTP/2 request. Return a receiver to stream the body, or undefined to
+   * pass the request to `httpHandler`.
+   */
   readonly onPlainStream?:
     | ((
         ...request: Parameters<ServerHandler["onStream"]>
       ) => ReturnType<ServerHandler["onStream"]> | undefined)
     | undefined;
-  /** The rest, and HTTP/1.1. Without it they get 404. */
+  /**
+   * Handles the remaining HTTP/2 requests and all HTTP/1.1 requests. Without a handler, they get
+   * status 404.
+   */
   readonly httpHandler?: HttpHandler | undefined;
-  /** The longest body of a request that is not gRPC; longer ones get 413. Default 4 MiB. */
+  /**
+   * Maximum body size of a request that is not gRPC. Larger bodies get status 413. The default is 4
+   * MiB.
+   */
   readonly httpBodyBytesMax?: number;
-  /** Every HTTP/2 connection, before its first request. False refuses it. */
+  /**
+   * Called for each HTTP/2 connection before its first request. Return false to close the
+   * connection.
+   */
   readonly onSession?: (session: Http2Session) => boolean;
   readonly sessionEvents?: SessionEvents;
 }
@@ -70,19 +86,25 @@ export interface ListenDependencies {
 }
 
 export interface Listener {
-  /** As bound. */
+  /** The bound address. */
   readonly address: string;
   readonly port: number;
   readonly sessions: ReadonlySet<Http2Session>;
-  /** New certificates for connections to come. */
+  /** Replaces the certificates used for new connections. */
   setSecureContext(options: SecureContextOptions): void;
-  /** Sends the clients of HTTP/2 away, as `close` does, and goes on accepting. */
+  /**
+   * Gracefully closes the current HTTP/2 connections, as `close` does, but keeps accepting new
+   * ones.
+   */
   drain(graceMs: number): Promise<void>;
-  /** Accepts no more, lets requests finish for `graceMs`, cuts the rest. */
+  /**
+   * Stops accepting connections, gives requests `graceMs` to finish, and then closes the remaining
+   * connections.
+   */
   close(graceMs: number): Promise<void>;
 }
 
-/** Rejects when the address can not be bound. */
+/** Starts listening. Rejects if the address cannot be bound. */
 export async function listen(
   options: ListenOptions,
   dependencies: ListenDependencies = {},
@@ -96,7 +118,7 @@ export async function listen(
   return door;
 }
 
-/** A listener without an address, for connections that others have accepted. */
+/** Creates a listener without an address, which serves connections that the caller has accepted. */
 export function acceptor(options: ListenOptions, dependencies: ListenDependencies = {}): Acceptor {
   const door = new Door(options, dependencies.clock ?? systemClock);
   return {
@@ -107,7 +129,7 @@ export function acceptor(options: ListenOptions, dependencies: ListenDependencie
 }
 
 export interface Acceptor extends Pick<Listener, "drain" | "close"> {
-  /** With TLS, after the handshake. */
+  /** Serves a connection. If it uses TLS, the handshake must be complete. */
   accept(stream: Duplex): void;
 }
 
@@ -120,10 +142,12 @@ class Door implements Listener, ServerHandler {
   readonly #host: SessionHost;
   readonly #http1: http.Server;
   readonly #http1Sockets = new Set<Duplex>();
-  /** Connections that have not said yet what they speak. */
+  /** Connections whose protocol has not been detected yet. */
   readonly #undecided = new Set<Connection>();
   readonly #entrance: HttpEntrance;
-  /** The answer for the last header list: requests usually repeat. */
+  /**
+   * Caches whether the last header list was gRPC, because requests usually repeat the same list.
+   */
   #lastHeaders: HeaderList | undefined = undefined;
   #lastIsGrpc = false;
   #closing = false;
@@ -170,7 +194,7 @@ class Door implements Listener, ServerHandler {
     });
   }
 
-  /** Speaks neither: closed without an answer. */
+  /** Closes a connection with an unknown protocol, without a response. */
   #turnAway(connection: Connection): void {
     const destroy = (): void => connection.destroy();
     const timer = this.#host.clock.setTimer(1_000, destroy, { unref: true });
@@ -199,7 +223,7 @@ class Door implements Listener, ServerHandler {
     socket.once("close", () => this.#http1Sockets.delete(socket));
     socket.on("error", () => {});
     this.#http1.emit("connection", socket);
-    // handOver paused it, so that nothing is lost in between.
+    // handOver paused the socket so that no data would be lost.
     socket.resume();
   }
 
@@ -245,7 +269,7 @@ class Door implements Listener, ServerHandler {
     const http1Done = [...this.#http1Sockets].map(
       (socket) => new Promise<void>((resolve) => socket.once("close", () => resolve())),
     );
-    // Ends idle keep-alive connections, which have nothing to finish, and node's watch over them.
+    // Close idle keep-alive connections, and stop Node's timer that checks connections.
     this.#http1.close();
     this.#http1.closeIdleConnections();
     await Promise.all([this.drain(graceMs), ...http1Done]);
@@ -259,7 +283,7 @@ function isGrpc(headers: HeaderList): boolean {
 
 type Spoken = "http/2" | "http/1.1" | "unknown";
 
-/** The first four bytes of what we speak. */
+/** Maps the first four bytes of a connection to its protocol. */
 const BEGINNINGS: ReadonlyMap<string, Spoken> = new Map([
   ["PRI ", "http/2"],
   ...["GET ", "HEAD", "POST", "PUT ", "DELE", "OPTI", "PATC", "CONN", "TRAC"].map(
@@ -268,7 +292,7 @@ const BEGINNINGS: ReadonlyMap<string, Spoken> = new Map([
 ]);
 const beginningBytes = 4;
 
-/** Waits for as many bytes as tell what the peer speaks. */
+/** Buffers the first bytes of a connection until they identify the protocol. */
 class Sniffer implements ConnectionHandler {
   readonly #decide: (seen: Buffer, protocol: Spoken) => void;
   readonly #gone: () => void;

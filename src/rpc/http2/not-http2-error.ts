@@ -1,4 +1,4 @@
-// What a client finds when it has connected to something else than an HTTP/2 server: the first bytes make no sense.
+// The error that a client reports when the server's first bytes are not valid HTTP/2.
 
 export class NotHttp2Error extends Error {
   constructor(detail: string) {

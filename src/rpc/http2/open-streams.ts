@@ -1,12 +1,18 @@
-// The open streams of a session, by id. Not a Map: one whose keys come and go makes a new table every few hundred
-// changes, and V8 leaves in each old one its entries and a link to the next. Once one of them is in the old heap, every
-// stream since outlives the young one, which nearly doubles the collector's pauses.
+// The open streams of a session, by id.
+//
+// This is not a Map, for the sake of garbage collection. A Map with changing keys allocates a new
+// table every few hundred changes, and V8 leaves each old table with its entries and a link to the
+// next table. Once one table reaches the old generation, it keeps all later streams alive through
+// minor collections. That nearly doubles the GC pauses.
 
 export class OpenStreams<Stream extends { readonly id: number }> {
   size = 0;
-  /** A power of two. Ids rise in steps of two, so streams of about the same age do not meet. */
+  /**
+   * A direct-mapped table whose length is a power of two. Ids increase by two, so streams of
+   * similar age do not collide.
+   */
   #slots = emptySlots<Stream>(4);
-  /** Those whose slot a later one has taken: mostly the few that stay for long. */
+  /** Streams whose slot was taken by a newer stream. These are mostly the few long-lived ones. */
   readonly #displaced = new Map<number, Stream>();
 
   get(id: number): Stream | undefined {
@@ -14,7 +20,7 @@ export class OpenStreams<Stream extends { readonly id: number }> {
     return stream?.id === id ? stream : this.#displaced.get(id);
   }
 
-  /** Its id must be new. */
+  /** Adds a stream. Its id must not be in use. */
   add(stream: Stream): void {
     if (2 * ++this.size > this.#slots.length) {
       const before = this.#slots;
@@ -34,7 +40,7 @@ export class OpenStreams<Stream extends { readonly id: number }> {
     this.size--;
   }
 
-  /** A copy, oldest first. */
+  /** Returns a new array of the streams, oldest first. */
   list(): Stream[] {
     if (this.size === 0) return [];
     const slotted = this.#slots.filter((one) => one !== undefined);

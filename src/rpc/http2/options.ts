@@ -1,4 +1,4 @@
-// Defaults of the HTTP/2 limits, and the check that a set of them makes sense.
+// Default values and validation of the HTTP/2 options.
 
 import { assert } from "../../base/assert.ts";
 import { LenientRules } from "../../base/options/lenient-rules.ts";
@@ -11,9 +11,11 @@ import { defaultFrameBytes, maxFrameBytes, maxWindowBytes } from "./frames.ts";
 import type { Http2Options } from "./types.ts";
 
 /**
- * Windows are large because a gRPC message that waits for a WINDOW_UPDATE costs a round trip. The
- * rates allow what real peers do on a fast loopback: grpc-go measures bandwidth with a PING for each
- * batch of DATA, and deadlines that pass together reset thousands of streams at once.
+ * The default limits. The windows are large because a gRPC message that waits for a WINDOW_UPDATE
+ * costs a round trip.
+ *
+ * The frame rates allow for real peers on a fast loopback. grpc-go estimates bandwidth with a PING
+ * for each batch of DATA, and deadlines that expire together reset thousands of streams at once.
  */
 export const defaultHttp2Options: Required<Http2Options> = {
   maxConcurrentStreams: 10_000,
@@ -41,7 +43,10 @@ export const defaultHttp2Options: Required<Http2Options> = {
   pendingStreamsMax: 10_000,
 };
 
-/** Where etcd's API is served: a mebibyte, as over HTTP/1.1, and enough frames to read twice that and refuse it in words. */
+/**
+ * Header limits for listeners that serve etcd's API. Headers may total 1 MiB, as over HTTP/1.1. The
+ * CONTINUATION limit is high enough to read twice that and reject it with an error message.
+ */
 export const etcdHeaderLimits: Http2Options = {
   headerListBytesMax: (1 << 20) + 4096,
   continuationsMax: 256,
@@ -54,7 +59,10 @@ const within = (least: number, most: number): OptionKind => ({
 
 export const streamLimit = within(1, Number.POSITIVE_INFINITY);
 
-/** For who takes the options from a user: a session is made when it is too late to tell anybody. */
+/**
+ * Validates options supplied by a user. Apply it early, because a session is created too late to
+ * report an error to the caller.
+ */
 export const http2OptionRules = new LenientRules<Http2Options>("http2Options", {
   ...(Object.fromEntries(
     Object.keys(defaultHttp2Options).map((name) => [name, within(0, Number.POSITIVE_INFINITY)]),
@@ -78,7 +86,10 @@ export function completeOptions(options: Http2Options | undefined): Required<Htt
   return complete;
 }
 
-/** The mark above which a call's `write` says to wait must be the one after which the session tells it to go on. */
+/**
+ * Returns the options with the high-water mark set to `bytes`. A call's `write` and the session
+ * must use the same mark, or a blocked writer might never get `onWritable`.
+ */
 export function withHighWater(options: Http2Options | undefined, bytes: number): Http2Options {
   const lowBytes = options?.streamLowWaterBytes ?? defaultHttp2Options.streamLowWaterBytes;
   return {

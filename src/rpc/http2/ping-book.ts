@@ -1,5 +1,5 @@
-// PINGs in both directions: our own, which wait for their acknowledgement (payload: a mark and a counter), and the
-// acknowledgements of the peer's.
+// Handles PING frames in both directions. It tracks our PINGs until they are acknowledged, and
+// acknowledges the peer's. Our payload is a fixed marker followed by a counter.
 
 import type { Clock } from "../../io/time/clock.ts";
 import {
@@ -16,7 +16,10 @@ import type { Sender } from "./sender.ts";
 const maxWaiting = 64;
 const payloadBytes = 8;
 const MARK = 0x706f7274;
-/** So many PINGs in a row, each soon after the last and with DATA of ours between, measure bandwidth. */
+/**
+ * This many consecutive PINGs are treated as bandwidth probes if they follow each other closely and
+ * we sent DATA between them.
+ */
 const minProbes = 8;
 const maxProbeGapMs = 20;
 
@@ -45,7 +48,10 @@ export class PingBook {
     this.#clock = clock;
   }
 
-  /** Sends a PING; resolves to the round trip in ms. Rejects when too many wait already. */
+  /**
+   * Sends a PING and resolves with the round-trip time in milliseconds. Rejects if too many PINGs
+   * are unacknowledged.
+   */
   send(): Promise<number> {
     if (this.#waiting.size >= maxWaiting) {
       return Promise.reject(new Error("too many PINGs without an answer"));
@@ -61,8 +67,11 @@ export class PingBook {
   }
 
   /**
-   * grpc-go sends a PING for the first DATA after each acknowledgement. Answered at once, they are every second write of a
-   * busy connection; so such an acknowledgement leaves with the next output, or after a millisecond.
+   * Acknowledges a PING from the peer.
+   *
+   * grpc-go sends a PING on the first DATA after each acknowledgement. Immediate acknowledgements
+   * would then make up half the writes of a busy connection. The acknowledgement of such a probe is
+   * therefore sent with the next output, or after one millisecond.
    */
   answer(source: Buffer, start: number, nowMs: number): void {
     const { output, dataBytesSent } = this.#sender;

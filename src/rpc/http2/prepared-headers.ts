@@ -1,10 +1,10 @@
-// Constant header lists. A session encodes one once and then repeats the bytes for as long as its
-// HPACK table does not change; usually they are one to three indexes into the dynamic table.
+// Constant header lists. A session encodes such a list once, and reuses the bytes until its HPACK
+// dynamic table changes. The encoding is usually one to three table indexes.
 
 import { assert } from "../../base/assert.ts";
 import type { HeaderList, PreparedHeaders } from "./types.ts";
 
-/** Makes a list that sessions encode once. They remember it for as long as it lives. */
+/** Creates a header list whose encoding each session caches until the list is garbage collected. */
 export function prepareHeaders(list: HeaderList): PreparedHeaders {
   assert(list.length % 2 === 0, "a header list alternates names and values");
   return new PreparedHeaderList(list);

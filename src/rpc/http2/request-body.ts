@@ -1,10 +1,13 @@
-// The body of a plain request while it comes in. Held in one piece, so that it takes twice its length at most
-// however small the pieces are that it comes in, and counted with all other bodies of its listener: many that are
-// begun and never ended may not add up to more than what is set aside for them.
+// Accumulates the body of a plain HTTP request. The body is kept in one buffer, so its memory is at
+// most twice its length (or 1 KiB), however small its chunks are. All bodies of a listener share a
+// budget, which limits the memory that incomplete requests can hold.
 
 import type { ByteBudget } from "../../base/limits/byte-budget.ts";
 
-/** The status of the refusal. */
+/**
+ * The HTTP status for a rejected body: 413 if it is too large, or 503 if the shared budget is
+ * exhausted.
+ */
 export type BodyRefusal = 413 | 503;
 
 const minBytes = 1024;
@@ -21,7 +24,10 @@ export class RequestBody {
     this.#budget = budget;
   }
 
-  /** Adds source[start, end). When it is refused, nothing is held any more. */
+  /**
+   * Appends source[start, end). If the body is rejected, releases its memory and returns the
+   * status.
+   */
   add(source: Uint8Array, start: number, end: number): BodyRefusal | undefined {
     const length = this.#length + end - start;
     if (length > this.#maxBytes) return this.#refuse(413);
@@ -31,12 +37,12 @@ export class RequestBody {
     return undefined;
   }
 
-  /** What has come. Valid until `release`. */
+  /** The bytes received so far. They are valid until `release`. */
   get bytes(): Buffer {
     return this.#held.subarray(0, this.#length);
   }
 
-  /** Lets go of it; may be called again. */
+  /** Returns the body's memory to the budget. It is safe to call more than once. */
   release(): void {
     this.#budget.release(this.#held.length);
     this.#held = nothing;

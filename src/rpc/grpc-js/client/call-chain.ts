@@ -1,5 +1,5 @@
-// The options of a call, and the chain that is made of them: the interceptors, the first one outermost, around a call of
-// the channel.
+// Call options, and the interceptor chain built from them. The chain wraps a channel call, with the
+// first interceptor outermost.
 
 import type { ClientMethodDefinition, Deadline } from "../definitions.ts";
 import type { ServerSurfaceCall } from "../server/handler-calls.ts";
@@ -8,7 +8,10 @@ import type { ChannelInterface } from "./channel.ts";
 import type { InterceptingCall, InterceptingCallInterface } from "./intercepting-call.ts";
 import { MessageCall } from "./message-call.ts";
 
-/** One of the two. Those of a call replace those of its client. */
+/**
+ * The interceptors of a client or a call. Set at most one of the two properties. A call's
+ * interceptors replace those of its client.
+ */
 export interface InterceptorChoice {
   interceptors?: Interceptor[];
   interceptor_providers?: InterceptorProvider[];
@@ -16,9 +19,12 @@ export interface InterceptorChoice {
 
 export interface CallOptions extends InterceptorChoice {
   deadline?: Deadline;
-  /** Replaces :authority. */
+  /** Overrides the `:authority` header. */
   host?: string;
-  /** The call that is being served: this one takes its deadline and is cancelled with it, as far as the flags say. */
+  /**
+   * The server call on whose behalf this call is made. This call inherits its deadline and
+   * cancellation, as selected by `propagate_flags`.
+   */
   parent?: ServerSurfaceCall;
   propagate_flags?: number;
   credentials?: CallCredentials;

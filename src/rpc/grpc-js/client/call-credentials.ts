@@ -1,4 +1,5 @@
-// What proves who calls: functions that are asked for metadata with each call, and their combinations.
+// Call credentials: functions that generate authentication metadata for each call. They can be
+// composed.
 
 import { Metadata } from "../metadata.ts";
 
@@ -14,7 +15,7 @@ export type CallMetadataGenerator = (
 
 type GoogleHeaders = Record<string, string> | Iterable<[string, string]>;
 
-/** A client of google-auth-library, of any of its versions. */
+/** A client from any version of google-auth-library. */
 export type OAuth2Client =
   | { getRequestHeaders(url?: string): Promise<GoogleHeaders> }
   | {
@@ -47,7 +48,7 @@ export abstract class CallCredentials {
 
   abstract generateMetadata(options: CallMetadataOptions): Promise<Metadata>;
 
-  /** Credentials that give the metadata of both. */
+  /** Returns credentials that generate the metadata of both `this` and `other`. */
   compose(other: CallCredentials): CallCredentials {
     return new AskedCredentials(async (options) => {
       const parts = await Promise.all([this, other].map((one) => one.generateMetadata(options)));

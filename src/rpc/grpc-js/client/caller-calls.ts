@@ -1,5 +1,5 @@
-// What a caller holds of its call, an event emitter or a Node stream by the kind of method, and the listeners that turn
-// what comes into its callback and events.
+// The call objects that a client returns: an event emitter or a Node stream, depending on the kind
+// of method. This file also has the listeners that turn responses into callbacks and events.
 
 import { EventEmitter } from "node:events";
 import { Duplex, Readable, Writable } from "node:stream";
@@ -45,7 +45,7 @@ export type Call =
   | ClientWritableStream<Untyped>
   | ClientDuplexStream<Untyped, Untyped>;
 
-/** Its `call` is set when the call begins. */
+/** Creates the call object for a method. Its `call` property is set when the call starts. */
 export function callerCall(method: ClientMethodDefinition): ClientUnaryCall {
   const { requestStream, responseStream } = method;
   if (!requestStream && !responseStream) return new UnaryCall();
@@ -79,7 +79,7 @@ const ReadableCall = controlled(Readable);
 const WritableCall = controlled(Writable);
 const DuplexCall = controlled(Duplex);
 
-/** Flags come in the place of the encoding. */
+/** Implements `Writable._write`. As in grpc-js, write flags are passed in place of the encoding. */
 function write(this: CallControl, message: unknown, flags: unknown, callback: WriteCallback): void {
   this.call?.sendMessageWithContext(
     typeof flags === "number" ? { callback, flags } : { callback },
@@ -92,7 +92,7 @@ function final(this: CallControl, callback: WriteCallback): void {
   callback();
 }
 
-/** For methods with one response. */
+/** The listener for methods with a single response. It reports the result to the callback. */
 export class CallbackListener implements InterceptingListener {
   readonly #call: EventEmitter;
   readonly #path: string;
@@ -130,7 +130,9 @@ export class CallbackListener implements InterceptingListener {
   }
 }
 
-/** For methods with a stream of them. */
+/**
+ * Returns the listener for methods with a response stream. It pushes the responses into `stream`.
+ */
 export function streamListener(
   stream: Readable,
   path: string,
@@ -141,7 +143,8 @@ export function streamListener(
   return {
     onReceiveMetadata(metadata) {
       stream.emit("metadata", metadata);
-      // An error comes behind the messages: also who reads none of them shall hear of it.
+      // The status follows the messages, so start reading now. Otherwise a caller that reads no
+      // messages would never see an error.
       inflow.askLater();
     },
     onReceiveMessage: (message) => inflow.push(message),

@@ -1,6 +1,10 @@
-// One call on bytes, where grpc-js meets the transport. The transport pushes messages, grpc-js asks for each: one that
-// nobody has asked for waits here, with the transport paused. The listener is called in the caller's asynchronous context,
-// hears of the end exactly once, and never from within a method that it called itself.
+// Adapts one transport call to the byte-level call interface of grpc-js.
+//
+// The transport pushes messages, whereas grpc-js requests them one at a time. A message that has
+// not been requested is buffered here, and the transport is paused meanwhile.
+//
+// The listener runs in the caller's async context. It receives the status exactly once, and never
+// synchronously from a method that it called.
 
 import { AsyncResource } from "node:async_hooks";
 import type { EventEmitter } from "node:events";
@@ -30,27 +34,33 @@ export interface BytesCall extends Omit<InterceptingCallInterface, "sendMessage"
   setCredentials(credentials: CallCredentials): void;
 }
 
-/** What all calls of a channel share. */
+/** State shared by all calls of a channel. */
 export interface CallRoute {
   readonly transport: Transport;
   readonly target: string;
   readonly authority: string;
   readonly credentials: CallCredentials | undefined;
-  /** Of calls that wait for ready; called when the channel is closed, since its transport may go on for others. */
+  /**
+   * Callbacks that cancel wait-for-ready calls. The channel invokes them when it closes, because
+   * its transport may stay open for other channels.
+   */
   readonly waiting: Set<() => void>;
   readonly encoding: Encoding | undefined;
 }
 
-/** The context of a message that ends the stream in the same frame. */
+/** Marks a message that ends the stream in the same DATA frame. */
 export const lastMessage: MessageContext = {};
 
 const noCompressFlag = 2;
 const contextOptions = { requireManualDestroy: true };
 
-/** So many writes after the end are confirmed: who waits for one goes on, and who writes for ever comes to rest. */
+/**
+ * Maximum number of writes that are acknowledged after the call has ended. A writer that waits for
+ * its callback can continue, and an endless writer eventually stops.
+ */
 const maxLateWrites = 1_024;
 
-/** Those that only a server may give (gRPC's proposal A54). */
+/** Status codes that only a server may produce (gRFC A54). */
 const serversCodes: ReadonlySet<Status> = new Set([
   Status.OK,
   Status.INVALID_ARGUMENT,
@@ -212,7 +222,7 @@ export class ChannelCall implements BytesCall, InternalListener {
     } catch (error) {
       const given = (error as Partial<StatusObject> | undefined)?.code;
       const code = typeof given === "number" ? given : Status.UNKNOWN;
-      // Google's libraries look for these words.
+      // Google's client libraries match this text.
       const details = `Getting metadata from plugin failed with error: ${messageOf(error)}`;
       this.cancelWithStatus(serversCodes.has(code) ? Status.INTERNAL : code, details);
       throw error;
@@ -248,7 +258,11 @@ export class ChannelCall implements BytesCall, InternalListener {
     });
   }
 
-  /** What the program throws is uncaught, as with grpc-js, but does not pass through the connection that others share. */
+  /**
+   * Invokes an application callback in the caller's async context. An exception becomes uncaught,
+   * as in grpc-js. It is rethrown on the next tick so that it does not unwind through the shared
+   * connection.
+   */
   #tell<Value>(method: ((value: Value) => void) | undefined, value: Value): void {
     if (method === undefined) return;
     try {
@@ -261,7 +275,10 @@ export class ChannelCall implements BytesCall, InternalListener {
   }
 }
 
-/** 0 when it has passed; undefined when it is further away than a timer can wait. */
+/**
+ * Returns the milliseconds until the deadline: 0 if it has passed, or undefined if it is beyond the
+ * range of a timer.
+ */
 export function timeoutOf(deadline: Deadline): number | undefined {
   if (deadline === Number.POSITIVE_INFINITY) return undefined;
   const leftMs = Number(deadline) - Date.now();

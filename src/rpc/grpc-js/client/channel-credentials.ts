@@ -1,4 +1,5 @@
-// How a channel is secured: not at all, or by TLS, and then perhaps with credentials for each of its calls.
+// Channel credentials: either insecure, or TLS with optional call credentials that apply to every
+// call.
 
 import type { ConnectionOptions, PeerCertificate, SecureContext } from "node:tls";
 import { nodeTls } from "../../../io/node-modules.ts";
@@ -6,7 +7,7 @@ import { checkBuffer, tlsDefaults } from "../tls-defaults.ts";
 import { CallCredentials } from "./call-credentials.ts";
 
 export interface VerifyOptions {
-  /** Instead of the usual comparison of names. An error refuses the server. */
+  /** Replaces the default host name check. Return an error to reject the server. */
   checkServerIdentity?: (hostname: string, certificate: PeerCertificate) => Error | undefined;
   rejectUnauthorized?: boolean;
 }
@@ -16,7 +17,8 @@ export class ChannelCredentials {
   readonly callCredentials: CallCredentials | undefined;
 
   protected constructor(tls?: ConnectionOptions, callCredentials?: CallCredentials) {
-    // A subclass would believe that it secures the connection, and nobody would ask it.
+    // Portal would never call a subclass's overrides, so the subclass would silently fail to secure
+    // the connection.
     if (new.target !== ChannelCredentials)
       throw new TypeError("ChannelCredentials can not be extended: use createFromSecureContext");
     this.tls = tls;
@@ -62,7 +64,10 @@ export class ChannelCredentials {
     );
   }
 
-  /** Not promised by grpc-js, but libraries ask it. */
+  /**
+   * Returns whether the credentials use TLS. This method is internal to grpc-js, but libraries call
+   * it.
+   */
   _isSecure(): boolean {
     return this.tls !== undefined;
   }

@@ -1,5 +1,5 @@
-// A channel as grpc-js has it: its state as a number, callbacks for changes, and calls on bytes. Closing it lets the calls
-// under way finish.
+// The `Channel` of grpc-js: a numeric connectivity state, callbacks for state changes, and
+// byte-level calls. Closing a channel lets its in-flight calls finish.
 
 import { setMaxListeners } from "node:events";
 import type { ChannelState, Encoding } from "../../grpc/types.ts";
@@ -12,7 +12,7 @@ import { ChannelCredentials } from "./channel-credentials.ts";
 import { shareTransport, type TransportShare } from "./shared-transport.ts";
 import { readTarget } from "./targets.ts";
 
-/** What a client needs of a channel; pools of channels offer it too. */
+/** The channel methods that a client uses. Channel pools also implement this interface. */
 export type ChannelInterface = Pick<Channel, keyof Channel>;
 
 export class Channel {
@@ -54,7 +54,10 @@ export class Channel {
     return this.#target;
   }
 
-  /** As it was before `tryToConnect` had its effect. */
+  /**
+   * Returns the current state. With `tryToConnect`, it then starts connecting if the channel is
+   * idle.
+   */
   getConnectivityState(tryToConnect: boolean): ConnectivityState {
     if (this.#isClosed) return ConnectivityState.SHUTDOWN;
     const { transport } = this.#share;
@@ -63,7 +66,7 @@ export class Channel {
     return ConnectivityState[state];
   }
 
-  /** Calls back once: when the state is another than `known`, or with an error at the deadline. */
+  /** Calls back once: when the state differs from `known`, or with an error at the deadline. */
   watchConnectivityState(
     known: ConnectivityState,
     deadline: Deadline,
@@ -73,7 +76,8 @@ export class Channel {
     const timeoutMs = timeoutOf(deadline);
     const options = { signal: this.#closing.signal, ...(timeoutMs !== undefined && { timeoutMs }) };
     const late = () => new Error("Deadline passed without connectivity state change");
-    // Out of the promise, so that what the callback throws is an exception as any other.
+    // Call back outside the promise, so that a throwing callback causes an ordinary uncaught
+    // exception.
     this.#share.transport.watchState(ConnectivityState[known] as ChannelState, options).then(
       () => process.nextTick(callback),
       () => process.nextTick(callback, this.#isClosed ? undefined : late()),

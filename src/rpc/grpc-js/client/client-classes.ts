@@ -1,5 +1,5 @@
-// A class of clients for each service, and the tree of packages that holds them. Names come out of files: those that would
-// reach a prototype are left out.
+// Creates a client class for each service, and the tree of packages that holds the classes. The
+// names come from .proto files, so names that would modify a prototype are skipped.
 
 import type {
   MethodDefinition,
@@ -25,7 +25,10 @@ export interface GrpcObject {
   [name: string]: GrpcObject | ServiceClientConstructor | ProtobufTypeDefinition;
 }
 
-/** As they are before a tracing library wraps them: it wraps the methods of services too, and would count calls twice. */
+/**
+ * The original request methods, captured before a tracing library can wrap them. Such a library
+ * also wraps the service methods, and would otherwise count each call twice.
+ */
 const {
   makeUnaryRequest,
   makeClientStreamRequest,
@@ -47,7 +50,7 @@ export function makeClientConstructor(
   const methods = ClientOfService.prototype as ServiceClient;
   for (const [name, definition] of Object.entries(service)) {
     if (name.startsWith("$")) throw new Error("Method names cannot start with $");
-    // Frameworks read from the function what kind of method it is.
+    // Frameworks read the method's definition from the function's properties.
     const method = Object.assign(clientMethod(definition), definition);
     for (const key of [name, definition.originalName])
       if (key && !unsafeNames.has(key)) methods[key] = method;

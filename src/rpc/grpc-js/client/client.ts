@@ -1,5 +1,5 @@
-// The class that all generated clients extend: a channel, interceptors, and one way to begin each of the four kinds of
-// calls.
+// The base class of all generated clients. It holds a channel and interceptors, and starts the four
+// kinds of calls.
 
 import { ConnectivityState } from "../constants.ts";
 import type {
@@ -35,7 +35,7 @@ export interface CallProperties<Request = Untyped, Response = Untyped> {
   callback?: UnaryCallback<Response> | undefined;
 }
 
-/** May replace any part of a call before it begins. */
+/** A function that may replace any property of a call before the call starts. */
 export type CallInvocationTransformer = (properties: CallProperties) => CallProperties;
 
 export interface ClientOptions extends ChannelOptions, InterceptorChoice {
@@ -63,7 +63,10 @@ interface ClientDependencies extends InterceptorChoice {
   readonly transform: CallInvocationTransformer | undefined;
 }
 
-/** No name, which a service's method could have, and no #field, which a Proxy around the client would hide. */
+/**
+ * The key of a client's state. A string key could collide with a service method, and a #private
+ * field would be unreachable through a Proxy around the client.
+ */
 const parts = Symbol("parts");
 
 export class Client {
@@ -94,7 +97,9 @@ export class Client {
     return this[parts].channel;
   }
 
-  /** Connects, and calls back when a call could begin at once. */
+  /**
+   * Starts connecting, and calls back when the channel is ready or with an error at the deadline.
+   */
   waitForReady(deadline: Deadline, callback: (error?: Error) => void): void {
     const { channel } = this[parts];
     const look = (late?: Error): void => {
@@ -147,7 +152,10 @@ export class Client {
   }
 }
 
-/** These three are for clients whose service has a method of the same name. */
+/**
+ * Closes a client. Like `getClientChannel` and `waitForClientReady`, it also works if a service
+ * method shadows the client's own method.
+ */
 export function closeClient(client: Client): void {
   Client.prototype.close.call(client);
 }
@@ -203,7 +211,10 @@ function begin<Held extends ClientUnaryCall>(
   return held as Held;
 }
 
-/** `rest` is metadata, options and callback, of which the first two may be left out. */
+/**
+ * Parses the arguments of a call. `rest` holds the optional metadata, the optional options and the
+ * callback.
+ */
 function propertiesOf(
   channel: ChannelInterface,
   methodDefinition: ClientMethodDefinition,

@@ -1,5 +1,5 @@
-// Interceptors of the client (gRPC's proposal L5): a call that wraps the next one, with a requester for what goes out and a
-// listener for what comes in.
+// Client interceptors (gRFC L5). An `InterceptingCall` wraps the next call. Its requester
+// intercepts outbound operations, and its listener intercepts inbound events.
 
 import type { AuthContext } from "../auth-context.ts";
 import type { Status } from "../constants.ts";
@@ -9,12 +9,12 @@ import type { Metadata } from "../metadata.ts";
 import type { StatusObject } from "../statuses.ts";
 
 export interface MessageContext {
-  /** Called when the next message may follow. */
+  /** Called when the next message may be sent. */
   callback?: WriteCallback;
   flags?: number;
 }
 
-/** Who hears what comes for a call. */
+/** Receives the inbound events of a call. */
 export interface InterceptingListener {
   onReceiveMetadata(metadata: Metadata): void;
   onReceiveMessage(message: Untyped): void;
@@ -43,7 +43,7 @@ export interface InterceptingCallInterface {
   sendMessage(message: Untyped): void;
   sendMessageWithContext(context: MessageContext, message: Untyped): void;
   halfClose(): void;
-  /** Asks for one more message. */
+  /** Requests one more message. */
   startRead(): void;
   cancelWithStatus(code: Status, details: string): void;
   getPeer(): string;
@@ -110,7 +110,7 @@ export class InterceptingCall implements InterceptingCallInterface {
   }
 }
 
-/** Nothing but the number of parameters tells the two kinds of listeners apart. */
+/** Distinguishes the two kinds of listener. They differ only in the number of parameters. */
 function takesNoNext(listener: InterceptingListener | Listener): listener is InterceptingListener {
   return listener.onReceiveMetadata?.length === 1;
 }

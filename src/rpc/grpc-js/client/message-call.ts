@@ -1,5 +1,5 @@
-// The innermost call that interceptors see: messages on this side, bytes on the other. One that can not be written or read
-// ends the call.
+// The innermost call of the interceptor chain. It serializes requests and deserializes responses,
+// and ends the call if either step fails.
 
 import type { AuthContext } from "../auth-context.ts";
 import { Status } from "../constants.ts";
@@ -18,7 +18,10 @@ export class MessageCall implements InterceptingCallInterface, InterceptingListe
   readonly #call: BytesCall;
   readonly #method: ClientMethodDefinition;
   #listener: Partial<InterceptingListener> | undefined;
-  /** Of a method that takes one: it leaves together with the end of the stream. */
+  /**
+   * The request of a method without a request stream. It is held back so that it is sent together
+   * with END_STREAM.
+   */
   #request: Buffer | undefined;
   #hasResponse = false;
 
@@ -92,7 +95,7 @@ export class MessageCall implements InterceptingCallInterface, InterceptingListe
   }
 
   onReceiveStatus(status: StatusObject): void {
-    // Interceptors that try again or fall back need this turn to put in a response of their own.
+    // Retry and fallback interceptors need this callback to substitute their own response.
     if (!this.#method.responseStream && !this.#hasResponse)
       this.#listener?.onReceiveMessage?.(null);
     this.#listener?.onReceiveStatus?.(status);

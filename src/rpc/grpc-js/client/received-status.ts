@@ -1,5 +1,5 @@
-// How a call ended, from the transport's words, which are those of grpc-go, into those of grpc-js where programs are known
-// to compare them.
+// Converts the transport's final status to a grpc-js status. The transport uses grpc-go's texts, so
+// the ones that applications are known to match are translated to grpc-js's texts.
 
 import { NonstandardStatusTrailers } from "../../grpc/client/outcome.ts";
 import type { Metadata as TransportMetadata } from "../../grpc/metadata.ts";
@@ -21,7 +21,7 @@ export function receivedStatus(
 ): StatusObject {
   const metadata = receivedMetadata(trailers);
   if (code === Status.OK) return { code, details: message || "OK", metadata };
-  // Programs with grpc-js on both ends make up codes, such as 404.
+  // Applications with grpc-js on both ends use nonstandard codes, such as 404.
   if (trailers instanceof NonstandardStatusTrailers)
     return { code: trailers.code, details: message, metadata };
   const [, ours = "", theirs = ""] =

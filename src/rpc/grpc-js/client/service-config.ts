@@ -1,4 +1,5 @@
-// A service config as grpc-js takes it, which is more than the specification allows, in the specification's form.
+// Converts a grpc-js service config to the standard form. grpc-js accepts more than the
+// specification allows.
 
 import type { ServiceConfig as TransportConfig } from "../../grpc/client/service-config.ts";
 import type { Status } from "../constants.ts";
@@ -36,7 +37,7 @@ export interface ServiceConfig {
   retryThrottling?: { maxTokens: number; tokenRatio: number };
 }
 
-/** The transport checks the result. */
+/** Returns the config in the standard form. The transport validates the result. */
 export function standardConfig(
   config: Partial<ServiceConfig>,
   options: ChannelOptions,
@@ -52,11 +53,11 @@ export function standardConfig(
           : timeout,
     }),
   );
-  // There is no outlier detection: the balancer beneath it takes its place.
+  // Outlier detection is not implemented, so its child policy is used directly.
   const balancers = (config.loadBalancingConfig ?? []).flatMap(
     (one) => one.outlier_detection?.child_policy ?? one,
   );
-  // For when none of them is known.
+  // Fall back to pick_first if none of the listed policies is supported.
   if (balancers.length > 0) balancers.push({ pick_first: {} });
   return { ...config, methodConfig, loadBalancingConfig: balancers } as TransportConfig;
 }

@@ -1,5 +1,6 @@
-// The transport's channel behind channels of grpc-js. Those with equal target, credentials and options share one, as they
-// share their connections there: programs that make a client for each request, and close none, rely on it.
+// Shares transport channels among grpc-js channels that have the same target, credentials and
+// options. grpc-js shares connections in the same way. Applications that create a client per
+// request and never close it depend on this.
 
 import type { ConnectionOptions } from "node:tls";
 import { isHostName } from "../../../base/text/address.ts";
@@ -13,17 +14,23 @@ import type { Target } from "./targets.ts";
 
 export interface TransportShare {
   readonly transport: Transport;
-  /** Once. After the last one's, the connections end with their calls. */
+  /**
+   * Releases the share. Call it only once. After the last release, the connections close when their
+   * calls finish.
+   */
   release(): void;
 }
 
 type Pool = Map<string, { readonly transport: Transport; users: number }>;
 
-/** By the settings of TLS. */
+/** The transport pools, keyed by TLS options object. */
 const pools = new WeakMap<object, Pool>();
 const withoutTls = {};
 
-/** Throws when an option can not be used. */
+/**
+ * Returns a share of a matching transport, creating the transport if needed. Throws if an option is
+ * invalid.
+ */
 export function shareTransport(
   target: Target,
   tls: ConnectionOptions | undefined,
@@ -37,7 +44,7 @@ export function shareTransport(
   const serverName = options["grpc.ssl_target_name_override"] || target.host;
   const isAlone = numberOf(options, "grpc.use_local_subchannel_pool") || target.resolvers;
   const pool = poolOf(isAlone ? {} : (tls ?? withoutTls));
-  // Also options that mean nothing here: to differ in one is how programs ask for several connections.
+  // The key includes unknown options, because applications vary one to get separate connections.
   const plain = Object.entries(options).filter(([, value]) => Object(value) !== value);
   const key = JSON.stringify([target.address, plain.map(String).sort()]);
   const shared = pool.get(key) ?? {
@@ -68,7 +75,10 @@ function poolOf(owner: object): Pool {
   return pool;
 }
 
-/** The certificate must bear this name, whatever :authority says. */
+/**
+ * Returns TLS options that verify the server's certificate against `name`, regardless of
+ * `:authority`.
+ */
 function expecting(name: string, tls: ConnectionOptions): ConnectionOptions {
   const { checkServerIdentity = nodeTls().checkServerIdentity } = tls;
   return {

@@ -1,5 +1,6 @@
-// What a channel's target means: addresses that the transport knows, or a name for a resolver that the program has
-// registered. Any other is no error until a call is made, which then fails with the reason.
+// Parses a channel's target, which is either an address that the transport understands or a name
+// for a resolver that the application has registered. An invalid target does not throw. Instead,
+// each call fails with the reason.
 
 import { invokeCallback } from "../../../base/async/invoke-callback.ts";
 import { formatAddress, hostOf } from "../../../base/text/address.ts";
@@ -10,12 +11,14 @@ import { messageOf, type StatusObject } from "../statuses.ts";
 import { type ServiceConfig, standardConfig } from "./service-config.ts";
 
 export interface Target {
-  /** With its scheme. */
+  /** The target, including its scheme. */
   readonly name: string;
-  /** For the transport, with the resolver that it needs for it. */
+  /**
+   * The target to pass to the transport, together with `resolvers` if it needs a custom resolver.
+   */
   readonly address: string;
   readonly resolvers?: Resolvers;
-  /** What the server is called, in certificates and for credentials. */
+  /** The server's host name, used for certificate checks and call credentials. */
   readonly host: string;
 }
 
@@ -46,7 +49,7 @@ export interface ResolverConstructor {
   getDefaultAuthority(target: GrpcUri): string;
 }
 
-/** For the whole process, as in grpc-js. */
+/** Registered resolvers by scheme. The registry is process-wide, as in grpc-js. */
 const registered = new Map<string, ResolverConstructor>();
 
 export function registerResolver(scheme: string, resolver: ResolverConstructor): void {
@@ -63,7 +66,7 @@ export function readTarget(text: string, options: ChannelOptions): Target {
   }
   const name = /^(dns|ipv4|ipv6|unix|unix-abstract)$/.test(scheme) ? text : `dns:${text}`;
   try {
-    // The transport would let such a scheme decide about TLS, against the credentials.
+    // The transport would turn TLS on or off based on this scheme, overriding the credentials.
     if (/^https?:\/\//i.test(text)) throw new Error(`write it without ${scheme}://`);
     return { name, address: text, host: parseTargets(text, 443)[0]?.host || "localhost" };
   } catch (error) {

@@ -1,5 +1,6 @@
-// The addresses that a server listens on, by the names that it was given for them. A host name is all of its addresses, on
-// one port; it is bound when one of them is.
+// Tracks the addresses that a server listens on, keyed by the name passed to `bindAsync`. A host
+// name is bound on all of its IP addresses with the same port. Binding succeeds if at least one of
+// them succeeds.
 
 import { isDeepStrictEqual } from "node:util";
 import { isHostName } from "../../../base/text/address.ts";
@@ -28,7 +29,10 @@ export class BoundPorts {
     return [...this.#bindings].some(({ listeners }) => listeners.length > 0);
   }
 
-  /** Resolves with the port, which is 1 for a unix socket. To bind the same twice is no error. */
+  /**
+   * Binds an address and resolves with the port, which is 1 for a Unix socket. Binding the same
+   * address again with the same options succeeds.
+   */
   async bind(address: string, options: GrpcListenOptions): Promise<number> {
     const endpoints = parseTargets(address, defaultPort);
     const known = address.endsWith(":0") ? undefined : this.#find(address);
@@ -48,7 +52,10 @@ export class BoundPorts {
     return this.#find(address)?.listeners ?? [];
   }
 
-  /** Who is still binding it fails. To close its listeners is left to the caller. */
+  /**
+   * Removes a binding, which makes a pending `bind` for it fail. The caller must close its
+   * listeners.
+   */
   forget(address: string): void {
     this.#bindings.delete(this.#find(address) as Binding);
   }
@@ -69,7 +76,8 @@ export class BoundPorts {
     const places = (await Promise.all(endpoints.map(addressesOf))).flat();
     const failures: string[] = [];
     for (const { host, port, path } of places) {
-      // With port 0, all addresses use the port that the first one got, and it belongs to this process.
+      // With port 0, all addresses use the port assigned to the first one, and the port is not
+      // shared with other cluster workers.
       const place =
         path === undefined
           ? { host, port: port || (listeners[0]?.port ?? 0), exclusive: port === 0 }

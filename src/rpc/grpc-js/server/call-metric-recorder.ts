@@ -1,4 +1,5 @@
-// What one call tells its caller's balancer of the server's load (gRPC's proposal A51).
+// Records per-call load metrics, which are sent to the client's load balancer in a trailer (gRFC
+// A51).
 
 import { OrcaLoadReport } from "../../../wire/generated/orca.ts";
 

@@ -1,4 +1,5 @@
-// Serves connections that the program has accepted itself, after TLS where the credentials have it.
+// Serves connections that the application has accepted itself. It performs the TLS handshake first
+// if the credentials use TLS.
 
 import type { Duplex } from "node:stream";
 import type { TlsOptions } from "node:tls";
@@ -7,9 +8,9 @@ import type { Acceptor } from "../../http2/listener.ts";
 
 export interface ConnectionInjector {
   injectConnection(connection: Duplex): void;
-  /** Sends away who is connected. */
+  /** Gracefully closes the current connections. Their calls have `graceTimeMs` to finish. */
   drain(graceTimeMs: number): void;
-  /** Takes no more. Calls under way finish. */
+  /** Stops accepting connections. In-flight calls are allowed to finish. */
   destroy(): void;
 }
 
@@ -17,7 +18,7 @@ export function connectionInjector(
   acceptor: Acceptor,
   tls: TlsOptions | undefined,
 ): ConnectionInjector {
-  // It never listens, and only shakes hands.
+  // This server never listens. It only performs TLS handshakes.
   const secure =
     tls &&
     nodeTls().createServer(

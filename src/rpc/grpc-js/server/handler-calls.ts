@@ -1,5 +1,5 @@
-// What a handler holds of its call: an event emitter or a Node stream, by the kind of method. A stream of responses that
-// ends, fails or is destroyed always gives its call a status.
+// The call objects that handlers receive: an event emitter or a Node stream, depending on the kind
+// of method. A response stream always sends a status, whether it ends, fails or is destroyed.
 
 import { EventEmitter } from "node:events";
 import { Duplex, Readable, Writable } from "node:stream";
@@ -12,7 +12,10 @@ import type { CallFacts, ServerInterceptingCallInterface } from "./server-interc
 
 export type ServerSurfaceCall = EventEmitter &
   Omit<CallFacts, "getConnectionInfo"> & {
-    /** True once the call is over, with the event "cancelled". */
+    /**
+     * Becomes true when the call ends for any reason. The "cancelled" event is emitted at the same
+     * time.
+     */
     cancelled: boolean;
     readonly metadata: Metadata;
     sendMetadata(metadata: Metadata): void;
@@ -37,7 +40,7 @@ export function handlerCall(
   const { path, requestStream, responseStream } = method;
   if (!requestStream && !responseStream) return new UnaryCall(path, call, metadata, request);
   const Stream = requestStream ? (responseStream ? DuplexCall : ReadableCall) : WritableCall;
-  // It is destroyed when the call is over, and no sooner.
+  // Disable autoDestroy: the stream must not be destroyed before the call has ended.
   const stream = new Stream(path, call, metadata, request, {
     objectMode: true,
     autoDestroy: false,
@@ -69,7 +72,10 @@ function served(Base: new (options?: object) => EventEmitter) {
       this.request = request;
     }
 
-    /** Streams call the handler's listeners from ticks of their own, where an exception would end the process. */
+    /**
+     * Catches exceptions from the handler's listeners. Streams emit events on their own ticks,
+     * where an exception would crash the process.
+     */
     override emit(event: string | symbol, ...args: unknown[]): boolean {
       try {
         return super.emit(event, ...args);
@@ -118,7 +124,10 @@ const ReadableCall = served(Readable);
 const WritableCall = served(Writable);
 const DuplexCall = served(
   class extends Duplex {
-    /** Who leaves the loop over the requests can still answer. */
+    /**
+     * Keeps the stream open when a handler leaves its loop over the requests, so that it can still
+     * respond.
+     */
     override [Symbol.asyncIterator]() {
       return this.iterator({ destroyOnReturn: false });
     }
@@ -142,7 +151,7 @@ function respondBy(
   stream._final = (callback) => {
     isWritten = true;
     callback();
-    // An error that is emitted right after `end()` still counts.
+    // Defer the status, so that an error emitted right after `end()` still takes effect.
     process.nextTick(send);
   };
   stream.end = (...args: Untyped[]) => {
@@ -155,7 +164,8 @@ function respondBy(
     send();
     callback(error);
   };
-  // To emit an error is how a handler fails: behind what it has written, if the stream can still write that.
+  // A handler fails a call by emitting an error. The status follows the messages already written,
+  // unless the stream can no longer flush them.
   stream.on("error", (error) => {
     status = statusOfFailure(error ?? {});
     if (stream.errored) send();

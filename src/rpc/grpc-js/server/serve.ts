@@ -1,5 +1,5 @@
-// From a call to its handler, through the interceptors. The handler begins when its one request is there, or at once if it
-// reads a stream of them.
+// Passes a call through the interceptors to its handler. The handler starts once its single request
+// has arrived, or immediately if the method has a request stream.
 
 import { type Readable, Stream } from "node:stream";
 import { afterPromises } from "../after-promises.ts";
@@ -57,15 +57,15 @@ export interface UntypedServiceImplementation {
   [name: string]: UntypedHandleCall;
 }
 
-/** A server, to who only adds a service to it. */
+/** The part of a server that is needed to add a service. */
 export interface ServiceHost {
   addService(service: ServiceDefinition, handlers: UntypedServiceImplementation): void;
 }
 
 export interface ServedMethod extends MethodSettings {
-  /** Under this name, tracing libraries put their own in its place. */
+  /** The handler. Tracing libraries replace this property by name. */
   func: (call: Untyped, callback?: Untyped) => unknown;
-  /** The first is nearest to the network. */
+  /** The interceptors. The first one is closest to the network. */
   readonly interceptors: readonly ServerInterceptor[];
 }
 

@@ -1,6 +1,8 @@
-// One call on the server, where the transport meets grpc-js: bytes on that side, messages on this. A message that nobody
-// has asked for waits here, with the transport paused. The first status ends the call and later ones are ignored; what the
-// program throws ends its own call, and no other.
+// Adapts one server call of the transport to grpc-js, and converts between bytes and messages.
+//
+// A message that has not been requested is buffered here, and the transport is paused meanwhile.
+// The first status ends the call, and later ones are ignored. An exception from application code
+// fails only its own call.
 
 import type { StatusCode } from "../../../base/status.ts";
 import { parseAddress } from "../../../base/text/address.ts";
@@ -29,7 +31,7 @@ import type {
 
 export interface MethodSettings {
   readonly definition: ServerMethodDefinition;
-  /** What is recorded of the load goes into the trailers. */
+  /** Whether the recorded load metrics are sent in the trailers. */
   readonly reportsLoad: boolean;
 }
 
@@ -60,7 +62,7 @@ export abstract class ServedCall<Raw extends ServerCall = ServerCall>
     details: string,
     trailers: TransportMetadata | undefined,
   ): void;
-  /** The message that waited is gone. */
+  /** Called when no message is buffered any longer. */
   protected onRoom(): void {}
 
   start(listener: InterceptingServerListener): void {
@@ -108,7 +110,10 @@ export abstract class ServedCall<Raw extends ServerCall = ServerCall>
     this.finish(code ?? Status.UNKNOWN, String(details ?? ""), trailers);
   }
 
-  /** The call is over, whoever ended it. The listener hears so after the events of its streams. */
+  /**
+   * Marks the call as ended, for any reason. The listener is notified after its streams have
+   * emitted their pending events.
+   */
   onCancel(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
@@ -145,7 +150,10 @@ export abstract class ServedCall<Raw extends ServerCall = ServerCall>
     return this.#load;
   }
 
-  /** Hands over what is there, as long as it is asked for. Not entered twice. */
+  /**
+   * Delivers the buffered message or the half-close if the listener has requested it. Reentrant
+   * calls return immediately.
+   */
   protected deliver(): void {
     if (this.#isDelivering) return;
     this.#isDelivering = true;
@@ -192,7 +200,10 @@ export abstract class ServedCall<Raw extends ServerCall = ServerCall>
   }
 }
 
-/** Its request is whole when it begins, and its response leaves together with the status. */
+/**
+ * A unary call. Its request is complete when the call starts, and its response is sent together
+ * with the status.
+ */
 export class ServedUnaryCall extends ServedCall<RawUnaryCall> {
   #response: Buffer | undefined;
 
@@ -226,7 +237,8 @@ export class ServedStreamCall extends ServedCall<RawStreamCall> implements RawSt
   constructor(raw: RawStreamCall, method: MethodSettings) {
     super(raw, method);
     if (!method.definition.requestStream) return;
-    // In grpc-js the requests end when the caller leaves, and that is where handlers clean up.
+    // In grpc-js the request stream ends when the client cancels, and handlers rely on that to
+    // clean up.
     const { signal } = raw as RawStreamCall & CallContext;
     signal.onabort = () => {
       if (signal.reason?.code === Status.CANCELLED && this.input === "open") this.onHalfClose();
@@ -254,7 +266,8 @@ export class ServedStreamCall extends ServedCall<RawStreamCall> implements RawSt
 
   protected write(message: Buffer, onWritten: () => void): void {
     const hasRoom = this.raw.write(message, 0, message.length);
-    // A message that is too large ends the call, and while that is being opened the transport has nobody to tell.
+    // An oversized message ends the call. If that happens while the call is being opened, the
+    // transport has no handler to notify yet.
     if (this.raw.cancelled) this.onCancel();
     else if (hasRoom) onWritten();
     else this.#onWritten.push(onWritten);
@@ -269,7 +282,10 @@ export class ServedStreamCall extends ServedCall<RawStreamCall> implements RawSt
   }
 }
 
-/** What went wrong inside is for whoever runs the server, not for the caller. */
+/**
+ * Fails a call after application code has thrown. The details are logged for the operator and are
+ * not sent to the client.
+ */
 export function failByException(
   call: ServerInterceptingCallInterface,
   path: string,
@@ -279,7 +295,7 @@ export function failByException(
   call.sendStatus({ code: Status.UNKNOWN, details: "Unknown error", metadata: null });
 }
 
-/** Neither for a unix socket. */
+/** Splits an address into host and port. Both are undefined for a Unix socket. */
 function hostAndPort(address = ""): [host?: string, port?: number] {
   const parsed = parseAddress(address);
   return typeof parsed === "string" ? [] : [parsed.host, parsed.port];

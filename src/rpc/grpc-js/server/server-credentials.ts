@@ -1,4 +1,4 @@
-// How one address of a server is secured.
+// Server credentials, which define how one address of a server is secured.
 
 import type { TlsOptions } from "node:tls";
 import { checkBuffer, tlsDefaults } from "../tls-defaults.ts";
@@ -12,7 +12,8 @@ export class ServerCredentials {
   readonly #tls: TlsOptions | undefined;
 
   protected constructor(tls?: TlsOptions) {
-    // A subclass would believe that it secures the connections, and nobody would ask it.
+    // Portal would never call a subclass's overrides, so the subclass would silently fail to secure
+    // the connections.
     if (new.target !== ServerCredentials)
       throw new TypeError("ServerCredentials can not be extended: use createSsl");
     this.#tls = tls;
@@ -22,7 +23,10 @@ export class ServerCredentials {
     return new ServerCredentials();
   }
 
-  /** With `checkClientCertificate` only those get in whose certificates lead to `rootCerts`. */
+  /**
+   * Creates TLS credentials. With `checkClientCertificate`, clients must present a certificate that
+   * chains to `rootCerts`.
+   */
   static createSsl(
     rootCerts: Buffer | null,
     keyCertPairs: KeyCertPair[],
@@ -45,12 +49,18 @@ export class ServerCredentials {
     });
   }
 
-  /** No property, so that a program that logs its settings does not log its keys. */
+  /**
+   * The TLS options. This is a getter so that logging the credentials does not print the private
+   * keys.
+   */
   get tls(): TlsOptions | undefined {
     return this.#tls;
   }
 
-  /** Not promised by grpc-js, but libraries ask it. */
+  /**
+   * Returns whether the credentials use TLS. This method is internal to grpc-js, but libraries call
+   * it.
+   */
   _isSecure(): boolean {
     return this.#tls !== undefined;
   }

@@ -1,5 +1,6 @@
-// Interceptors of the server (gRPC's proposal L112): a call that wraps the one nearer to the network, with a listener for
-// what comes in and a responder for what goes out.
+// Server interceptors (gRFC L112). A `ServerInterceptingCall` wraps the call that is closer to the
+// network. Its listener intercepts inbound events, and its responder intercepts outbound
+// operations.
 
 import type { AuthContext } from "../auth-context.ts";
 import type { Deadline, Hook, ServerMethodDefinition, Untyped } from "../definitions.ts";
@@ -12,7 +13,7 @@ export interface InterceptingServerListener {
   onReceiveMetadata(metadata: Metadata): void;
   onReceiveMessage(message: Untyped): void;
   onReceiveHalfClose(): void;
-  /** Comes last for every call, however it ended. */
+  /** Called last on every call, regardless of how the call ended. */
   onCancel(): void;
 }
 
@@ -40,7 +41,7 @@ export interface ConnectionInfo {
   remotePort?: number | undefined;
 }
 
-/** What interceptors and handlers alike can ask of their call. */
+/** Information about a call that is available to both interceptors and handlers. */
 export interface CallFacts {
   getPeer(): string;
   getDeadline(): Deadline;
@@ -52,10 +53,10 @@ export interface CallFacts {
 
 export interface ServerInterceptingCallInterface extends CallFacts {
   start(listener: InterceptingServerListener): void;
-  /** Asks for one more message, or their end. */
+  /** Requests one more message, or the end of the request stream. */
   startRead(): void;
   sendMetadata(metadata: Metadata): void;
-  /** Calls back when the next one may follow. */
+  /** Sends a message, and calls back when the next one may be sent. */
   sendMessage(message: Untyped, callback: () => void): void;
   sendStatus(status: PartialStatusObject): void;
 }
@@ -137,7 +138,7 @@ function hooked(
   inner: InterceptingServerListener,
 ): InterceptingServerListener {
   const incoming = new InOrder();
-  // What a hook passes on after the end reaches nobody.
+  // Values that a hook forwards after the call has ended are dropped.
   let open: InterceptingServerListener | undefined = inner;
   return {
     onReceiveMetadata: (metadata) =>

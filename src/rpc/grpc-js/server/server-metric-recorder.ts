@@ -1,4 +1,5 @@
-// The load of a whole server, sent again and again to balancers that ask for it (gRPC's proposal A51).
+// Records server-wide load metrics, and streams them periodically to load balancers that subscribe
+// (gRFC A51).
 
 import {
   OpenRcaServiceDefinition,
@@ -10,7 +11,7 @@ import { definitionOf } from "../own-services.ts";
 import type { ServerWritableStream } from "./handler-calls.ts";
 import type { ServiceHost } from "./serve.ts";
 
-/** Clients ask for what they like. */
+/** Lower limit on the report interval, which clients choose. */
 const minIntervalMs = 100;
 
 export class ServerMetricRecorder {

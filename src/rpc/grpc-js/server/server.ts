@@ -1,4 +1,5 @@
-// A server as grpc-js has it: services may come and go at any time, and it serves as soon as a port is bound.
+// The `Server` of grpc-js. Services can be added and removed at any time, and serving starts as
+// soon as a port is bound.
 
 import { GrpcServer } from "../../grpc/server/server.ts";
 import { listed } from "../channelz.ts";
@@ -31,7 +32,10 @@ export class Server {
   readonly #options: ServerOptions;
   readonly #transport: GrpcServer;
   readonly #ports: BoundPorts;
-  /** By path. No #field: tracing libraries reach into it. */
+  /**
+   * The registered methods by path. This is not a #private field because tracing libraries access
+   * it.
+   */
   private readonly handlers = new Map<string, ServedMethod>();
   #isStarted = false;
   #isShutDown = false;
@@ -43,7 +47,10 @@ export class Server {
     if (numberOf(this.#options, "grpc.enable_channelz") !== 0) listed.servers.add(this.#transport);
   }
 
-  /** Methods without a handler answer UNIMPLEMENTED. Throws when one is there already. */
+  /**
+   * Adds a service. Methods without a handler return UNIMPLEMENTED. Throws if a method is already
+   * registered.
+   */
   addService(service: ServiceDefinition, handlers: UntypedServiceImplementation): void {
     if (!isObject(service) || !isObject(handlers))
       throw new Error("addService() requires two objects as arguments");
@@ -53,7 +60,7 @@ export class Server {
       const { path, originalName = name, responseSerialize, requestDeserialize } = method;
       const handler =
         (handlers[name] ?? handlers[originalName])?.bind(handlers) ?? unimplemented(name);
-      // By the public method, which tracing libraries wrap.
+      // Go through the public method, because tracing libraries wrap it.
       if (
         this.register(path, handler, responseSerialize, requestDeserialize, typeOf(method)) ===
         false
@@ -68,7 +75,10 @@ export class Server {
     for (const { path } of Object.values(service)) this.unregister(path);
   }
 
-  /** `type` is "unary", "clientStream", "serverStream" or "bidi". False when the path is taken. */
+  /**
+   * Registers one method. `type` is "unary", "clientStream", "serverStream" or "bidi". Returns
+   * false if the path is already registered.
+   */
   register<Request, Response>(
     path: string,
     handler: HandleCall<Request, Response>,
@@ -102,7 +112,10 @@ export class Server {
     return this.handlers.delete(path);
   }
 
-  /** `address` is `host:port` or `unix:path`; port 0 takes a free one. */
+  /**
+   * Starts listening on `address`, which is `host:port` or `unix:path`. Port 0 picks a free port,
+   * and the callback receives the bound port.
+   */
   bindAsync(
     address: string,
     credentials: ServerCredentials,
@@ -111,7 +124,8 @@ export class Server {
     if (this.#isShutDown) throw new Error("bindAsync called after shutdown");
     if (typeof address !== "string") throw new TypeError("port must be a string");
     if (typeof callback !== "function") throw new TypeError("callback must be a function");
-    // Out of the promise, so that what the callback throws is an exception as any other.
+    // Call back outside the promise, so that a throwing callback causes an ordinary uncaught
+    // exception.
     this.#ports.bind(address, this.#listenOptions(credentials)).then(
       (port) => process.nextTick(callback, null, port),
       (error) => process.nextTick(callback, error, 0),
@@ -123,26 +137,32 @@ export class Server {
     return connectionInjector(this.#transport.acceptor(options), tls);
   }
 
-  /** Listens there no more. Calls under way finish. */
+  /** Stops listening on an address. In-flight calls are allowed to finish. */
   unbind(address: string): void {
     for (const listener of this.#ports.listenersOf(address))
       void listener.close(Number.POSITIVE_INFINITY);
     this.#ports.forget(address);
   }
 
-  /** Sends away who is connected there, and goes on listening. */
+  /**
+   * Gracefully closes the current connections on an address, but keeps listening. Their calls have
+   * `graceTimeMs` to finish.
+   */
   drain(address: string, graceTimeMs: number): void {
     for (const listener of this.#ports.listenersOf(address)) void listener.drain(graceTimeMs);
   }
 
-  /** @deprecated `bindAsync` is enough. */
+  /** @deprecated The server starts serving as soon as `bindAsync` completes. */
   start(): void {
     if (!this.#ports.isListening) throw new Error("server must be bound in order to start");
     if (this.#isStarted) throw new Error("server is already started");
     this.#isStarted = true;
   }
 
-  /** Calls back when the calls under way have finished, or `forceShutdown` has ended them. */
+  /**
+   * Shuts down gracefully. Calls back when the in-flight calls have finished or `forceShutdown` has
+   * ended them.
+   */
   tryShutdown(callback: (error?: Error) => void): void {
     void this.#shutDown(Number.POSITIVE_INFINITY).then(
       () => callback && process.nextTick(callback),

@@ -1,4 +1,5 @@
-// The layer and grpc-js itself, for tests that hold both to the same expectations, and a service whose messages are JSON.
+// Test helpers that run the same tests against Portal's layer and the real grpc-js, using a service
+// with JSON messages.
 
 import { promisify } from "node:util";
 import * as original from "@grpc/grpc-js";
@@ -49,7 +50,7 @@ export const echo: Handlers = {
   both: (call) => call.pipe(call),
 };
 
-/** A server and a client for it, which end with the test. */
+/** Starts a server and a client for it. Both are closed when the test ends. */
 export async function start(
   grpc: Library,
   handlers: Handlers,
@@ -80,14 +81,14 @@ export function dial(
   return client as unknown as JsonClient;
 }
 
-/** A unary call's error, or else its response. */
+/** Makes a unary call and resolves with its error or its response. */
 export function ask(client: JsonClient, ...args: unknown[]): Promise<Untyped> {
   return new Promise((resolve) =>
     client.one(...args, (error: unknown, response: unknown) => resolve(error ?? response)),
   );
 }
 
-/** What a stream of responses emits, up to its end. */
+/** Collects the events of a response stream until it ends. */
 export function eventsOf(call: layer.ClientReadableStream<Untyped>): Promise<unknown[]> {
   const events: unknown[] = [];
   call.on("metadata", () => events.push("metadata"));
