@@ -12,7 +12,7 @@ function frame(type: number, payload: Uint8Array): Buffer {
   return Buffer.concat([header, payload]);
 }
 
-/** What the reader finds when `bytes` come in pieces of these lengths. */
+/** Feeds `bytes` to the reader in chunks of the given lengths, and returns its results. */
 function readAll(reader: FrameReader, bytes: Buffer, cuts: readonly number[]): string[] {
   const found: string[] = [];
   let at = 0;

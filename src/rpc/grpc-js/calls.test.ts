@@ -94,7 +94,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     expect(await failure(service.one.path, encode, () => JSON.parse("{"))).toMatch(
       "13 INTERNAL: Response message parsing error",
     );
-    // There, such a call never ends.
+    // In grpc-js, such a call never ends.
     if (grpc === layer)
       expect(await failure(service.down.path, encode, decode)).toBe(
         "12 UNIMPLEMENTED: Too many responses received",

@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import type { InterceptingListener, Interceptor, ServerInterceptor } from "./names.ts";
 import { ask, dial, echo, eventsOf, libraries, metadataOf, start } from "./testing/libraries.ts";
 
-/** A hook that notes its turn, and passes on what it got. */
+/** Returns a hook that records its invocation and forwards the value. */
 function noting(turns: string[], name: string) {
   return <Value>(value: Value, next: (value: Value) => void) => {
     turns.push(name);
@@ -11,7 +11,7 @@ function noting(turns: string[], name: string) {
   };
 }
 
-/** Even numbers take longer than odd ones. */
+/** Forwards a value asynchronously. Even numbers take longer than odd ones. */
 function slowly<Value>(value: Value, next: (value: Value) => void): void {
   setTimeout(next, Number(value) % 2 === 1 ? 0 : 4, value);
 }

@@ -6,7 +6,7 @@ import { ErrorCode, type Http2Stream } from "./types.ts";
 const CALM = ErrorCode.ENHANCE_YOUR_CALM;
 const NOTHING = Buffer.alloc(0);
 
-/** Sends `count` copies of what `make` gives, in chunks, until the server has had enough. */
+/** Sends up to `count` frames from `make` in batches, and stops when the server sends GOAWAY. */
 async function flood(peer: RawPeer, count: number, make: (i: number) => Buffer): Promise<void> {
   for (let i = 0; i < count && peer.goAwayCode < 0; i += 1_000) {
     const frames: Buffer[] = [];

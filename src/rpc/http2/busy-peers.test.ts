@@ -1,4 +1,4 @@
-// What busy, well-meaning peers do, and what must therefore be cheap and allowed.
+// Tests that the behaviour of busy but legitimate peers is allowed and cheap.
 
 import { expect, it } from "vitest";
 import { FrameType } from "./frames.ts";

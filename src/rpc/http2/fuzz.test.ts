@@ -11,10 +11,11 @@ import {
   uint32,
 } from "./session-testing.ts";
 
-// Broken input from a seed: valid conversations with bytes flipped, cut, repeated, and frames made of
-// noise. Nothing may throw, nothing may grow without bound, and a session always ends in a clean state.
+// Seeded fuzz tests. The input is valid traffic with corrupted or truncated bytes, mixed with
+// random frames. A session must not throw or grow without bound, and must always end in a clean
+// state.
 
-/** mulberry32: the same numbers for the same seed. */
+/** Returns a seeded pseudorandom generator (mulberry32). */
 function randomOf(seed: number): (below: number) => number {
   let state = seed >>> 0;
   return (below) => {
@@ -44,11 +45,11 @@ function someHeaders(random: Random): string[] {
   return list;
 }
 
-/** A conversation under way: what the next sensible frames are. */
+/** The state of a generated conversation, from which the next valid frame is derived. */
 interface Talk {
   readonly random: Random;
   readonly peer: RawPeer;
-  /** One frame in so many is nonsense. */
+  /** On average, one in this many frames is invalid. */
   readonly calmness: number;
   nextId: number;
 }

@@ -10,7 +10,7 @@ function decodeHex(decoder: HpackDecoder, hex: string): readonly string[] | unde
   return decoder.decode(bytes, 0, bytes.length, 0)?.list;
 }
 
-// RFC 7541 C.3 and C.4: the same three requests, plain and Huffman coded.
+// RFC 7541 C.3 and C.4: the same three requests, without and with Huffman coding.
 const requests = [
   [":method", "GET", ":scheme", "http", ":path", "/", ":authority", "www.example.com"],
   // biome-ignore format: one request a line

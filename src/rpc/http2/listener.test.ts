@@ -73,7 +73,7 @@ function http1Get(options: http.RequestOptions, body?: string): Promise<string> 
   });
 }
 
-/** A self-signed certificate for localhost, made for this run. */
+/** Creates a self-signed certificate for localhost. */
 async function makeCertificate(): Promise<{ key: string; cert: string }> {
   const { key, certificate } = await makeSelfSigned(["localhost"], 1, new Date());
   return { key, cert: certificate };

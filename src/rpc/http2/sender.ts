@@ -1,6 +1,9 @@
-// The output side of a session: encodes header blocks in the order in which they leave, cuts data into
-// frames within both flow-control windows, and takes turns between streams that have data queued.
-// Invariant: a stream with queued bytes, an id and an open window is in the ready list, once.
+// The output side of a session. It encodes header blocks in the order in which they are sent,
+// splits data into frames within both flow-control windows, and serves streams with queued data
+// round-robin.
+//
+// Invariant: a stream that has queued bytes, an id and an open window is in the ready list exactly
+// once.
 
 import type { Output } from "../../io/net/output.ts";
 import {
@@ -18,13 +21,18 @@ import { type EncodedBlock, HpackEncoder } from "./hpack-encoder.ts";
 import { SendQueue, type Stream, type StreamSender, StreamState } from "./stream.ts";
 import type { HeaderList, PreparedHeaders } from "./types.ts";
 
-/** Room reserved for the trailers of a unary reply; prepared trailers need a byte or a few. */
+/**
+ * Space reserved for each header block of a unary response. A prepared list usually encodes to a
+ * few bytes.
+ */
 const smallBlockBytes = 64;
-/** Messages up to this size are copied behind their prefix when they must be queued. */
+/**
+ * When a message up to this size must be queued, it is copied into one buffer with its gRPC prefix.
+ */
 const maxJoinedMessageBytes = 4_096;
 
 export interface SenderOwner {
-  /** We have sent END_STREAM. */
+  /** Called after END_STREAM has been sent. */
   onLocalEnd(stream: Stream): void;
 }
 
@@ -39,12 +47,12 @@ export class Sender implements StreamSender {
   readonly encoder: HpackEncoder;
   /** The connection's send window. */
   window = defaultWindowBytes;
-  /** The largest frame that we send. */
+  /** Maximum payload size of the frames that we send. */
   frameBytesMax = defaultFrameBytes;
   framesSent = 0;
-  /** Payload bytes sent; only grows. */
+  /** Total DATA payload bytes sent. */
   dataBytesSent = 0;
-  /** Bytes queued in all streams. */
+  /** Bytes queued across all streams. */
   queuedBytes = 0;
   readonly #owner: SenderOwner;
   readonly #limits: SenderLimits;
@@ -169,21 +177,21 @@ export class Sender implements StreamSender {
     this.trailers(stream, trailers);
   }
 
-  /** A client stream got its id and its HEADERS are written: what was queued meanwhile follows. */
+  /** Sends the data that was queued before a client stream got its id and wrote its HEADERS. */
   opened(stream: Stream): void {
     if (stream.bufferedBytes > 0) this.#makeReady(stream);
     else if ((stream.state & StreamState.END_QUEUED) !== 0) this.#finishQueue(stream);
     this.pump();
   }
 
-  /** The stream's send window grew. */
+  /** Schedules a stream's queued data if its send window is open. */
   windowOpened(stream: Stream): void {
     if (stream.bufferedBytes > 0 && stream.sendWindow > 0 && stream.id !== 0) {
       this.#makeReady(stream);
     }
   }
 
-  /** Forgets what is queued. */
+  /** Discards a stream's queued output. */
   drop(stream: Stream): void {
     this.queuedBytes -= stream.bufferedBytes;
     stream.bufferedBytes = 0;
@@ -204,7 +212,7 @@ export class Sender implements StreamSender {
     this.output.length = writeUint32(bytes, from, increment);
   }
 
-  /** SETTINGS, PING, GOAWAY: a frame whose payload is at hand. */
+  /** Writes a connection-level frame (SETTINGS, PING or GOAWAY) with the given payload. */
   controlFrame(type: number, flags: number, payload: Uint8Array, start: number, end: number): void {
     const at = this.output.reserve(frameHeaderBytes + end - start);
     const bytes = this.output.bytes;
@@ -212,7 +220,10 @@ export class Sender implements StreamSender {
     this.output.length = copyBytes(bytes, from, payload, start, end);
   }
 
-  /** Sends queued data, a frame a stream in turn, as far as the windows and the socket allow. */
+  /**
+   * Sends queued data round-robin, one frame per stream, as far as the windows and the socket
+   * allow.
+   */
   pump(): void {
     if (this.#pumping) return;
     this.#pumping = true;
@@ -307,7 +318,10 @@ export class Sender implements StreamSender {
     }
   }
 
-  /** May go out at once: nothing before it, windows open, the socket not behind. */
+  /**
+   * Returns whether `length` bytes can be sent immediately as one frame. That requires an empty
+   * queue, open windows and an uncongested socket.
+   */
   #fits(stream: Stream, length: number): boolean {
     return (
       (length <= stream.sendWindow &&
@@ -357,7 +371,9 @@ export class Sender implements StreamSender {
     this.#owner.onLocalEnd(stream);
   }
 
-  /** HEADERS, and CONTINUATION when the block is longer than a frame. */
+  /**
+   * Writes a HEADERS frame, followed by CONTINUATION frames if the block does not fit in one frame.
+   */
   #block(streamId: number, block: EncodedBlock, endStream: boolean): void {
     const output = this.output;
     let from = 0;
@@ -379,7 +395,7 @@ export class Sender implements StreamSender {
 
 const EMPTY = new Uint8Array(0);
 
-/** A DATA frame that holds one whole gRPC message. */
+/** Writes a DATA frame that holds one complete gRPC message. */
 function writeMessageFrame(
   target: Buffer,
   at: number,

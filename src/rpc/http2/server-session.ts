@@ -1,5 +1,6 @@
-// The server's end of a connection: opens a stream for every well-formed request within the limits and
-// hands it to the handler; everything else is refused, reset or ends the connection.
+// The server side of an HTTP/2 connection. It opens a stream for each well-formed request within
+// the limits and passes it to the handler. Any other request gets an error response, a stream error
+// or a connection error.
 
 import type { Connection } from "../../io/net/network.ts";
 import { maxStreamId, readUint32 } from "./frames.ts";
@@ -10,7 +11,10 @@ import { SessionHost } from "./session-host.ts";
 import { Stream, StreamState } from "./stream.ts";
 import { ErrorCode, errorCodeName, type Http2Options, type ServerHandler } from "./types.ts";
 
-/** What gRPC's libraries take by default. Longer lists of one listener may hold half of `totalBytesMax` together. */
+/**
+ * Header lists up to this size, the default limit of gRPC libraries, are exempt from the budget.
+ * The larger lists of a listener may together use half of `totalBytesMax`.
+ */
 const uncountedListBytes = 8 << 10;
 const noRoomText = "too many bytes of headers are under way; try again";
 
@@ -18,13 +22,16 @@ export class ServerSession extends Session {
   readonly isServer = true;
   readonly #handler: ServerHandler;
   readonly #maxStreams: number;
-  /** Streams up to this id were open at the last sweep. */
+  /** The highest stream id that the peer had opened at the last sweep. */
   #sweptStreamId = 0;
-  /** This session's part of the host's `headerBytes`: of the block that is coming in, and of open streams. */
+  /**
+   * This session's share of the host's `headerBytes`. `#blockBytes` covers the incomplete header
+   * block, and `#listBytes` covers the open streams.
+   */
   #blockBytes = 0;
   #listBytes: Map<Stream, number> | undefined = undefined;
 
-  /** Takes over the connection; sessions of one listener should share a host. */
+  /** Takes ownership of the connection. The sessions of one listener should share a host. */
   constructor(
     connection: Connection,
     handler: ServerHandler,
@@ -37,7 +44,7 @@ export class ServerSession extends Session {
     this.writeGreeting();
   }
 
-  /** With the end of a response its stream is complete. */
+  /** On a server, a stream completes as soon as its response ends, so the two counts are equal. */
   get streamsSucceeded(): number {
     return this.streamsCompleted;
   }
@@ -61,7 +68,7 @@ export class ServerSession extends Session {
     selfDependent: boolean,
   ): void {
     const known = this.streams.get(streamId);
-    // Every block goes through the decoder, wanted or not: its table depends on it.
+    // Decode every block, even for a refused stream, to keep the HPACK dynamic table in sync.
     const block = this.decodeBlock(source, start, end, known === undefined ? 0 : 1);
     if (block === undefined) return;
     if (known !== undefined) return this.#onTrailers(known, block, endStream);
@@ -121,7 +128,10 @@ export class ServerSession extends Session {
     return true;
   }
 
-  /** A block can not be passed over, since the decoder's table depends on it: without room the connection ends. */
+  /**
+   * Charges the incomplete header block to the budget. If it does not fit, the connection is
+   * closed, because skipping a block would corrupt the HPACK dynamic table.
+   */
   #countBlock(): void {
     const { reader, host } = this;
     host.headerBytes -= this.#blockBytes;
@@ -162,7 +172,8 @@ export class ServerSession extends Session {
 
   onGoAwayFrame(source: Buffer, start: number): void {
     const errorCode = readUint32(source, start + 4);
-    // Without an error it only says that it takes no pushes; an unknown code must not mean more (RFC 9113 section 7).
+    // With NO_ERROR, a client's GOAWAY only forbids server push. An unknown code must not trigger
+    // special behaviour (RFC 9113 section 7).
     if (errorCode === ErrorCode.NO_ERROR || errorCode > ErrorCode.HTTP_1_1_REQUIRED) return;
     const reason = `the client went away with ${errorCodeName(errorCode)}`;
     this.close(ErrorCode.CANCEL, reason, new Error(reason));
@@ -170,7 +181,7 @@ export class ServerSession extends Session {
 
   onLocalEnd(stream: Stream): void {
     if ((stream.state & StreamState.REMOTE_ENDED) === 0) {
-      // The reply is complete: the client need not send the rest of its request.
+      // The response is complete, so tell the client to stop sending its request.
       this.closedStreams.addReset(stream.id);
       this.sender.resetFrame(stream.id, ErrorCode.NO_ERROR);
     }
@@ -182,13 +193,19 @@ export class ServerSession extends Session {
     super.sweep(nowMs);
   }
 
-  /** Nothing while memory is short: then a connection holds no more than its window. */
+  /**
+   * Zero while memory is scarce, so that a connection then holds no more than its flow-control
+   * window.
+   */
   protected get unreadBytesAllowed(): number {
     const { sessionBytesMax, totalBytesMax } = this.options;
     return this.host.totalBytes * 4 < totalBytesMax ? Math.floor(sessionBytesMax / 2) : 0;
   }
 
-  /** A client may give up all its calls at once; to open and reset them again and again is the attack. */
+  /**
+   * Counts only streams opened since the last sweep. A client may cancel all its long-lived calls
+   * at once. The rapid reset attack opens and resets streams repeatedly.
+   */
   protected isRapidReset(streamId: number): boolean {
     return streamId > this.#sweptStreamId;
   }

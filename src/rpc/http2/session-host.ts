@@ -1,5 +1,5 @@
-// What the sessions of one listener or one client share: the clock, output buffers, the total of bytes
-// held for peers, and one timer that looks after all of them once a second.
+// State shared by the sessions of one listener or client: the clock, output buffers, the total of
+// buffered bytes, and a timer that checks all sessions for timeouts once a second.
 
 import { OutputHost } from "../../io/net/output.ts";
 import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
@@ -7,14 +7,18 @@ import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
 const sweepIntervalMs = 1_000;
 
 export interface SweptSession {
-  /** Looks for timeouts. Called about once a second. */
+  /** Checks for timeouts. It is called about once a second. */
   sweep(nowMs: number): void;
 }
 
 export class SessionHost extends OutputHost {
-  /** Bytes held for all peers. */
+  /** Bytes buffered for all peers. */
   totalBytes = 0;
-  /** Long request headers, coming in or of open streams. Apart from the total, so that they keep out no short ones. */
+  /**
+   * Bytes held for large request headers, both incomplete blocks and those of open streams. They
+   * are counted separately from `totalBytes` so that they cannot cause small requests to be
+   * refused.
+   */
   headerBytes = 0;
   readonly #sessions = new Set<SweptSession>();
   #timer: Timer | undefined = undefined;

@@ -1,6 +1,7 @@
-// The life of a session: what the connection reports, what is held for the peer, GOAWAY, and every way
-// in which a session ends. Once a connection error is found nothing more is read; GOAWAY goes out
-// and the connection is closed cleanly, so that the peer can read why.
+// The lifecycle of a session: connection events, memory accounting, GOAWAY, timeouts and closing.
+//
+// After a connection error the session processes no more input. It sends GOAWAY and closes
+// gracefully, so that the peer can read the reason.
 
 import { AsyncResource } from "node:async_hooks";
 import type { PeerCertificate } from "node:tls";
@@ -18,9 +19,9 @@ import type { SessionHost, SweptSession } from "./session-host.ts";
 import { type Stream, StreamState } from "./stream.ts";
 import { ErrorCode, type Http2Options, type Http2Session, type SessionEvents } from "./types.ts";
 
-/** With this much output waiting for the socket, nothing more is read. */
+/** Reading pauses while more than this much output is waiting for the socket. */
 const pauseOutputBytes = 512 << 10;
-/** How long a closing connection may take to end after GOAWAY. */
+/** The time that a closing connection has to finish before it is destroyed. */
 const lingerMs = 1_000;
 
 export abstract class SessionLife
@@ -43,7 +44,7 @@ export abstract class SessionLife
   messagesReceived = 0;
   draining = false;
   peerHeaderListBytesMax = Number.POSITIVE_INFINITY;
-  /** False once the connection is beyond repair. */
+  /** False after a connection error or close. Further input is discarded. */
   reading = true;
   /** The highest stream id that the peer has opened. */
   lastPeerStreamId = 0;
@@ -51,20 +52,23 @@ export abstract class SessionLife
   protected readonly connection: Connection;
   protected readonly events: SessionEvents;
   protected readonly pings: PingBook;
-  /** The streams we will serve, after our GOAWAY. */
+  /** The last stream id announced in our GOAWAY. Higher ids are refused. */
   protected lastServedStreamId = maxStreamId;
-  /** Received and not yet consumed, all streams. */
+  /** Bytes received and not yet consumed, across all streams. */
   protected unconsumedBytes = 0;
   #accountedBytes = 0;
   #paused = false;
-  /** The end has begun: no stream is left, only the last bytes go out. */
+  /** True once closing has started. No streams remain, and only pending output is still written. */
   #closing = false;
-  /** The connection is gone. */
+  /** True once the connection has closed. */
   #gone = false;
   #lingerUntilMs = Number.POSITIVE_INFINITY;
   #closeError: Error | undefined = undefined;
   #resolveClosed: () => void = () => {};
-  /** In the connection's own context: Node hands out what had waited in that of whoever resumes, mostly some call. */
+  /**
+   * Resumes reading in the connection's own async context. Node delivers buffered data in the
+   * context of the code that resumes, which would usually be an unrelated call.
+   */
   readonly #resume = AsyncResource.bind(() => this.connection.resume());
   readonly #startedMs: number;
   #blockMark = 0;
@@ -93,16 +97,16 @@ export abstract class SessionLife
   }
 
   abstract onLocalEnd(stream: Stream): void;
-  /** Removes a stream without a frame; the caller tells its receiver. */
+  /** Removes a stream without sending a frame. The caller must notify its receiver. */
   abstract dropStream(stream: Stream): void;
-  /** RST_STREAM because of the peer's error; the receiver is told. */
+  /** Sends RST_STREAM for a stream error by the peer, and notifies the receiver. */
   abstract failStream(stream: Stream, errorCode: number, reason: string): void;
-  /** A stream has left the session. */
+  /** Called after a stream has been removed from the session. */
   protected abstract onStreamGone(): void;
-  /** The session ends: streams that wait outside `streams` end too. */
+  /** Called when the session ends, to fail queued streams that are not in `streams`. */
   protected abstract onStreamsLost(errorCode: number, reason: string): void;
 
-  // ---- facts ----
+  // ---- Properties ----
 
   get remoteAddress(): string {
     return this.connection.remoteAddress;
@@ -136,7 +140,7 @@ export abstract class SessionLife
     return this.sender.queuedBytes + this.output.pendingBytes + this.unconsumedBytes;
   }
 
-  /** The bytes limits, of this session or of all, are exceeded. */
+  /** True if the buffered bytes exceed the limit for this session or for all sessions. */
   get overLimit(): boolean {
     return (
       this.bufferedBytes > this.options.sessionBytesMax ||
@@ -144,7 +148,7 @@ export abstract class SessionLife
     );
   }
 
-  // ---- connection events ----
+  // ---- Connection events ----
 
   onData(chunk: Buffer): void {
     if (!this.reading) return;
@@ -193,7 +197,7 @@ export abstract class SessionLife
     this.#resolveClosed();
   }
 
-  /** Keeps the total of bytes over all sessions. */
+  /** Updates the host's total with this session's buffered bytes. */
   #account(): void {
     if (this.#gone) return;
     const bytes = this.bufferedBytes;
@@ -206,7 +210,7 @@ export abstract class SessionLife
     return this.pings.send();
   }
 
-  // ---- the end ----
+  // ---- Closing ----
 
   connectionError(errorCode: number, reason: string): void {
     if (!this.reading) return;
@@ -240,10 +244,12 @@ export abstract class SessionLife
       this.close(ErrorCode.CANCEL, "shut down", undefined);
     });
     if (this.isServer && !this.draining) {
-      // First a warning that refuses nothing; requests that cross it are still served.
+      // First send a GOAWAY with the maximum stream id, so that requests already in flight are
+      // still served (RFC 9113 section 6.8).
       this.draining = true;
       this.writeGoAway(maxStreamId, ErrorCode.NO_ERROR, "");
-      // It fails only when the connection has ended, which is what is wanted.
+      // Wait one round trip. If the PING fails, for example on a closed connection, the shutdown
+      // continues.
       await this.ping().catch(() => {});
     }
     this.goAway(ErrorCode.NO_ERROR);
@@ -261,7 +267,10 @@ export abstract class SessionLife
     this.connection.destroy(error);
   }
 
-  /** Closes cleanly: what is pending goes out, then FIN; what still comes in is dropped, for a while. */
+  /**
+   * Closes gracefully: flushes pending output and sends FIN. Input is discarded until the peer
+   * closes or the linger time ends.
+   */
   protected close(errorCode: number, reason: string, error: Error | undefined): void {
     if (this.#closing) return;
     this.#closing = true;
@@ -274,7 +283,7 @@ export abstract class SessionLife
     this.output.end();
   }
 
-  /** After a GOAWAY, once the last stream is gone. */
+  /** Closes a draining session if it has no streams left. */
   protected closeWhenIdle(): void {
     if (this.draining && this.streams.size === 0) {
       this.close(ErrorCode.NO_ERROR, "done", undefined);
@@ -285,7 +294,7 @@ export abstract class SessionLife
     const lost = this.streams.list();
     this.streams.clear();
     for (const stream of lost) {
-      // By what somebody did who was told of another one.
+      // The `onReset` callback of an earlier stream may have closed this one.
       if ((stream.state & StreamState.CLOSED) !== 0) continue;
       this.dropStream(stream);
       stream.receiver.onReset(errorCode, reason);
@@ -315,7 +324,7 @@ export abstract class SessionLife
     this.#sweepStalledStreams(nowMs);
   }
 
-  /** Slow readers are cut off, but only while they hold more than their share. */
+  /** Resets streams whose output is stalled, but only while a memory limit is exceeded. */
   #sweepStalledStreams(nowMs: number): void {
     if (this.sender.queuedBytes === 0 || !this.overLimit) return;
     for (const stream of this.streams.list()) {

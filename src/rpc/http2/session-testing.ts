@@ -1,5 +1,5 @@
-// Helpers of the session tests: a server whose handler records what it gets, a raw peer that writes
-// frames by hand and reads them back, and a clock that the test moves.
+// Helpers for the session tests: a receiver that records its input, and a raw peer that exchanges
+// hand-built frames with a server session on a manual clock.
 
 import { MemoryConnection } from "../../io/net/memory-connection.ts";
 import type { ConnectionHandler } from "../../io/net/network.ts";
@@ -28,7 +28,7 @@ export const requestHeaders = [
   "trailers",
 ];
 
-/** Collects a stream's input. */
+/** Records a stream's input. */
 export class Recorder implements StreamReceiver {
   readonly events: string[] = [];
   body = "";
@@ -82,12 +82,12 @@ export interface RawFrame {
 export interface RawPeerOptions {
   readonly http2?: Http2Options;
   readonly capacityBytes?: number;
-  /** How the server answers; default: a unary reply at the end of the request. */
+  /** The server's handler. The default sends a unary response when the request ends. */
   readonly onStream?: (stream: Http2Stream) => StreamReceiver;
   readonly greet?: boolean;
 }
 
-/** A client made of bare frames against a real ServerSession. */
+/** A client that exchanges raw frames with a real `ServerSession`. */
 export class RawPeer implements ConnectionHandler {
   readonly clock = new ManualClock();
   readonly host = new SessionHost(this.clock);
@@ -161,7 +161,7 @@ export class RawPeer implements ConnectionHandler {
     this.closed = true;
   }
 
-  /** Lets everything that is under way arrive. */
+  /** Waits for in-flight data to be delivered. */
   async settle(): Promise<void> {
     for (let i = 0; i < 12; i++) await new Promise((resolve) => setImmediate(resolve));
   }
@@ -170,7 +170,7 @@ export class RawPeer implements ConnectionHandler {
     return this.frames.filter((frame) => frame.type === type);
   }
 
-  /** The error code of the first GOAWAY; -1 without one. */
+  /** The error code of the first GOAWAY, or -1 if none was received. */
   get goAwayCode(): number {
     const frame = this.ofType(FrameType.GOAWAY)[0];
     return frame === undefined ? -1 : readUint32(frame.payload, 4);
@@ -195,7 +195,7 @@ export function uint32(value: number): Buffer {
   return bytes;
 }
 
-/** Answers with `reply` when the request has ended. */
+/** Returns a receiver that responds with `reply` when the request ends. */
 export function replyAtEnd(stream: Http2Stream, reply: Uint8Array = Buffer.from("ok")): Recorder {
   const recorder = new Recorder();
   recorder.onEnded = () => {

@@ -384,7 +384,7 @@ test("a client that gives up thousands of calls at once keeps its connection", a
   );
   await settle();
   expect(held.length).toBe(4_000);
-  // The replies cross the resets.
+  // The responses and the resets are in flight at the same time.
   for (const stream of held) stream.sendUnary(grpcHeaders, Buffer.from("ok"), 0, 2, grpcTrailers);
   for (const stream of streams) stream.reset(ErrorCode.CANCEL);
   await settle();
@@ -408,7 +408,7 @@ test("a connection that reads again does so in its own asynchronous context", as
     };
     return new RawPeer({ capacityBytes: 0, onStream });
   });
-  // It does not read, so that the server's output piles up.
+  // The peer stops reading, so the server's output accumulates.
   peer.connection.pause();
   peer.request(1, true);
   await peer.settle();

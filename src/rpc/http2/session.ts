@@ -1,6 +1,6 @@
-// What server and client sessions share of the protocol: the input side of streams with both receive
-// windows, resets, SETTINGS, PING and WINDOW_UPDATE. Cheap frames are counted; a flood of them ends the
-// connection.
+// The protocol logic shared by server and client sessions: stream input, receive flow control,
+// resets, SETTINGS, PING and WINDOW_UPDATE. Frames that are cheap to send are rate-limited, and a
+// flood of them closes the connection.
 
 import type { Connection } from "../../io/net/network.ts";
 import { ClosedStreams } from "./closed-streams.ts";
@@ -16,15 +16,15 @@ import { ErrorCode, type Http2Options, resetByPeer, type SessionEvents } from ".
 
 export abstract class Session extends SessionLife implements FrameSink {
   readonly closedStreams = new ClosedStreams();
-  /** Streams that ended well on both sides. */
+  /** The number of streams that completed normally. */
   streamsCompleted = 0;
-  /** Send window of new streams. */
+  /** The initial send window of new streams. */
   peerWindowBytes = defaultWindowBytes;
   protected readonly reader: FrameReader;
   readonly #decoder: HpackDecoder;
   readonly #guard: FloodGuard;
   #receiveWindow: number;
-  /** Received, and not yet given back to the connection's window. */
+  /** Bytes received and not yet returned to the connection's window by WINDOW_UPDATE. */
   #owedBytes = 0;
   #settingsAcked = false;
 
@@ -44,14 +44,16 @@ export abstract class Session extends SessionLife implements FrameSink {
     this.#receiveWindow = Math.max(this.options.connectionWindowBytes, defaultWindowBytes);
   }
 
-  /** The first frames: our SETTINGS, and the connection's window when it is larger than the default. */
+  /**
+   * Writes our SETTINGS, and a WINDOW_UPDATE if the connection's window is larger than the default.
+   */
   protected writeGreeting(): void {
     writeOwnSettings(this.sender, this.options, this.isServer);
     const more = this.#receiveWindow - defaultWindowBytes;
     if (more > 0) this.sender.windowUpdateFrame(0, more);
   }
 
-  // ---- what the subclasses decide ----
+  // ---- Implemented by subclasses ----
 
   abstract onHeaderBlock(
     source: Buffer,
@@ -62,15 +64,18 @@ export abstract class Session extends SessionLife implements FrameSink {
     selfDependent: boolean,
   ): void;
   abstract onGoAwayFrame(source: Buffer, start: number, end: number): void;
-  /** The stream was never opened, by either side. */
+  /** Returns whether the stream is idle, which means that neither side has opened it. */
   protected abstract isIdle(streamId: number): boolean;
-  /** What streams may hold unread before the connection's window, and with it every other stream, feels it. */
+  /**
+   * The unread bytes that streams may hold before they reduce the connection's window, which slows
+   * every other stream.
+   */
   protected abstract readonly unreadBytesAllowed: number;
-  /** Whether the reset of this open stream counts towards a flood. */
+  /** Returns whether a reset of this open stream counts towards the flood limit. */
   protected abstract isRapidReset(streamId: number): boolean;
   protected abstract onPeerSettings(settings: PeerSettings): void;
 
-  /** The receive window that a new stream starts with. */
+  /** The initial receive window of a new stream. */
   get newStreamWindowBytes(): number {
     const window = this.options.streamWindowBytes;
     return this.#settingsAcked ? window : Math.max(window, defaultWindowBytes);
@@ -123,7 +128,7 @@ export abstract class Session extends SessionLife implements FrameSink {
       return this.connectionError(ErrorCode.PROTOCOL_ERROR, "DATA on an idle stream");
     }
     this.#giveBack();
-    // What closed too long ago to be remembered may have been reset by us: ignored like such a stream.
+    // A stream that is too old to be remembered may have been reset by us, so its DATA is ignored.
     if (this.closedStreams.lookUp(streamId) === "ended") {
       this.connectionError(ErrorCode.STREAM_CLOSED, "DATA on a closed stream");
     }
@@ -146,7 +151,10 @@ export abstract class Session extends SessionLife implements FrameSink {
     stream.creditBytes = 0;
   }
 
-  /** Once there is as much to give as the peer has left: at half the window, unless unread bytes hold some of it. */
+  /**
+   * Sends a connection-level WINDOW_UPDATE once the increment is at least the peer's remaining
+   * window. That happens at half the window, unless unread bytes hold back part of it.
+   */
   #giveBack(): void {
     if (this.#owedBytes < this.#receiveWindow) return;
     const bytes = this.#owedBytes - Math.max(0, this.unconsumedBytes - this.unreadBytesAllowed);
@@ -156,12 +164,12 @@ export abstract class Session extends SessionLife implements FrameSink {
     this.sender.windowUpdateFrame(0, bytes);
   }
 
-  /** The input has ended (the receiver knows). */
+  /** Handles the end of a stream's input, after the receiver has been notified. */
   onRemoteEnd(stream: Stream): void {
     if ((stream.state & StreamState.LOCAL_ENDED) !== 0) this.completeStream(stream);
   }
 
-  /** Both sides have ended, or what the peer may still send does not matter. */
+  /** Closes a stream normally, when both sides have ended or its remaining input is not needed. */
   completeStream(stream: Stream): void {
     if ((stream.state & StreamState.CLOSED) !== 0) return;
     this.streamsCompleted++;
@@ -181,9 +189,9 @@ export abstract class Session extends SessionLife implements FrameSink {
     }
   }
 
-  // ---- resets ----
+  // ---- Resets ----
 
-  /** RST_STREAM by the owner's wish: the receiver is not told. */
+  /** Sends RST_STREAM at the request of the stream's owner. The receiver is not notified. */
   resetStream(stream: Stream, errorCode: number): void {
     if (stream.id !== 0 && !this.closed) {
       this.closedStreams.addReset(stream.id);
@@ -193,7 +201,10 @@ export abstract class Session extends SessionLife implements FrameSink {
     this.onStreamGone();
   }
 
-  /** RST_STREAM because of the peer's error. Provoked resets count like the peer's own. */
+  /**
+   * Sends RST_STREAM for a stream error by the peer. Such resets count towards the flood limit,
+   * like those that the peer sends.
+   */
   failStream(stream: Stream, errorCode: number, reason: string): void {
     this.resetStream(stream, errorCode);
     stream.receiver.onReset(errorCode, reason);
@@ -221,7 +232,7 @@ export abstract class Session extends SessionLife implements FrameSink {
     this.onStreamGone();
   }
 
-  // ---- the other frames ----
+  // ---- Other frames ----
 
   onPriorityFrame(_streamId: number): void {
     this.calm("priority", this.streamsCompleted);
@@ -232,7 +243,8 @@ export abstract class Session extends SessionLife implements FrameSink {
   }
 
   onWindowUpdateFrame(streamId: number, increment: number): void {
-    // What we sent justifies updates; a window opened byte by byte does not.
+    // The data that we sent earns the peer additional updates, but not enough to open a window byte
+    // by byte.
     const credit = this.streamsCompleted * 2 + (this.sender.dataBytesSent >>> 8);
     if (!this.calm("windowUpdate", credit)) return;
     if (streamId === 0) {
@@ -306,14 +318,16 @@ export abstract class Session extends SessionLife implements FrameSink {
     this.events.onPing?.(this);
   }
 
-  /** Counts a cheap frame; false when it was one too many and the connection ends. */
+  /**
+   * Counts a rate-limited frame. If it exceeds the limit, closes the connection and returns false.
+   */
   protected calm(kind: FloodKind, credit: number): boolean {
     if (this.#guard.allow(kind, credit)) return true;
     this.connectionError(ErrorCode.ENHANCE_YOUR_CALM, `too many frames: ${kind}`);
     return false;
   }
 
-  /** Decodes a block, or ends the connection. */
+  /** Decodes a header block. On failure, raises a connection error and returns undefined. */
   protected decodeBlock(
     source: Buffer,
     start: number,

@@ -1,4 +1,4 @@
-// SETTINGS: what the peer announces, and what we do. Unknown settings are skipped.
+// Parses the peer's SETTINGS frames and writes ours. Unknown settings are ignored.
 
 import {
   defaultFrameBytes,
@@ -13,7 +13,10 @@ import {
 import type { Sender } from "./sender.ts";
 import type { Http2Options } from "./types.ts";
 
-/** One SETTINGS frame of the peer; -1 for what it does not mention. The last of several values counts. */
+/**
+ * The values in one SETTINGS frame, with -1 for absent settings. If a setting repeats, the last
+ * value applies.
+ */
 export interface PeerSettings {
   headerTableBytes: number;
   streamsMax: number;

@@ -19,11 +19,11 @@ const ENTRIES: readonly string[] = [
 
 export const STATIC_ENTRIES = ENTRIES.length / 2;
 
-/** By index; entry 0 is unused. */
+/** The names by index. Index 0 is unused. */
 export const staticNames: readonly string[] = ["", ...ENTRIES.filter((_, i) => i % 2 === 0)];
 export const staticValues: readonly string[] = ["", ...ENTRIES.filter((_, i) => i % 2 === 1)];
 
-/** The lowest index with this name. */
+/** Maps a name to its lowest index. */
 export const staticIndexByName: ReadonlyMap<string, number> = new Map(
   staticNames
     .map((name, index): [string, number] => [name, index])
@@ -31,7 +31,10 @@ export const staticIndexByName: ReadonlyMap<string, number> = new Map(
     .reverse(),
 );
 
-/** The key under which name and value are looked up. Neither can hold a NUL. */
+/**
+ * Returns the lookup key for a field. NUL is a safe separator because names and values cannot
+ * contain it.
+ */
 export function fieldKey(name: string, value: string): string {
   return `${name}\0${value}`;
 }

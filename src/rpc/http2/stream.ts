@@ -1,6 +1,6 @@
-// One stream: its state, its windows, and the output that waits for a window. A small plain object,
-// because a busy server makes hundreds of thousands of them a second; the work is done by the
-// session (input) and its Sender (output).
+// One HTTP/2 stream: its state, flow-control windows and queued output. The object is kept small
+// because a busy server creates hundreds of thousands per second. The session processes its input,
+// and the session's `Sender` processes its output.
 
 import type {
   HeaderList,
@@ -16,34 +16,41 @@ export const StreamState = {
   REMOTE_ENDED: 1,
   /** We have sent END_STREAM. */
   LOCAL_ENDED: 2,
-  /** Gone from the session: ended on both sides, or reset. */
+  /** The stream has been removed from the session, because both sides ended it or it was reset. */
   CLOSED: 4,
-  /** Client: the final (not 1xx) response headers have come. */
+  /** Client only: the final (not 1xx) response headers have arrived. */
   RESPONSE_SEEN: 8,
-  /** In the sender's list of streams that can send. */
+  /** The stream is in the sender's ready list. */
   READY: 16,
-  /** Above the high-water mark: onWritable is owed. */
+  /**
+   * Queued output has exceeded the high-water mark, so `onWritable` must be called when it drains.
+   */
   CHOKED: 32,
-  /** END_STREAM goes out with the last queued byte. */
+  /** END_STREAM will be sent after the queued output. */
   END_QUEUED: 64,
-  /** Client: a HEAD request, whose response has a content-length but no body. */
+  /**
+   * Client only: the request is HEAD, so the response may have a content-length but has no body.
+   */
   HEAD: 128,
 } as const;
 
-/** Output that waits for a window or the socket, in order. */
+/** A stream's output that is waiting for a flow-control window or the socket, in order. */
 export class SendQueue {
   readonly sources: Uint8Array[] = [];
   readonly starts: number[] = [];
   readonly ends: number[] = [];
   head = 0;
   trailers: HeaderList | PreparedHeaders | undefined = undefined;
-  /** Bytes that ever left the queue, and where that stood when the stream was last seen to move. */
+  /**
+   * Total bytes sent from this queue. To detect stalls, `markedBytes` and `markedMs` record the
+   * value and time at the last sweep that saw progress.
+   */
   sentBytes = 0;
   markedBytes = -1;
   markedMs = 0;
 }
 
-/** Of a stream whose input nobody wants, or not yet. */
+/** A receiver that discards all input. A stream uses it until its owner sets a receiver. */
 export const ignoringReceiver: StreamReceiver = {
   onData() {},
   onTrailers() {},
@@ -52,7 +59,7 @@ export const ignoringReceiver: StreamReceiver = {
   onWritable() {},
 };
 
-/** What a stream asks of its session. */
+/** The session methods that a stream calls. */
 export interface StreamSession extends Http2Session {
   readonly sender: StreamSender;
   consume(stream: Stream, bytes: number): void;
@@ -60,7 +67,7 @@ export interface StreamSession extends Http2Session {
   dropStream(stream: Stream): void;
 }
 
-/** The sending methods of `Http2Stream`, each with its stream in front. */
+/** The send methods of `Http2Stream`, each with the stream as its first parameter. */
 export interface StreamSender {
   headers(stream: Stream, ...rest: Parameters<Http2Stream["sendHeaders"]>): void;
   data(stream: Stream, ...rest: Parameters<Http2Stream["sendData"]>): void;
@@ -77,13 +84,13 @@ export class Stream implements Http2Stream {
   context: unknown = undefined;
   state = 0;
   sendWindow: number;
-  /** What the peer may still send. */
+  /** The number of bytes that the peer may still send. */
   receiveWindow: number;
-  /** Received and not yet consumed. */
+  /** Bytes received and not yet consumed. */
   unconsumedBytes = 0;
-  /** Consumed and not yet given back by WINDOW_UPDATE. */
+  /** Bytes consumed and not yet returned to the peer by WINDOW_UPDATE. */
   creditBytes = 0;
-  /** What content-length still promises; -1 without one. */
+  /** Body bytes still expected according to content-length, or -1 if that header is absent. */
   expectedBytes: number;
   bufferedBytes = 0;
   queue: SendQueue | undefined = undefined;

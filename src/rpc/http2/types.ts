@@ -1,63 +1,98 @@
-// The seam between HTTP/2 and what runs on it. Sessions call receivers and handlers synchronously
-// from the parse loop: they must not throw (a throw ends the session with INTERNAL_ERROR) and must
-// not block. Output is gathered and written once per callback, by `process.nextTick`.
+// The interfaces between HTTP/2 and the protocols on top of it.
+//
+// Sessions call receivers and handlers synchronously from the parse loop. These callbacks must not
+// block or throw, and an exception destroys the session. Output is buffered and written in one
+// batch on `process.nextTick`.
 
 import type { PeerCertificate } from "node:tls";
 
 /**
- * name, value, name, value ... Names are lower case, values latin1, pseudo headers come first.
- * Lists that come from a session are shared between requests with the same header block: never
- * change one. Two requests with the very same list object have the same headers, so what was worked
- * out from a list may be kept beside it (the identity is a sound cache key, and the usual case).
+ * A flat list of alternating names and values. Names are lowercase, values are latin1, and
+ * pseudo-headers come first.
+ *
+ * Never modify a list that came from a session, because requests with the same header block usually
+ * share one list. The identity of a list is therefore a valid cache key for anything derived from
+ * it.
  */
 export type HeaderList = readonly string[];
 
-/** A constant header list whose HPACK form each session caches. Make it once, with `prepareHeaders(list)`. */
+/**
+ * A constant header list whose HPACK encoding each session caches. Create it once with
+ * `prepareHeaders(list)`.
+ */
 export interface PreparedHeaders {
   readonly list: HeaderList;
 }
 
-/** What receives a stream's input. */
+/** Receives a stream's input. */
 export interface StreamReceiver {
   /**
-   * Body bytes source[start, end). `source` may be kept (it is never overwritten, but pins up to
-   * 64 KiB). Bytes count against the stream's window until `stream.consume(n)`; what is not consumed
-   * when the stream closes is given back by the session, so a unary handler need not consume.
-   * One DATA frame may arrive in several pieces. `end === start` with `endStream` is possible.
+   * Called with the body bytes source[start, end). One DATA frame may arrive in several calls, and
+   * the range may be empty if `endStream` is true. The receiver may keep `source`, which is never
+   * overwritten but retains up to 64 KiB.
+   *
+   * The bytes count against the stream's window until `stream.consume(n)` is called. The session
+   * releases unconsumed bytes when the stream closes, so a unary handler does not need to consume.
    */
   onData(source: Buffer, start: number, end: number, endStream: boolean): void;
-  /** Server: trailers of the request. Client: trailers of the response. Always ends the stream's input. */
+  /**
+   * Called with the request trailers on a server, or the response trailers on a client. Trailers
+   * always end the stream's input.
+   */
   onTrailers(headers: HeaderList): void;
-  /** Client only: response headers, 1xx included (`:status` is first). `endStream`: a response without body ("trailers only"). */
+  /**
+   * Client only. Called with response headers, including 1xx responses, with `:status` first.
+   * `endStream` is true for a response without a body (gRPC's Trailers-Only).
+   */
   onHeaders?(headers: HeaderList, endStream: boolean): void;
   /**
-   * The stream ended abnormally: RST_STREAM by the peer, a protocol error, or a lost connection. At most
-   * once; never after both sides ended; not for `stream.reset()` by the owner itself. `errorCode` is an `ErrorCode`.
-   * Client: REFUSED_STREAM means that the server did not begin the request (safe to retry).
+   * Called at most once if the stream ends abnormally, through the peer's RST_STREAM, a protocol
+   * error or a lost connection. It is not called after both sides have ended, or for the owner's
+   * own `stream.reset()`.
+   *
+   * `errorCode` is an `ErrorCode`. On a client, REFUSED_STREAM means that the server did not
+   * process the request, so a retry is safe.
    */
   onReset(errorCode: number, reason: string): void;
-  /** Buffered output fell under the low-water mark after having been above the high-water mark. */
+  /**
+   * Called when buffered output falls to the low-water mark after it exceeded the high-water mark.
+   */
   onWritable(): void;
 }
 
 export interface Http2Stream {
-  /** 0 on a client stream that still waits for the peer's MAX_CONCURRENT_STREAMS. */
+  /**
+   * The stream id. It is 0 while a client stream is queued behind the peer's
+   * MAX_CONCURRENT_STREAMS.
+   */
   readonly id: number;
   readonly session: Http2Session;
   receiver: StreamReceiver;
-  /** Free for the owner of the stream. */
+  /** Arbitrary data for the stream's owner. */
   context: unknown;
-  /** No more output is possible: ended, reset or connection lost. Sends on a closed stream do nothing. */
+  /**
+   * True once the output has ended, the stream was reset or the connection was lost. Further sends
+   * do nothing.
+   */
   readonly writeEnded: boolean;
-  /** Bytes accepted by sendData and not yet handed to the socket. */
+  /** Bytes accepted by `sendData` and not yet passed to the socket. */
   readonly bufferedBytes: number;
-  /** Server: 1xx, final response or (Trailers-Only) a whole response with `endStream`. */
+  /**
+   * Server only. Sends 1xx or final response headers. With `endStream`, they are the whole response
+   * (gRPC's Trailers-Only).
+   */
   sendHeaders(headers: HeaderList | PreparedHeaders, endStream: boolean): void;
-  /** Sends source[start, end). The caller must not change the bytes afterwards. Queues past the flow-control window. */
+  /**
+   * Sends source[start, end), queueing whatever exceeds the flow-control window. The caller must
+   * not modify the bytes afterwards.
+   */
   sendData(source: Uint8Array, start: number, end: number, endStream: boolean): void;
-  /** As sendData, with the 5-byte gRPC prefix (0, length) written in front by the session. */
+  /** Works like `sendData`, but first writes the 5-byte gRPC prefix of an uncompressed message. */
   sendMessage(source: Uint8Array, start: number, end: number, endStream: boolean): void;
-  /** Server, the hot path: HEADERS, DATA (gRPC prefix and source[start, end)) and trailing HEADERS in one go. */
+  /**
+   * Server only. Sends the headers, one gRPC message in source[start, end) and the trailers
+   * together. This is the hot path for unary responses.
+   */
   sendUnary(
     headers: PreparedHeaders,
     source: Uint8Array,
@@ -67,128 +102,202 @@ export interface Http2Stream {
   ): void;
   /** Ends the output with trailers, after all queued data. */
   sendTrailers(headers: HeaderList | PreparedHeaders): void;
-  /** RST_STREAM now; queued output is dropped. The receiver is not called any more. */
+  /**
+   * Sends RST_STREAM immediately and discards queued output. The receiver gets no further calls.
+   */
   reset(errorCode: number): void;
-  /** Gives receive-window credit back (stream and connection). Does nothing once the stream is closed. */
+  /**
+   * Returns flow-control credit to the stream and connection windows. Does nothing once the stream
+   * is closed.
+   */
   consume(bytes: number): void;
 }
 
-/** Server and client. */
+/** One HTTP/2 connection, on a server or a client. */
 export interface Http2Session {
   readonly isServer: boolean;
-  /** "address:port" or "[address]:port" of the peer; "unix:" for a unix socket. */
+  /** The peer's address, as "address:port" or "[address]:port". It is "unix:" for a Unix socket. */
   readonly remoteAddress: string;
   readonly localAddress: string;
-  /** TLS. */
+  /** True if the connection uses TLS. */
   readonly secure: boolean;
-  /** The peer's certificate; undefined without TLS or when it showed none. */
+  /**
+   * Returns the peer's certificate, or undefined if the connection has no TLS or the peer presented
+   * none.
+   */
   peerCertificate(): PeerCertificate | undefined;
-  /** Free for the owner of the session (keepalive state, authentication...). */
+  /** Arbitrary data for the session's owner, such as keepalive or authentication state. */
   context: unknown;
-  /** What its calls are counted with; the server's, who sets it at the first call. */
+  /**
+   * The admission-control account that this session's calls are charged to. The server sets it on
+   * the first call.
+   */
   account?: unknown;
-  /** Whoever gets the output keeps all of it: nobody's reading slows it down. */
+  /** True if the consumer buffers all output, so there is no backpressure. */
   readonly keepsOutput?: boolean;
   readonly activeStreams: number;
-  /** All streams that were ever opened. */
+  /** The total number of streams opened. */
   readonly streamsStarted: number;
-  /** Of those that are gone, the ones whose response went, or came, to its end. */
+  /** The number of closed streams whose response was sent or received in full. */
   readonly streamsSucceeded: number;
-  /** Clock time (ms) when the last one was opened. On a client whoever opens them sets it. */
+  /**
+   * Clock time in milliseconds when the last stream was opened. On a client, the code that opens
+   * streams sets it.
+   */
   lastStreamMs: number;
-  /** Counted by the owners of the streams, who know what a message is. */
+  /**
+   * The number of messages sent. Stream owners update the message counts, because the session does
+   * not parse messages.
+   */
   messagesSent: number;
   messagesReceived: number;
-  /** Bytes held for this peer: output not yet handed to the socket, and input not yet consumed. */
+  /**
+   * Bytes buffered for this peer: output not yet passed to the socket, and input not yet consumed.
+   */
   readonly bufferedBytes: number;
-  /** The bytes held for this peer, or for all peers together, exceed their limit: take on nothing more for it. */
+  /**
+   * True if the bytes buffered for this peer, or for all peers together, exceed their limit. No new
+   * work should be accepted for this peer.
+   */
   readonly overLimit: boolean;
-  /** Clock time (ms) when bytes last arrived. */
+  /** Clock time in milliseconds when bytes last arrived. */
   readonly lastReceivedMs: number;
-  /** How many HEADERS and DATA frames were sent; only ever grows (keepalive enforcement compares it). */
+  /**
+   * The total number of HEADERS and DATA frames sent. Keepalive enforcement uses it to detect
+   * activity.
+   */
   readonly framesSent: number;
   readonly closed: boolean;
-  /** The longest header list (HTTP/2's count) that the peer says it accepts; Infinity when it says nothing. Not enforced here. */
+  /**
+   * The peer's SETTINGS_MAX_HEADER_LIST_SIZE, or Infinity if it sent none. The session does not
+   * enforce it.
+   */
   readonly peerHeaderListBytesMax: number;
-  /** A GOAWAY was sent or received: no new streams. */
+  /** True once a GOAWAY was sent or received. No new streams may be opened. */
   readonly draining: boolean;
-  /** Round trip in ms. Rejects when the session closes first. */
+  /**
+   * Sends a PING and resolves with the round-trip time in milliseconds. Rejects if the session
+   * closes first.
+   */
   ping(): Promise<number>;
-  /** GOAWAY. NO_ERROR only forbids new streams; any other code closes the connection once it is written. */
+  /**
+   * Sends GOAWAY. NO_ERROR only forbids new streams. Any other code closes the connection once the
+   * frame is written.
+   */
   goAway(errorCode: number, debug?: string): void;
-  /** GOAWAY, waits for the open streams, closes; after `graceMs` the rest is cut. */
+  /**
+   * Sends GOAWAY, waits for the open streams, and closes. Streams still open after `graceMs` are
+   * cancelled.
+   */
   shutdown(graceMs: number): Promise<void>;
-  /** Closes at once; open streams get onReset. */
+  /** Closes the connection immediately. Open streams get `onReset`. */
   destroy(error?: Error): void;
-  /** Settles when the session is closed; never rejects. */
+  /** Resolves when the session has closed, and never rejects. */
   readonly whenClosed: Promise<void>;
 }
 
-/** Events of a session itself. */
+/** Callbacks for connection-level events. */
 export interface SessionEvents {
-  /** Once. `error` is undefined after an orderly end. */
+  /** Called once when the session has closed. `error` is undefined after a graceful close. */
   onClose?(session: Http2Session, error: Error | undefined): void;
-  /** A PING (not an acknowledgement) came; the session has already answered it. For keepalive enforcement. */
+  /**
+   * Called for each PING from the peer, for keepalive enforcement. The session has already
+   * acknowledged it.
+   */
   onPing?(session: Http2Session): void;
 }
 
 export interface ServerHandler extends SessionEvents {
-  /** Every request. The headers are checked (pseudo headers present and legal). Returns who gets the input; with `endStream` there is none to come. */
+  /**
+   * Called for each request after its headers have been validated. Returns the receiver for the
+   * stream's input. If `endStream` is true, no input follows.
+   */
   onStream(stream: Http2Stream, headers: HeaderList, endStream: boolean): StreamReceiver;
-  /** Answers a request whose headers are not taken; `headers` are those that fitted, unchecked. Default: the bare status. */
+  /**
+   * Responds to a request whose headers exceed a size limit. `headers` holds the fields that fit,
+   * which may not have been validated. The default response has only the status.
+   */
   refuseHeaders?(stream: Http2Stream, headers: HeaderList, status: number, reason: string): void;
 }
 
 export interface ClientHandler extends SessionEvents {
-  /** The server's SETTINGS arrived: the connection works. Once. */
+  /**
+   * Called once, when the server's first SETTINGS frame arrives and the connection is known to
+   * work.
+   */
   onReady?(session: ClientHttp2Session): void;
-  /** The server goes away. Streams it will not serve are reset with REFUSED_STREAM after this call. */
+  /**
+   * Called when the server sends GOAWAY. Streams that it will not process are reset with
+   * REFUSED_STREAM after this call.
+   */
   onGoAway?(session: ClientHttp2Session, errorCode: number, debug: string): void;
 }
 
 export interface ClientHttp2Session extends Http2Session {
   /**
-   * Opens a stream. Over the peer's MAX_CONCURRENT_STREAMS it waits (bounded by `pendingStreamsMax`);
-   * when the session can not take it at all, the receiver gets onReset(REFUSED_STREAM) on the next tick.
+   * Opens a stream. If the peer's MAX_CONCURRENT_STREAMS is reached, the request is queued, up to
+   * `pendingStreamsMax`. If the session cannot accept the request, the receiver gets
+   * `onReset(REFUSED_STREAM)` on the next tick.
    */
   request(
     headers: HeaderList | PreparedHeaders,
     endStream: boolean,
     receiver: StreamReceiver,
   ): Http2Stream;
-  /** What the peer allows at once. */
+  /** The maximum number of concurrent streams that the peer allows. */
   readonly streamsMax: number;
-  /** The server's SETTINGS have arrived. */
+  /** True once the server's SETTINGS have arrived. */
   readonly ready: boolean;
-  /** The server has begun a response. */
+  /** True once the server has started a response on any stream. */
   readonly hasAnswered: boolean;
-  /** The server's last GOAWAY. It is set before streams hear of it. */
+  /** The server's most recent GOAWAY. It is set before the streams are notified. */
   readonly farewell: Farewell | undefined;
 }
 
 export interface Farewell {
   readonly errorCode: number;
-  /** It took some requests, and wants the others on a new connection: nothing is wrong. */
+  /**
+   * True if the server accepted some requests and reported no error. It only wants later requests
+   * to use a new connection.
+   */
   readonly isRenewal: boolean;
 }
 
-/** Limits and sizes. Everything has a default (`defaultHttp2Options`). */
+/**
+ * Limits and buffer sizes of HTTP/2 connections. Every option has a default in
+ * `defaultHttp2Options`.
+ */
 export interface Http2Options {
-  /** Streams the peer may have open at once (we advertise it, always finite). */
+  /**
+   * Maximum number of streams that the peer may have open at once. A server always advertises a
+   * finite value.
+   */
   readonly maxConcurrentStreams?: number;
-  /** Receive window of one stream and of the connection, bytes. */
+  /**
+   * The receive window of each stream, in bytes. `connectionWindowBytes` is the window of the whole
+   * connection.
+   */
   readonly streamWindowBytes?: number;
   readonly connectionWindowBytes?: number;
-  /** Our SETTINGS_MAX_FRAME_SIZE. */
+  /** The largest frame payload that we accept (SETTINGS_MAX_FRAME_SIZE). */
   readonly maxFrameBytes?: number;
-  /** Decoded header list, by HTTP/2's count (name + value + 32 each). Over it: 431 or a reset; far over it: the connection ends. */
+  /**
+   * Maximum size of a decoded header list, counting name, value and 32 bytes per field. A larger
+   * list gets status 431 or a stream reset, and a far larger list closes the connection.
+   */
   readonly headerListBytesMax?: number;
-  /** HPACK table we let the peer's encoder use, and the most that our encoder uses of what the peer allows. */
+  /**
+   * The size of the HPACK dynamic table that the peer's encoder may use. `encoderTableBytesMax`
+   * limits the table of our own encoder.
+   */
   readonly headerTableBytes?: number;
   readonly encoderTableBytesMax?: number;
-  /** CONTINUATION frames in one header block. */
+  /** Maximum number of CONTINUATION frames in one header block. */
   readonly continuationsMax?: number;
-  /** Frames a second of each cheap kind before ENHANCE_YOUR_CALM. */
+  /**
+   * Maximum number of SETTINGS frames per second. The options below limit other cheap frames in the
+   * same way. Exceeding a limit closes the connection with ENHANCE_YOUR_CALM.
+   */
   readonly settingsPerSecondMax?: number;
   readonly pingsPerSecondMax?: number;
   readonly emptyDataPerSecondMax?: number;
@@ -196,23 +305,36 @@ export interface Http2Options {
   readonly prioritiesPerSecondMax?: number;
   readonly windowUpdatesPerSecondMax?: number;
   readonly unknownFramesPerSecondMax?: number;
-  /** Bytes held for one peer, over which its new streams are refused; and in all sessions that share a `SessionHost`. */
+  /**
+   * Maximum bytes buffered for one peer before its new streams are refused. `totalBytesMax` is the
+   * same limit for all sessions of a listener or client together.
+   */
   readonly sessionBytesMax?: number;
   readonly totalBytesMax?: number;
-  /** Buffered output of one stream above which it counts as not writable, and below which onWritable is called. */
+  /**
+   * A stream stops being writable when its buffered output exceeds this size. `onWritable` is
+   * called once it falls to `streamLowWaterBytes`.
+   */
   readonly streamHighWaterBytes?: number;
   readonly streamLowWaterBytes?: number;
-  /** The peer's preface and SETTINGS, and any begun header block, must be complete within this. */
+  /**
+   * Time limit for the peer to send its connection preface and SETTINGS, and to complete any header
+   * block that it starts.
+   */
   readonly handshakeTimeoutMs?: number;
-  /** The socket takes no byte for this long while output waits: the connection is destroyed. */
+  /**
+   * The connection is destroyed if output is pending and the socket accepts no bytes for this long.
+   */
   readonly writeStallTimeoutMs?: number;
-  /** Streams without send window for this long are reset, but only while a bytes limit is exceeded. */
+  /**
+   * Streams that cannot send for this long are reset, but only while a memory limit is exceeded.
+   */
   readonly streamStallTimeoutMs?: number;
-  /** Client: requests that may wait for the peer's MAX_CONCURRENT_STREAMS. */
+  /** Client only. Maximum number of requests queued behind the peer's MAX_CONCURRENT_STREAMS. */
   readonly pendingStreamsMax?: number;
 }
 
-/** RFC 9113 section 7. */
+/** HTTP/2 error codes (RFC 9113 section 7). */
 export const ErrorCode = {
   NO_ERROR: 0,
   PROTOCOL_ERROR: 1,
@@ -232,10 +354,12 @@ export const ErrorCode = {
 
 export type ErrorCode = (typeof ErrorCode)[keyof typeof ErrorCode];
 
-/** "CANCEL" for 8; the number where it has no name. */
+/**
+ * Returns the name of an error code, such as "CANCEL" for 8, or the number if the code is unknown.
+ */
 export function errorCodeName(code: number): string {
   return Object.keys(ErrorCode)[code] ?? String(code);
 }
 
-/** The reason that a receiver is given for an RST_STREAM that came. */
+/** The reason passed to `onReset` when the peer sends RST_STREAM. */
 export const resetByPeer = "reset by the peer";

@@ -1,5 +1,6 @@
-// One connection of the native protocol's client: gives each reply to its request, and each event to its watch. When it is
-// lost, or brings what is no reply, all that was under way on it fails, and it is of no more use.
+// One client connection of the native protocol. It matches replies to requests and routes events to
+// watches. If the connection is lost or delivers an invalid reply, all its requests and watches
+// fail, and it cannot be used again.
 
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { FieldReader } from "../../base/encoding/varint.ts";
@@ -25,9 +26,15 @@ interface PendingReply {
   readonly timer: Timer | undefined;
 }
 
-/** Replies may be as long as their length can say; memory grows only with what has come. */
+/**
+ * Replies may have any length that the frame header can express. Memory grows only with the bytes
+ * actually received.
+ */
 const maxReplyBytes = 0xffff_ffff;
-/** No version of the protocol has such types; the first bytes of HTTP and TLS are read as one. */
+/**
+ * Frame types from this value up are not part of any protocol version. The first bytes of an HTTP
+ * or TLS response parse as such a type.
+ */
 const foreignTypesFrom = 256;
 const foreignText =
   "the other end does not speak the native protocol (port 2378 by default), or wants TLS";
@@ -44,7 +51,7 @@ export class ClientConnection implements FrameLinkOwner {
   #isEnding = false;
   #failure: StatusError | undefined;
 
-  /** `timeoutMs` is for each request. */
+  /** `timeoutMs` applies to each request. */
   constructor(connection: Connection, timeoutMs: number) {
     const budget = new ByteBudget(Number.POSITIVE_INFINITY);
     this.link = new FrameLink(connection, this, {
@@ -85,13 +92,14 @@ export class ClientConnection implements FrameLinkOwner {
       await this.ask(exchanges.watch, { ...request, watchId });
       return watch;
     } catch (error) {
-      // After a time-out the server may yet create it. If it has not, there is nothing to cancel.
+      // After a timeout the server may still create the watch, so cancel it. The cancellation fails
+      // harmlessly if the watch does not exist.
       this.#cancel(watchId).catch(() => undefined);
       throw error;
     }
   }
 
-  /** Waits for what is under way. */
+  /** Ends all watches, waits for in-flight requests, and closes the connection. */
   async close(): Promise<void> {
     this.#isEnding = true;
     this.#endWatches(undefined);
@@ -108,7 +116,7 @@ export class ClientConnection implements FrameLinkOwner {
     }
   }
 
-  /** Neither comes, since the link has no bounds. */
+  /** Never called, like `onNoMemory`, because this link has no size or memory limit. */
   onTooLong(): void {}
   onNoMemory(): void {}
 
@@ -133,7 +141,7 @@ export class ClientConnection implements FrameLinkOwner {
       const { code, message, cause, requestId } = ErrorResponse.decode(payload);
       const error = new StatusError(code as StatusCode, cause ? `${message} (${cause})` : message);
       if (requestId !== 0n) return this.#take(Number(requestId))?.reject(error);
-      // Without an id nobody can tell which request it was.
+      // An error without an id cannot be matched to a request, so all requests fail.
       this.#fail(error);
       this.link.close();
     } else {
@@ -168,14 +176,14 @@ export class ClientConnection implements FrameLinkOwner {
     try {
       await this.ask(exchanges.cancelWatch, { watchId });
     } catch (error) {
-      // With the connection the watch has ended, too.
+      // If the connection has ended, so has the watch, and the error does not matter.
       if (this.isUsable) throw error;
     }
   }
 
   #lose(cause: Error | undefined): void {
     const { lastType } = this.link;
-    // Replies have odd types: with 0, none has ever come.
+    // Replies have odd types, so 0 means that no reply has ever arrived.
     const doubt =
       lastType >= foreignTypesFrom ? foreignText : lastType === 0 && `perhaps ${foreignText}`;
     const why = [cause?.message, doubt].filter(Boolean).join("; ");
@@ -202,10 +210,13 @@ export function closedError(): StatusError {
   return new StatusError(Status.UNAVAILABLE, "the client is closed", { notExecuted: true });
 }
 
-/** It is the same field in every reply, and the last one: found from the end, without a look at the rest. */
+/**
+ * Returns the request id of a reply. The id is always the last field, so it is read from the end
+ * without decoding the rest.
+ */
 function requestIdOf(payload: Buffer): number {
   let at = payload.length - 2;
-  // All bytes of a number but the last are 128 or more; the tag before it is not.
+  // Every byte of a varint except the last has its high bit set. The tag before it does not.
   while (at > 0 && (payload[at] as number) >= 0x80) at--;
   const reader = new FieldReader(payload, Math.max(at, 0));
   return reader.next() ? reader.int64() : 0;

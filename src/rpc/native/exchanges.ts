@@ -1,4 +1,5 @@
-// What a client of the native protocol can ask: the type of each request's frame, and the messages there and back.
+// The requests that a native protocol client can make, each with its frame type and its request and
+// reply codecs.
 
 import * as portal from "../../wire/generated/portal.ts";
 

@@ -1,5 +1,8 @@
-// What programs import as `portal-kv/frames`: the frame of Portal's native protocol alone, with any bytes in it. All of it is
-// for users.
+// The entry point `portal-kv/frames`: length-prefixed frames over TCP, with application-defined
+// types and payloads.
+//
+// This folder implements only the framing, and knows nothing about keys or values. Portal's native
+// protocol, in ../native, sends its protobuf messages in these frames.
 
 export {
   Status,

@@ -1,5 +1,6 @@
-// The fields of a request as a program hands them over. The generated codecs drop the names that they do not know, and make
-// zeros of a text where bytes belong: a transaction would then do something else than was written.
+// Validates and normalizes the request objects that applications pass to `NativeClient`. The
+// generated codecs drop unknown properties, and encode a string as zeros where bytes are expected.
+// Without these checks, a transaction could silently do something other than what was written.
 
 import { toBytes, typeName } from "../../base/encoding/to-bytes.ts";
 import { Warnings } from "../../base/log/warnings.ts";
@@ -10,7 +11,7 @@ import type { Exchange } from "./exchanges.ts";
 
 const textFields: ReadonlySet<string> = new Set(["$case", "name", "password", "token"]);
 
-/** Names that people know from elsewhere, and the field that does their job. */
+/** Maps option names from other APIs to the field that serves the same purpose. */
 const fieldsMeant: ReadonlyMap<string, string> = new Map([
   ...["ttl", "ttlMs", "ttlSeconds", "leaseId"].map((name) => [name, "lease"] as const),
   ...["prefix", "end", "to", "all"].map((name) => [name, "rangeEnd"] as const),
@@ -21,7 +22,10 @@ const warnings = new Warnings();
 
 type Fields = Record<string, unknown>;
 
-/** The whole request, with texts as their bytes. Throws INVALID_ARGUMENT with the path of what can not be sent. */
+/**
+ * Returns the complete request, with strings converted to bytes where needed. Throws
+ * INVALID_ARGUMENT with the path of any invalid field.
+ */
 export function givenFields<Request>(
   { requests }: Exchange<Request, unknown>,
   given: NoInfer<DeepPartial<Request>>,
@@ -39,7 +43,10 @@ export function givenFields<Request>(
   return request;
 }
 
-/** `taken` is what the codec has made of `given`: it has every field that there is. */
+/**
+ * Checks `input` recursively and converts its byte fields. `message` is the codec's conversion of
+ * `input`, so it has every field of the message type.
+ */
 function takeOver(given: unknown, taken: Fields, path: string): void {
   if (typeof given !== "object" || given === null || given instanceof Promise) {
     throw refusal(path, `it is ${typeName(given)}; give an object`);
@@ -57,19 +64,24 @@ function takeOver(given: unknown, taken: Fields, path: string): void {
       throw refusal(here, "give { $case, value }, with a $case that portal.proto has");
     if (isBytesField(taken, name)) taken[name] = toBytes(value, `Cannot send ${here}`);
     else if (typeof taken[name] !== "object") checkSingle(name, value, here);
-    // Messages and lists are copied by the codec, single values are not.
+    // The codec copies messages and lists but not scalars, so an identical object was passed for a
+    // scalar field.
     else if (taken[name] === value)
       throw refusal(here, `it is ${typeName(value)}; give a single value`);
     else takeOver(value, taken[name] as Fields, here);
   }
 }
 
-/** Whether the request means something else without this unknown field. A record that was read and is handed on does not. */
+/**
+ * Returns whether dropping an unknown field would change the meaning of the request. The extra
+ * fields of a record that was read and passed back do not.
+ */
 function isReliedOn(name: string, given: Fields, taken: Fields): boolean {
-  // It stands in the place of a condition's target or of a step, or holds a transaction's conditions or steps.
+  // The field probably replaces a comparison's target or an operation, or holds a transaction's
+  // comparisons or operations.
   if (Object.values(taken).includes(undefined)) return true;
   if ("compare" in taken && typeof given[name] === "object") return true;
-  // A Get can not read the past, and a Delete takes its whole range.
+  // A Get cannot read a past revision, and a Delete always deletes its whole range.
   if (name === "revision" && "serializable" in taken) return Boolean(given[name]);
   if (name === "limit" && "rangeEnd" in taken) return Boolean(given[name]);
   const meant = suggestName(name, Object.keys(taken)) ?? fieldsMeant.get(name);
@@ -78,7 +90,10 @@ function isReliedOn(name: string, given: Fields, taken: Fields): boolean {
   );
 }
 
-/** The text "false" would be sent as true. */
+/**
+ * Rejects a non-numeric string in a numeric or boolean field. For example, "false" would be sent as
+ * true.
+ */
 function checkSingle(name: string, value: unknown, path: string): void {
   if (value === "true") return;
   if (typeof value !== "string" || textFields.has(name) || !Number.isNaN(Number(value))) return;

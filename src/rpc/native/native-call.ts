@@ -1,4 +1,5 @@
-// One request of a connection, as whoever serves it sees it: where its bytes lie, and how it is answered.
+// One native protocol request on the server: the location of its bytes, and the methods that answer
+// it.
 
 import type { StatusCode } from "../../base/status.ts";
 import { MessageType } from "../../wire/generated/portal.ts";
@@ -6,21 +7,24 @@ import type { FrameTarget } from "../frames/write-frame.ts";
 import { type Answered, writeError, writeGetReply, writeReply, writeSetReply } from "./replies.ts";
 import type { RequestView } from "./request-view.ts";
 
-/** Where a call's answer goes. */
+/** The connection that a call's reply is written to. */
 export interface CallOwner {
   readonly isClosed: boolean;
-  /** Where to write the answer now. */
+  /** Returns the buffer that the call's reply must be written to. */
   targetOf(call: NativeCall): FrameTarget;
-  /** What to say beside this message of a failure, if anything. */
+  /** Returns additional detail for an error message, if there is any. */
   causeOf?(message: string): string | undefined;
-  /** It is written. */
+  /** Called after the reply has been written. */
   onAnswered(call: NativeCall): void;
 }
 
-/** Answer it exactly once, now or later, by one of `reply`, `replyValue` and `fail`. */
+/**
+ * A request being served. The server must answer it exactly once, immediately or later, with
+ * `reply`, `replyValue` or `fail`.
+ */
 export class NativeCall implements Answered {
   readonly type: number;
-  /** The request is source[start, end), without its id; never overwritten. */
+  /** The request without its id is source[start, end). The bytes are never overwritten. */
   readonly source: Buffer;
   readonly start: number;
   readonly end: number;
@@ -29,16 +33,21 @@ export class NativeCall implements Answered {
   readonly keyEnd: number;
   readonly valueStart: number;
   readonly valueEnd: number;
-  /** Only a key and a value, nothing else. */
+  /** True if the request has no fields other than a key, a value and an id. */
   readonly isPlain: boolean;
   readonly #owner: CallOwner;
-  /** Set by who counts it. */
+  /**
+   * Set by the session if it counts this call. The session's `onAnswered` is then called for it.
+   */
   isCounted = false;
-  /** Its place among the calls without an id; see ordered-calls.ts. */
+  /**
+   * The call's state in the queue of calls without an id (see ordered-calls.ts). It stays "free"
+   * for a call with an id.
+   */
   place: "free" | "waiting" | "its turn" | "begun" | "answered" = "free";
-  /** An answer that came before its turn. */
+  /** A reply that is buffered until all earlier replies have been sent. */
   held: HeldFrame | undefined = undefined;
-  /** It could not be read: this is its answer. */
+  /** The error to reply with if the request could not be parsed. */
   refusal: { readonly code: StatusCode; readonly message: string } | undefined = undefined;
 
   constructor(owner: CallOwner, type: number, view: RequestView) {
@@ -59,12 +68,15 @@ export class NativeCall implements Answered {
     return this.idEnd > this.end;
   }
 
-  /** The connection is gone: nobody waits for an answer. */
+  /** True if the connection has closed, so that the reply would be discarded. */
   get cancelled(): boolean {
     return this.#owner.isClosed;
   }
 
-  /** The encoded reply: a PutResponse to a Set, else the message of the type after the request's. */
+  /**
+   * Sends the encoded reply in source[start, end). For a Set it must be a PutResponse. Otherwise it
+   * is the message whose type follows the request's type.
+   */
   reply(source: Uint8Array, start: number, end: number): void {
     const owner = this.#owner;
     if (!owner.isClosed) {
@@ -75,7 +87,7 @@ export class NativeCall implements Answered {
     owner.onAnswered(this);
   }
 
-  /** To a Get: the stored KeyValue, or undefined when there is none. */
+  /** Answers a Get. `found` is the stored KeyValue, or undefined if the key does not exist. */
   replyValue(found: Uint8Array | undefined, revision: number): void {
     const owner = this.#owner;
     if (!owner.isClosed) writeGetReply(owner.targetOf(this), this, found, revision);
@@ -91,7 +103,7 @@ export class NativeCall implements Answered {
   }
 }
 
-/** One frame in memory of its own. */
+/** A frame in its own buffer, for a reply that cannot be sent yet. */
 export class HeldFrame implements FrameTarget {
   bytes = Buffer.alloc(0);
   length = 0;

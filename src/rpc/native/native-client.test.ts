@@ -1,4 +1,4 @@
-// The client against a server of frames that does what a test says.
+// Tests the client against a scripted frame server.
 
 import { expect, onTestFinished, test } from "vitest";
 import { Status } from "../../base/status.ts";
@@ -9,7 +9,10 @@ import { NativeClient } from "./native-client.ts";
 
 const { MsgAuthReq, MsgGetReq, MsgHelloReq, MsgSetReq, MsgWatchEvent } = MessageType;
 
-/** Answers everything with an empty reply, except a hello. `types` has the requests of each connection. */
+/**
+ * Starts a server that sends an empty reply to every request except Hello. `types` lists the
+ * request types of each connection.
+ */
 async function serve(onHello: (connection: FrameConnection) => unknown) {
   const types: number[][] = [];
   const listener = await listenFrames({ port: 0 }, async (connection) => {

@@ -1,6 +1,9 @@
-// The native protocol's client: one connection, any number of requests under way on it. Requests made in one turn of the
-// event loop leave in one write. When the connection is lost, what is under way rejects with UNAVAILABLE and is not sent
-// again; the next request connects and logs in anew.
+// The client for Portal's native protocol. This folder implements that protocol: key-value, lease
+// and watch messages from portal.proto, sent in the frames of ../frames.
+//
+// The client multiplexes any number of requests over one connection. Requests made in the same
+// event loop turn go out in one write. If the connection is lost, in-flight requests reject with
+// UNAVAILABLE and are not retried. The next request reconnects and authenticates again.
 
 import type { ConnectionOptions } from "node:tls";
 import { inRootContext } from "../../base/async/call-context.ts";
@@ -26,18 +29,21 @@ import { givenFields } from "./given-fields.ts";
 import type { NativeWatch } from "./native-watch.ts";
 
 export interface NativeClientOptions {
-  /** "host:port", "tcp://host:port" or "tls://host:port". The port is 2378 when none is given. */
+  /**
+   * The server's address: "host:port", "tcp://host:port" or "tls://host:port". The default port is
+   * 2378.
+   */
   readonly address: string;
   readonly tls?: ConnectionOptions;
-  /** Whose connection it is, where the server knows users. */
+  /** Credentials for a server that has authentication enabled. */
   readonly auth?: { readonly name: string; readonly password: string } | { readonly token: string };
   /** @deprecated Use `auth`. */
   readonly user?: { readonly name: string; readonly password: string } | { readonly token: string };
-  /** For each reply. Default Infinity; 0 says the same. */
+  /** Time limit for each request. The default is Infinity, and 0 also means no limit. */
   readonly timeoutMs?: number;
-  /** For each connection that is made. Default: `timeoutMs`. */
+  /** Time limit for each connection attempt. The default is `timeoutMs`. */
   readonly connectTimeoutMs?: number;
-  /** Gives up `connect`. */
+  /** Cancels `connect`. */
   readonly signal?: AbortSignal;
 }
 
@@ -60,7 +66,10 @@ const loginRules = new LenientRules("a login", {
 });
 const usualPort = 2378;
 
-/** Failures of requests are StatusErrors. */
+/**
+ * A client for Portal's native protocol. Create one with `NativeClient.connect`. Failed requests
+ * reject with a `StatusError`.
+ */
 export class NativeClient implements AsyncDisposable {
   readonly #options: NativeClientOptions;
   readonly #place: Place;
@@ -70,7 +79,7 @@ export class NativeClient implements AsyncDisposable {
   #isClosed = false;
 
   private constructor(options: NativeClientOptions) {
-    // Options may be shared with a Client, for which 0 is no limit.
+    // The options may be shared with a Client, for which 0 means no limit.
     this.#options =
       options.timeoutMs === 0 ? { ...options, timeoutMs: Number.POSITIVE_INFINITY } : options;
     this.#place = placeOf(options);
@@ -78,7 +87,10 @@ export class NativeClient implements AsyncDisposable {
     this.#login = auth ? loginOf(auth) : undefined;
   }
 
-  /** Resolves when connected, and logged in where a user is given. Without a connection it rejects with the system's error. */
+  /**
+   * Connects, and authenticates if `auth` is set. Rejects with the system error if the connection
+   * cannot be established.
+   */
   static async connect(given: NativeClientOptions): Promise<NativeClient> {
     const options = rules.read(given);
     const client = new NativeClient(options);
@@ -99,7 +111,7 @@ export class NativeClient implements AsyncDisposable {
     return this.#askWith(exchanges.set, pair, more);
   }
 
-  /** Undefined when there is no such key. */
+  /** Reads a key. Resolves with undefined if the key does not exist. */
   async get(
     key: Bytes,
     more?: DeepPartial<Native.GetRequest>,
@@ -108,7 +120,7 @@ export class NativeClient implements AsyncDisposable {
     return reply.found ? reply : undefined;
   }
 
-  /** One key, or [key, rangeEnd). */
+  /** Deletes one key, or the range [key, rangeEnd) if `rangeEnd` is set. */
   async delete(
     key: Bytes,
     more?: DeepPartial<Native.DeleteRequest>,
@@ -124,7 +136,7 @@ export class NativeClient implements AsyncDisposable {
     return this.#ask(exchanges.txn, givenFields(exchanges.txn, request));
   }
 
-  /** Rounded up to whole seconds, in which the protocol's messages count. */
+  /** Grants a lease. The TTL is rounded up to whole seconds, which is the protocol's unit. */
   grantLease(options: { readonly ttlMs: number }): Promise<Native.LeaseGrantResponse>;
   /** @deprecated Use `grantLease({ ttlMs })`. */
   grantLease(ttlSeconds: number): Promise<Native.LeaseGrantResponse>;
@@ -136,7 +148,7 @@ export class NativeClient implements AsyncDisposable {
     throw new StatusError(Status.INVALID_ARGUMENT, "Cannot grant a lease: give a number as ttlMs");
   }
 
-  /** Once; to be repeated well within the lease's time. */
+  /** Renews a lease once. Call it repeatedly, at intervals well below the lease's TTL. */
   keepLeaseAlive(lease: bigint): Promise<Native.LeaseKeepAliveResponse> {
     return markHandled(this.#ask(exchanges.keepLeaseAlive, { lease }));
   }
@@ -149,10 +161,13 @@ export class NativeClient implements AsyncDisposable {
     return this.#ask(exchanges.leaseTimeToLive, { lease, keys });
   }
 
-  /** From now on the client is this user's. The token is good for other clients, too. */
+  /**
+   * Authenticates the client as this user, also for future reconnections. Other clients can use the
+   * returned token.
+   */
   async authenticate(user: DeepPartial<Native.AuthRequest>): Promise<Native.AuthResponse> {
     const login = loginOf(user);
-    // A new connection must not fail on the old login, which may be why there is a new one.
+    // A reconnection must use the new credentials, because the old ones may no longer be valid.
     if (!this.#connection?.isUsable) this.#login = login;
     const reply = await this.#ask(exchanges.authenticate, login);
     this.#login = login;
@@ -164,9 +179,11 @@ export class NativeClient implements AsyncDisposable {
   }
 
   /**
-   * Resolves when the server has created the watch: an async iterator of events, ended by leaving its loop, which throws
-   * when the connection is lost. One that is not read holds up the whole connection in the end; a watch that is read
-   * slowly wants a client of its own.
+   * Creates a watch, and resolves with an async iterator of its events. Leaving the loop cancels
+   * the watch. The iterator throws if the connection is lost.
+   *
+   * A watch whose events are not read eventually blocks the whole connection. Use a separate client
+   * for a slow consumer.
    */
   async watch(key: Bytes, more: DeepPartial<Native.WatchCreateRequest> = {}): Promise<NativeWatch> {
     const request = { ...givenFields(exchanges.watch, more || {}), key: keyOf(key) };
@@ -174,10 +191,10 @@ export class NativeClient implements AsyncDisposable {
     return connection.watch(request);
   }
 
-  /** Waits for what is under way, then closes the connection. */
+  /** Waits for in-flight requests, and then closes the connection. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    // Its failure is told to the requests that wait for it.
+    // A failure to connect is reported to the requests that are waiting for the connection.
     if (this.#connecting) await this.#connecting.catch(() => undefined);
     await this.#connection?.close();
   }
@@ -186,22 +203,22 @@ export class NativeClient implements AsyncDisposable {
     return this.close();
   }
 
-  /** @deprecated Not for programs: the connection looks after itself. */
+  /** @deprecated Do not call this method. The client handles socket events internally. */
   onData(chunk: Buffer): void {
     this.#connection?.link.onData(chunk);
   }
 
-  /** @deprecated Not for programs: the connection looks after itself. */
+  /** @deprecated Do not call this method. The client handles socket events internally. */
   onWritable(): void {
     this.#connection?.link.onWritable();
   }
 
-  /** @deprecated Not for programs: the connection looks after itself. */
+  /** @deprecated Do not call this method. The client handles socket events internally. */
   onEnd(): void {
     this.#connection?.link.onEnd();
   }
 
-  /** @deprecated Not for programs: the connection looks after itself. */
+  /** @deprecated Do not call this method. The client handles socket events internally. */
   onClose(error: Error | undefined): void {
     this.#connection?.link.onClose(error);
   }
@@ -213,7 +230,8 @@ export class NativeClient implements AsyncDisposable {
   ): Promise<Reply> {
     return this.#ask(
       exchange,
-      // `keys.map(client.get, client)` gives the index. After a value, a number would be meant as a TTL.
+      // Ignore the index that `keys.map(client.get, client)` passes. A number after a value was
+      // probably meant as a TTL, so let validation reject it.
       more && (typeof more !== "number" || "value" in Object(request))
         ? Object.assign({}, givenFields(exchange, more), request)
         : request,
@@ -232,13 +250,16 @@ export class NativeClient implements AsyncDisposable {
     exchange: Exchange<Request, Reply>,
     request: DeepPartial<Request>,
   ): Promise<Reply> {
-    // A copy: the caller may fill its buffers anew while we connect.
+    // Copy the request, because the caller may reuse its buffers while the client connects.
     const { requests } = exchange;
     const copy = requests.decode(requests.encode(requests.fromPartial(request)).finish());
     return (await this.#reconnect()).ask(exchange, copy as DeepPartial<Request>);
   }
 
-  /** All who ask meanwhile share one attempt, and go on in their order before anybody else can. */
+  /**
+   * Opens a new connection. Concurrent callers share one attempt, and resume in order before any
+   * later request is sent.
+   */
   #reconnect(): Promise<ClientConnection> {
     if (this.#isClosed) return Promise.reject(closedError());
     if (this.#connecting === undefined) {
@@ -287,7 +308,7 @@ function placeOf({ address = "", tls }: NativeClientOptions): Place {
   return { ...place, tls: { ...(isHostName(place.host) && { servername: place.host }), ...tls } };
 }
 
-/** A program's record of a user may say more than who it is. */
+/** Extracts the credentials from a user object, which may have other properties too. */
 function loginOf(user: DeepPartial<Native.AuthRequest>): Native.AuthRequest {
   return givenFields(exchanges.authenticate, loginRules.read(user));
 }

@@ -1,5 +1,6 @@
-// One client's connection: frames in, calls to whoever serves them, replies out, one socket write for all that one turn of the
-// event loop has answered. While too much is under way, or the client does not read its replies, nothing more is read.
+// The server side of one native protocol connection. It parses frames into calls, passes them to
+// the session, and writes the replies of each event loop turn in one socket write. It stops reading
+// while too many requests are in flight or the client is not reading its replies.
 
 import { AssertionError } from "../../base/assert.ts";
 import { Status, type StatusCode, StatusError } from "../../base/status.ts";
@@ -19,9 +20,12 @@ import { OrderedCalls } from "./ordered-calls.ts";
 import { writeError } from "./replies.ts";
 import { RequestView } from "./request-view.ts";
 
-/** Calls of one connection that are under way at a time. More wait in the socket. */
+/** Maximum number of in-flight calls per connection. Further requests wait in the socket. */
 const maxCalls = 4096;
-/** The same for the bytes of their requests; one longer request is let in when it is alone. */
+/**
+ * Reading pauses once the in-flight requests of a connection reach this size. A single larger
+ * request is still accepted.
+ */
 const maxRequestBytes = 16 * 1024 * 1024;
 
 const requestTypes: ReadonlySet<number> = new Set(
@@ -45,7 +49,10 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
   #calls = 0;
   #requestBytes = 0;
   #isSettling = false;
-  /** No more requests come: those that are here are answered, then it ends. */
+  /**
+   * True once no more requests are accepted. The connection closes after the pending ones are
+   * answered.
+   */
   #isLast = false;
 
   constructor(connection: Connection, parts: ConnectionDependencies) {
@@ -81,7 +88,7 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
 
   onTooLong(type: number, length: number): void {
     if (!requestTypes.has(type)) {
-      // Another protocol: what follows can not be frames.
+      // The client is using another protocol, so the remaining bytes cannot be frames.
       const what = "these are no frames of Portal's native protocol";
       this.refuse(Status.INVALID_ARGUMENT, `portal: ${what}; gRPC and HTTP have another port`);
       return;
@@ -97,7 +104,8 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
   }
 
   onWritable(): void {
-    // A connection that always has replies to send, as a busy one has with TLS, is never drained completely.
+    // Do not wait for empty output. A busy connection, especially with TLS, always has replies to
+    // send.
     if (this.output.pendingBytes < maxOutputBytes) this.#session.onDrained();
     if (this.output.writing) return;
     this.#ordered.onDrained();
@@ -113,14 +121,14 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
     this.#parts.onClose(this);
   }
 
-  /** Takes no more requests; ends when those under way have their answers. */
+  /** Stops accepting requests, and closes once the in-flight requests are answered. */
   shutdown(): void {
     this.#isLast = true;
     this.link.stopListening();
     this.#settleSoon();
   }
 
-  /** Says why, then ends. */
+  /** Sends an error frame and closes the connection. */
   refuse(code: StatusCode, message: string): void {
     if (this.link.isClosing) return;
     const type = this.link.lastType;
@@ -155,14 +163,20 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
     );
   }
 
-  /** Answers come in the middle of other work, which goes first. */
+  /**
+   * Schedules `settle` for the next tick, because replies are written in the middle of other work
+   * that must finish first.
+   */
   #settleSoon(): void {
     if (this.#isSettling) return;
     this.#isSettling = true;
     process.nextTick(settleConnection, this);
   }
 
-  /** Reads on where there is room again, and ends where nothing is left to do. */
+  /**
+   * Resumes reading if the connection is below its limits, and completes a shutdown once no calls
+   * remain.
+   */
   settle(): void {
     this.#isSettling = false;
     if (this.link.isClosing) return;
@@ -190,7 +204,10 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
     else this.#ordered.add(call);
   }
 
-  /** A request that has no call: its error keeps its place among the answers. */
+  /**
+   * Fails a request that could not be parsed. The error is queued so that it keeps its position
+   * among the replies.
+   */
   #failUnread(type: number, code: StatusCode, message: string): void {
     const call = new NativeCall(this, type, this.#view.read(noBytes, 0, 0));
     call.refusal = { code, message };

@@ -1,4 +1,4 @@
-// How connections are looked after that do not go on, in a time that the test moves.
+// Tests the handling of stalled connections, on a manual clock.
 
 import { expect, test } from "vitest";
 import type { Connection, ConnectionHandler, Network } from "../../io/net/network.ts";
@@ -8,7 +8,10 @@ import type { NativeCall } from "./native-call.ts";
 import { NativeListener } from "./native-listener.ts";
 import type { NativeSession } from "./native-session.ts";
 
-/** A listener with one client, which takes as much as `accepts` says and keeps what it got. */
+/**
+ * Opens a listener with one fake client, which records what it receives. Its socket reports
+ * backpressure while `accepts` is false.
+ */
 async function openPair(answer: (call: NativeCall) => void) {
   const clock = new ManualClock();
   const client = {

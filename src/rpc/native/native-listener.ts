@@ -1,4 +1,5 @@
-// One address for the native protocol: takes connections, looks after those that do not go on, closes them in order.
+// Listens for native protocol connections on one address. It times out connections that stall in
+// the middle of a frame, and shuts down gracefully.
 
 import type { SecureContextOptions } from "node:tls";
 import { repeat } from "../../base/async/repeat.ts";
@@ -17,17 +18,20 @@ import { NativeConnection } from "./native-connection.ts";
 import type { OpenSession } from "./native-session.ts";
 
 export interface NativeListenOptions extends NetworkListenOptions {
-  /** The longest payload of a request. */
+  /** Maximum payload size of a request, in bytes. */
   readonly payloadBytesMax: number;
   readonly open: OpenSession;
 }
 
-/** What unfinished frames of all connections may hold. */
+/** Memory limit for the incomplete frames of all connections. */
 const maxUnfinishedBytes = 256 * 1024 * 1024;
-/** A frame that has begun goes on within this time. */
+/** A connection is closed if an incomplete frame makes no progress for this long. */
 const frameTimeoutMs = 30_000;
 const lookEveryMs = 5_000;
-/** Clients may be silent for as long as they like, but have to be there. */
+/**
+ * Idle time before TCP keepalive probes. Clients may stay idle indefinitely as long as they are
+ * reachable.
+ */
 const keepAliveMs = 60_000;
 
 export class NativeListener {
@@ -46,7 +50,7 @@ export class NativeListener {
     this.#timer = repeat(clock, lookEveryMs, () => this.#look());
   }
 
-  /** Rejects when the address can not be bound. */
+  /** Starts listening. Rejects if the address cannot be bound. */
   static async open(
     options: NativeListenOptions,
     { network = systemNetwork, clock = systemClock }: { network?: Network; clock?: Clock } = {},
@@ -67,12 +71,15 @@ export class NativeListener {
     return this.#listener?.port ?? 0;
   }
 
-  /** New certificates for connections to come. */
+  /** Replaces the certificates used for new connections. */
   setSecureContext(options: SecureContextOptions): void {
     this.#listener?.setSecureContext(options);
   }
 
-  /** Accepts no more; requests under way get their answers for `graceMs`, then everything is cut. */
+  /**
+   * Stops accepting connections, gives in-flight requests `graceMs` to finish, and then closes the
+   * remaining connections.
+   */
   async close(graceMs: number): Promise<void> {
     this.#isClosing = true;
     await this.#listener?.close();

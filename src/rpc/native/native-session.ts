@@ -1,36 +1,41 @@
-// What the protocol asks of whoever serves it: one session for each connection.
+// The interface that a server of the native protocol implements. It opens one session for each
+// connection.
 
 import type { PeerCertificate } from "node:tls";
 import type { Output } from "../../io/net/output.ts";
 import type { NativeCall } from "./native-call.ts";
 
-/** Who is at the other end. */
+/** The client at the other end of a connection. */
 export interface NativePeer {
   readonly remoteAddress: string;
   readonly secure: boolean;
   readonly certificate: PeerCertificate | undefined;
-  /** For frames that answer no request. */
+  /** The connection's output, for frames that are not replies, such as watch events. */
   readonly output: Output;
 }
 
 /**
- * Each call is answered once, now or later. A StatusError that is thrown answers it too. What has an id comes as it is read,
- * everything else when its turn has come.
+ * Serves the calls of one connection. Each call must be answered once, immediately or later.
+ * Throwing a `StatusError` also answers it. Calls with an id are dispatched as soon as they are
+ * read, and the others in the order that `OrderedCalls` enforces.
  */
 export interface NativeSession {
-  /** A Get is answered within the call: nobody else needs to be asked. */
+  /** True if `get` answers synchronously, without contacting other members. */
   readonly readsAtOnce: boolean;
   set(call: NativeCall): void;
   get(call: NativeCall): void;
-  /** All other types. */
+  /** Serves all request types other than Set and Get. */
   request(call: NativeCall): void;
-  /** What to say beside this message of a failure, as gRPC's trailer `portal-cause` does. */
+  /** Returns additional detail for an error message, like the `portal-cause` trailer in gRPC. */
   causeOf?(message: string): string | undefined;
-  /** A call with `isCounted` has its answer. */
+  /** Called when a call with `isCounted` set has been answered. */
   onAnswered(call: NativeCall): void;
-  /** The client has taken a write, and has room for more. */
+  /** Called when a socket write has completed and the output can accept more. */
   onDrained(): void;
-  /** The connection is gone. Calls that are still under way may be answered; nobody hears it. */
+  /**
+   * Called when the connection has closed. In-flight calls may still be answered, but their replies
+   * are discarded.
+   */
   close(): void;
 }
 

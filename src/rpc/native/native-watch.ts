@@ -1,12 +1,12 @@
-// The events of one watch, for one reader: an async iterator that keeps what has come and not been read, and says when that is
-// too much.
+// The async iterator of one watch, for a single consumer. It buffers unread events and applies
+// backpressure when there are too many.
 
 import { Wakeup } from "../../base/async/wakeup.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Event, WatchEvent } from "../../wire/generated/portal.ts";
 
 export interface NativeWatchDependencies {
-  /** True: take nothing more from the server; false: go on. */
+  /** Called with true to pause reading from the server, and with false to resume. */
   onFull(isFull: boolean): void;
   cancel(): Promise<void>;
 }
@@ -27,7 +27,7 @@ export class NativeWatch implements AsyncIterableIterator<Event> {
     this.#parts = parts;
   }
 
-  /** @internal From the server. */
+  /** @internal Adds a batch of events from the server. */
   push(event: WatchEvent): void {
     if (this.#hasEnded) return;
     for (const one of event.events) this.#events.push(one);
@@ -45,7 +45,10 @@ export class NativeWatch implements AsyncIterableIterator<Event> {
     this.#news.wake();
   }
 
-  /** @internal What has come is still read; then the loop ends, or throws. */
+  /**
+   * @internal Ends the watch. The iterator yields the buffered events, and then finishes or throws
+   * `failure`.
+   */
   end(failure: Error | undefined): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;

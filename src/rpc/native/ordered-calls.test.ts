@@ -1,4 +1,5 @@
-// Whatever the order in which things get done, who sends without ids sees a store that does one thing after the other.
+// Tests that a client that sends requests without ids sees sequential execution, in whatever order
+// the work completes.
 
 import fc from "fast-check";
 import { expect, test } from "vitest";
@@ -9,7 +10,10 @@ import { RequestView } from "./request-view.ts";
 
 const { MsgSetReq, MsgGetReq, MsgDeleteReq } = MessageType;
 
-/** A store of one number: a Set counts it up, a Get reads it, a Delete makes it 0. Things end when the test says so. */
+/**
+ * A store that holds one number. A Set increments it, a Get reads it, and a Delete resets it to 0.
+ * The test controls when operations complete.
+ */
 class World {
   readonly replies: string[] = [];
   #value = 0;
@@ -42,7 +46,7 @@ class World {
 
   readonly request: (type: number) => void;
 
-  /** Applies the oldest command, as the log has it. */
+  /** Applies the oldest proposed command. */
   apply(): void {
     const call = this.#proposed.shift();
     if (call === undefined) return;
@@ -50,14 +54,14 @@ class World {
     this.#answer(call, call.type === MsgDeleteReq ? "deleted" : "set");
   }
 
-  /** A round of reads is confirmed. */
+  /** Confirms one round of reads. */
   confirm(): void {
     const reading = this.#reading;
     this.#reading = [];
     for (const call of reading) this.#read(call);
   }
 
-  /** The client stops reading, or has read everything. */
+  /** Simulates a client that stops reading or has caught up. */
   setRoom(hasRoom: boolean): void {
     this.#hasRoom = hasRoom;
     if (hasRoom) this.#ordered.onDrained();
@@ -71,7 +75,10 @@ class World {
     this.#answer(call, String(this.#value));
   }
 
-  /** As a connection does it: at once when it is the call's turn, else kept. */
+  /**
+   * Answers like a real connection: immediately if the call is at the head of the queue, and
+   * otherwise into a buffer.
+   */
   #answer(call: NativeCall, text: string): void {
     if (this.#ordered.isNext(call)) this.replies.push(text);
     else {

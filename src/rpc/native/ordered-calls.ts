@@ -1,7 +1,13 @@
-// The calls of one connection that have no id: answered in their order, as if each began when the one before had ended.
-// What can not be told apart from that begins sooner. Sets go to the log at once, in their order. A Get behind them waits for
-// its turn; where reads need nobody else it is served right there, between the Set before and the Set behind. Where they
-// do, Gets in a row share a round, and a Set behind them waits. Everything else is alone.
+// Orders the calls of one connection that have no request id. They are answered in order, and
+// behave as if each one started after the previous one finished. Calls overlap only where the
+// client cannot observe it:
+//
+// - Consecutive Sets are proposed immediately, in order.
+// - If reads are local, a Get waits until it reaches the head of the queue. It is then served
+//   synchronously, after the previous Set is applied and before the next one is.
+// - If reads need other members, consecutive Gets share one round of confirmation, and a following
+//   Set waits for them.
+// - Any other call runs alone.
 
 import { assert } from "../../base/assert.ts";
 import { BoundedQueue } from "../../base/collections/bounded-queue.ts";
@@ -10,24 +16,30 @@ import { maxOutputBytes } from "../frames/output-room.ts";
 import type { NativeCall } from "./native-call.ts";
 
 export interface OrderedCallsDependencies {
-  /** Reads are served at once, without asking other members. */
+  /** Returns whether reads are served synchronously, without contacting other members. */
   readsAtOnce(): boolean;
-  /** The client has room for a long answer. False: `onDrained` will be called. */
+  /**
+   * Returns whether the output can accept a large reply. After it returns false, `onDrained` will
+   * be called.
+   */
   hasRoom(): boolean;
   begin(call: NativeCall): void;
-  /** The answer of a call whose turn has come. */
+  /** Sends a buffered reply whose call has reached the head of the queue. */
   send(frame: Uint8Array): void;
 }
 
 export class OrderedCalls {
   readonly #parts: OrderedCallsDependencies;
   readonly #queue: BoundedQueue<NativeCall>;
-  /** How many from the front on have begun, or wait for nothing but their turn. */
+  /**
+   * The number of calls at the front of the queue that have started or are only waiting to reach
+   * its head.
+   */
   #begun = 0;
   #sets = 0;
   #gets = 0;
   #others = 0;
-  /** In answers that came before their turn. */
+  /** Total size of the replies that are buffered behind earlier calls. */
   #heldBytes = 0;
   #isRunning = false;
 
@@ -36,12 +48,12 @@ export class OrderedCalls {
     this.#parts = parts;
   }
 
-  /** Calls that have their answer count until it is their turn. */
+  /** True if the queue is full. An answered call occupies its slot until its reply is sent. */
   get isFull(): boolean {
     return this.#queue.isFull;
   }
 
-  /** Not while it is full. */
+  /** Queues a call. The queue must not be full. */
   add(call: NativeCall): void {
     call.place = "waiting";
     const fits = this.#queue.push(call);
@@ -82,7 +94,10 @@ export class OrderedCalls {
     }
   }
 
-  /** False when nothing can be done before something is answered or added. */
+  /**
+   * Sends one reply or advances one call. Returns false if no progress is possible until a call is
+   * answered or added.
+   */
   #step(): boolean {
     const first = this.#queue.peek();
     if (first?.place === "answered") {
@@ -95,7 +110,7 @@ export class OrderedCalls {
       return true;
     }
     if (first?.place === "its turn") {
-      // With a Set behind it that has begun it has to be read now.
+      // If a later Set has already started, the Get must run now, before that Set is applied.
       if (this.#sets === 0 && !this.#parts.hasRoom()) return false;
       this.#begin(first);
       return true;

@@ -1,5 +1,5 @@
-// Writes the frames that go to clients, straight into the connection's output. The request's id goes back as the bytes in
-// which it came.
+// Encodes the server's frames directly into the connection's output buffer. A request's id is
+// echoed as the same bytes that the client sent.
 
 import { copyRange } from "../../base/bytes.ts";
 import { FieldReader, WireType, writeVarint, writeVarintBig } from "../../base/encoding/varint.ts";
@@ -9,24 +9,24 @@ import { KeyValueView } from "../../wire/key-value.ts";
 import { frameHeaderBytes } from "../frames/frame-reader.ts";
 import { type FrameTarget, writeFrame, writeHeader } from "../frames/write-frame.ts";
 
-/** What a reply takes from its request. */
+/** The parts of a request that are needed to encode its reply. */
 export interface Answered {
   readonly type: number;
   readonly source: Buffer;
   readonly keyStart: number;
   readonly keyEnd: number;
-  /** source[end, idEnd) is the id's field. */
+  /** source[end, idEnd) is the encoded id field. */
   readonly end: number;
   readonly idEnd: number;
 }
 
-/** A tag, a length or a number, at most. */
+/** Maximum size of a protobuf tag plus one varint, which is a length or a number. */
 const fieldHeadBytes = 11;
 const storedValueTag = 0x2a;
 const kv = new KeyValueView();
 const fields = new FieldReader(Buffer.alloc(0));
 
-/** A reply whose payload is source[start, end), and the id. */
+/** Writes a reply whose payload is source[start, end) followed by the request id. */
 export function writeReply(
   target: FrameTarget,
   call: Answered,
@@ -43,7 +43,7 @@ export function writeReply(
   target.length = copyId(target.bytes, at, call);
 }
 
-/** A WatchEvent, whose payload is source[start, end). */
+/** Writes a WatchEvent frame whose payload is source[start, end). */
 export function writeEvent(
   target: FrameTarget,
   source: Uint8Array,
@@ -53,7 +53,10 @@ export function writeEvent(
   writeFrame(target, MessageType.MsgWatchEvent, source, start, end);
 }
 
-/** source[start, end) is the PutResponse of the command. Who gave no id gets the key alone. */
+/**
+ * Writes the reply to a Set from the PutResponse in source[start, end). If the request had no id,
+ * the reply contains only the key.
+ */
 export function writeSetReply(
   target: FrameTarget,
   call: Answered,
@@ -89,7 +92,10 @@ export function writeSetReply(
   finish(target, from, MessageType.MsgSetRsp, at);
 }
 
-/** `found` is the stored KeyValue; undefined when the key is not there. */
+/**
+ * Writes the reply to a Get. `found` is the stored KeyValue, or undefined if the key does not
+ * exist.
+ */
 export function writeGetReply(
   target: FrameTarget,
   call: Answered,
@@ -144,7 +150,10 @@ export function writeError(
   finish(target, from, MessageType.MsgErrorRsp, at);
 }
 
-/** Field 5 of a KeyValue as field 2, length and all. What stands before it is one field with bytes, then numbers. */
+/**
+ * Copies the value (field 5) of an encoded KeyValue, including its length, as field 2. It is
+ * preceded only by the key and by varint fields.
+ */
 function copyValue(bytes: Buffer, at: number, found: Uint8Array): number {
   const end = found.length;
   let from = 0;
@@ -153,7 +162,8 @@ function copyValue(bytes: Buffer, at: number, found: Uint8Array): number {
     let next = from + 1;
     let byte = found[next++] as number;
     let length = byte & 0x7f;
-    // Lengths have four such bytes at most; what a longer number comes to does not matter.
+    // A length has at most four varint bytes. Longer varints overflow here, but they are only being
+    // skipped.
     for (let shift = 7; byte >= 0x80; shift += 7) {
       byte = found[next++] as number;
       length |= (byte & 0x7f) << shift;
@@ -192,7 +202,7 @@ function writeBytes(
   return copyRange(source, start, end, bytes, writeVarint(bytes, at + 1, end - start));
 }
 
-/** Field 1 of both replies. */
+/** Writes the key, which is field 1 of both the Set and the Get reply. */
 function writeKey(bytes: Buffer, at: number, { source, keyStart, keyEnd }: Answered): number {
   return writeBytes(bytes, at, 0x0a, source, keyStart, keyEnd);
 }

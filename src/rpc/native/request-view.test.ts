@@ -9,7 +9,7 @@ const view = new RequestView();
 const bytes = fc.uint8Array({ maxLength: 200 });
 
 function read(message: Buffer): RequestView {
-  // With something around it, so that offsets matter.
+  // Surround the message with other bytes to exercise the offsets.
   const source = Buffer.concat([Buffer.from("xx"), message, Buffer.from("yyy")]);
   return view.read(source, 2, source.length - 3);
 }

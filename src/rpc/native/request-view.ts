@@ -1,5 +1,6 @@
-// Reads a request's payload in place: where its key, its value and its id lie. The id is field 15 and comes last when a
-// protobuf library has written it, so that what stands before it is the request as the log and the gRPC services take it.
+// Locates the key, value and id of a request without copying its payload. The id is field 15, which
+// protobuf libraries write last. The bytes before it are then exactly the request that the Raft log
+// and the gRPC services expect.
 
 import { FieldReader, WireType, writeVarintBig } from "../../base/encoding/varint.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -10,25 +11,27 @@ const keyTag = 0x0a;
 const valueTag = 0x12;
 const noBytes = Buffer.alloc(0);
 
-/** One view is used for one request after another; what it shows is valid until the next `read`. */
+/** A reusable view of a request. Its fields are valid until the next `read`. */
 export class RequestView {
   source: Buffer = noBytes;
   /** The request without its id is source[start, end). */
   start = 0;
   end = 0;
-  /** The encoded field of the id is source[end, idEnd); empty when there is none. */
+  /** The encoded id field is source[end, idEnd). The range is empty if the request has no id. */
   idEnd = 0;
-  /** Field 1 and field 2; empty where they are missing. */
+  /**
+   * The ranges of the key (field 1) and the value (field 2). A missing field has an empty range.
+   */
   keyStart = 0;
   keyEnd = 0;
   valueStart = 0;
   valueEnd = 0;
-  /** There is nothing but these two and the id. */
+  /** True if the request has no fields other than the key, the value and the id. */
   isPlain = true;
   #at = 0;
   readonly #reader = new FieldReader(noBytes);
 
-  /** Throws a StatusError when source[start, end) is no message. */
+  /** Parses source[start, end). Throws a `StatusError` if it is not a valid protobuf message. */
   read(source: Buffer, start: number, end: number): this {
     this.source = source;
     this.start = start;
@@ -39,7 +42,10 @@ export class RequestView {
     return this;
   }
 
-  /** Nearly all are a key, perhaps a value, perhaps an id, in this order. False: it is another. */
+  /**
+   * The fast path for the usual layout: a key, an optional value and an optional id, in that order.
+   * Returns false for any other layout.
+   */
   #readPlain(source: Buffer, start: number, end: number): boolean {
     this.#at = start;
     if (start < end && source[start] === keyTag) {
@@ -58,7 +64,7 @@ export class RequestView {
     }
     const at = this.#at;
     if (at === end) return true;
-    // An id is a varint of up to ten bytes, not 0, and ends the message.
+    // The id must be a nonzero varint of up to ten bytes that ends the message.
     if (source[at] !== idTag || end - at < 2 || end - at > 11 || source[at + 1] === 0) return false;
     for (let i = at + 1; i < end - 1; i++) if ((source[i] as number) < 0x80) return false;
     const last = source[end - 1] as number;
@@ -67,7 +73,10 @@ export class RequestView {
     return true;
   }
 
-  /** The length behind the tag at `#at`, which moves behind it; -1 when it is unusual or does not fit. */
+  /**
+   * Reads the length after the tag at `#at`, and advances `#at` past it. Returns -1 if the length
+   * has more than four bytes or exceeds the message.
+   */
   #length(source: Buffer, end: number): number {
     let at = this.#at + 1;
     let length = 0;
@@ -88,7 +97,7 @@ export class RequestView {
     this.isPlain = false;
     this.keyStart = this.keyEnd = this.valueStart = this.valueEnd = start;
     let id = 0n;
-    /** Where the parts between ids begin and end. */
+    /** The segments of the message between id fields. */
     const parts: Buffer[] = [];
     let partStart = start;
     for (let before = start; reader.next(); before = reader.position) {
@@ -114,7 +123,7 @@ export class RequestView {
     }
   }
 
-  /** The message anew, in the order that everybody else may rely on. */
+  /** Rebuilds the message with the id last, which is the layout that all other code assumes. */
   #putIdLast(parts: readonly Buffer[], id: bigint): void {
     const encoded = Buffer.alloc(11);
     encoded[0] = idTag;
