@@ -29,7 +29,7 @@ function readAll(reader: FrameReader, bytes: Buffer, cuts: readonly number[]): s
   return found;
 }
 
-test("finds the same frames wherever the chunks end, and skips those that are too long", () => {
+test("finds the same frames for any chunk boundaries, and skips oversized frames", () => {
   const frames = fc.array(
     fc.record({ type: fc.nat(200), payload: fc.uint8Array({ maxLength: maxPayloadBytes + 200 }) }),
     { maxLength: 12 },
@@ -50,7 +50,7 @@ test("finds the same frames wherever the chunks end, and skips those that are to
   );
 });
 
-test("takes no memory for what was only promised", () => {
+test("allocates memory for received bytes, not for the declared length", () => {
   const budget = new ByteBudget(100_000);
   const reader = new FrameReader(2_000_000, budget);
   const promise = frame(0, Buffer.alloc(0));
@@ -63,7 +63,7 @@ test("takes no memory for what was only promised", () => {
   expect(budget.usedBytes).toBe(0);
 });
 
-test("short requests are read also while others hold all the memory for long ones", () => {
+test("reads short frames while the shared budget is exhausted", () => {
   const budget = new ByteBudget(100_000);
   budget.tryAcquire(100_000);
   const reader = new FrameReader(2_000_000, budget);

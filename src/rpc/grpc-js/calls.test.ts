@@ -17,7 +17,7 @@ import {
 } from "./testing/libraries.ts";
 
 describe.each(libraries)("%s", (_, grpc) => {
-  it("has metadata with several values to a name", () => {
+  it("supports several metadata values per key", () => {
     const metadata = metadataOf(grpc, { Name: "a", "raw-bin": Buffer.from([1]) });
     const copy = metadata.clone();
     metadata.add("NAME", "b");
@@ -32,31 +32,42 @@ describe.each(libraries)("%s", (_, grpc) => {
     expect(() => metadata.set("a-bin", "")).toThrow("must have Buffer values");
   });
 
-  it.each(libraries)("calls a server of %s: metadata, callback, status", async (_, other) => {
-    const { address } = await start(other, {
-      one(call, callback) {
-        call.sendMetadata(call.metadata);
-        callback(
-          null,
-          [call.getPath(), call.getHost(), String(call.getDeadline())],
-          metadataOf(other, { last: "z" }),
-        );
-      },
-    });
-    const sent = metadataOf(grpc, { many: "a", "raw-bin": Buffer.from([255]), count: 5 as never });
-    sent.add("many", "b");
-    const events: unknown[] = [];
-    const call = dial(grpc, address).one(1, sent, { host: "other" }, (...args: unknown[]) =>
-      events.push(args),
-    );
-    call.on("metadata", (metadata) => events.push(metadata.toJSON()));
-    const [status] = await once(call, "status");
-    expect(events).toMatchObject([
-      { many: ["a, b"], "raw-bin": [Buffer.from([255])], count: ["5"] },
-      [null, ["/test.Json/One", "other", "Infinity"]],
-    ]);
-    expect([status.code, status.metadata.get("last"), call.getPeer()]).toEqual([0, ["z"], address]);
-  });
+  it.each(libraries)(
+    "delivers metadata, response and status from a server of %s",
+    async (_, other) => {
+      const { address } = await start(other, {
+        one(call, callback) {
+          call.sendMetadata(call.metadata);
+          callback(
+            null,
+            [call.getPath(), call.getHost(), String(call.getDeadline())],
+            metadataOf(other, { last: "z" }),
+          );
+        },
+      });
+      const sent = metadataOf(grpc, {
+        many: "a",
+        "raw-bin": Buffer.from([255]),
+        count: 5 as never,
+      });
+      sent.add("many", "b");
+      const events: unknown[] = [];
+      const call = dial(grpc, address).one(1, sent, { host: "other" }, (...args: unknown[]) =>
+        events.push(args),
+      );
+      call.on("metadata", (metadata) => events.push(metadata.toJSON()));
+      const [status] = await once(call, "status");
+      expect(events).toMatchObject([
+        { many: ["a, b"], "raw-bin": [Buffer.from([255])], count: ["5"] },
+        [null, ["/test.Json/One", "other", "Infinity"]],
+      ]);
+      expect([status.code, status.metadata.get("last"), call.getPeer()]).toEqual([
+        0,
+        ["z"],
+        address,
+      ]);
+    },
+  );
 
   it.each<[object, string]>([
     [{ code: 5, details: "gone: é%", message: "unseen" }, "5 NOT_FOUND: gone: é%"],
@@ -65,7 +76,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     [{ code: 7 }, "7 PERMISSION_DENIED: Unknown Error"],
     [{ code: 0 }, "12 UNIMPLEMENTED: No message received"],
     [{ code: 404, details: "own" }, "404 undefined: own"],
-  ])("tells the error %o", async (given, message) => {
+  ])("reports the handler error %o to the client", async (given, message) => {
     const metadata = metadataOf(grpc, { why: "so" });
     const { client } = await start(grpc, {
       one: (call, callback) => callback({ ...call.request, metadata }),
@@ -75,7 +86,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     expect([error.message, error.metadata.get("why")]).toEqual([message, ["so"]]);
   });
 
-  it("fails calls whose messages can not be written or read, or have no handler", async () => {
+  it("fails a call on a serialization error, a parse error or a missing handler", async () => {
     const { client } = await start(grpc, {
       one: (call, callback) => callback(null, call.request === "unfit" ? 1n : 1),
       down: (call) => Readable.from([1, 2]).pipe(call),
@@ -106,7 +117,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     expect(() => client.one(1)).toThrow("Incorrect arguments passed");
   });
 
-  it("ends a stream with trailers, or with an error behind its messages", async () => {
+  it("ends a stream with trailers, or with an error after its messages", async () => {
     const { client } = await start(grpc, {
       down(call) {
         call.write("a");
@@ -130,7 +141,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     await expect(client.down("more").toArray()).rejects.toMatchObject({ code: 10 });
   });
 
-  it("takes a stream of requests, also an empty one", async () => {
+  it("accepts a request stream, including an empty one", async () => {
     const { client } = await start(grpc, {
       up: async (call, callback) => callback(null, await call.toArray()),
     });
@@ -142,7 +153,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     }
   });
 
-  it("lets promises run between the events of a call", async () => {
+  it("runs promise jobs between the events of a call", async () => {
     const { client } = await start(grpc, {
       async both(call) {
         call.resume();
@@ -159,7 +170,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     expect(seen).toMatchObject([{}, 1, 2, { code: 0 }]);
   });
 
-  it("ends a handler's requests when the caller leaves, but not after one that was refused", async () => {
+  it("ends the request stream when the client cancels, but not after an oversized request", async () => {
     const events: string[] = [];
     const both = (call: layer.ServerDuplexStream<unknown, unknown>) => {
       for (const name of ["end", "close"]) call.on(name, () => events.push(name));
@@ -177,7 +188,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     }
   });
 
-  it("serves a path of one part, and an error that follows the end", async () => {
+  it("serves a single-segment path, and reports an error emitted after end()", async () => {
     const { server, client } = await start(grpc, {});
     const handler = (call: layer.ServerWritableStream<unknown, unknown>) => {
       call.write(1);
@@ -190,7 +201,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     );
   });
 
-  it("holds a writer back until the reader reads, and loses nothing", async () => {
+  it("applies backpressure to a writer without losing messages", async () => {
     const { client } = await start(grpc, echo);
     const call = client.both();
     const filler = "x".repeat(20_000);
@@ -206,7 +217,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     expect(await call.map(([count]) => count).toArray()).toEqual([...Array(600).keys()]);
   });
 
-  it("hands deadline and cancelling on to the calls of a handler", async () => {
+  it("propagates the deadline and cancellation to child calls", async () => {
     const held: layer.ServerUnaryCall<unknown, unknown>[] = [];
     const back = await start(grpc, { one: (call) => held.push(call) });
     const { client } = await start(grpc, {
@@ -226,7 +237,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     }
   });
 
-  it("tells a handler's stream that its call is over, however it ended", async () => {
+  it("notifies a handler's stream when its call completes or is cancelled", async () => {
     const events: string[] = [];
     const { client } = await start(grpc, {
       down(call) {
@@ -244,8 +255,8 @@ describe.each(libraries)("%s", (_, grpc) => {
   });
 });
 
-describe("the layer alone", () => {
-  it("has every name of grpc-js, and its numbers", () => {
+describe("behaviour specific to the layer", () => {
+  it("exports every name and enum value of grpc-js", () => {
     const [, original] = libraries[1] as (typeof libraries)[number];
     expect(
       Object.keys(original).filter(
@@ -263,7 +274,7 @@ describe("the layer alone", () => {
     }
   });
 
-  it("ends the call of a handler that is wrong, logs why, and serves on", async () => {
+  it("fails the call of a faulty handler, logs the error, and keeps serving", async () => {
     const logged: unknown[] = [];
     layer.setLogger({ error: (_, error) => logged.push(error.name) });
     onTestFinished(() => layer.setLogger(console));
@@ -293,7 +304,7 @@ describe("the layer alone", () => {
     expect(await ask(client, "right")).toBe(1);
   });
 
-  it("lets a handler answer after its loop, and the caller write after the end", async () => {
+  it("lets a handler respond after leaving its loop, and a client write after the call ends", async () => {
     const { client } = await start(layer, {
       async both(call) {
         for await (const request of call) if (request === "stop") break;
@@ -306,7 +317,7 @@ describe("the layer alone", () => {
     expect(await new Promise((resolve) => call.write("late", resolve))).toBeFalsy();
   });
 
-  it("gives each handler its own context, and each callback its caller's", async () => {
+  it("runs each handler in its own async context, and each callback in its caller's", async () => {
     const storage = new AsyncLocalStorage<number>();
     onTestFinished(() => storage.disable());
     const { client } = await start(layer, {
@@ -333,7 +344,7 @@ describe("the layer alone", () => {
       expect((await ask(client, request)).message).toMatch(/^14 UNAVAILABLE.*without http:/);
   });
 
-  it("takes a batch of calls that is larger than a connection's limit", async () => {
+  it("accepts a batch of calls that exceeds the connection's stream limit", async () => {
     const { client } = await start(layer, echo);
     const ids = [...Array(22_000).keys()];
     expect(await Promise.all(ids.map((id) => ask(client, id)))).toEqual(ids);

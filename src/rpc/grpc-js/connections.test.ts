@@ -31,7 +31,7 @@ describe.each(libraries)("%s", (_, grpc) => {
   const bind = (server: Server, address: string) =>
     promisify(server.bindAsync).call(server, address, insecure);
 
-  it("tells the states of a channel, and lets calls finish after close", async () => {
+  it("reports channel states, and lets calls finish after close", async () => {
     const { client } = await start(grpc, echo);
     const channel = client.getChannel();
     const watch = promisify(channel.watchConnectivityState).bind(channel);
@@ -50,7 +50,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     await expect(ask(client, 1)).rejects.toThrow("Channel has been shut down");
   });
 
-  it("shares a connection between equal clients", async () => {
+  it("shares a connection between clients with the same settings", async () => {
     const { client, address } = await start(grpc, tellsPeer);
     const [peer, second] = [await ask(client, 1), dial(grpc, address)];
     expect(await ask(second, 1)).toBe(peer);
@@ -61,7 +61,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     }
   });
 
-  it("fails without a server, or waits for it when asked", async () => {
+  it("fails without a server unless waitForReady is set", async () => {
     const folder = mkdtempSync(join(tmpdir(), "portal-js-"));
     onTestFinished(() => rmSync(folder, { recursive: true }));
     const address = `unix:${folder}/s`;
@@ -84,7 +84,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     expect(await patient).toBe(2);
   });
 
-  it("binds, drains and unbinds ports, and changes services meanwhile", async () => {
+  it("binds, drains and unbinds ports, and changes services while serving", async () => {
     const { server, client, address, port } = await start(grpc, tellsPeer);
     expect(await bind(server, address)).toBe(port);
     await expect(bind((await start(grpc, echo)).server, address)).rejects.toThrow(
@@ -104,7 +104,7 @@ describe.each(libraries)("%s", (_, grpc) => {
       .toBe(grpc.connectivityState.IDLE);
   });
 
-  it("shuts down when its calls have finished, or are cut", async () => {
+  it("completes a shutdown once calls have finished or been forced to end", async () => {
     const { server, client } = await start(grpc, echo);
     const [finished, cut] = [client.both(), client.both()];
     for (const call of [finished, cut]) call.write(1);
@@ -121,31 +121,28 @@ describe.each(libraries)("%s", (_, grpc) => {
     await expect(bind(server, "127.0.0.1:0")).rejects.toThrow("after shutdown");
   });
 
-  it.each([false, true])(
-    "serves connections that others accepted, with TLS %s",
-    async (isSecure) => {
-      const { server } = await start(grpc, echo);
-      const injector = server.createConnectionInjector(
-        isSecure ? grpc.ServerCredentials.createSsl(null, pairs) : insecure,
-      );
-      const front = createServer((socket) => injector.injectConnection(socket)).listen(
-        0,
-        "127.0.0.1",
-      );
-      onTestFinished(() => void front.close());
-      await once(front, "listening");
-      const address = `127.0.0.1:${(front.address() as AddressInfo).port}`;
-      expect(
-        await ask(
-          dial(grpc, address, byName, isSecure ? grpc.credentials.createSsl(cert) : undefined),
-          1,
-        ),
-      ).toBe(1);
-      injector.destroy();
-    },
-  );
+  it.each([false, true])("serves injected connections (TLS: %s)", async (isSecure) => {
+    const { server } = await start(grpc, echo);
+    const injector = server.createConnectionInjector(
+      isSecure ? grpc.ServerCredentials.createSsl(null, pairs) : insecure,
+    );
+    const front = createServer((socket) => injector.injectConnection(socket)).listen(
+      0,
+      "127.0.0.1",
+    );
+    onTestFinished(() => void front.close());
+    await once(front, "listening");
+    const address = `127.0.0.1:${(front.address() as AddressInfo).port}`;
+    expect(
+      await ask(
+        dial(grpc, address, byName, isSecure ? grpc.credentials.createSsl(cert) : undefined),
+        1,
+      ),
+    ).toBe(1);
+    injector.destroy();
+  });
 
-  it("checks certificates on both ends, and asks credentials for each call", async () => {
+  it("verifies certificates on both ends, and generates credentials for each call", async () => {
     const { address } = await start(
       grpc,
       {
@@ -200,7 +197,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     );
   });
 
-  it.each(libraries)("limits and compresses messages to %s", async (_, other) => {
+  it.each(libraries)("limits and compresses messages sent to a server of %s", async (_, other) => {
     const { address, client } = await start(other, echo, { "grpc.max_receive_message_length": -1 });
     const large = "x".repeat(4_200_000);
     expect((await ask(client, large)).message).toMatch(
@@ -216,7 +213,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     }
   });
 
-  it("tries again as the service config says, unless that is turned off", async () => {
+  it("retries according to the service config unless retries are disabled", async () => {
     const { address } = await start(grpc, {
       one: ({ metadata }, callback) =>
         callback({ code: 10, details: String(metadata.get("grpc-previous-rpc-attempts")) }),
@@ -240,7 +237,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     ).toBe("");
   });
 
-  it("spreads calls over what a registered resolver finds", async () => {
+  it("balances calls across the addresses from a registered resolver", async () => {
     const servers = await Promise.all(
       ["a", "b"].map((name) => start(grpc, { one: (_, callback) => callback(null, name) })),
     );
@@ -265,7 +262,7 @@ describe.each(libraries)("%s", (_, grpc) => {
       .toEqual(["a", "b"]);
   });
 
-  it("tells of its channels and servers by channelz", async () => {
+  it("reports channels and servers through channelz", async () => {
     const { server, client, address } = await start(grpc, echo);
     grpc.addAdminServicesToServer(server);
     await ask(client, 1);
@@ -281,7 +278,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     expect((await promisify(admin.getServers).call(admin, {})).server).not.toEqual([]);
   });
 
-  it("reports its load with each call", async () => {
+  it("reports per-call load metrics in a trailer", async () => {
     const one: Handlers["one"] = (call, callback) => {
       call.getMetricsRecorder().recordCPUUtilizationMetric(0.5);
       call.getMetricsRecorder().recordNamedMetric("a", 2);
@@ -292,7 +289,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     expect(report.toString("hex")).toBe("09000000000000e03f420c0a0161110000000000000040");
   });
 
-  it("reports its load again and again to who asks", async () => {
+  it("streams server load metrics periodically to a subscriber", async () => {
     const { server, client } = await start(grpc, {});
     const recorder = new grpc.ServerMetricRecorder();
     recorder.addToServer(server);

@@ -17,7 +17,7 @@ function slowly<Value>(value: Value, next: (value: Value) => void): void {
 }
 
 describe.each(libraries)("%s", (_, grpc) => {
-  it("passes a call through the client's interceptors, the first outermost", async () => {
+  it("runs client interceptors with the first one outermost", async () => {
     const turns: string[] = [];
     const named =
       (name: string): Interceptor =>
@@ -43,7 +43,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     ).rejects.toThrow(grpc.InterceptorConfigurationError);
   });
 
-  it("passes a call through the server's, the first nearest to the network", async () => {
+  it("runs server interceptors with the first one closest to the network", async () => {
     const turns: string[] = [];
     const named =
       (name: string): ServerInterceptor =>
@@ -68,7 +68,7 @@ describe.each(libraries)("%s", (_, grpc) => {
       );
   });
 
-  it("keeps the order when hooks take their time, and lets a server refuse", async () => {
+  it("preserves order with asynchronous hooks, and lets a server interceptor reject a call", async () => {
     const guard: ServerInterceptor = (_, call) =>
       new grpc.ServerInterceptingCall(call, {
         start: (next) =>
@@ -95,7 +95,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     expect(await eventsOf(call)).toEqual(["metadata", 2, 3, 4, 5, 6, "status 0"]);
   });
 
-  it("lets an interceptor try again", async () => {
+  it("lets an interceptor retry a call", async () => {
     const again: Interceptor = (options, nextCall) => {
       let respond = (_: unknown) => {};
       return new grpc.InterceptingCall(nextCall(options), {
@@ -119,7 +119,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     expect(await ask(client, "first", { interceptors: [again] })).toBe("second");
   });
 
-  it("lets an interceptor answer by itself, and a transformer change the call", async () => {
+  it("lets an interceptor respond directly, and a transformer change the call", async () => {
     const cached: Interceptor = (options, nextCall) => {
       let caller: InterceptingListener;
       return new grpc.InterceptingCall(nextCall(options), {

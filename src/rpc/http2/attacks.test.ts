@@ -43,7 +43,7 @@ test("a flood of empty DATA ends with ENHANCE_YOUR_CALM, padded or not", async (
   }
 });
 
-test("rapid reset: requests that are reset at once end with ENHANCE_YOUR_CALM", async () => {
+test("rapid reset: immediately reset requests cause ENHANCE_YOUR_CALM", async () => {
   let open = 0;
   const peer = new RawPeer({
     onStream: (stream) => {
@@ -67,7 +67,7 @@ test("rapid reset: requests that are reset at once end with ENHANCE_YOUR_CALM", 
   expect(open).toBe(0);
 });
 
-test("MadeYouReset: resets that the peer provokes count as its own", async () => {
+test("MadeYouReset: resets that the peer provokes count towards its limit", async () => {
   const peer = new RawPeer();
   const block = peer.encoder.encode([":method", "POST", ":scheme", "http", ":path", "/"]);
   const bytes = Buffer.from(block.bytes.subarray(0, block.length));
@@ -81,7 +81,7 @@ test("MadeYouReset: resets that the peer provokes count as its own", async () =>
   expect(peer.goAwayCode).toBe(CALM);
 });
 
-test("requests that are answered earn the right to as many resets", async () => {
+test("each completed request allows one additional reset", async () => {
   const peer = new RawPeer({ http2: { resetsPerSecondMax: 10 } });
   for (let i = 0; i < 100; i++) peer.request(1 + i * 2, true);
   for (let i = 100; i < 200; i++) {
@@ -92,7 +92,7 @@ test("requests that are answered earn the right to as many resets", async () => 
   expect(peer.goAwayCode).toBe(-1);
 });
 
-test("CONTINUATION flood: too many frames, or too many bytes", async () => {
+test("CONTINUATION flood: too many frames or bytes cause ENHANCE_YOUR_CALM", async () => {
   for (const [count, bytes] of [
     [200, 0],
     [40, 16_384],
@@ -116,7 +116,7 @@ test("HPACK bomb: a block that expands to megabytes ends the connection", async 
   expect(peer.goAwayCode).toBe(CALM);
 });
 
-test("a header list over the limit is answered 431, and the connection lives", async () => {
+test("an oversized header list gets status 431, and the connection stays open", async () => {
   const peer = new RawPeer({ http2: { headerListBytesMax: 1_000 } });
   const path = [":method", "POST", ":scheme", "http", ":path", "/"];
   peer.request(1, true, [...path, "x", "y".repeat(1_500)]);
@@ -126,7 +126,7 @@ test("a header list over the limit is answered 431, and the connection lives", a
   expect(peer.ofType(FrameType.HEADERS).map((frame) => frame.streamId)).toEqual([1, 3, 3]);
 });
 
-test("long header lists share a budget while their streams are open, and short ones pass", async () => {
+test("large header lists share a budget while their streams are open, and small ones are exempt", async () => {
   const served: number[] = [];
   const peer = new RawPeer({
     http2: { totalBytesMax: 50_000 },
@@ -148,7 +148,7 @@ test("long header lists share a budget while their streams are open, and short o
   expect(peer.host.headerBytes).toBe(0);
 });
 
-test("half a header block is counted until its connection ends", async () => {
+test("an incomplete header block counts against the budget until its connection closes", async () => {
   const peer = new RawPeer();
   peer.frame(FrameType.HEADERS, 0, 1, Buffer.alloc(10_000));
   await peer.settle();
@@ -158,7 +158,7 @@ test("half a header block is counted until its connection ends", async () => {
   expect(peer.host.headerBytes).toBe(0);
 });
 
-test("PINGs whose answers are not read stop being read, and then the connection is cut", async () => {
+test("stops reading from a peer that does not read PING acknowledgements, and then disconnects it", async () => {
   const peer = new RawPeer({ capacityBytes: 1_000, http2: { pingsPerSecondMax: 1e9 } });
   peer.connection.pause();
   const pings = Buffer.concat(
@@ -174,7 +174,7 @@ test("PINGs whose answers are not read stop being read, and then the connection 
   expect(peer.session.closed).toBe(true);
 });
 
-test("slow readers: over the bytes limit new streams are refused and stalled ones reset", async () => {
+test("slow readers: over the memory limit, new streams are refused and stalled streams are reset", async () => {
   const big = Buffer.alloc(1 << 20);
   const streams: Http2Stream[] = [];
   const peer = new RawPeer({
@@ -208,7 +208,7 @@ test("a window opened byte by byte ends with ENHANCE_YOUR_CALM", async () => {
   expect(peer.goAwayCode).toBe(CALM);
 });
 
-test("a preface, SETTINGS or header block that never comes is given up", async () => {
+test("times out an incomplete preface, SETTINGS frame or header block", async () => {
   const silent = new RawPeer({ greet: false });
   silent.clock.advance(12_000);
   await silent.settle();

@@ -5,7 +5,7 @@ import { FrameType } from "./frames.ts";
 import { RawPeer, Recorder, uint32 } from "./session-testing.ts";
 import { ErrorCode } from "./types.ts";
 
-it("answers to PINGs that measure bandwidth leave with other output, or a millisecond later", async () => {
+it("acknowledges bandwidth-probing PINGs with the next output or after a millisecond", async () => {
   const peer = new RawPeer();
   for (let id = 1; id < 40; id += 2) {
     peer.request(id, true);
@@ -19,7 +19,7 @@ it("answers to PINGs that measure bandwidth leave with other output, or a millis
   expect(peer.ofType(FrameType.PING)).toHaveLength(20);
 });
 
-it("a client may give up all its long calls at once, and its GOAWAY with an error ends the rest", async () => {
+it("lets a client cancel all its long-lived calls at once, and closes on its GOAWAY with an error", async () => {
   const peer = new RawPeer({ http2: { resetsPerSecondMax: 10 }, onStream: () => new Recorder() });
   for (let id = 1; id < 200; id += 2) peer.request(id, false);
   await peer.settle();

@@ -111,7 +111,7 @@ function mutate(random: Random, bytes: Buffer): Buffer {
   return random(4) === 0 ? copy.subarray(0, random(copy.length)) : copy;
 }
 
-test("a server survives 600 broken conversations", async () => {
+test("a server survives 600 corrupted conversations", async () => {
   for (let seed = 1; seed <= 600; seed++) {
     const random = randomOf(seed);
     const peer = new RawPeer({
@@ -138,7 +138,7 @@ test("a server survives 600 broken conversations", async () => {
   }
 });
 
-test("a client survives 300 broken servers", async () => {
+test("a client survives 300 misbehaving servers", async () => {
   for (let seed = 1; seed <= 300; seed++) {
     const random = randomOf(seed * 7_919);
     const [left, right] = MemoryConnection.pair();

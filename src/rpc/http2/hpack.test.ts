@@ -36,12 +36,12 @@ test.each([
       "8287 85bf 4088 25a8 49e9 5ba9 7d7f 8925 a849 e95b b8e8 b4bf",
     ],
   ],
-])("RFC 7541 %s decodes", (_name, blocks) => {
+])("decodes the examples of RFC 7541 %s", (_name, blocks) => {
   const decoder = new HpackDecoder(4096, 65536);
   expect(blocks.map((hex) => decodeHex(decoder, hex))).toEqual(requests);
 });
 
-test("RFC 7541 C.4: our encoder makes the same bytes", () => {
+test("encodes the examples of RFC 7541 C.4 to the same bytes", () => {
   const encoder = new HpackEncoder(4096);
   const made = requests.map((list) => {
     const block = encoder.encode(list);
@@ -54,7 +54,7 @@ test("RFC 7541 C.4: our encoder makes the same bytes", () => {
   ]);
 });
 
-test("RFC 7541 C.5: a table of 256 bytes evicts", () => {
+test("evicts entries from a 256-byte table as in RFC 7541 C.5", () => {
   const decoder = new HpackDecoder(4096, 65536);
   const first =
     "3fe1 01 4803 3330 3258 0770 7269 7661 7465 611d 4d6f 6e2c 2032 3120 4f63 7420 3230 3133" +
@@ -90,12 +90,12 @@ test.each([
   ["padding of eight bits", "f8ff"],
   ["padding with zeros", "18"],
   ["the end-of-string symbol", "ffffffff"],
-])("Huffman code with %s is refused", (_name, hex) => {
+])("rejects Huffman-coded input with %s", (_name, hex) => {
   const coded = Buffer.from(hex, "hex");
   expect(huffmanDecode(coded, 0, coded.length, Buffer.alloc(64))).toBe(-1);
 });
 
-test("encoder and decoder stay in step over random lists, table sizes and repeats", () => {
+test("encoder and decoder stay in sync across random lists, table sizes and repeats", () => {
   const field = fc.tuple(
     fc.constantFrom("a", "content-type", ":path", "grpc-timeout", "authorization", "x-long-name"),
     fc.oneof(fc.constantFrom("", "1", "200", "/x"), fc.string({ maxLength: 80 })),
@@ -131,7 +131,7 @@ test("encoder and decoder stay in step over random lists, table sizes and repeat
   );
 });
 
-test("a repeated block gives the same object until the table changes", () => {
+test("a repeated block returns the same object until the table changes", () => {
   const decoder = new HpackDecoder(4096, 65536);
   decodeHex(decoder, "8286 8441 0f77 7777 2e65 7861 6d70 6c65 2e63 6f6d");
   const first = decodeHex(decoder, "8286 84be");
@@ -149,7 +149,7 @@ test("a repeated block gives the same object until the table changes", () => {
   ]);
 });
 
-test("prepared response headers and trailers become one byte a field", () => {
+test("prepared response headers and trailers encode to one byte per field", () => {
   const encoder = new HpackEncoder(4096);
   const headers = prepareHeaders([":status", "200", "content-type", "application/grpc"]);
   const trailers = prepareHeaders(["grpc-status", "0"]);
@@ -169,13 +169,13 @@ test.each([
   ["a string longer than the block", "400a61"],
   ["a size update over the limit", "3fe2ff03"],
   ["a size update after a field", "8220"],
-])("a block with %s fails", (_name, hex) => {
+])("fails to decode a block with %s", (_name, hex) => {
   const decoder = new HpackDecoder(4096, 65536);
   expect(decodeHex(decoder, hex)).toBeUndefined();
   expect(decoder.failure).toBe("compression");
 });
 
-test("a list over the limit is marked; an HPACK bomb fails", () => {
+test("marks an oversized list, and fails on an HPACK bomb", () => {
   const decoder = new HpackDecoder(4096, 8192);
   const encoder = new HpackEncoder(4096);
   const big = ["x", "y".repeat(400)];

@@ -79,7 +79,7 @@ async function makeCertificate(): Promise<{ key: string; cert: string }> {
   return { key, cert: certificate };
 }
 
-test("one port speaks gRPC, HTTP/2 and HTTP/1.1", async () => {
+test("serves gRPC, HTTP/2 and HTTP/1.1 on one port", async () => {
   const { port } = await open({});
   const session = await dial({ port });
   expect((await grpcCall(session)).body).toBe("\0\0\0\0\x02ok");
@@ -95,7 +95,7 @@ test("one port speaks gRPC, HTTP/2 and HTTP/1.1", async () => {
   expect(await http1Get({ port, path: "/x", method: "POST" }, "abc")).toBe("200 POST /x abc false");
 });
 
-test("Node's own HTTP/2 client gets its answers", async () => {
+test("serves Node's HTTP/2 client", async () => {
   const { port } = await open({});
   const client = http2.connect(`http://127.0.0.1:${port}`);
   closers.push(() => client.destroy());
@@ -120,7 +120,7 @@ test("Node's own HTTP/2 client gets its answers", async () => {
   );
 });
 
-test("megabytes pass real sockets in both directions", async () => {
+test("transfers megabytes in both directions over real sockets", async () => {
   const big = Buffer.alloc(8 << 20, "z");
   const { port } = await open({
     onGrpcStream: (stream) => {
@@ -138,7 +138,7 @@ test("megabytes pass real sockets in both directions", async () => {
   for (const call of calls) expect(call.bytes).toBe(big.length + 5);
 });
 
-test("TLS with ALPN, client certificates, and a new certificate without a restart", async () => {
+test("supports ALPN, client certificates and replacing the certificate without a restart", async () => {
   const first = await makeCertificate();
   const second = await makeCertificate();
   const sessions: Http2Session[] = [];
@@ -161,7 +161,7 @@ test("TLS with ALPN, client certificates, and a new certificate without a restar
   expect((await grpcCall(renewed, Buffer.alloc(300_000))).ended).toBe(true);
 });
 
-test("unix sockets", async () => {
+test("serves on a Unix socket", async () => {
   const folder = mkdtempSync(join(tmpdir(), "portal-http2-"));
   closers.push(() => rmSync(folder, { recursive: true, force: true }));
   const path = join(folder, "socket");
@@ -170,7 +170,7 @@ test("unix sockets", async () => {
   expect(await http1Get({ socketPath: path, path: "/v" })).toBe("200 GET /v  false");
 });
 
-test("what speaks neither protocol is closed", async () => {
+test("closes a connection with an unknown protocol", async () => {
   const { port } = await open({});
   const socket = net.connect(port, "127.0.0.1", () => socket.write("HELO example\r\n"));
   const received = await new Promise<number>((resolve, reject) => {
@@ -225,14 +225,14 @@ test("close does not wait for idle keep-alive connections", async () => {
   expect(systemClock.now() - before).toBeLessThan(2_000);
 });
 
-test("an address in use is an error, and connecting can be given up", async () => {
+test("rejects an address in use, and an aborted connection attempt", async () => {
   const { port } = await open({});
   await expect(listen({ port })).rejects.toThrow("EADDRINUSE");
   const signal = AbortSignal.abort(new Error("enough"));
   await expect(connect({ port, signal }, {})).rejects.toThrow("enough");
 });
 
-test("an HTTP handler, and its signal's listeners, have an asynchronous context of their own", async () => {
+test("runs an HTTP handler and its abort listeners in their own async context", async () => {
   const storage = new AsyncLocalStorage<string>();
   const aborted: (string | undefined)[] = [];
   const { port } = await open({

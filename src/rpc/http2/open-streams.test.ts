@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { OpenStreams } from "./open-streams.ts";
 
-test("it is a map by id, whatever ids a peer chooses and however long streams stay", () => {
+test("behaves like a Map for any stream ids and lifetimes", () => {
   const step = fc.record({ gap: fc.constantFrom(2, 2, 2, 8, 2 ** 20), ends: fc.nat() });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 100, size: "max" }), (steps) => {

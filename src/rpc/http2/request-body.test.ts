@@ -4,7 +4,7 @@ import { RequestBody } from "./request-body.ts";
 
 const piece = (length: number, byte = 1) => Buffer.alloc(length, byte);
 
-it("puts pieces together, and takes twice their length at most", () => {
+it("joins chunks using at most twice their total length", () => {
   const budget = new ByteBudget(1 << 20);
   const body = new RequestBody(100_000, budget);
   for (let i = 0; i < 5_000; i++) expect(body.add(Buffer.of(9, i % 256, 9), 1, 2)).toBeUndefined();
@@ -15,7 +15,7 @@ it("puts pieces together, and takes twice their length at most", () => {
   expect(budget.usedBytes).toBe(0);
 });
 
-it("refuses a body that is too long, and holds nothing of it any more", () => {
+it("rejects an oversized body and releases its memory", () => {
   const budget = new ByteBudget(1 << 20);
   const body = new RequestBody(3_000, budget);
   expect(body.add(piece(3_000), 0, 3_000)).toBeUndefined();
@@ -23,7 +23,7 @@ it("refuses a body that is too long, and holds nothing of it any more", () => {
   expect(budget.usedBytes).toBe(0);
 });
 
-it("refuses bodies while others take all the room, and takes them again afterwards", () => {
+it("rejects bodies while the budget is exhausted, and accepts them again afterwards", () => {
   const budget = new ByteBudget(10_000);
   const bodies = Array.from({ length: 4 }, () => new RequestBody(4_000, budget));
   const refusals = bodies.map((body) => body.add(piece(4_000), 0, 4_000));

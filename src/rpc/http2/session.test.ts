@@ -61,7 +61,7 @@ async function ended(recorder: Recorder): Promise<void> {
   });
 }
 
-test("a unary call, many times over, costs little header", async () => {
+test("repeated unary calls succeed and leave no streams or buffered bytes", async () => {
   const { client, server } = await connected();
   for (let i = 0; i < 50; i++) {
     const recorder = new Recorder();
@@ -76,7 +76,7 @@ test("a unary call, many times over, costs little header", async () => {
   expect(client.bufferedBytes + server.bufferedBytes).toBe(0);
 });
 
-test("a large message both ways passes windows and a slow socket", async () => {
+test("transfers large messages in both directions through small windows and a slow socket", async () => {
   const bytes = 5_000_000;
   const big = Buffer.alloc(bytes, "x");
   const { client } = await connected({
@@ -114,7 +114,7 @@ test("a large message both ways passes windows and a slow socket", async () => {
   }
 });
 
-test("without consume the sender stops at the window", async () => {
+test("the sender stops at the window if the receiver does not consume", async () => {
   const server = new Recorder();
   const { client } = await connected({
     server: { streamWindowBytes: 65_535 },
@@ -127,7 +127,7 @@ test("without consume the sender stops at the window", async () => {
   expect(stream.bufferedBytes).toBe(200_000 - 65_535);
 });
 
-test("requests over the server's limit wait, and those waiting can be dropped", async () => {
+test("queues requests over the server's stream limit, and lets queued requests be cancelled", async () => {
   const held: Http2Stream[] = [];
   const { client } = await connected({
     server: { maxConcurrentStreams: 2 },
@@ -154,7 +154,7 @@ test("requests over the server's limit wait, and those waiting can be dropped", 
   expect(calls[2]?.stream.id).toBe(0);
 });
 
-test("requests that were given up while they waited leave room for others", async () => {
+test("cancelled requests free their slots in the queue", async () => {
   const { client } = await connected({
     server: { maxConcurrentStreams: 1 },
     client: { pendingStreamsMax: 3 },
@@ -171,7 +171,7 @@ test("requests that were given up while they waited leave room for others", asyn
   expect(recorder.resetCode).toBe(-1);
 });
 
-test("reset reaches the other side, and late frames are ignored", async () => {
+test("a reset reaches the peer, and later frames are ignored", async () => {
   const seen = new Recorder();
   const { client, server } = await connected({ onStream: () => seen });
   const stream = client.request(requestHeaders, false, new Recorder());
@@ -186,7 +186,7 @@ test("reset reaches the other side, and late frames are ignored", async () => {
   expect(client.closed || server.closed).toBe(false);
 });
 
-test("a reply before the end of the request stops the request", async () => {
+test("an early response ends the request stream", async () => {
   const { client, server } = await connected({
     onStream: (stream) => {
       const recorder = new Recorder();
@@ -211,7 +211,7 @@ test("PING measures a round trip and rejects when the session ends", async () =>
   await expect(lost).rejects.toThrow();
 });
 
-test("graceful shutdown finishes what is open, refuses what is new, then closes", async () => {
+test("graceful shutdown finishes open streams, refuses new ones, and then closes", async () => {
   let goAways = 0;
   let held: Http2Stream | undefined;
   const { client, server } = await connected({
@@ -239,7 +239,7 @@ test("graceful shutdown finishes what is open, refuses what is new, then closes"
   expect(open.ended).toBe(true);
 });
 
-test("shutdown cuts what does not finish in time", async () => {
+test("shutdown cancels streams that outlast the grace period", async () => {
   const { client, server } = await connected({ onStream: () => new Recorder() });
   const stuck = new Recorder();
   client.request(requestHeaders, true, stuck);
@@ -249,7 +249,7 @@ test("shutdown cuts what does not finish in time", async () => {
   expect(stuck.resetCode).toBe(ErrorCode.CANCEL);
 });
 
-test("a lost connection resets every stream once, and the session is closed by then", async () => {
+test("a lost connection closes the session and then resets each stream once", async () => {
   const { client, server } = await connected({ onStream: () => new Recorder() });
   const recorders = [new Recorder(), new Recorder()];
   const states: boolean[] = [];
@@ -263,7 +263,7 @@ test("a lost connection resets every stream once, and the session is closed by t
   expect(states).toEqual([true, true]);
 });
 
-test("a handler that throws ends its session only", async () => {
+test("a handler that throws closes only its session", async () => {
   const { client, server } = await connected({
     onStream: () => {
       throw new TypeError("bug");
@@ -275,7 +275,7 @@ test("a handler that throws ends its session only", async () => {
   expect(server.closed).toBe(true);
 });
 
-test("identical requests are delivered with the identical header list", async () => {
+test("identical requests share one header list object", async () => {
   const lists: HeaderList[] = [];
   const { client } = await connected({
     onStream: (stream, headers) => {
@@ -289,7 +289,7 @@ test("identical requests are delivered with the identical header list", async ()
   expect(lists[3]).toBe(lists[2]);
 });
 
-test("request trailers, padding and PRIORITY fields are understood", async () => {
+test("parses request trailers, padding and priority fields", async () => {
   const seen = new Recorder();
   const peer = new RawPeer({ onStream: () => seen });
   const block = peer.encoder.encode(requestHeaders);
@@ -311,7 +311,7 @@ test("request trailers, padding and PRIORITY fields are understood", async () =>
   expect(peer.goAwayCode).toBe(-1);
 });
 
-test("bytes that come one at a time mean the same", async () => {
+test("handles input that arrives one byte at a time", async () => {
   const peer = new RawPeer();
   const whole = new RawPeer();
   for (const target of [peer, whole]) {
@@ -335,7 +335,7 @@ test("bytes that come one at a time mean the same", async () => {
   expect(peer.ofType(FrameType.HEADERS).length).toBe(2);
 });
 
-test("INITIAL_WINDOW_SIZE in mid-connection moves the windows of open streams", async () => {
+test("a change of INITIAL_WINDOW_SIZE adjusts the windows of open streams", async () => {
   const peer = new RawPeer({ onStream: (stream) => replyAtEnd(stream, Buffer.alloc(95)) });
   const settings = (bytes: number): Buffer => Buffer.concat([Buffer.from([0, 4]), uint32(bytes)]);
   const sent = (): number =>
@@ -358,7 +358,7 @@ test("INITIAL_WINDOW_SIZE in mid-connection moves the windows of open streams", 
   expect(last?.type).toBe(FrameType.HEADERS);
 });
 
-test("a GET whose stream the server refused while draining can be repeated elsewhere", async () => {
+test("a draining server resets new streams with REFUSED_STREAM", async () => {
   const peer = new RawPeer({ onStream: () => new Recorder() });
   peer.request(1, true);
   await peer.settle();
@@ -371,7 +371,7 @@ test("a GET whose stream the server refused while draining can be repeated elsew
   expect(peer.closed).toBe(false);
 });
 
-test("a client that gives up thousands of calls at once keeps its connection", async () => {
+test("a client that cancels thousands of calls at once keeps its connection", async () => {
   const held: Http2Stream[] = [];
   const { client, server } = await connected({
     onStream: (stream) => {
@@ -398,7 +398,7 @@ test("a client that gives up thousands of calls at once keeps its connection", a
   expect(after.ended).toBe(true);
 });
 
-test("a connection that reads again does so in its own asynchronous context", async () => {
+test("a paused connection resumes reading in its own async context", async () => {
   const storage = new AsyncLocalStorage<string>();
   const large = [":status", "200", "x-large", "a".repeat(1 << 20)];
   const peer = storage.run("the listener's", () => {

@@ -36,7 +36,7 @@ async function connect(port: number): Promise<FrameConnection> {
 
 const texts = (frames: readonly Frame[]) => frames.map(({ payload }) => payload.toString());
 
-test("frames come back whole and in order, however long they are", async () => {
+test("echoes frames of any length intact and in order", async () => {
   const client = await connect((await listen()).port);
   const sent = ["", "a", "grüße", "b".repeat(300_000), "c".repeat(1024 * 1024), "d"];
   const sending = (async () => {
@@ -50,7 +50,7 @@ test("frames come back whole and in order, however long they are", async () => {
   expect(received.map(({ type }) => type)).toEqual([0, 1, 2, 3, 4, 5]);
 });
 
-test("who does not read slows the sender down, and gets everything later", async () => {
+test("applies backpressure while the receiver does not read, and delivers all frames later", async () => {
   let served: FrameConnection | undefined;
   const { port } = await listen(async (connection) => {
     served = connection;
@@ -77,7 +77,7 @@ test("who does not read slows the sender down, and gets everything later", async
   expect(received).toBe(200);
 });
 
-test("who never waits for room is refused in the end", async () => {
+test("eventually rejects sends that are never awaited", async () => {
   const { port } = await listen(() => new Promise(() => {}));
   const client = await connect(port);
   const payload = Buffer.alloc(1024 * 1024);
@@ -87,7 +87,7 @@ test("who never waits for room is refused in the end", async () => {
   await Promise.allSettled(sending);
 });
 
-test("a frame that is too long, and what is no frame, end one connection with one clear error", async () => {
+test("an oversized frame or another protocol closes only that connection, with one clear error", async () => {
   const errors: string[] = [];
   const { port } = await listen(echo, {
     payloadBytesMax: 10,
@@ -110,7 +110,7 @@ test("a frame that is too long, and what is no frame, end one connection with on
   expect((await stays.receive())?.payload.toString()).toBe("still here");
 });
 
-test("an end within a frame is told from an end between two", async () => {
+test("distinguishes an end in the middle of a frame from an end between frames", async () => {
   const ends: string[] = [];
   const { port } = await listen(
     async (connection) => {
@@ -125,7 +125,7 @@ test("an end within a frame is told from an end between two", async () => {
   await vi.waitFor(() => expect(ends[1]).toContain("lost: it ended within a frame"), patience);
 });
 
-test("what can not be sent says why", async () => {
+test("explains why a frame cannot be sent", async () => {
   const client = await connect((await listen()).port);
   for (const other of [5, null, undefined, [1], Promise.resolve("x")] as never[]) {
     await expect(client.send(1, other)).rejects.toThrow("give text, or bytes");
@@ -141,7 +141,7 @@ test("what can not be sent says why", async () => {
   await expect(waiting).resolves.toBeUndefined();
 });
 
-test("a taken port, and one where nobody listens, are told with what to do", async () => {
+test("suggests a remedy for a port in use and for a refused connection", async () => {
   const listener = await listen();
   const { port } = listener;
   await expect(listenFrames({ port }, echo)).rejects.toMatchObject({
@@ -153,7 +153,7 @@ test("a taken port, and one where nobody listens, are told with what to do", asy
   await expect(connectFrames({ port: 70_000 })).rejects.toThrow("a number up to 65535");
 });
 
-test("an onError that fails is a warning, and ends no other connection", async () => {
+test("a failing onError callback causes a process warning", async () => {
   const warned = once(process, "warning");
   const fail = async () => {
     throw new Error("a bug");
@@ -173,7 +173,7 @@ test("closing the listener ends every connection", async () => {
   await expect(ended).resolves.toBeUndefined();
 });
 
-test("who serves a connection has an asynchronous context of its own", async () => {
+test("runs each connection's handler in its own async context", async () => {
   const storage = new AsyncLocalStorage<string>();
   const { port } = await listen((connection) => {
     if (storage.getStore() === undefined) storage.enterWith(connection.remoteAddress);
@@ -183,7 +183,7 @@ test("who serves a connection has an asynchronous context of its own", async () 
   expect(await greeting()).not.toBe(await greeting());
 });
 
-test("nobody has to wait for a frame that comes too late; one that can not be sent is told", async () => {
+test("a send after close rejects without causing an unhandled rejection", async () => {
   const client = await connect((await listen()).port);
   await client.close();
   client.send(1, "too late");

@@ -28,7 +28,7 @@ async function serve(onHello: (connection: FrameConnection) => unknown) {
   return { address: listener.address, types };
 }
 
-test("after a lost connection nothing is sent twice, and the next requests connect and log in once", async () => {
+test("does not resend requests after a lost connection, and reconnects and authenticates once", async () => {
   const { address, types } = await serve((connection) => connection.destroy());
   await using client = await NativeClient.connect({
     address: `tcp://${address}`,
@@ -49,7 +49,7 @@ test.each([
   [MsgWatchEvent, "a reply can not be read"],
   [0x48545450, "does not speak the native protocol"],
 ])(
-  "a frame of type %d that is no message fails the request, not the process",
+  "an invalid frame of type %d fails the request without crashing the process",
   async (type, text) => {
     const { address } = await serve((connection) =>
       connection.send(type, Buffer.from([0x0a, 0x7f])),
@@ -59,7 +59,7 @@ test.each([
   },
 );
 
-test("a reply that does not come ends with the time limit", async () => {
+test("rejects with DEADLINE_EXCEEDED if no reply arrives in time", async () => {
   const { address } = await serve(() => undefined);
   await using client = await NativeClient.connect({
     address,
@@ -69,7 +69,7 @@ test("a reply that does not come ends with the time limit", async () => {
   await expect(client.hello()).rejects.toMatchObject({ code: Status.DEADLINE_EXCEEDED });
 });
 
-test("options that are shared with others do", async () => {
+test("accepts an options object that is shared with other clients", async () => {
   const { address, types } = await serve(() => undefined);
   const shared = { address, region: "west", timeoutMs: 0, user: { token: "t", team: "a" } };
   await using client = await NativeClient.connect(shared);

@@ -62,7 +62,7 @@ const get = Buffer.from([0, 0, 0, MessageType.MsgGetReq, 0, 0, 0, 3, 0x0a, 1, 0x
 const found = Buffer.concat([Buffer.from([0x2a, 0x80, 0x80, 0x80, 1]), Buffer.alloc(2 << 20)]);
 const turn = () => new Promise((resolve) => setImmediate(resolve));
 
-test("a request whose rest does not come ends the connection", async () => {
+test("times out an incomplete request", async () => {
   const { clock, client, text } = await openPair((call) => call.replyValue(undefined, 1));
   client.handler.onData(get.subarray(0, 9));
   clock.advance(20_000);
@@ -73,7 +73,7 @@ test("a request whose rest does not come ends the connection", async () => {
   expect(text()).toContain("the rest of a request did not come within 30 s");
 });
 
-test("who takes his time to read is not blamed for what the server has not read of him", async () => {
+test("does not time out a request while the server has paused reading for a slow client", async () => {
   const calls: NativeCall[] = [];
   const { clock, client, text } = await openPair((call) => calls.push(call));
   client.accepts = false;
@@ -91,7 +91,7 @@ test("who takes his time to read is not blamed for what the server has not read 
   expect(text().length).toBeGreaterThan(4 << 20);
 });
 
-test("watches may continue on a connection that always has a reply to send", async () => {
+test("notifies the session of drains on a connection that always has a reply to send", async () => {
   const { client } = await openPair((call) => call.replyValue(undefined, 1));
   client.accepts = false;
   for (let i = 0; i < 2; i++) {

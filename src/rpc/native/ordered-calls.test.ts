@@ -90,7 +90,7 @@ class World {
   }
 }
 
-test("replies come in the order of the requests, and each sees all before it and nothing behind it", () => {
+test("replies arrive in request order, and each reflects all earlier requests and no later ones", () => {
   const step = fc.constantFrom(
     "set",
     "get",

@@ -22,7 +22,7 @@ function shown({ source, start, end, keyStart, keyEnd, valueStart, valueEnd }: R
   };
 }
 
-test("shows key, value and id, and the request without its id, in whatever order the fields come", () => {
+test("locates the key, value, id and remaining request for any field order", () => {
   const id = fc.bigInt({ min: 0n, max: 2n ** 64n - 1n });
   const lease = fc.constantFrom(0n, 5n);
   fc.assert(
@@ -44,7 +44,7 @@ test("shows key, value and id, and the request without its id, in whatever order
   );
 });
 
-test("whatever comes is read or refused, and the decoder agrees", () => {
+test("parses arbitrary bytes like the generated decoder, or rejects them", () => {
   const noise = fc.oneof(
     fc.uint8Array({ maxLength: 40 }),
     fc
