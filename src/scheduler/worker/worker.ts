@@ -37,11 +37,9 @@ const heartbeatMs = 2_000;
 export class Worker {
   /** Whether an agent runs this program. */
   readonly isManaged: boolean;
-  /**
-   * The worker's name, such as "demo". With `slot`, such as "0", it identifies this instance.
-   * Without an agent, they are "worker" and "0".
-   */
+  /** The worker's name, such as "demo". It is "worker" without an agent. */
   readonly name: string;
+  /** Identifies this instance among those of the worker, such as "0". It is "0" without an agent. */
   readonly slot: string;
   /**
    * Version number of the worker's specification, which each update or restart increases. It is 0
