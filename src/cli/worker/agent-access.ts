@@ -1,4 +1,5 @@
-// As whom an agent comes to the store, in words that are the same for all who come as the same: see agent/access.ts.
+// Describes the identity with which an agent connects to the store. Agents with the same
+// credentials get the same description. See scheduler/agent/access-view.ts.
 
 import { createHash, X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
@@ -10,7 +11,7 @@ export async function accessOf(
   globals: GlobalOptions,
 ): Promise<Pick<AgentOptions, "user" | "certificate">> {
   const { user, token, certFile } = globals;
-  // Others may read it: what a token is must not be found in it.
+  // Other users can read the description, so it holds only a hash of the token.
   if (token !== undefined) {
     return { user: `token ${createHash("sha256").update(token).digest("hex").slice(0, 12)}` };
   }

@@ -1,4 +1,4 @@
-// What `portal agents ...` does.
+// Implements the `portal agents` subcommands.
 
 import { drainAgent, noSuchAgent } from "../../scheduler/control/drain-agent.ts";
 import { agentView, agentViews } from "../../scheduler/view/agent-view.ts";

@@ -1,4 +1,4 @@
-// How workers, instances and agents look on a terminal.
+// Formats workers, instances and agents for the terminal.
 
 import type {
   AgentView,
@@ -15,7 +15,7 @@ import { humanBytes } from "../text/human-bytes.ts";
 
 export interface Screen {
   readonly colors: Colors;
-  /** Undefined: as long as it comes. */
+  /** The terminal's width in columns, or undefined if lines need not be truncated. */
   readonly width: number | undefined;
   readonly now: number;
 }
@@ -31,7 +31,7 @@ export function workerTable(workers: readonly WorkerView[], screen: Screen): str
   return plainTable(["NAME", "STATUS", "READY", "CHANGED", "COMMAND"], rows, screen);
 }
 
-/** All about one. */
+/** Formats the details of one worker for `portal worker show`. */
 export function workerText(worker: WorkerView, reasons: readonly string[], screen: Screen): string {
   const { colors, now } = screen;
   const { spec, generation, changedAt, changedBy, ready, wanted, status, nextRunAt } = worker;
@@ -127,7 +127,9 @@ export function jobTable(
   return plainTable(["RUN", "STATE", "AGENT", "STARTED", "TOOK", "MESSAGE"], rows, screen);
 }
 
-/** A paragraph of its own, or nothing. */
+/**
+ * Formats an instance's last output lines as a separate paragraph. Returns "" if there are none.
+ */
 export function lastWordsText(words: WorkerView["lastWords"]): string {
   if (!words) return "";
   return `\nLast lines of ${words.instance}:\n${words.lines.map((line) => `  | ${line}\n`).join("")}`;
@@ -148,7 +150,7 @@ export function commandOf({ spec: { run } }: Pick<WorkerView, "spec">): string {
   return `${[run.module, ...run.arguments].map(quoted).join(" ")}${threads}`;
 }
 
-/** "45 s", "12 min", "3 h", "2 d". */
+/** Formats the time between two timestamps, such as "45 s", "12 min", "3 h" or "2 d". */
 export function age(since: number, now: number): string {
   const seconds = Math.max(0, Math.round((now - since) / 1000));
   if (seconds < 120) return `${seconds} s`;
@@ -163,7 +165,10 @@ function phaseOf({ phase, ready, isDone }: InstanceView, colors: Colors): string
   return phase === "failed" || phase === "lost" ? colors.red(phase) : colors.yellow(phase);
 }
 
-/** The text is the program's own, and must not steer the terminal. */
+/**
+ * Formats an instance's progress. The message comes from the program, so control characters are
+ * removed to protect the terminal.
+ */
 function progressOf({ progress, message }: InstanceView): string {
   return progress === undefined ? "" : `${percent(progress)} ${message.replace(/\p{Cc}/gu, " ")}`;
 }

@@ -1,5 +1,6 @@
-// `portal worker exec`: tries a command with a worker's variables, secrets, folder and user. Here it has the terminal;
-// with --remote it is a job that an agent runs once, and that is forgotten afterwards.
+// Implements `portal worker exec`, which runs a command with a worker's environment, secrets,
+// directory and user. By default the command runs locally, attached to the terminal. With --remote,
+// an agent runs it as a one-off job, which is deleted afterwards.
 
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
@@ -80,7 +81,8 @@ async function runHere(
     const { command: whole, ...asUser } = commandAs(runsAs, command, environment);
     const [file = "", ...args] = whole;
     const child = spawn(file, args, { stdio: "inherit", cwd: directory, ...asUser });
-    // Ctrl-C reaches the command by itself, which may well go on after it, as a shell does.
+    // The terminal sends Ctrl-C to the child directly, and a child such as a shell may survive it.
+    // Ignore SIGINT here, and forward only SIGTERM.
     const pass = (signal: NodeJS.Signals) => signal === "SIGTERM" && child.kill(signal);
     process.on("SIGINT", pass).on("SIGTERM", pass);
     const [code, signal] = await once(child, "exit").finally(() =>
@@ -98,7 +100,10 @@ async function runHere(
   }
 }
 
-/** It has the worker's limits, and sets nothing aside: it must find a place where the worker fills the machines. */
+/**
+ * Returns the specification of the one-off job. It has the worker's limits but reserves no
+ * resources, so it can be placed even when the worker fills every machine.
+ */
 function jobOf(spec: WorkerSpec, command: readonly string[]): WorkerSpec {
   const { environment, secrets, configuration, directory, user } = spec;
   return workerSpecSchema.parse({
@@ -113,7 +118,7 @@ function jobOf(spec: WorkerSpec, command: readonly string[]): WorkerSpec {
     resources: { ...spec.resources, cpu: 0, memoryBytes: 0 },
     placement: { labels: spec.placement.labels },
     restart: { policy: "never" },
-    // What it prints may be a secret.
+    // The output may contain secrets, so keep it out of the stored log tails.
     logs: { localOnly: true },
   });
 }
@@ -158,7 +163,7 @@ async function runAsJob(
   }
 }
 
-/** As a shell tells it. */
+/** Returns the exit code that a shell reports for a process killed by `signal`. */
 function exitCodeOf(signal: string): number {
   return 128 + (constants.signals[signal as NodeJS.Signals] ?? 0);
 }

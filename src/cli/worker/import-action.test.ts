@@ -11,7 +11,10 @@ import { parseCalendar } from "./import/systemd-unit.ts";
 const root = mkdtempSync(join(tmpdir(), "portal-import-"));
 afterAll(() => rmSync(root, { recursive: true }));
 
-/** Imports the first of the files; null is one that is not there. Their folder is called HERE in what comes back. */
+/**
+ * Writes the files to a new directory and imports the first one. A null value is a file that does
+ * not exist. In the result, the directory's path is replaced by HERE.
+ */
 async function imported(files: Record<string, string | Buffer | null>, ...flags: string[]) {
   const folder = mkdtempSync(join(root, "app"));
   for (const [name, content] of Object.entries(files)) {

@@ -1,4 +1,5 @@
-// `portal worker import`: makes workers of other supervisors' files, and says what it made and what it could not take.
+// Implements `portal worker import`, which creates workers from other supervisors' files and
+// reports the settings that it could not convert.
 
 import { stringify } from "yaml";
 import { type Applied, applyWorkers, readSpecs } from "../../scheduler/control/apply-workers.ts";
@@ -39,7 +40,10 @@ export async function importFiles(
   await takeOver(run, files, flags);
 }
 
-/** Fails after it has made the others when a program could not be taken at all. */
+/**
+ * Creates workers from the parsed files. If a program cannot be imported, the others are still
+ * created and then the command fails.
+ */
 export async function takeOver(
   run: CommandRun,
   files: readonly ForeignFile[],
@@ -59,7 +63,8 @@ export async function takeOver(
       if (!flags.replace) await refuseClashes(author, workers);
       const applied = await applyWorkers(author, workers);
       await report(run, checked, notes, applied);
-      // The others may depend on a program that was refused, and the command fails anyway.
+      // Do not wait if a program was rejected. The others may depend on it, and the command fails
+      // anyway.
       if (refused.length === 0) await waitIfAsked(run, author, applied, flags);
     });
   }
@@ -89,7 +94,10 @@ function outcomeText(applied: Applied): string {
   return `created, and waits for \`portal worker start ${spec.name}\``;
 }
 
-/** Without `applied` nothing was made, and the text is a file for `portal worker apply`. */
+/**
+ * Prints the result of an import. Without `applied`, nothing was created, and the text output is a
+ * file for `portal worker apply`.
+ */
 function report(
   run: CommandRun,
   { workers, refused }: CheckedWorkers,

@@ -1,4 +1,5 @@
-// What asks the agents: `portal worker logs`, and `usage` of workers and machines.
+// Implements the commands that query agents: `portal worker logs`, `portal worker usage` and
+// `portal agents usage`.
 
 import { check } from "../../scheduler/control/check.ts";
 import { findLogs, logSourceList, readLogSources } from "../../scheduler/control/log-sources.ts";

@@ -1,5 +1,5 @@
-// What the commands about workers and agents share: the store that they go to directly, so that no Transfer is needed,
-// who does something, and how failures are told.
+// Helpers shared by the worker and agent commands. These commands connect directly to the store, so
+// they need no Transfer server.
 
 import { randomUUID } from "node:crypto";
 import { userInfo } from "node:os";
@@ -8,7 +8,10 @@ import type { Author } from "../../scheduler/control/worker-changes.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 
-/** Runs `use` with the store of the cluster that the global flags name. */
+/**
+ * Calls `use` with the cluster's store and the name of the user who makes the change. Converts a
+ * ControlError to a CommandError.
+ */
 export async function withAuthor<Result>(
   run: CommandRun,
   use: (author: Author) => Promise<Result>,
@@ -32,7 +35,7 @@ export async function withAuthor<Result>(
   }
 }
 
-/** The one word that the command needs. */
+/** Returns the command's single argument. Throws a usage error if there is not exactly one. */
 export function onlyName(words: readonly string[], what: string, example: string): string {
   const [name, ...others] = words;
   if (name !== undefined && others.length === 0) return name;

@@ -1,4 +1,5 @@
-// `portal worker set`: changes what is named of a worker and leaves the rest, also when another changes it meanwhile.
+// Implements `portal worker set`, which changes only the named fields of a worker. Concurrent
+// changes to other fields are preserved.
 
 import { parse } from "yaml";
 import { check } from "../../scheduler/control/check.ts";
@@ -20,10 +21,12 @@ export interface SetFlags extends SpecFlags, WaitFlags {
   readonly unset?: readonly string[];
 }
 
-/** A field of the specification and its new value; undefined takes it away. */
+/**
+ * The path of a field in the specification and its new value. An undefined value removes the field.
+ */
 type Edit = readonly [path: readonly string[], value: unknown];
 
-/** A variable has its value from one of these. */
+/** The fields that can define an environment variable. */
 const variableFields = ["environment", "secrets", "configuration"] as const;
 const example = "portal worker set demo LOG_LEVEL=debug --count 3 -- node server.js";
 
@@ -55,7 +58,7 @@ export async function set(run: CommandRun, words: string[], flags: SetFlags): Pr
       ];
       fields = [...new Set(all.map(([path]) => path.join(".")))];
       const request = all.flatMap(withOneSource).reduce<Fields>(edited, spec);
-      // The count is missing only after `--unset count`, which asks for the default.
+      // The count is missing only after `--unset count`, which restores the default.
       return withCount(specOfRequest(check(createRequestSchema, request, "The worker"), name));
     });
     const done = changed.isNew ? `changed ${fields.join(", ")}` : "so already";
@@ -63,7 +66,10 @@ export async function set(run: CommandRun, words: string[], flags: SetFlags): Pr
   });
 }
 
-/** Threads and shared ports stay with a command of the same kind. */
+/**
+ * Returns the new `run` field. A module keeps its thread count, and a command keeps its cluster
+ * settings if the program is the same.
+ */
 function nextRun({ run }: WorkerSpec, command: readonly string[], flags: SpecFlags) {
   const next = runOf(command, flags);
   if ("module" in run && "module" in next) return { ...next, threadCount: run.threadCount };
@@ -111,7 +117,10 @@ function removal(key: string, spec: WorkerSpec): Edit {
   return [path, undefined];
 }
 
-/** A probe is of one kind, so it is replaced whole. */
+/**
+ * Flattens nested fields into edits. A probe is replaced as a whole, because its kinds are mutually
+ * exclusive.
+ */
 function editsOf(fields: object, above: readonly string[] = []): Edit[] {
   return Object.entries(fields).flatMap(([key, value]): Edit[] => {
     if (isFields(value) && key !== "probe") return editsOf(value, [...above, key]);
@@ -119,7 +128,10 @@ function editsOf(fields: object, above: readonly string[] = []): Edit[] {
   });
 }
 
-/** A variable that becomes a secret does not stay behind in the open, and a secret does not hide a new value. */
+/**
+ * Extends an edit of a variable to remove it from the other sources. Otherwise a variable that
+ * becomes a secret would stay visible, or an old secret would override the new value.
+ */
 function withOneSource(edit: Edit): Edit[] {
   const [[field, variable]] = edit;
   if (variable === undefined || !variableFields.some((it) => it === field)) return [edit];

@@ -1,5 +1,5 @@
-// The files of `portal worker apply` and `import`: Portal's own, which are JSON, or YAML with one document or several,
-// and those of other supervisors.
+// Reads the files for `portal worker apply` and `portal worker import`. These are Portal's own
+// worker files (JSON, or YAML with one or more documents) and the files of other supervisors.
 
 import { resolve } from "node:path";
 import { type Document, isPair, parseAllDocuments, visit } from "yaml";
@@ -22,7 +22,10 @@ export interface ImportOptions extends Pick<Source, "profile" | "isOnHost"> {
   readonly format?: Format | undefined;
 }
 
-/** Of one of Portal's own, one value for each worker, unchecked. "-" is standard input. */
+/**
+ * Reads a file in any supported format, or standard input for "-". For one of Portal's own files,
+ * returns one unvalidated value per worker.
+ */
 export function readSpecFile(file: string, io: CliIo): Promise<unknown[] | ForeignFile> {
   return read(file, io, (text) => importText(file, text, io, {}) ?? parseOwn(file, text));
 }
@@ -36,7 +39,7 @@ export function readForeignFile(
     const imported = importText(file, text, io, options);
     if (imported) return imported;
     if (text.trim() === "") throw badArguments(`${file} is empty`);
-    // Throws where the syntax is what hides it.
+    // A syntax error may be why detection failed. Parsing the file reports it.
     if (/\.(json|ya?ml)$/i.test(file)) parseData(text);
     throw badArguments(
       `cannot tell whose file ${file} is`,
@@ -45,7 +48,7 @@ export function readForeignFile(
   });
 }
 
-/** For --env-file; a later file wins. */
+/** Reads the files passed to --env-file. Later files override earlier ones. */
 export async function readEnvFiles(files: readonly string[], io: CliIo): Promise<Variables> {
   const variables = {};
   for (const file of files) {
@@ -91,7 +94,10 @@ function parseOwn(file: string, text: string): unknown[] {
   return workers;
 }
 
-/** Where a text is meant, 1.10, 0755 and True reach the program as they were written. */
+/**
+ * Keeps plain scalars as strings in fields that expect strings, so that 1.10, 0755 and True reach
+ * the program as written.
+ */
 function keepSpelling(document: Document): void {
   const isOfTexts = (node: unknown) =>
     isPair(node) && /^(environment|command|arguments|labels)$/.test(String(node.key));

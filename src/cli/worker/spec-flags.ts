@@ -1,5 +1,5 @@
-// The flags of `portal worker create` and `set`, and what they say as a specification. All that has no flag can be written into a
-// file for `portal worker apply`.
+// Defines the flags of `portal worker create` and `portal worker set`, and converts them to a
+// specification. Fields that have no flag can be set in a file for `portal worker apply`.
 
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
@@ -108,7 +108,10 @@ export function addSpecFlags(command: Command): Command {
   return command;
 }
 
-/** `isLocal`: the cluster is on this machine, so the current folder means something to it. */
+/**
+ * Builds the request for `portal worker create`. If `isLocal` is set, the cluster is on this
+ * machine, so the working directory defaults to the current one.
+ */
 export function requestOfFlags(
   name: string,
   words: readonly string[],
@@ -120,7 +123,7 @@ export function requestOfFlags(
   return { name, run: runOf(words, flags), ...settingsOfFlags(name, { ...here, ...flags }, env) };
 }
 
-/** Only the fields that the flags speak of. */
+/** Returns only the fields of the specification that the flags set. */
 export function settingsOfFlags(
   name: string,
   flags: SpecFlags,
@@ -210,7 +213,7 @@ export function runOf(words: readonly string[], flags: SpecFlags): CreateRequest
   return { module: first, arguments: rest, threadCount: flags.threads ?? 1 };
 }
 
-/** `-e NAME`: the value that it has here. */
+/** Fills in the value of each `-e NAME` from the current environment. */
 function withOwn(pairs: Pairs, env: Readonly<Record<string, string | undefined>>): Pairs {
   const values = Object.entries(pairs).map(([name, value]) => {
     if (value !== "\0") return [name, value];

@@ -1,4 +1,5 @@
-// How the commands that change a worker answer: in a line or as JSON, and by following the change where that is wanted.
+// Reports the result of a command that changes workers, as text or JSON, and waits for the change
+// if requested.
 
 import type { Applied } from "../../scheduler/control/apply-workers.ts";
 import type { Author, Changed } from "../../scheduler/control/worker-changes.ts";
@@ -10,12 +11,17 @@ import { spellQuotedCommands } from "../tool-name.ts";
 import { waitForChanges } from "./wait-for-worker.ts";
 
 export interface WaitFlags {
-  /** Undefined: on a terminal. */
+  /**
+   * Whether to wait for the outcome. By default, the command waits if it prints text to a terminal.
+   */
   readonly wait?: boolean;
   readonly waitTimeout?: number;
 }
 
-/** Reports each change with its text, such as "created", and then waits for all of them if that was asked for. */
+/**
+ * Reports each change with its text, such as "created", and then waits for all of them if
+ * requested.
+ */
 export async function tell(
   run: CommandRun,
   author: Author,

@@ -1,4 +1,4 @@
-// Processor and memory over time on a terminal: a line of bars each, blank where nothing was measured.
+// Formats CPU and memory usage as sparklines. Periods without measurements are blank.
 
 import type { UsageSpan } from "../../scheduler/model/usage.ts";
 import type { UsageView } from "../../scheduler/transfer/api.ts";
@@ -7,7 +7,7 @@ import { humanBytes } from "../text/human-bytes.ts";
 import type { Screen } from "./describe.ts";
 
 const BARS = "▁▂▃▄▅▆▇█";
-/** With the figures it fits into 80 columns. */
+/** Width of a sparkline, chosen so that the whole row fits in 80 columns. */
 const WIDTH = 40;
 
 export function usageText(usage: UsageView, span: UsageSpan, screen: Screen): string {

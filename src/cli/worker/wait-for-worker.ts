@@ -19,12 +19,15 @@ import { CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { lastWordsText } from "./describe.ts";
 
-/** Where the progress goes: nowhere when the output is for a program. */
+/** Prints a line of progress. It does nothing when the output is JSON. */
 export type Say = (line: string) => void;
 
 export interface WaitOptions {
   readonly say: Say;
-  /** Limits the whole wait. Without it, a change is given up only after a minute without progress. */
+  /**
+   * Limits the whole wait. Without it, the wait for a change fails only after a minute without
+   * progress.
+   */
   readonly timeoutMs?: number | undefined;
   readonly clock?: Clock;
 }
@@ -237,7 +240,7 @@ function stateOf({ phase, ready, pid, generation }: InstanceView): string {
   return `${ready ? "ready" : phase} ${pid} ${generation}`;
 }
 
-/** One line for each instance that has come further. */
+/** Prints a line for each instance whose state has changed, and returns whether there were any. */
 function showMoves(say: Say, worker: WorkerView, shown: Map<string, string>): boolean {
   let hasMoved = false;
   for (const instance of worker.instances) {
@@ -253,7 +256,8 @@ function showMoves(say: Say, worker: WorkerView, shown: Map<string, string>): bo
     const process = pid === undefined ? "" : `, pid ${pid}`;
     const why = ready || message === "" ? "" : `: ${message}`;
     say(`  ${id} ${state}${where}${process}${why}`);
-    // Once: a crash at the start says the same at every attempt, and in every instance.
+    // Print the output only for the first crash, because a startup failure repeats on every attempt
+    // and in every instance.
     if (phase === "backoff" && instance.restarts === 0 && worker.lastWords?.instance === id) {
       for (const line of worker.lastWords.lines) say(`    | ${line}`);
     }

@@ -1,4 +1,5 @@
-// What `portal worker ...` does: the same changes and views that Transfer has, on the store itself.
+// Implements the `portal worker` subcommands. They offer the same changes and views as Transfer's
+// REST API, but work directly on the store.
 
 import { applyWorkers } from "../../scheduler/control/apply-workers.ts";
 import { check } from "../../scheduler/control/check.ts";
@@ -81,7 +82,7 @@ export async function apply(run: CommandRun, words: string[], flags: WaitFlags):
     return takeOver(run, [requests], { ...flags, replace: true });
   }
   await withAuthor(run, async (author) => {
-    // All are checked before the first one is changed.
+    // Validate every worker before changing any of them.
     const specs = requests.map((request, index) => {
       const what =
         requests.length === 1 ? "The worker" : `Worker ${index + 1} of ${requests.length}`;

@@ -1,5 +1,5 @@
-// From what the importers made of some files to workers that are checked, have names of their own, and wait only for
-// each other.
+// Turns the importers' drafts into validated workers that have unique names and depend only on each
+// other.
 
 import { check } from "../../../scheduler/control/check.ts";
 import { ControlError } from "../../../scheduler/control/control-error.ts";
@@ -17,7 +17,7 @@ export interface Choice {
 
 export interface ImportedWorker {
   readonly spec: RequestedSpec;
-  /** The same without defaults, as a person would write it. */
+  /** The specification without defaults, as a user would write it in a file. */
   readonly written: object;
   readonly isStopped: boolean;
   readonly isReleaseJob: boolean;
@@ -86,7 +86,10 @@ function checked(
   return { spec, written, isStopped, isReleaseJob, notes: [...new Set(draft.notes)] };
 }
 
-/** Every switch that an importer sets is off by default. */
+/**
+ * Removes undefined, false and empty fields. Dropping `false` is safe because every boolean that an
+ * importer sets defaults to false.
+ */
 function withoutEmpty(fields: object): object {
   const isEmpty = (value: unknown) =>
     value === undefined ||

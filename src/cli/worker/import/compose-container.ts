@@ -1,5 +1,5 @@
-// The `docker run` that stands for a Compose service. Images and volumes have the names that Compose gave them, so that
-// a service finds its data again.
+// Builds the `docker run` command for a Compose service. Images and volumes keep the names that
+// Compose gave them, so the service finds its existing data.
 
 import { homedir } from "node:os";
 import { resolve } from "node:path";
@@ -9,14 +9,16 @@ import { joinCommand, splitCommand } from "./shell-words.ts";
 export interface Project {
   readonly name: string;
   readonly folder: string;
-  /** The whole file. */
+  /** The top-level object of the Compose file. */
   readonly top: Fields;
 }
 
-/** For a shell in the instance's environment. */
+/** The container's name, as a shell word that is expanded in the instance's environment. */
 export const CONTAINER = '"portal-$PORTAL_WORKER-$PORTAL_SLOT"';
 
-/** Settings that are a flag of `docker run`, once for each of their values. */
+/**
+ * Maps Compose settings to `docker run` flags. A flag is repeated for each value of its setting.
+ */
 const flags: Variables = {
   user: "user",
   working_dir: "workdir",
@@ -42,7 +44,7 @@ const flags: Variables = {
   "deploy.resources.limits.cpus": "cpus",
 };
 
-/** They would mislead the docker command itself. */
+/** Variables that would affect the docker command itself if they were set in its environment. */
 const READ_BY_DOCKER = /^(PATH|HOME|DOCKER_.*|LD_.*)$/;
 
 export function containerOf(draft: Draft, service: string, project: Project, variables: Variables) {
@@ -62,7 +64,8 @@ export function containerOf(draft: Draft, service: string, project: Project, var
     ),
     ...listOf(draft.take("ports")).map((port) => `--publish=${portOf(port)}`),
     ...mountsOf(draft, project),
-    // By name alone, so that values stand in no list of processes.
+    // Pass variables by name where possible, so that their values do not appear in the process
+    // list.
     ...pairs.map(([name, it]) => `--env=${READ_BY_DOCKER.test(name) ? `${name}=${it}` : name}`),
     ...(hasEntrypoint ? [`--entrypoint=${entrypoint}`] : []),
     "--",
@@ -73,7 +76,7 @@ export function containerOf(draft: Draft, service: string, project: Project, var
   const steps = [
     ...buildOf(draft, image, project),
     ...(mode ? [] : [`docker network create ${network} >/dev/null 2>&1`]),
-    // A container outlives a docker command that was killed.
+    // Remove any leftover container, which keeps running if its docker command is killed.
     `docker rm --force ${CONTAINER} >/dev/null 2>&1`,
     `exec docker run --rm --name ${CONTAINER} ${joinCommand(words)}`,
   ];
@@ -85,7 +88,7 @@ export function wordsOf(command: unknown): string[] {
   return typeof command === "string" ? splitCommand(command) : listOf(command).map(String);
 }
 
-/** Compose takes a list of NAME=value and a map alike. */
+/** Normalizes a Compose setting that may be either a list or a map to a list of NAME=value. */
 export function itemsOf(value: unknown): string[] {
   if (!isFields(value)) return listOf(value).map(String);
   return Object.entries(value).map(([name, it]) => (it === null ? name : `${name}=${it}`));

@@ -1,4 +1,5 @@
-// Variables in Compose files and their env files: `$NAME`, the forms with braces, which may be nested, and `$$`.
+// Interpolates variables in Compose files and their env files. Supports `$NAME`, the braced forms,
+// which may be nested, and the `$$` escape.
 
 import { ImportError, isFields, type Source, type Variables } from "./draft.ts";
 import { parseEnvFile, withoutEscapes } from "./env-file.ts";
@@ -7,11 +8,11 @@ import { maxFileBytes, readText } from "./files.ts";
 const maxDepth = 32;
 
 export class ComposeVariables {
-  /** Those that were used and have no value. */
+  /** Names of the variables that were referenced but not set. */
   readonly missing = new Set<string>();
   readonly #values: Map<string, string | undefined>;
 
-  /** What the environment has goes before what `envFile` says. */
+  /** Variables in `env` take precedence over those in `envFile`. */
   constructor(env: Source["env"], envFile: string) {
     this.#values = new Map(Object.entries(env));
     for (const [name, value] of Object.entries(this.readFile(envFile) ?? {})) {
@@ -33,7 +34,7 @@ export class ComposeVariables {
     });
   }
 
-  /** In all values, and in no key. */
+  /** Interpolates variables in all nested values. Keys are left unchanged. */
   fillIn(value: unknown): unknown {
     if (typeof value === "string") return this.#fill(value);
     if (Array.isArray(value)) return value.map((item) => this.fillIn(item));

@@ -1,5 +1,5 @@
-// The services of a Compose file as workers. A command that was written for a container stays in one, unless the
-// importer asks otherwise: on the machine its paths would mean other files.
+// Converts the services of a Compose file to workers. A service runs in a container unless the user
+// passes --on-host, because its paths would refer to different files on the host.
 
 import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
@@ -85,7 +85,8 @@ function onHost(draft: Draft, { folder }: Project, environment: Variables) {
   }
   const build = draft.take("build");
   const context = String((isFields(build) ? build.context : build) ?? ".");
-  // Beside an image, working_dir is a folder of that image.
+  // If the service has an image, working_dir is a path inside that image and does not apply to the
+  // host.
   const own = draft.take("image", "build") === undefined ? draft.text("working_dir") : undefined;
   const limits = "deploy.resources.limits";
   return {
@@ -123,14 +124,18 @@ function lifeOf(draft: Draft) {
   };
 }
 
-/** Compose restarts nothing that is unhealthy: it lets others wait for it, as Portal's `ready` does. */
+/**
+ * Converts a healthcheck to a readiness check. Compose does not restart an unhealthy service. It
+ * only makes dependent services wait, as Portal's `ready` check does.
+ */
 function checksOf(draft: Draft, isContained: boolean) {
   const test = draft.take("healthcheck.test");
   const [kind, ...rest] = typeof test === "string" ? ["CMD-SHELL", test] : itemsOf(test);
   if (draft.boolean("healthcheck.disable") || kind === undefined || kind === "NONE") return {};
   const words = kind === "CMD" ? rest : ["/bin/sh", "-c", rest.join(" ")];
   const inside = ["/bin/sh", "-c", `exec docker exec ${CONTAINER} ${joinCommand(words)}`];
-  // Failures before the first success cost nothing here.
+  // These settings are unnecessary, because failures before the first success have no effect in
+  // Portal.
   draft.take("healthcheck.start_period", "healthcheck.start_interval");
   const ready = {
     probe: { command: isContained ? inside : words },
@@ -163,7 +168,10 @@ function awaitedToEnd(service: unknown): string[] {
     .map(([name]) => name);
 }
 
-/** What `deploy` and `healthcheck` hold becomes settings of their own, so that each is taken or named. */
+/**
+ * Flattens `deploy` and `healthcheck` into dotted names, so that each nested setting is either
+ * converted or reported as ignored.
+ */
 function flattened(settings: unknown, above = ""): Fields {
   const entries = Object.entries(isFields(settings) ? settings : {}).flatMap(([key, value]) =>
     isFields(value) && /^(deploy|healthcheck)\b/.test(above + key)

@@ -1,30 +1,30 @@
-// One program of another supervisor on its way to being a worker. It knows which of the program's settings were looked
-// at, so that none is dropped without a word.
+// A program from another supervisor that is being converted to a worker. The draft tracks which
+// settings the importer has read, so that none is dropped silently.
 
 import type { WorkerSpecInput } from "../../../scheduler/model/worker-spec.ts";
 
 export type Fields = Readonly<Record<string, unknown>>;
 export type Variables = Readonly<Record<string, string>>;
 
-/** A file to import, and what its format may ask of the surroundings. */
+/** A file to import, with the context that its importer may need. */
 export interface Source {
-  /** Absolute. */
+  /** The absolute path of the file. */
   readonly path: string;
   readonly text: string;
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Which of pm2's `env_NAME`, or of Compose's profiles. */
+  /** The NAME of a pm2 `env_NAME` section, or a Compose profile. */
   readonly profile?: string | undefined;
-  /** Compose: run commands without their containers. */
+  /** Whether to run Compose commands on the host instead of in containers. */
   readonly isOnHost?: boolean | undefined;
 }
 
 export interface Imported {
   readonly drafts: readonly Draft[];
-  /** About the file as a whole. */
+  /** Notes about the file as a whole. */
   readonly notes: readonly string[];
 }
 
-/** Why a file, or one program in it, can not be taken. */
+/** An error that prevents a file, or one program in it, from being imported. */
 export class ImportError extends Error {
   override readonly name = "ImportError";
   /** The file that the message already names, if any. */
@@ -36,7 +36,10 @@ export class ImportError extends Error {
   }
 }
 
-/** Settings that have no counterpart, and what to say of them; null: they mean nothing here. The first match counts. */
+/**
+ * Explanations for unsupported settings, by name pattern. The first match applies. A null
+ * explanation marks a setting as irrelevant, so it is not reported.
+ */
 export type Leftovers = readonly (readonly [RegExp, string | null])[];
 
 export const keptByAgent = "the agent keeps the log, and `portal worker logs` shows it";
@@ -49,12 +52,12 @@ const dayMs = 86_400_000;
 export class Draft {
   readonly name: string;
   readonly notes: string[] = [];
-  /** Unchecked. Undefined when there is a `refusal`. */
+  /** The specification, not yet validated. Undefined if the program was rejected. */
   spec: Spec | undefined;
   refusal: string | undefined;
-  /** It is made, and waits for `portal worker start`. */
+  /** Whether the worker is created stopped, until the user runs `portal worker start`. */
   isStopped = false;
-  /** The job runs again before each update of the workers that depend on it. */
+  /** Whether the job runs again before each update of the workers that depend on it. */
   isReleaseJob = false;
   readonly #settings: Map<string, unknown>;
   readonly #seen = new Set<string>();
@@ -65,7 +68,10 @@ export class Draft {
     this.#settings = new Map(Object.entries(settings));
   }
 
-  /** Makes the specification, or notes why there is none. */
+  /**
+   * Builds the specification with `make` and notes the unused settings. If `make` throws an
+   * ImportError, records the rejection instead.
+   */
   fill(leftovers: Leftovers, make: (draft: Draft) => Spec): this {
     try {
       this.spec = make(this);
@@ -77,12 +83,14 @@ export class Draft {
     return this;
   }
 
-  /** Does not count as taking it. */
+  /** Returns whether any of the settings is present, without marking it as used. */
   has(...names: readonly string[]): boolean {
     return names.some((name) => isGiven(this.#settings.get(name)));
   }
 
-  /** The setting that goes by one of these names. */
+  /**
+   * Returns the value of the first of these settings that is present, and marks them all as used.
+   */
   take(...names: readonly string[]): unknown {
     for (const name of names) this.#seen.add(name);
     return names.map((name) => this.#settings.get(name) ?? undefined).find(isGiven);
@@ -94,7 +102,7 @@ export class Draft {
     return value === undefined || value === "" ? undefined : String(value);
   }
 
-  /** `parse` gives undefined for what it does not understand. */
+  /** Reads a setting and parses it. Throws an ImportError if `parse` returns undefined. */
   parsed<Value>(name: string, parse: (text: string) => Value | undefined): Value | undefined {
     const text = this.text(name);
     if (text === undefined) return undefined;
@@ -111,7 +119,7 @@ export class Draft {
     return this.parsed(name, parseBoolean);
   }
 
-  /** In whole milliseconds, and no longer than a specification takes. */
+  /** Reads a duration in whole milliseconds, capped at the specification's limit of one day. */
   duration(name: string, parse: (text: string) => number | undefined): number | undefined {
     const ms = this.parsed(name, parse);
     return ms === undefined ? undefined : Math.min(Math.round(ms), dayMs);
@@ -126,7 +134,7 @@ export class Draft {
     return undefined;
   }
 
-  /** Those that a worker can have. */
+  /** Converts the values to strings. Variables with invalid names are dropped with a note. */
   variables(given: Fields): Record<string, string> {
     const taken = Object.entries(given).flatMap(([name, value]) => {
       if (value === undefined) return [];
@@ -154,8 +162,10 @@ export class Draft {
 }
 
 /**
- * pm2 and supervisord count only failures that follow a start at once, Portal all within a window. This window is just
- * long enough for so many quick ones, so that a program which ends now and then is never given up.
+ * Returns restart limits that approximate those of pm2 and supervisord. They count only failures
+ * shortly after a start, whereas Portal counts every failure within a window. The window is just
+ * long enough for `attempts` quick failures, so a program that exits only occasionally is always
+ * restarted.
  */
 export function quickFailures(attempts: number, upMs: number, maxDelayMs: number) {
   const windowMs = Math.min(Math.ceil((attempts + 1) * (upMs + maxDelayMs * 1.25)), dayMs);
@@ -167,7 +177,7 @@ export function parseBoolean(text: string): boolean | undefined {
   return /^(false|no|off|0)$/i.test(text) ? false : undefined;
 }
 
-/** In all of these formats "1MB" is 1,024 times 1,024 bytes. */
+/** Parses a size. All supported formats use binary units, so "1MB" is 1,048,576 bytes. */
 export function parseBytes(text: string): number | undefined {
   const [, amount, unit = ""] = /^(\d+(?:\.\d+)?)\s*([kmgt]?)i?b?$/.exec(text.toLowerCase()) ?? [];
   if (amount === undefined) return undefined;

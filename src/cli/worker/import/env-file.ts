@@ -1,17 +1,18 @@
-// Files of NAME=value lines. foreman, Compose and systemd agree on their shape, and differ in what a value may hold.
+// Parses files of NAME=value lines. foreman, Compose and systemd share the syntax but interpret
+// values differently.
 
 import type { Variables } from "./draft.ts";
 
 export interface EnvDialect {
-  /** A value without quotes, to the end of its line. */
+  /** Interprets an unquoted value, which extends to the end of its line. */
   readonly bare: (text: string, before: Variables) => string;
-  /** What stands between double quotes. Between single ones all stays as it is. */
+  /** Interprets a double-quoted value. Single-quoted values are always literal. */
   readonly quoted: (text: string, before: Variables) => string;
-  /** A backslash at the end of a line joins it with the next. */
+  /** Whether a backslash at the end of a line continues it on the next line. */
   readonly joinsLines?: boolean;
 }
 
-/** foreman's, and that of `--env-file`. */
+/** The dialect of foreman and of `--env-file`. */
 export const plainDialect: EnvDialect = { bare: (text) => text, quoted: withoutEscapes };
 
 const ASSIGNMENT =

@@ -1,4 +1,4 @@
-// The files that an import reads: the one that was named, and those that it names in turn.
+// Reads the files for an import: the one that the user named, and any that it refers to.
 
 import { closeSync, openSync, readdirSync, readSync } from "node:fs";
 import { join } from "node:path";
@@ -7,7 +7,10 @@ import { ImportError } from "./draft.ts";
 
 export const maxFileBytes = 4 * 1024 * 1024;
 
-/** Undefined when there is no such file. Pipes and devices tell no size, so the limit is found by reading. */
+/**
+ * Reads a file, or returns undefined if it does not exist. Pipes and devices report no size, so the
+ * limit is enforced while reading.
+ */
 export function readBytes(path: string): Uint8Array | undefined {
   const bytes = readUpTo(maxFileBytes + 1, path);
   if (!bytes || bytes.length <= maxFileBytes) return bytes;
@@ -36,7 +39,10 @@ function readUpTo(maxBytes: number, path: string): Buffer | undefined {
   return bytes.subarray(0, length);
 }
 
-/** Lines of comment may be in any code page. Throws EncodingError. */
+/**
+ * Reads a text file. Comment lines may use any encoding, but other invalid text causes an
+ * EncodingError.
+ */
 export function readText(path: string): string | undefined {
   const bytes = readBytes(path);
   return (
@@ -44,7 +50,7 @@ export function readText(path: string): string | undefined {
   );
 }
 
-/** The paths that an absolute pattern with `*`, `?` and `[...]` stands for, sorted. */
+/** Expands an absolute glob pattern with `*`, `?` and `[...]` to a sorted list of paths. */
 export function matchFiles(pattern: string): string[] {
   let paths = ["/"];
   for (const part of pattern.split("/")) {
@@ -68,7 +74,7 @@ function namesLike(pattern: string, folder: string): string[] {
       .filter((name) => like.test(name))
       .sort();
   } catch {
-    // As in a shell: what can not be listed has no matches.
+    // As in a shell, a directory that cannot be listed has no matches.
     return [];
   }
 }

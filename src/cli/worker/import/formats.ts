@@ -1,4 +1,4 @@
-// Whose file it is: told by what is in it, and by its name where that does not tell.
+// Detects which supervisor a file belongs to, from its content and name.
 
 import { basename } from "node:path";
 import { importCompose } from "./compose.ts";
@@ -20,7 +20,10 @@ export const importers = {
 
 export type Format = keyof typeof importers;
 
-/** Undefined for all else, Portal's own files among it. */
+/**
+ * Returns the file's format, or undefined for an unknown format or one of Portal's own worker
+ * files.
+ */
 export function formatOf({ path, text }: Pick<Source, "path" | "text">): Format | undefined {
   const first = firstItem(text);
   if (isFields(first.run)) return undefined;

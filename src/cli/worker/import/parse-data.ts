@@ -1,9 +1,13 @@
-// JSON and YAML as other tools take them, which is less strictly than Portal takes its own files.
+// Parses JSON and YAML as leniently as other supervisors do. Portal's own files are parsed more
+// strictly.
 
 import { parseDocument } from "yaml";
 import { ImportError } from "./draft.ts";
 
-/** YAML with merge keys, or JSON with what JavaScript allows in it. */
+/**
+ * Parses YAML with merge keys, or JSON with JavaScript's comments, unquoted keys and trailing
+ * commas.
+ */
 export function parseData(text: string): unknown {
   const isJson = /^\s*([{[]|\/[/*])/.test(text);
   const document = parseDocument(isJson ? asYaml(text) : text, {
@@ -12,14 +16,17 @@ export function parseData(text: string): unknown {
   });
   try {
     if (document.errors[0]) throw document.errors[0];
-    // Through JSON, which refuses an alias that holds itself.
+    // The round trip through JSON rejects circular aliases.
     return JSON.parse(JSON.stringify(document.toJS({ maxAliasCount: 1_000 })));
   } catch (error) {
     throw new ImportError(`it is neither JSON nor YAML: ${(error as Error).message}`);
   }
 }
 
-/** YAML has bare keys, single quotes and last commas too, but other comments, and wants a blank behind a colon. */
+/**
+ * Converts lenient JSON to YAML. YAML already accepts unquoted keys, single quotes and trailing
+ * commas, so this only removes comments and adds a space after each colon.
+ */
 function asYaml(text: string): string {
   const pieces = /"(?:[^"\\\n]|\\.)*"|'[^'\n]*'|\/\/.*|\/\*[\s\S]*?(?:\*\/|$)|:/g;
   return text.replace(pieces, (piece) => {

@@ -1,4 +1,5 @@
-// What a pm2 file holds. One in JavaScript is a program, and is run, as pm2 runs it; one in JSON is only read.
+// Loads a pm2 ecosystem file. A JavaScript file is executed, as pm2 does. JSON and YAML files are
+// only parsed.
 
 import { Console } from "node:console";
 import { createRequire } from "node:module";
@@ -21,7 +22,8 @@ export function readPm2File({ path, text }: Source): unknown {
 function runScript(path: string, text: string): unknown {
   const require = createRequire(path);
   if (/^[ \t]*export\s+(default|const|\{)/m.test(text)) return require(path);
-  // From the text and not by `require`, which knows UTF-8 alone and refuses this form in a package of ES modules.
+  // Evaluate the decoded text instead of calling `require`, which reads only UTF-8 and rejects
+  // CommonJS inside an ES module package.
   const module = { exports: {} };
   const scope = {
     module,

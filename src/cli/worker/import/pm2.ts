@@ -1,4 +1,5 @@
-// The apps of a pm2 ecosystem file as workers, with pm2's defaults where they differ from Portal's.
+// Converts the apps of a pm2 ecosystem file to workers, using pm2's defaults where they differ from
+// Portal's.
 
 import { existsSync } from "node:fs";
 import { availableParallelism, homedir } from "node:os";
@@ -36,7 +37,7 @@ const interpreters: Variables = {
   ".pl": "perl",
 };
 
-/** What the primary of a cluster takes of its instance's memory. */
+/** Memory allowance for a cluster's primary process, which counts towards the instance's limit. */
 const primaryBytes = 64 * 1024 * 1024;
 
 const leftovers: Leftovers = [
@@ -98,7 +99,7 @@ function specOf(draft: Draft, environment: Record<string, string>, source: Sourc
     stop: {
       signal: "SIGINT" as const,
       timeoutMs: draft.duration("kill_timeout", parseMs) ?? 1_600,
-      // The primary of a cluster hands the signal on.
+      // A cluster's primary process forwards the signal to its children.
       wholeGroup: draft.boolean("treekill") !== false && !cluster,
     },
   };
@@ -135,7 +136,10 @@ function commandOf(draft: Draft, directory: string, searchPath: string): string[
   return [isFile ? path : script, ...args];
 }
 
-/** How many there are, and whether they share their ports. */
+/**
+ * Converts pm2's instances either to Portal instances or to cluster processes that share their
+ * ports.
+ */
 function processesOf(draft: Draft, command: string[], environment: Variables, isJob: boolean) {
   const instances = instancesOf(draft);
   const mode = draft.text("exec_mode") ?? "cluster";
@@ -146,12 +150,14 @@ function processesOf(draft: Draft, command: string[], environment: Variables, is
   }
   const isNode = /^node(js)?$/.test(basename(command[0] ?? "")) && !isJob;
   const sharesPorts = isNode && instances > 1 && mode.startsWith("cluster") && !counted;
-  // Only a parent that is Node itself gives a program its `process.send`.
+  // `process.send` exists only when the parent is a Node.js process, so wait_ready needs cluster
+  // mode.
   const saysReady = isNode && (sharesPorts || instances === 1) && draft.boolean("wait_ready");
   if (sharesPorts)
     draft.notes.push(`one instance of ${instances} processes that share their ports`);
   if (saysReady) draft.notes.push('is ready only when it has called process.send("ready")');
-  // A file that names no instances keeps the current count. In cluster mode they are processes, not the count.
+  // If the file does not set `instances`, the worker keeps its current count. In cluster mode,
+  // `instances` sets the number of processes instead.
   const count = draft.has("instances") && !sharesPorts ? instances : undefined;
   if (sharesPorts || saysReady) {
     const checks = saysReady ? { ready: { probe: { message: "ready" as const } } } : {};
@@ -173,7 +179,7 @@ function instancesOf(draft: Draft): number {
   return Math.max(1, availableParallelism() + given);
 }
 
-/** When it is started again. */
+/** Converts the app's restart and cron settings. */
 function lifeOf(draft: Draft) {
   const cron = draft.text("cron_restart", "cron")?.replace(/^0$/, "");
   const restarts = draft.boolean("autorestart") !== false;
@@ -197,14 +203,19 @@ function lifeOf(draft: Draft) {
   return { restart };
 }
 
-/** pm2 takes the quotes off whole words alone: those of --name="a b" reach the program. */
+/**
+ * Splits arguments as pm2 does. It removes quotes only around whole words, so the quotes in
+ * --name="a b" reach the program.
+ */
 function wordsOf(value: unknown): string[] {
   if (typeof value !== "string") return listOf(value).map(String);
   const words = value.matchAll(/(["'])(.*?)\1|[\w.-]+=(["']).*?\3|\S+/g);
   return [...words].map(([word, , inner]) => inner ?? word);
 }
 
-/** A file whose name does not tell, as Express's bin/www. */
+/**
+ * Returns whether a file without a known extension, such as Express's bin/www, is a Node.js script.
+ */
 function isForNode(path: string): boolean {
   return existsSync(path) && (!isProgram(path) || /^#!.*\bnode\b/.test(beginningOf(path)));
 }

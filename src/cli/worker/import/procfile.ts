@@ -1,5 +1,6 @@
-// A Procfile, as foreman runs it: a shell line for each process type, the variables of `.env`, and a PORT that is 100
-// higher from type to type and one higher from instance to instance. Heroku's `release` runs before each deploy.
+// Converts a Procfile to workers that run as they would under foreman. Each process type is a shell
+// command with the variables from `.env`. PORT increases by 100 for each type and by 1 for each
+// instance. As on Heroku, `release` runs before each deployment.
 
 import { statSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -44,12 +45,12 @@ export function importProcfile({ path, text, env }: Source): Imported {
 }
 
 function variablesIn(path: string): Variables {
-  // Python's virtual environments are often called so.
+  // A Python virtual environment is often a directory named .env.
   if (statSync(path, { throwIfNoEntry: false })?.isDirectory()) return {};
   return parseEnvFile(readText(path) ?? "", plainDialect);
 }
 
-/** A single program becomes the main process. */
+/** Prefixes a simple command with `exec`, so that it replaces the shell as the main process. */
 function inPlaceOfShell(command: string): string {
   return /[;&|(`]|^(\w+=|(exec|exit|eval|\.|:)(\s|$))/.test(command) ? command : `exec ${command}`;
 }

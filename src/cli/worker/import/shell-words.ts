@@ -1,10 +1,13 @@
-// From command lines to words and back, by the quoting rules of a POSIX shell. Nothing is expanded.
+// Splits and joins command lines by the quoting rules of a POSIX shell, without any expansion.
 
 import { ImportError } from "./draft.ts";
 
 const PIECE = /(\s+)|'([^']*)'|"((?:[^"\\]|\\.)*)"|\\(.?)|([^\s'"\\]+)|(.)/gs;
 
-/** `unescaped`: for formats in which a backslash means the same inside quotes and outside. */
+/**
+ * Splits a command line into words. Pass `unescaped` for formats in which backslash escapes are the
+ * same inside and outside quotes.
+ */
 export function splitCommand(line: string, unescaped?: (text: string) => string): string[] {
   const words: string[] = [];
   let word: string | undefined;
@@ -28,7 +31,10 @@ export function joinCommand(words: readonly string[]): string {
   return words.map(quote).join(" ");
 }
 
-/** A worker's `run`. With `steps` a shell does those first, and then gives its place to the command. */
+/**
+ * Returns a worker's `run` field. If there are `steps`, a shell runs them first and then execs the
+ * command.
+ */
 export function runAfter(steps: readonly string[], command: readonly string[], quoted = quote) {
   if (steps.length === 0) return { command: [...command] };
   return { shell: [...steps, `exec ${command.map(quoted).join(" ")}`].join("; ") };

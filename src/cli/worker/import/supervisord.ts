@@ -1,4 +1,4 @@
-// The [program:x] sections of a supervisord.conf, and of the files that it includes, as workers.
+// Converts the [program:x] sections of a supervisord.conf and its included files to workers.
 
 import { hostname } from "node:os";
 import { dirname, resolve } from "node:path";
@@ -18,12 +18,12 @@ import { matchFiles, readText } from "./files.ts";
 import { quote, runAfter, splitCommand } from "./shell-words.ts";
 
 interface Section {
-  /** The folder of its file. */
+  /** The directory of the file that contains the section, which is the value of `%(here)s`. */
   readonly here: string;
   readonly settings: Record<string, string>;
 }
 
-/** What `%(name)s` may stand for. */
+/** The values for `%(name)s` expressions. */
 type Names = Readonly<Record<string, string | undefined>>;
 
 const leftovers: Leftovers = [
@@ -32,7 +32,10 @@ const leftovers: Leftovers = [
   [/^priority$/, "`portal worker set --depends-on` gives an order"],
 ];
 
-/** Stands around the width of a `%(process_num)d` that only the instance can fill in. No command can hold it. */
+/**
+ * Delimits a `%(process_num)d` placeholder, which only the running instance can fill in. The text
+ * between two marks is the field width. NUL is safe because no command can contain it.
+ */
 const MARK = "\0";
 
 export function importSupervisord({ path, text, env }: Source): Imported {
@@ -120,12 +123,15 @@ function restartOf(draft: Draft) {
   if ((draft.text("exitcodes") ?? "0") !== "0") draft.leave("exitcodes", "only 0 is a good end");
   const upMs = draft.duration("startsecs", parseSeconds) ?? 1_000;
   const retries = Math.max(1, draft.number("startretries") ?? 3);
-  // With startsecs=0 no start counts as failed.
+  // With startsecs=0, supervisord never counts a start as failed.
   const attempts = upMs === 0 ? 1_000_000 : retries;
   return { policy: policy ?? "on-failure", ...quickFailures(attempts, upMs, 1_000) };
 }
 
-/** As Python's configparser: keys in any case, `=` or `:`, deeper lines go on, a comment needs a blank before it. */
+/**
+ * Parses an INI file as Python's configparser does. Keys are case-insensitive and end at `=` or
+ * `:`. An indented line continues the previous value, and an inline comment must follow whitespace.
+ */
 function readSections(path: string, text: string, into: Map<string, Section>): void {
   let settings: Section["settings"] | undefined;
   let last: { readonly key: string; readonly depth: number } | undefined;
@@ -165,7 +171,10 @@ function expand(text: string, names: Names): string {
   return expandKnown(text, names);
 }
 
-/** Leaves what has no value, which is no fault in a setting that is not taken. */
+/**
+ * Expands the known expressions and leaves the others unchanged. An unknown name is harmless in a
+ * setting that is ignored anyway.
+ */
 function expandKnown(text: string, names: Names): string {
   return text.replace(EXPRESSION, (all, name: string | undefined, width: string) => {
     if (name === undefined) return "%";
@@ -176,7 +185,7 @@ function expandKnown(text: string, names: Names): string {
   });
 }
 
-/** KEY="value",OTHER=value */
+/** Parses a list such as KEY="value",OTHER=value. */
 function pairsOf(text: string): Variables {
   const pair = /[\s,\\]*([^\s=,\\]+)\s*=[ \t]*(?:"([^"]*)"|'([^']*)'|([^\s,"']*))/gy;
   if (/[^\s,;]/.test(text.replace(pair, ""))) {

@@ -1,5 +1,5 @@
-// The syntax of systemd's unit files: settings with their drop-ins, specifiers, words, time spans and calendars.
-// systemd.syntax(7), systemd.unit(5) and systemd.time(7) define it.
+// Parses systemd unit files: settings, drop-ins, specifiers, command lines, time spans and calendar
+// expressions. See systemd.syntax(7), systemd.unit(5) and systemd.time(7).
 
 import { homedir, hostname, userInfo } from "node:os";
 import { basename } from "node:path";
@@ -7,15 +7,21 @@ import { ImportError, type Variables } from "./draft.ts";
 import { matchFiles, readText } from "./files.ts";
 import { splitCommand } from "./shell-words.ts";
 
-/** Settings that add up; of all others the last one counts. */
+/** Matches the settings whose values accumulate. For every other setting, the last value wins. */
 const LIST = /^(Exec|Environment|OnCalendar$|(After|Requires|Wants|BindsTo)$)/;
 
-/** "web@8080.service" is written in "web@.service". */
+/**
+ * Returns the template of an instance unit. For example, "web@8080.service" is defined by
+ * "web@.service".
+ */
 export function templateOf(path: string): string {
   return path.replace(/@[^@/]+(\.\w+)$/, "@$1");
 }
 
-/** The settings of all sections, whose names do not clash. */
+/**
+ * Returns the settings of a unit and its drop-ins. Sections are merged, because their setting names
+ * do not overlap.
+ */
 export function readUnit(path: string, text: string): Record<string, string | string[]> {
   const folders = [templateOf(path), path].map((unit) => `${unit}.d/*.conf`);
   const dropIns = new Map(folders.flatMap(matchFiles).map((file) => [basename(file), file]));
@@ -32,7 +38,10 @@ export function readUnit(path: string, text: string): Record<string, string | st
   return settings;
 }
 
-/** Fills in `%i` and the like, as the system's manager does; the user is the one who imports. */
+/**
+ * Expands specifiers such as `%i` as the system manager does. User specifiers refer to the user who
+ * runs the import.
+ */
 export function withSpecifiers(text: string, path: string): string {
   const full = basename(path);
   const name = full.replace(/\.\w+$/, "");
@@ -66,7 +75,7 @@ export function unitWords(line: string): string[] {
   return splitCommand(line, unescaped);
 }
 
-/** The commands of one Exec line, between which a lone semicolon stands. */
+/** Splits an Exec line into commands, which are separated by a standalone semicolon. */
 export function unitCommands(line: string): string[][] {
   const pieces = /"(?:[^"\\]|\\.)*"|'[^']*'|\\.|\s;(?=\s|$)/g;
   const lines = line.replace(pieces, (piece) => (piece.trim() === ";" ? "\n" : piece)).split("\n");
@@ -103,7 +112,7 @@ const unitsMs: readonly (readonly [RegExp, number])[] = [
   [/^(w|weeks?)$/, 604_800_000],
 ];
 
-/** "1min 30s", "90", "infinity" */
+/** Parses a time span such as "1min 30s", "90" or "infinity". */
 export function parseSpanMs(text: string): number | undefined {
   if (text === "infinity") return Number.POSITIVE_INFINITY;
   let total = 0;
@@ -128,7 +137,10 @@ const shorthands = new Map(
   }),
 );
 
-/** An OnCalendar as a schedule; undefined for what cron can not say. */
+/**
+ * Converts an OnCalendar expression to a cron schedule. Returns undefined if cron cannot express
+ * it.
+ */
 export function parseCalendar(text: string): { cron: string; timeZone: string } | undefined {
   let { timeZone } = Intl.DateTimeFormat().resolvedOptions();
   let [days, date, time] = ["*", ["*", "*"], ["0", "0"]];
@@ -139,7 +151,8 @@ export function parseCalendar(text: string): { cron: string; timeZone: string } 
     else if (/^(\*-)?[\d*,./]+-[\d*,./]+$/.test(word)) date = word.split("-").slice(-2);
     else return undefined;
   }
-  // Where both are given systemd wants both, and cron either.
+  // If both a weekday and a day of the month are set, systemd requires both to match, but cron
+  // requires only one.
   if (days !== "*" && date[1] !== "*") return undefined;
   const lasts = [59, 59, 23, 31, 12];
   const fields = [time[2] ?? "0", time[1], time[0], date[1], date[0], days].map((field = "", at) =>

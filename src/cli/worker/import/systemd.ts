@@ -1,5 +1,6 @@
-// A systemd service as a worker, by systemd.service(5), systemd.exec(5) and systemd.kill(5), with their defaults. A timer
-// of the same name beside it is its schedule.
+// Converts a systemd service to a worker, with the defaults from systemd.service(5),
+// systemd.exec(5) and systemd.kill(5). A timer with the same name in the same directory becomes the
+// worker's schedule.
 
 import { totalmem } from "node:os";
 import { basename, dirname, resolve } from "node:path";
@@ -71,7 +72,8 @@ function specOf(draft: Draft, path: string) {
   const environment = environmentOf(draft, path);
   const schedule = scheduleOf(draft, path);
   const directory = withSpecifiers(draft.text("WorkingDirectory") ?? "/", path);
-  // Whose home it is, and whether a folder with "-" is there, shows only where it runs.
+  // The home directory ("~") and an optional directory ("-") can be resolved only on the machine
+  // that runs the worker.
   const isLate = /^[-~]/.test(directory);
   const enter = /^-?~$/.test(directory) ? "cd" : `cd ${quote(directory.slice(1))}`;
   const bothMs = draft.duration("TimeoutSec", parseLimitMs);
@@ -114,7 +116,7 @@ function runOf(draft: Draft, path: string, environment: Variables, steps: string
   const umask = draft.text("UMask");
   if (umask) steps.push(`umask ${quote(umask)}`);
   const files = draft.text("LimitNOFILE")?.split(":")[0];
-  // Or as many as the agent may give.
+  // If the limit exceeds the agent's hard limit, fall back to the hard limit.
   if (files) steps.push(`ulimit -n ${quote(files)} 2>/dev/null || ulimit -n "$(ulimit -Hn)"`);
   for (const { words } of commands("ExecCondition")) steps.push(`${joinCommand(words)} || exit 0`);
   for (const { words, mayFail } of [...commands("ExecStartPre"), ...starts]) {
@@ -124,7 +126,10 @@ function runOf(draft: Draft, path: string, environment: Variables, steps: string
   return runAfter(steps, nice ? ["nice", "-n", String(nice), ...main.words] : main.words);
 }
 
-/** `$NAME` as a word of its own is any number of words; with braces it is a part of one. */
+/**
+ * Substitutes variables in one word. A standalone `$NAME` is split into words, whereas the braced
+ * form always stays within its word.
+ */
 function substituted(word: string, environment: Variables, draft: Draft): string[] {
   const lookUp = (name: string) => {
     if (Object.hasOwn(environment, name)) return environment[name] ?? "";
@@ -180,7 +185,7 @@ function userOf(draft: Draft, path: string): string | undefined {
   return "nobody";
 }
 
-/** Only After says that a unit waits for another. */
+/** Returns the workers that this one must wait for. Only After= implies an order. */
 function unitsBefore(draft: Draft): string[] {
   const services = (setting: string) =>
     linesOf(draft, setting)
@@ -230,7 +235,7 @@ function signalsAll(draft: Draft): boolean {
   return mode === "control-group";
 }
 
-/** A time limit of 0 is none. */
+/** Parses a timeout, where 0 means no limit. */
 function parseLimitMs(text: string): number | undefined {
   const ms = parseSpanMs(text);
   return ms === 0 ? Number.POSITIVE_INFINITY : ms;
