@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import type { InstanceView } from "../../scheduler/transfer/api.ts";
 import { instanceTable } from "./describe.ts";
 
-test("progress has a column when an instance reports it", () => {
+test("shows a progress column only when an instance reports progress", () => {
   const screen = { colors: picocolors.createColors(false), width: undefined, now: 0 };
   const instance = {
     id: "a/0",

@@ -53,7 +53,7 @@ describe("pm2", () => {
       "// ours\n{\n\tapps:[{ /* it's one */ script:'a.js', \"env\": {PORT:80}, }]\n}",
     ],
     ["process.yml", "- script: a.js\n  env:\n    PORT: 80"],
-  ])("%s", async (name, text) => {
+  ])("reads %s", async (name, text) => {
     expect((await imported({ [name]: text })).spec).toMatchObject({
       name: "a",
       run: { command: ["node", "a.js"] },
@@ -72,11 +72,11 @@ describe("pm2", () => {
     [{ script: "npm start" }, ["bash", "-c", "npm start"]],
     [{ script: "a.py" }, ["python3", "a.py"]],
     [{ script: "./a", interpreter: "none" }, ["HERE/a"]],
-  ])("the command of %j", async (fields, command) => {
+  ])("derives the command from %j", async (fields, command) => {
     expect((await app(fields)).spec.run).toEqual({ command });
   });
 
-  test("instances share their ports, unless they are forks", async () => {
+  test("uses cluster mode for several instances unless exec_mode is fork", async () => {
     expect((await app({ instances: 3 })).spec).toMatchObject({
       count: 1,
       run: { cluster: { processes: 3 } },
@@ -84,7 +84,7 @@ describe("pm2", () => {
     expect((await app({ instances: 3, exec_mode: "fork" })).spec.count).toBe(3);
   });
 
-  test("a profile lies over env, and what is not taken is named", async () => {
+  test("applies a profile over env and lists the ignored settings", async () => {
     const fields = { env: { A: 1, B: 1 }, env_live: { B: 2 }, watch: true, novel: 1 };
     const { spec, said } = await app(fields, "--profile", "live");
     expect(spec.environment).toMatchObject({ A: "1", B: "2" });
@@ -92,13 +92,13 @@ describe("pm2", () => {
     expect((await app(fields, "--profile", "life")).err).toContain("no app has env_life");
   });
 
-  test("what only the clock starts is a job", async () => {
+  test("imports an app that only cron_restart starts as a scheduled job", async () => {
     const { spec } = await app({ cron_restart: "0 3 * * *", autorestart: false });
     expect(spec).toMatchObject({ kind: "job", schedule: { cron: "0 3 * * *" } });
   });
 });
 
-test("a Procfile has its .env, its ports, and its release first", async () => {
+test("imports a Procfile with its .env file, ports and release job", async () => {
   const { workers, notes } = await imported(
     {
       Procfile: "# ours\nweb: ./a -p $PORT\nrun: ./b\nrelease: ./c\nwhat",
@@ -120,7 +120,7 @@ test("a Procfile has its .env, its ports, and its release first", async () => {
   expect(String(notes)).toContain("line 5");
 });
 
-test("supervisord's includes, expressions, comments and continued lines", async () => {
+test("handles supervisord's includes, expressions, comments and continuation lines", async () => {
   const { spec, workers, said } = await imported({
     "supervisord.conf":
       "[supervisord]\nuser=app\nenvironment=A=1,B=1\n[include]\nfiles = conf.d/*.conf",
@@ -149,7 +149,7 @@ stderr_logfile=%(ENV_UNSET)s/a.log`,
 });
 
 describe("systemd", () => {
-  test("an instance of a template, with a drop-in and a file of variables", async () => {
+  test("imports a template instance with a drop-in and an environment file", async () => {
     const { spec, said } = await imported({
       "a@80.service": null,
       "a@.service":
@@ -168,7 +168,7 @@ describe("systemd", () => {
     expect(said).toContain("ProtectHome (it runs WITHOUT");
   });
 
-  test("a service with a timer does not run at once, even when the timer is not understood", async () => {
+  test("does not start a service with a timer immediately, even if the timer is unsupported", async () => {
     const service = { "a.service": "[Service]\nType=oneshot\nExecStart=/a ; /b" };
     const { spec } = await imported({ ...service, "a.timer": "[Timer]\nOnCalendar=daily" });
     expect(spec).toMatchObject({
@@ -185,7 +185,7 @@ describe("systemd", () => {
     ["*:5/15", "2030-01-01T00:05:00"],
     ["Thu..Friday *-*-* 06,18:30:09", "2030-01-03T06:30:09"],
     ["Sat..Sun 3:00", "2030-01-05T03:00:00"],
-  ])("the calendar %s", (text, next) => {
+  ])("converts the calendar expression %s", (text, next) => {
     const schedule = { ...parseCalendar(`${text} UTC`)!, overlap: "skip", makeUpMs: 0 } as const;
     expect(nextRunAt(schedule, Date.parse("2030-01-01T00:00:01Z"))).toBe(Date.parse(`${next}Z`));
   });
@@ -209,7 +209,7 @@ services:
     ".env": "PORT=8080 # outside",
   };
 
-  test("a service stays in its container, with the volumes that it had", async () => {
+  test("runs a service in its container with its existing volumes", async () => {
     const { spec, workers, said } = await imported(files);
     expect(spec.run.shell).toContain(
       "--publish=8080:80 --volume=shop_data:/data --volume=HERE/site:/site:ro --env=GIVEN --env=A -- web:given serve 'a b' '$HOME'",
@@ -224,7 +224,7 @@ services:
     expect(said).toContain("deploy.mode");
   });
 
-  test("on the host only what names its command is taken", async () => {
+  test("imports only services that specify a command with --on-host", async () => {
     const { spec, err, exitCode } = await imported(files, "--on-host");
     expect(spec.run.command).toEqual(["serve", "a b", "$HOME"]);
     expect([exitCode, err]).toEqual([1, expect.stringContaining("setup was not imported")]);
@@ -237,7 +237,7 @@ test.each([
   ["A.SERVICE", "# für uns\n[Service]\nExecStart=echo é\n"],
   ["A.JS", "// für uns\nmodule.exports = { name: 'a', script: 'echo é' }\n"],
   ["A.YML", "# für uns\nservices:\n  a:\n    command: echo é\n"],
-])("%s as other systems save it", async (name, text) => {
+])("reads %s with other encodings and line endings", async (name, text) => {
   const read = (content: string, encoding: BufferEncoding) =>
     imported({ [name]: Buffer.from(content, encoding) });
   const { spec } = await read(text, "utf8");
@@ -259,7 +259,7 @@ test.each([
   ["a.conf", "[program:a]\ncommand=a\nnumprocs=many", 'numprocs can not be "many"'],
   ["a.service", "[Service]\nType=forking\nExecStart=/a", "goes into the background"],
   ["a.yml", "services:\n  a:\n    image: ${NO:?say which}", "NO is needed: say which"],
-])("%s with %j is refused", async (name, text, message) => {
+])("rejects %s containing %j", async (name, text, message) => {
   const { exitCode, err } = await imported({ [name]: text });
   expect(err).toContain(message);
   expect(exitCode).not.toBe(0);

@@ -16,7 +16,7 @@ async function run(line: string, stdin?: string) {
   return { exitCode, out: out(), err: err() };
 }
 
-test("a worker is created, changed, rolled back and deleted, without a Transfer", async () => {
+test("creates, changes, rolls back and deletes a worker without a Transfer server", async () => {
   expect((await run("worker create demo -n 3 -e FOO -e A=b=c -- node x.js --flag")).out).toBe(
     "demo: created\n",
   );
@@ -45,13 +45,13 @@ test("a worker is created, changed, rolled back and deleted, without a Transfer"
   );
 });
 
-test("waiting ends with the reasons", async () => {
+test("prints the reasons when a wait times out", async () => {
   const { exitCode, err } = await run("worker create late --wait --wait-timeout 100ms -- sleep 1");
   expect(exitCode).toBe(1);
   expect(err).toMatch(/late is not ready after .*\n +No agent is registered/);
 });
 
-test("of several workers in a file none is changed when one is wrong", async () => {
+test("changes no worker if any worker in the file is invalid", async () => {
   const file = "[{name: one, run: {shell: ls}}, {name: two, run: {}}]";
   const { exitCode, err } = await run("worker apply -", file);
   expect(exitCode).toBe(128);
@@ -70,7 +70,7 @@ test.each([
   ["worker scale a", "needs a worker and a number"],
   ["worker logs", "worker is missing"],
   ["worker apply /nowhere.yaml", "cannot read /nowhere.yaml"],
-])("%s: %s", async (line, message) => {
+])('rejects `%s` with "%s"', async (line, message) => {
   const { exitCode, err } = await run(line);
   expect(err).toContain(message);
   expect(exitCode).toBe(128);
@@ -79,7 +79,7 @@ test.each([
 const specOf = async (name: string) =>
   JSON.parse((await run(`worker show ${name} -w json`)).out).spec;
 
-test("set changes what is named, and leaves the rest", async () => {
+test("set changes only the named fields", async () => {
   await run("worker create edit -e A=1 -e B=2 -e C=3 --cpu 1 --cwd /srv --ready-tcp a:1 -- ls");
   const before = await specOf("edit");
   await run(
@@ -102,7 +102,7 @@ test("set changes what is named, and leaves the rest", async () => {
   expect((await specOf("edit")).environment).toEqual({ A: "007", X: "1", Y: "a b" });
 });
 
-test("numbers in a file reach the program as they were written", async () => {
+test("passes numbers in a file to the program as written", async () => {
   await run("worker apply -", "name: plain\nrun: {command: [chmod, 0755]}\nenvironment: {V: 1.10}");
   expect(await specOf("plain")).toMatchObject({
     run: { command: ["chmod", "0755"] },
@@ -110,7 +110,7 @@ test("numbers in a file reach the program as they were written", async () => {
   });
 });
 
-test("an import writes over no worker unasked, and its dry run is a file for apply", async () => {
+test("import does not overwrite a worker without --replace, and its dry run can be applied", async () => {
   const file = "[program:first]\ncommand=a\npriority=1\n[program:second]\ncommand=b";
   await run("worker create second -- ls");
   expect((await run("worker import -", file)).err).toContain("nothing was imported");
@@ -120,7 +120,7 @@ test("an import writes over no worker unasked, and its dry run is a file for app
   expect(out).toBe("first: there already, just so\nsecond: there already, just so\n");
 });
 
-test("a file of Portal's own stays one, whatever its texts look like", async () => {
+test("recognizes Portal's own file even if its strings resemble another format", async () => {
   const worker = (name: string) => `---\nname: ${name}\nrun:\n  shell: |\n    [Service]\n`;
   expect((await run("worker apply -", worker("x") + worker("y"))).out).toBe(
     "x: created\ny: created\n",
