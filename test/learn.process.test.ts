@@ -47,15 +47,16 @@ test("the echo server sends lines back, and both ends tell in one line what is w
     port = String(line).replace("echo server on 127.0.0.1:", "");
     expect(await run("client", port, "hello\ngrüße\n")).toBe("hello\ngrüße\n");
     expect(await run("client", port, "x".repeat(2 ** 20 + 1))).toMatch(
-      /^Cannot send a frame to .*: it has 1048577 bytes, at most 1048576 are allowed.*\n$/,
+      /^Cannot send a frame to .*: the payload has 1048577 bytes, but at most 1048576 are allowed.*\n$/,
     );
-    const advice = "another program listens there. Stop it, or choose another port";
+    const advice =
+      "the port is already in use. Stop the program that uses it, or choose another port";
     expect(await run("server", port, "")).toBe(`Cannot listen on 127.0.0.1:${port}: ${advice}\n`);
   } finally {
     server.kill();
     await once(server, "exit");
   }
-  const advice = "nobody listens there. Start the server first";
+  const advice = "connection refused. Start the server first";
   expect(await run("client", port, "")).toBe(`Cannot connect to 127.0.0.1:${port}: ${advice}\n`);
 });
 

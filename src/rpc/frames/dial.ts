@@ -13,12 +13,12 @@ import { systemClock } from "../../io/time/clock.ts";
 
 /** Explanations of common system error codes, with a remedy where there is one. */
 const advice: Readonly<Record<string, string>> = {
-  EADDRINUSE: "another program listens there. Stop it, or choose another port",
-  EADDRNOTAVAIL: "this machine has no such address",
-  EACCES: "this needs privileges. Choose a port above 1023",
-  ECONNREFUSED: "nobody listens there. Start the server first",
-  ENOTFOUND: "there is no host of this name",
-  ERR_SOCKET_BAD_PORT: "a port is a number up to 65535",
+  EADDRINUSE: "the port is already in use. Stop the program that uses it, or choose another port",
+  EADDRNOTAVAIL: "the address does not belong to this machine",
+  EACCES: "permission denied. Choose a port above 1023",
+  ECONNREFUSED: "connection refused. Start the server first",
+  ENOTFOUND: "host not found",
+  ERR_SOCKET_BAD_PORT: "the port must be a number up to 65535",
 };
 
 /** Opens a connection. On failure, rejects with UNAVAILABLE and the system error as its cause. */
@@ -28,7 +28,7 @@ export async function dial(
 ): Promise<Connection> {
   const late = new AbortController();
   const timer = systemClock.setTimer(Math.max(0, timeoutMs), () =>
-    late.abort(new Error(`there was no answer within ${timeoutMs} ms`)),
+    late.abort(new Error(`timed out after ${timeoutMs} ms`)),
   );
   const either = anySignal([late.signal, options.signal]);
   try {

@@ -146,15 +146,15 @@ class Wire implements FrameLinkOwner {
   #refusalOf(type: number, payload: Uint8Array): StatusError | undefined {
     const maxPayloadBytes = this.#maxPayloadBytes;
     if (!Number.isInteger(type) || type < 0 || type > maxType) {
-      const text = `its type is ${type}; 0 to ${maxType} are possible`;
+      const text = `invalid type ${type}; use an integer from 0 to ${maxType}`;
       return this.#unsent(Status.INVALID_ARGUMENT, text);
     }
     if (payload.length > maxPayloadBytes) {
-      const sizes = `it has ${payload.length} bytes, at most ${maxPayloadBytes}`;
+      const sizes = `the payload has ${payload.length} bytes, but at most ${maxPayloadBytes}`;
       return this.#unsent(Status.INVALID_ARGUMENT, `${sizes} are allowed (payloadBytesMax)`);
     }
     if (this.#link.output.pendingBytes < maxOutputBytes + maxPayloadBytes) return undefined;
-    const text = "too many are on their way; wait for each call of send";
+    const text = "the send buffer is full; wait for each call of send";
     return this.#unsent(Status.RESOURCE_EXHAUSTED, text);
   }
 
@@ -165,7 +165,7 @@ class Wire implements FrameLinkOwner {
 
   async receive(): Promise<Frame | undefined> {
     if (this.#readable.isAwaited) {
-      const text = "Cannot receive a frame: another call waits for it already";
+      const text = "Cannot receive a frame: another receive() call is already pending";
       throw new StatusError(Status.FAILED_PRECONDITION, text);
     }
     while (this.#nextUnread === this.#unread.length) {
@@ -208,13 +208,16 @@ class Wire implements FrameLinkOwner {
 
   onTooLong(_type: number, length: number): void {
     const sizes = `${length} bytes, at most ${this.#maxPayloadBytes} are allowed`;
-    const text = `A frame from ${this.#remoteAddress} is too long: ${sizes}. Perhaps the other end does not speak in frames`;
+    const text = `A frame from ${this.#remoteAddress} is too long: ${sizes}. The peer may be using a different protocol`;
     this.#refuse(new StatusError(Status.INVALID_ARGUMENT, text));
   }
 
   onNoMemory(): void {
     this.#refuse(
-      new StatusError(Status.RESOURCE_EXHAUSTED, "Too many frames have begun and not ended"),
+      new StatusError(
+        Status.RESOURCE_EXHAUSTED,
+        "Cannot receive a frame: incomplete frames have reached the memory limit",
+      ),
     );
   }
 
@@ -223,7 +226,7 @@ class Wire implements FrameLinkOwner {
   }
 
   onEnd(): void {
-    if (this.#link.isMidFrame) this.#refuse(this.#lost("it ended within a frame"));
+    if (this.#link.isMidFrame) this.#refuse(this.#lost("it ended in the middle of a frame"));
     this.#hasEnded = !this.#link.isPaused;
     this.#readable.wake();
   }

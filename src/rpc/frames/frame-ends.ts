@@ -99,7 +99,7 @@ export async function listenFrames(
   if (typeof serve !== "function") {
     throw new StatusError(
       Status.INVALID_ARGUMENT,
-      "Cannot listen: give a function that serves a connection, after the options",
+      "Cannot listen: pass a function that serves a connection as the second argument",
     );
   }
   const { port, host = "127.0.0.1", connectionsMax = connections, onError } = options;

@@ -341,7 +341,7 @@ describe("behaviour specific to the layer", () => {
     const { address } = await start(layer, echo);
     const client = dial(layer, `http://${address}`, {}, layer.credentials.createSsl());
     for (const request of [1, 2])
-      expect((await ask(client, request)).message).toMatch(/^14 UNAVAILABLE.*without http:/);
+      expect((await ask(client, request)).message).toMatch(/^14 UNAVAILABLE.*remove the http:/);
   });
 
   it("accepts a batch of calls that exceeds the connection's stream limit", async () => {

@@ -118,7 +118,7 @@ export type { ServerErrorResponse, ServiceError, StatusObject } from "./statuses
 /** @deprecated This function always throws, as in grpc-js. Use `loadPackageDefinition`. */
 export function load(..._arguments: unknown[]): never {
   throw new Error(
-    "Read .proto files with @grpc/proto-loader, and give the result to loadPackageDefinition",
+    "Load .proto files with @grpc/proto-loader, and pass the result to loadPackageDefinition",
   );
 }
 

@@ -110,7 +110,7 @@ export function numberOf(options: ChannelOptions, name: NumberOption): number | 
   const value = options[name];
   if (value === undefined || value === null) return undefined;
   if (!Number.isNaN(Number(value))) return Math.min(Math.ceil(Number(value)), unlimited);
-  log(LogVerbosity.ERROR, `The option ${name} is ignored: it must be a number, and is ${value}`);
+  log(LogVerbosity.ERROR, `Ignoring the option ${name}: it must be a number, but is ${value}`);
   return undefined;
 }
 

@@ -68,7 +68,11 @@ export class ClientSession extends Session implements ClientHttp2Session {
     if (list[0] === ":method" && list[1] === "HEAD") stream.state |= StreamState.HEAD;
     if (endStream) stream.state |= StreamState.END_QUEUED;
     if (this.#pending.size >= this.options.pendingStreamsMax) {
-      process.nextTick(refuse, stream, "too many requests wait for the server to take more");
+      process.nextTick(
+        refuse,
+        stream,
+        "too many requests are queued behind the server's stream limit",
+      );
     } else if (this.draining || this.closed) {
       process.nextTick(refuse, stream, this.closed ? "connection closed" : "connection draining");
     } else if (this.streams.size < this.streamsMax && this.#pending.size === 0) {
@@ -141,7 +145,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
     const status = block.list[1] as string;
     const informational = status.startsWith("1");
     if (informational && endStream) {
-      return this.failStream(stream, ErrorCode.PROTOCOL_ERROR, "1xx that ends the stream");
+      return this.failStream(stream, ErrorCode.PROTOCOL_ERROR, "1xx response with END_STREAM");
     }
     if (!informational) {
       this.hasAnswered = true;

@@ -37,7 +37,7 @@ export async function connect(
   const connection = await network.connect({ ...options, tls });
   if (tls !== undefined && connection.protocol !== "h2") {
     connection.destroy();
-    throw new Error("the server does not agree on h2 by ALPN");
+    throw new Error("the server did not negotiate h2 by ALPN");
   }
   return new ClientSession(connection, handler, options.http2Options, dependencies.host);
 }

@@ -128,7 +128,7 @@ export class FrameReader {
         ((chunk[at + 1] as number) << 8) |
         (chunk[at + 2] as number);
       if (length > maxFrameBytes) {
-        return sink.connectionError(ErrorCode.FRAME_SIZE_ERROR, "frame over the maximum size");
+        return sink.connectionError(ErrorCode.FRAME_SIZE_ERROR, "frame exceeds the maximum size");
       }
       if (available < frameHeaderBytes + length) {
         if (!this.#beginData(chunk, at, length)) {
@@ -184,7 +184,7 @@ export class FrameReader {
     const length =
       ((carry[0] as number) << 16) | ((carry[1] as number) << 8) | (carry[2] as number);
     if (length > this.#limits.maxFrameBytes) {
-      this.#sink.connectionError(ErrorCode.FRAME_SIZE_ERROR, "frame over the maximum size");
+      this.#sink.connectionError(ErrorCode.FRAME_SIZE_ERROR, "frame exceeds the maximum size");
       return chunk.length;
     }
     const frameBytes = frameHeaderBytes + length;
@@ -275,7 +275,7 @@ export class FrameReader {
     if ((flags & Flag.PADDED) !== 0) {
       const padding = source[start] as number;
       if (length === 0 || padding >= length) {
-        return sink.connectionError(ErrorCode.PROTOCOL_ERROR, "padding over the frame's length");
+        return sink.connectionError(ErrorCode.PROTOCOL_ERROR, "padding exceeds the frame length");
       }
       from = start + 1;
       to = end - padding;
@@ -372,7 +372,11 @@ export class FrameReader {
       case FrameType.PRIORITY:
         if (streamId === 0) return this.#wrongStream(type);
         if (length !== 5) {
-          return sink.streamError(streamId, ErrorCode.FRAME_SIZE_ERROR, "PRIORITY of a wrong size");
+          return sink.streamError(
+            streamId,
+            ErrorCode.FRAME_SIZE_ERROR,
+            "PRIORITY frame has an invalid size",
+          );
         }
         if ((readUint32(source, start) & 0x7fffffff) === streamId) {
           return sink.streamError(streamId, ErrorCode.PROTOCOL_ERROR, "stream depends on itself");
@@ -405,16 +409,22 @@ export class FrameReader {
       case FrameType.CONTINUATION:
         return this.#continuation(source, start, end, streamId, flags);
       default:
-        assert(type > FrameType.CONTINUATION, "every known frame type has its case");
+        assert(type > FrameType.CONTINUATION, "unhandled known frame type");
         return sink.onUnknownFrame();
     }
   }
 
   #wrongStream(type: number): void {
-    this.#sink.connectionError(ErrorCode.PROTOCOL_ERROR, `frame type ${type} on a wrong stream`);
+    this.#sink.connectionError(
+      ErrorCode.PROTOCOL_ERROR,
+      `frame type ${type} has an invalid stream id`,
+    );
   }
 
   #wrongSize(type: number): void {
-    this.#sink.connectionError(ErrorCode.FRAME_SIZE_ERROR, `frame type ${type} of a wrong size`);
+    this.#sink.connectionError(
+      ErrorCode.FRAME_SIZE_ERROR,
+      `frame type ${type} has an invalid size`,
+    );
   }
 }

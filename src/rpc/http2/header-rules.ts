@@ -43,26 +43,26 @@ function findRequestFault(block: HeaderBlock): string {
   for (; i < list.length && (list[i] as string).startsWith(":"); i += 2) {
     const name = list[i] as string;
     const value = list[i + 1] as string;
-    if (!REQUEST_PSEUDO.has(name)) return `unknown pseudo header ${name}`;
+    if (!REQUEST_PSEUDO.has(name)) return `unknown pseudo-header ${name}`;
     if (seen.has(name)) return `duplicate ${name}`;
-    if (!isValue(value)) return `bad value of ${name}`;
+    if (!isValue(value)) return `invalid value for ${name}`;
     seen.set(name, value);
   }
   const method = seen.get(":method");
-  if (!method) return "no :method";
+  if (!method) return "missing :method";
   if (method === "CONNECT" && !seen.has(":protocol")) {
     if (seen.has(":scheme") || seen.has(":path")) return "CONNECT with :scheme or :path";
     if (!seen.get(":authority")) return "CONNECT without :authority";
   } else {
-    if (!seen.get(":scheme")) return "no :scheme";
-    if (!seen.get(":path")) return "no :path";
+    if (!seen.get(":scheme")) return "missing :scheme";
+    if (!seen.get(":path")) return "missing :path";
   }
   return findFieldFault(block, i);
 }
 
 function findResponseFault(block: HeaderBlock): string {
   const list = block.list;
-  if (list[0] !== ":status") return "no :status";
+  if (list[0] !== ":status") return "missing :status";
   if (!/^[1-9][0-9][0-9]$/.test(list[1] as string)) return "bad :status";
   return findFieldFault(block, 2);
 }
@@ -73,15 +73,16 @@ function findFieldFault(block: HeaderBlock, first: number): string {
   for (let i = first; i < list.length; i += 2) {
     const name = list[i] as string;
     const value = list[i + 1] as string;
-    if (name.startsWith(":")) return `${name} after an ordinary header or twice`;
+    if (name.startsWith(":")) return `misplaced or duplicate pseudo-header ${name}`;
     if (!isName(name)) return `bad header name ${JSON.stringify(name)}`;
-    if (!isValue(value)) return `bad value of ${name}`;
-    if (CONNECTION_HEADERS.has(name)) return `connection header ${name}`;
-    if (name === "te" && value !== "trailers") return "te other than trailers";
+    if (!isValue(value)) return `invalid value for ${name}`;
+    if (CONNECTION_HEADERS.has(name)) return `connection-specific header ${name} is not allowed`;
+    if (name === "te" && value !== "trailers") return "te header has a value other than trailers";
     if (name === "content-length") {
       if (!/^[0-9]{1,15}$/.test(value)) return "bad content-length";
       const length = Number(value);
-      if (block.contentLength >= 0 && block.contentLength !== length) return "two content-lengths";
+      if (block.contentLength >= 0 && block.contentLength !== length)
+        return "conflicting content-length values";
       block.contentLength = length;
     }
   }

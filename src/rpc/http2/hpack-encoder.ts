@@ -129,7 +129,7 @@ export class HpackEncoder implements EncodedBlock {
   }
 
   encode(list: HeaderList): EncodedBlock {
-    assert(list.length % 2 === 0, "a header list alternates names and values");
+    assert(list.length % 2 === 0, "a header list must alternate names and values");
     let maxBytes = maxSizeUpdateBytes;
     for (let i = 0; i < list.length; i++) {
       maxBytes += (list[i] as string).length + maxFieldOverheadBytes;

@@ -109,7 +109,7 @@ export class HttpEntrance {
     const reason =
       status === 413
         ? `request is too large: the body is larger than max (${this.bodyBytesMax} bytes)`
-        : "too many bytes of requests are under way";
+        : "too many request bytes are in flight";
     return this.refusal(status, reason, headers);
   }
 
@@ -206,7 +206,7 @@ class Http2Exchange implements StreamReceiver, HttpReply {
   send(status: number, headers: Readonly<Record<string, string>>, body: string | Uint8Array): void {
     if (this.#headSent) {
       this.#stream.reset(2);
-      return this.onReset(2, "the reply was cut off");
+      return this.onReset(2, "the response was aborted");
     }
     this.#headSent = true;
     const bytes = typeof body === "string" ? Buffer.from(body) : body;

@@ -57,7 +57,7 @@ function faultOf({
   if (httpVersion !== "1.1") return undefined;
   if (headers.host === undefined) return [400, "the Host header is missing"];
   if (headers.expect === undefined || /\b100-continue\b/i.test(headers.expect)) return undefined;
-  return [417, "Expect may only be 100-continue"];
+  return [417, "the Expect header must be 100-continue"];
 }
 
 function serve(

@@ -81,7 +81,7 @@ export function completeOptions(options: Http2Options | undefined): Required<Htt
   };
   assert(
     complete.streamLowWaterBytes <= complete.streamHighWaterBytes,
-    "the low-water mark must not be above the high-water mark",
+    "streamLowWaterBytes must not exceed streamHighWaterBytes",
   );
   return complete;
 }

@@ -54,7 +54,7 @@ export class PingBook {
    */
   send(): Promise<number> {
     if (this.#waiting.size >= maxWaiting) {
-      return Promise.reject(new Error("too many PINGs without an answer"));
+      return Promise.reject(new Error("too many unacknowledged PINGs"));
     }
     const number = this.#next;
     this.#next = (number + 1) >>> 0;

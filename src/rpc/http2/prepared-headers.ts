@@ -6,7 +6,7 @@ import type { HeaderList, PreparedHeaders } from "./types.ts";
 
 /** Creates a header list whose encoding each session caches until the list is garbage collected. */
 export function prepareHeaders(list: HeaderList): PreparedHeaders {
-  assert(list.length % 2 === 0, "a header list alternates names and values");
+  assert(list.length % 2 === 0, "a header list must alternate names and values");
   return new PreparedHeaderList(list);
 }
 

@@ -16,7 +16,7 @@ import { ErrorCode, errorCodeName, type Http2Options, type ServerHandler } from 
  * The larger lists of a listener may together use half of `totalBytesMax`.
  */
 const uncountedListBytes = 8 << 10;
-const noRoomText = "too many bytes of headers are under way; try again";
+const noRoomText = "too many header bytes are in flight; try again";
 
 export class ServerSession extends Session {
   readonly isServer = true;
@@ -167,7 +167,7 @@ export class ServerSession extends Session {
     if (how === "ended") {
       return this.connectionError(ErrorCode.STREAM_CLOSED, "HEADERS on a closed stream");
     }
-    this.connectionError(ErrorCode.PROTOCOL_ERROR, "stream id not ascending or not odd");
+    this.connectionError(ErrorCode.PROTOCOL_ERROR, "stream ids must be odd and increasing");
   }
 
   onGoAwayFrame(source: Buffer, start: number): void {

@@ -309,17 +309,20 @@ export abstract class SessionLife
       this.output.writing &&
       nowMs - this.output.stalledSinceMs > this.options.writeStallTimeoutMs
     ) {
-      return this.destroy(new Error("the peer does not read"));
+      return this.destroy(new Error("the peer stopped reading"));
     }
     const limit = this.options.handshakeTimeoutMs;
     if (!this.reader.settingsSeen && nowMs - this.#startedMs > limit) {
-      return this.destroy(new Error("no SETTINGS in time"));
+      return this.destroy(new Error("timed out waiting for SETTINGS"));
     }
     if (!this.reader.midBlock || this.reader.blocksBegun !== this.#blockMark) {
       this.#blockMark = this.reader.blocksBegun;
       this.#blockMarkMs = nowMs;
     } else if (nowMs - this.#blockMarkMs > limit && !this.#paused) {
-      return this.connectionError(ErrorCode.ENHANCE_YOUR_CALM, "frame not completed in time");
+      return this.connectionError(
+        ErrorCode.ENHANCE_YOUR_CALM,
+        "timed out waiting for the rest of a frame",
+      );
     }
     this.#sweepStalledStreams(nowMs);
   }
@@ -334,7 +337,7 @@ export abstract class SessionLife
         queue.markedBytes = queue.sentBytes;
         queue.markedMs = nowMs;
       } else if (nowMs - queue.markedMs > this.options.streamStallTimeoutMs) {
-        this.failStream(stream, ErrorCode.ENHANCE_YOUR_CALM, "the peer does not read");
+        this.failStream(stream, ErrorCode.ENHANCE_YOUR_CALM, "the peer stopped reading");
       }
     }
     this.#account();

@@ -249,11 +249,17 @@ export abstract class Session extends SessionLife implements FrameSink {
     if (!this.calm("windowUpdate", credit)) return;
     if (streamId === 0) {
       if (increment === 0) {
-        return this.connectionError(ErrorCode.PROTOCOL_ERROR, "window update of 0");
+        return this.connectionError(
+          ErrorCode.PROTOCOL_ERROR,
+          "WINDOW_UPDATE with an increment of 0",
+        );
       }
       this.sender.window += increment;
       if (this.sender.window > maxWindowBytes) {
-        return this.connectionError(ErrorCode.FLOW_CONTROL_ERROR, "connection window over 2^31-1");
+        return this.connectionError(
+          ErrorCode.FLOW_CONTROL_ERROR,
+          "connection window exceeds 2^31-1",
+        );
       }
       return this.sender.pump();
     }
@@ -265,11 +271,15 @@ export abstract class Session extends SessionLife implements FrameSink {
       return;
     }
     if (increment === 0) {
-      return this.failStream(stream, ErrorCode.PROTOCOL_ERROR, "window update of 0");
+      return this.failStream(
+        stream,
+        ErrorCode.PROTOCOL_ERROR,
+        "WINDOW_UPDATE with an increment of 0",
+      );
     }
     stream.sendWindow += increment;
     if (stream.sendWindow > maxWindowBytes) {
-      return this.failStream(stream, ErrorCode.FLOW_CONTROL_ERROR, "stream window over 2^31-1");
+      return this.failStream(stream, ErrorCode.FLOW_CONTROL_ERROR, "stream window exceeds 2^31-1");
     }
     this.sender.windowOpened(stream);
     this.sender.pump();
@@ -301,7 +311,7 @@ export abstract class Session extends SessionLife implements FrameSink {
     for (const stream of this.streams.list()) {
       stream.sendWindow += change;
       if (stream.sendWindow > maxWindowBytes) {
-        return this.connectionError(ErrorCode.FLOW_CONTROL_ERROR, "stream window over 2^31-1");
+        return this.connectionError(ErrorCode.FLOW_CONTROL_ERROR, "stream window exceeds 2^31-1");
       }
       this.sender.windowOpened(stream);
     }

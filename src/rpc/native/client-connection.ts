@@ -37,7 +37,7 @@ const maxReplyBytes = 0xffff_ffff;
  */
 const foreignTypesFrom = 256;
 const foreignText =
-  "the other end does not speak the native protocol (port 2378 by default), or wants TLS";
+  "the server does not speak the native protocol (port 2378 by default), or requires TLS";
 
 export class ClientConnection implements FrameLinkOwner {
   readonly link: FrameLink;
@@ -112,7 +112,7 @@ export class ClientConnection implements FrameLinkOwner {
     try {
       this.#dispatch(type, source.subarray(start, end));
     } catch (cause) {
-      this.link.destroy(new Error("a reply can not be read", { cause }));
+      this.link.destroy(new Error("cannot decode a reply", { cause }));
     }
   }
 
@@ -152,7 +152,7 @@ export class ClientConnection implements FrameLinkOwner {
   #timerFor(requestId: number): Timer | undefined {
     if (this.#timeoutMs === Number.POSITIVE_INFINITY) return undefined;
     return systemClock.setTimer(this.#timeoutMs, () => {
-      const text = `there was no reply within ${this.#timeoutMs} ms`;
+      const text = `no reply within ${this.#timeoutMs} ms`;
       this.#take(requestId)?.reject(new StatusError(Status.DEADLINE_EXCEEDED, text));
     });
   }

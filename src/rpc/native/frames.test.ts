@@ -99,7 +99,7 @@ test("an oversized frame or another protocol closes only that connection, with o
   await expect(client.receive()).resolves.toBeUndefined();
   const browser = net.connect(port, "127.0.0.1").on("error", () => {});
   browser.write("GET / HTTP/1.1\r\n\r\n");
-  const advice = "Perhaps the other end does not speak in frames";
+  const advice = "The peer may be using a different protocol";
   await vi.waitFor(() => {
     expect(errors).toEqual([
       `A frame from X is too long: 13 bytes, at most 10 are allowed. ${advice}`,
@@ -122,7 +122,10 @@ test("distinguishes an end in the middle of a frame from an end between frames",
   net.connect(port, "127.0.0.1").end(Buffer.from("0000000100000001ff", "hex"));
   await vi.waitFor(() => expect(ends).toEqual(["orderly"]), patience);
   net.connect(port, "127.0.0.1").end(Buffer.from("0000000100000003ff", "hex"));
-  await vi.waitFor(() => expect(ends[1]).toContain("lost: it ended within a frame"), patience);
+  await vi.waitFor(
+    () => expect(ends[1]).toContain("lost: it ended in the middle of a frame"),
+    patience,
+  );
 });
 
 test("explains why a frame cannot be sent", async () => {
@@ -132,10 +135,10 @@ test("explains why a frame cannot be sent", async () => {
   }
   await client.send(1, Uint16Array.of(300) as never);
   expect([...((await client.receive())?.payload ?? [])]).toEqual([44, 1]);
-  await expect(client.send(-1, "")).rejects.toThrow("its type is -1");
+  await expect(client.send(-1, "")).rejects.toThrow("invalid type -1");
   await expect(client.send(1, Buffer.alloc(2 ** 20 + 1))).rejects.toThrow("at most 1048576");
   const waiting = client.receive();
-  await expect(client.receive()).rejects.toThrow("another call waits");
+  await expect(client.receive()).rejects.toThrow("another receive() call is already pending");
   client.end();
   await expect(client.send(1, "")).rejects.toThrow("the connection has ended");
   await expect(waiting).resolves.toBeUndefined();
@@ -146,7 +149,7 @@ test("suggests a remedy for a port in use and for a refused connection", async (
   const { port } = listener;
   await expect(listenFrames({ port }, echo)).rejects.toMatchObject({
     code: Status.UNAVAILABLE,
-    message: `Cannot listen on 127.0.0.1:${port}: another program listens there. Stop it, or choose another port`,
+    message: `Cannot listen on 127.0.0.1:${port}: the port is already in use. Stop the program that uses it, or choose another port`,
   });
   await listener.close();
   await expect(connectFrames({ port })).rejects.toThrow("Start the server first");

@@ -36,7 +36,7 @@ export function givenFields<Request>(
   } catch (error) {
     throw refusal(
       "the request",
-      `leases and compared numbers are bigints, lists are arrays (${(error as Error).message})`,
+      `leases and compared numbers must be bigints, and lists must be arrays (${(error as Error).message})`,
     );
   }
   takeOver(given, request as Fields, "request");
@@ -49,25 +49,25 @@ export function givenFields<Request>(
  */
 function takeOver(given: unknown, taken: Fields, path: string): void {
   if (typeof given !== "object" || given === null || given instanceof Promise) {
-    throw refusal(path, `it is ${typeName(given)}; give an object`);
+    throw refusal(path, `it is ${typeName(given)}; pass an object`);
   }
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined || value === null) continue;
     const here = `${path}.${name}`;
     if (!(name in taken)) {
-      const why = `there are only ${Object.keys(taken).join(", ")}`;
+      const why = `unknown field; the valid fields are ${Object.keys(taken).join(", ")}`;
       if (isReliedOn(name, given as Fields, taken)) throw refusal(here, why);
       warnings.once(name, () => `${here} is not sent: ${why}`);
       continue;
     }
     if (taken[name] === undefined)
-      throw refusal(here, "give { $case, value }, with a $case that portal.proto has");
+      throw refusal(here, "pass { $case, value }, with a $case that portal.proto defines");
     if (isBytesField(taken, name)) taken[name] = toBytes(value, `Cannot send ${here}`);
     else if (typeof taken[name] !== "object") checkSingle(name, value, here);
     // The codec copies messages and lists but not scalars, so an identical object was passed for a
     // scalar field.
     else if (taken[name] === value)
-      throw refusal(here, `it is ${typeName(value)}; give a single value`);
+      throw refusal(here, `it is ${typeName(value)}; pass a single value`);
     else takeOver(value, taken[name] as Fields, here);
   }
 }
@@ -97,7 +97,7 @@ function isReliedOn(name: string, given: Fields, taken: Fields): boolean {
 function checkSingle(name: string, value: unknown, path: string): void {
   if (value === "true") return;
   if (typeof value !== "string" || textFields.has(name) || !Number.isNaN(Number(value))) return;
-  throw refusal(path, "it is a string; give a number, or true or false");
+  throw refusal(path, "it is a string; pass a number or a boolean");
 }
 
 function isBytesField(message: Fields, name: string): boolean {

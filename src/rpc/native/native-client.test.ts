@@ -46,7 +46,7 @@ test("does not resend requests after a lost connection, and reconnects and authe
 });
 
 test.each([
-  [MsgWatchEvent, "a reply can not be read"],
+  [MsgWatchEvent, "cannot decode a reply"],
   [0x48545450, "does not speak the native protocol"],
 ])(
   "an invalid frame of type %d fails the request without crashing the process",

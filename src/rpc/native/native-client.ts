@@ -145,7 +145,7 @@ export class NativeClient implements AsyncDisposable {
     const ttl =
       typeof given === "object" ? leaseSecondsOf(given, Number.NaN) : Math.ceil(Number(given));
     if (Number.isSafeInteger(ttl)) return this.#ask(exchanges.grantLease, { ttl });
-    throw new StatusError(Status.INVALID_ARGUMENT, "Cannot grant a lease: give a number as ttlMs");
+    throw new StatusError(Status.INVALID_ARGUMENT, "Cannot grant a lease: ttlMs must be a number");
   }
 
   /** Renews a lease once. Call it repeatedly, at intervals well below the lease's TTL. */
@@ -300,7 +300,7 @@ function placeOf({ address = "", tls }: NativeClientOptions): Place {
   const isKnown = ["", "tcp", "tls"].includes(scheme);
   const place = isKnown
     ? parseRemoteAddress(rest.replace(/\/$/, ""), usualPort)
-    : "its scheme is neither tcp nor tls";
+    : "the scheme must be tcp or tls";
   if (typeof place === "string") {
     throw new StatusError(Status.INVALID_ARGUMENT, `Cannot use the address "${address}": ${place}`);
   }

@@ -89,8 +89,8 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
   onTooLong(type: number, length: number): void {
     if (!requestTypes.has(type)) {
       // The client is using another protocol, so the remaining bytes cannot be frames.
-      const what = "these are no frames of Portal's native protocol";
-      this.refuse(Status.INVALID_ARGUMENT, `portal: ${what}; gRPC and HTTP have another port`);
+      const what = "this port serves only Portal's native protocol";
+      this.refuse(Status.INVALID_ARGUMENT, `portal: ${what}; gRPC and HTTP use a different port`);
       return;
     }
     const limit = this.#parts.payloadBytesMax;
@@ -218,7 +218,7 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
   #begin(call: NativeCall): void {
     const session = this.#session;
     try {
-      if (this.isClosed) call.fail(Status.CANCELLED, "the connection is gone");
+      if (this.isClosed) call.fail(Status.CANCELLED, "the connection is closed");
       else if (call.refusal !== undefined) call.fail(call.refusal.code, call.refusal.message);
       else if (call.type === MessageType.MsgSetReq) session.set(call);
       else if (call.type === MessageType.MsgGetReq) session.get(call);

@@ -70,7 +70,7 @@ test("times out an incomplete request", async () => {
   expect(text()).toBe("");
   clock.advance(20_000);
   await turn();
-  expect(text()).toContain("the rest of a request did not come within 30 s");
+  expect(text()).toContain("the rest of a request did not arrive within 30 s");
 });
 
 test("does not time out a request while the server has paused reading for a slow client", async () => {
@@ -87,7 +87,7 @@ test("does not time out a request while the server has paused reading for a slow
   calls[1]?.replyValue(found, 1);
   clock.advance(10_000);
   await turn();
-  expect(text().includes("did not come")).toBe(false);
+  expect(text().includes("did not arrive")).toBe(false);
   expect(text().length).toBeGreaterThan(4 << 20);
 });
 

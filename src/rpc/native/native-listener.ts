@@ -117,7 +117,7 @@ export class NativeListener {
     for (const connection of this.connections) {
       if (!connection.link.isMidFrame || connection.link.receivedMs > beforeMs) continue;
       const seconds = frameTimeoutMs / 1000;
-      const text = `portal: the rest of a request did not come within ${seconds} s`;
+      const text = `portal: the rest of a request did not arrive within ${seconds} s`;
       connection.refuse(Status.DEADLINE_EXCEEDED, text);
     }
   }

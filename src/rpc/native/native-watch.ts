@@ -35,7 +35,7 @@ export class NativeWatch implements AsyncIterableIterator<Event> {
       const { compactRevision, cancelReason } = event;
       const text =
         compactRevision > 0
-          ? `the revisions before ${compactRevision} are compacted: begin again from there`
+          ? `the revisions before ${compactRevision} are compacted: restart the watch from that revision`
           : cancelReason || "the server has ended the watch";
       this.end(new StatusError(compactRevision > 0 ? Status.OUT_OF_RANGE : Status.CANCELLED, text));
     } else if (!this.#isFull && this.#events.length - this.#at > maxWaitingEvents) {

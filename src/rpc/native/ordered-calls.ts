@@ -57,7 +57,7 @@ export class OrderedCalls {
   add(call: NativeCall): void {
     call.place = "waiting";
     const fits = this.#queue.push(call);
-    assert(fits, "a connection reads on although it is full");
+    assert(fits, "a call was added to a full queue");
     this.#run();
   }
 

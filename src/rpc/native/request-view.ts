@@ -140,5 +140,5 @@ export class RequestView {
 }
 
 function wrongId(): StatusError {
-  return new StatusError(Status.INVALID_ARGUMENT, "malformed protobuf: field 15 is no number");
+  return new StatusError(Status.INVALID_ARGUMENT, "malformed protobuf: field 15 is not a number");
 }

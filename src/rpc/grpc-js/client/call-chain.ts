@@ -66,7 +66,7 @@ export function callChain(
 export function checkChoice(choice: InterceptorChoice): void {
   if (choice.interceptors?.length && choice.interceptor_providers?.length) {
     throw new InterceptorConfigurationError(
-      "Both interceptors and interceptor_providers are given: choose one",
+      "Cannot use both interceptors and interceptor_providers: set only one",
     );
   }
 }

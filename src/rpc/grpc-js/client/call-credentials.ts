@@ -73,7 +73,7 @@ function answerOf<Answer>(
 ): Promise<Answer> {
   return new Promise((resolve, reject) => {
     ask((error, answer) =>
-      answer ? resolve(answer) : reject(error ?? new Error("it gave no metadata")),
+      answer ? resolve(answer) : reject(error ?? new Error("the generator returned no metadata")),
     );
   });
 }

@@ -20,7 +20,7 @@ export class ChannelCredentials {
     // Portal would never call a subclass's overrides, so the subclass would silently fail to secure
     // the connection.
     if (new.target !== ChannelCredentials)
-      throw new TypeError("ChannelCredentials can not be extended: use createFromSecureContext");
+      throw new TypeError("ChannelCredentials cannot be extended: use createFromSecureContext");
     this.tls = tls;
     this.callCredentials = callCredentials;
   }

@@ -67,7 +67,7 @@ export function readTarget(text: string, options: ChannelOptions): Target {
   const name = /^(dns|ipv4|ipv6|unix|unix-abstract)$/.test(scheme) ? text : `dns:${text}`;
   try {
     // The transport would turn TLS on or off based on this scheme, overriding the credentials.
-    if (/^https?:\/\//i.test(text)) throw new Error(`write it without ${scheme}://`);
+    if (/^https?:\/\//i.test(text)) throw new Error(`remove the ${scheme}:// prefix`);
     return { name, address: text, host: parseTargets(text, 443)[0]?.host || "localhost" };
   } catch (error) {
     const unusable = failing(`Name resolution failed for target ${name}: ${messageOf(error)}`);

@@ -66,7 +66,7 @@ export class BoundPorts {
 
   #find(address: string): Binding | undefined {
     if (address.endsWith(":0"))
-      throw new Error("Port 0 is none that is bound: name the one that bindAsync told");
+      throw new Error("Cannot look up port 0: use the port that bindAsync returned");
     const name = nameOf(parseTargets(address, defaultPort));
     return [...this.#bindings].find((binding) => binding.name === name);
   }

@@ -15,7 +15,7 @@ export class ServerCredentials {
     // Portal would never call a subclass's overrides, so the subclass would silently fail to secure
     // the connections.
     if (new.target !== ServerCredentials)
-      throw new TypeError("ServerCredentials can not be extended: use createSsl");
+      throw new TypeError("ServerCredentials cannot be extended: use createSsl");
     this.#tls = tls;
   }
 

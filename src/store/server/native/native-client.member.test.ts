@@ -179,10 +179,10 @@ test("works over TLS with the member's certificate", async () => {
 
 test("rejects unknown request fields by their path, and encodes strings as bytes", async () => {
   await expect(client.set("f/1", "1", { ttl: 5 } as never)).rejects.toThrow(
-    "request.ttl: there are only",
+    "request.ttl: unknown field",
   );
   await expect(client.set("f/1", "1", { lease: Promise.resolve() } as never)).rejects.toThrow(
-    "are bigints",
+    "must be bigints",
   );
   await expect(client.txn({ compare: [{ key: "f/1", version: 3 }] } as never)).rejects.toThrow(
     "request.compare.0.version",
@@ -207,7 +207,7 @@ test("accepts a record from a read as the input of a write", async () => {
   const copies = await Promise.all(["g/2", "g/3"].map(client.get as never, client));
   expect(copies).toMatchObject([{ lease }, { lease }]);
   for (const more of [{ prefix: true }, { range_end: "h" }, { rangeEnd: "h", limit: 1 }]) {
-    await expect(client.delete("g/", more as never)).rejects.toThrow("there are only");
+    await expect(client.delete("g/", more as never)).rejects.toThrow("unknown field");
   }
   await expect(client.get("g/1", { revision: 1 } as never)).rejects.toThrow("request.revision");
   await expect(client.txn({ when: [{}] } as never)).rejects.toThrow("request.when");

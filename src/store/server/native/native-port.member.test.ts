@@ -190,7 +190,7 @@ test("sends an error and disconnects a client that speaks another protocol", asy
   peer.send(Buffer.from("GET / HTTP/1.1\r\nhost: x\r\n\r\n"));
   const [reply] = await peer.take(1);
   expect(ErrorResponse.decode(reply!.payload).message).toMatch(
-    /no frames of Portal's native protocol/,
+    /serves only Portal's native protocol/,
   );
   await peer.closed();
 });
