@@ -11,7 +11,7 @@ import { Status, type StatusCode, StatusError } from "../../base/status.ts";
 import type { Connection } from "../../io/net/network.ts";
 import { FrameLink, type FrameLinkDependencies, type FrameLinkOwner } from "./frame-link.ts";
 import { frameHeaderBytes } from "./frame-reader.ts";
-import { hasRoom, maxOutputBytes } from "./output-room.ts";
+import { hasRoom, maxOutputBytes } from "./output-limit.ts";
 
 export interface Frame {
   /** Application-defined frame type, from 0 to 4,294,967,295. */

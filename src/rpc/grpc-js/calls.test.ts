@@ -2,7 +2,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { once } from "node:events";
 import { Readable } from "node:stream";
 import { describe, expect, it, onTestFinished } from "vitest";
-import * as layer from "./names.ts";
+import * as layer from "./exports.ts";
 import {
   ask,
   decode,

@@ -5,8 +5,8 @@ import { ChannelzDefinition } from "../../wire/generated/channelz.ts";
 import { ChannelzService } from "../grpc/channelz/channelz-service.ts";
 import type { Channel } from "../grpc/client/channel.ts";
 import type { GrpcServer } from "../grpc/server/server.ts";
+import { definitionOf } from "./builtin-definitions.ts";
 import type { ServiceDefinition, Untyped } from "./definitions.ts";
-import { definitionOf } from "./own-services.ts";
 import type { handleUnaryCall, ServiceHost, UntypedServiceImplementation } from "./server/serve.ts";
 
 /**

@@ -7,7 +7,7 @@ import { promisify } from "node:util";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { makeCertificate } from "../../store/peer/testing/certificates.ts";
 import type { Untyped } from "./definitions.ts";
-import type { experimental, Server } from "./names.ts";
+import type { experimental, Server } from "./exports.ts";
 import {
   ask,
   dial,

@@ -1,6 +1,6 @@
 import { Readable } from "node:stream";
 import { describe, expect, it } from "vitest";
-import type { InterceptingListener, Interceptor, ServerInterceptor } from "./names.ts";
+import type { InterceptingListener, Interceptor, ServerInterceptor } from "./exports.ts";
 import { ask, dial, echo, eventsOf, libraries, metadataOf, start } from "./testing/libraries.ts";
 
 /** Returns a hook that records its invocation and forwards the value. */

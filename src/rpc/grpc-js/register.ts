@@ -7,7 +7,7 @@
 // package.
 
 import { createRequire } from "node:module";
-import * as names from "./names.ts";
+import * as names from "./exports.ts";
 
 const mainFile = /[\\/]@grpc[\\/]grpc-js[\\/]build[\\/]src[\\/]index\.js$/;
 

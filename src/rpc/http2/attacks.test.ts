@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { Flag, FrameType } from "./frames.ts";
-import { makeFrame, RawPeer, replyAtEnd, uint32 } from "./session-testing.ts";
+import { makeFrame, RawPeer, replyAtEnd, uint32 } from "./testing/raw-peer.ts";
 import { ErrorCode, type Http2Stream } from "./types.ts";
 
 const CALM = ErrorCode.ENHANCE_YOUR_CALM;

@@ -2,7 +2,7 @@
 
 import { expect, it } from "vitest";
 import { FrameType } from "./frames.ts";
-import { RawPeer, Recorder, uint32 } from "./session-testing.ts";
+import { RawPeer, Recorder, uint32 } from "./testing/raw-peer.ts";
 import { ErrorCode } from "./types.ts";
 
 it("acknowledges bandwidth-probing PINGs with the next output or after a millisecond", async () => {

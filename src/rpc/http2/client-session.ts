@@ -5,7 +5,7 @@
 import type { Connection } from "../../io/net/network.ts";
 import { maxStreamId, PREFACE, readUint32 } from "./frames.ts";
 import { checkResponse, checkTrailers } from "./header-rules.ts";
-import type { HeaderBlock } from "./hpack-decoder.ts";
+import type { HeaderBlock } from "./hpack/hpack-decoder.ts";
 import { PreparedHeaderList } from "./prepared-headers.ts";
 import { Session } from "./session.ts";
 import { SessionHost } from "./session-host.ts";

@@ -9,7 +9,7 @@ import {
   replyAtEnd,
   requestHeaders,
   uint32,
-} from "./session-testing.ts";
+} from "./testing/raw-peer.ts";
 
 // Seeded fuzz tests. The input is valid traffic with corrupted or truncated bytes, mixed with
 // random frames. A session must not throw or grow without bound, and must always end in a clean

@@ -2,7 +2,7 @@
 // otherwise a description of the problem. The result is cached on the block, so a repeated block is
 // checked only once.
 
-import type { HeaderBlock } from "./hpack-decoder.ts";
+import type { HeaderBlock } from "./hpack/hpack-decoder.ts";
 import type { HeaderList } from "./types.ts";
 
 // The characters allowed in field names: token characters, excluding uppercase letters.

@@ -12,7 +12,7 @@ import { makeSelfSigned } from "../../store/config/tls/self-signed.ts";
 import type { ClientSession } from "./client-session.ts";
 import { connect } from "./connect.ts";
 import { type Listener, type ListenOptions, listen } from "./listener.ts";
-import { Recorder, replyAtEnd, requestHeaders } from "./session-testing.ts";
+import { Recorder, replyAtEnd, requestHeaders } from "./testing/raw-peer.ts";
 import type { Http2Session } from "./types.ts";
 
 ignoreStalls();

@@ -17,7 +17,7 @@ import {
   writeFrameHeader,
   writeUint32,
 } from "./frames.ts";
-import { type EncodedBlock, HpackEncoder } from "./hpack-encoder.ts";
+import { type EncodedBlock, HpackEncoder } from "./hpack/hpack-encoder.ts";
 import { SendQueue, type Stream, type StreamSender, StreamState } from "./stream.ts";
 import type { HeaderList, PreparedHeaders } from "./types.ts";
 

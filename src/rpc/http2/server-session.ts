@@ -5,7 +5,7 @@
 import type { Connection } from "../../io/net/network.ts";
 import { maxStreamId, readUint32 } from "./frames.ts";
 import { checkRequest, checkTrailers } from "./header-rules.ts";
-import type { HeaderBlock } from "./hpack-decoder.ts";
+import type { HeaderBlock } from "./hpack/hpack-decoder.ts";
 import { Session } from "./session.ts";
 import { SessionHost } from "./session-host.ts";
 import { Stream, StreamState } from "./stream.ts";

@@ -12,7 +12,7 @@ import {
   replyAtEnd,
   requestHeaders,
   uint32,
-} from "./session-testing.ts";
+} from "./testing/raw-peer.ts";
 import {
   type ClientHandler,
   ErrorCode,

@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { Status } from "../../base/status.ts";
 import { AnyReply, MessageType } from "../../wire/generated/portal.ts";
 import type { FrameConnection } from "../frames/frame-connection.ts";
-import { listenFrames } from "../frames/frame-ends.ts";
+import { listenFrames } from "../frames/frame-endpoints.ts";
 import { NativeClient } from "./native-client.ts";
 
 const { MsgAuthReq, MsgGetReq, MsgHelloReq, MsgSetReq, MsgWatchEvent } = MessageType;

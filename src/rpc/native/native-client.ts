@@ -25,8 +25,8 @@ import type { DeepPartial } from "../../wire/generated/portal.ts";
 import { dial } from "../frames/dial.ts";
 import { ClientConnection, closedError } from "./client-connection.ts";
 import { type Exchange, exchanges } from "./exchanges.ts";
-import { givenFields } from "./given-fields.ts";
 import type { NativeWatch } from "./native-watch.ts";
+import { givenFields } from "./normalize-request.ts";
 
 export interface NativeClientOptions {
   /**

@@ -12,7 +12,7 @@ import {
   type FrameLinkDependencies,
   type FrameLinkOwner,
 } from "../frames/frame-link.ts";
-import { hasRoom, maxOutputBytes } from "../frames/output-room.ts";
+import { hasRoom, maxOutputBytes } from "../frames/output-limit.ts";
 import type { FrameTarget } from "../frames/write-frame.ts";
 import { type CallOwner, HeldFrame, NativeCall } from "./native-call.ts";
 import type { NativeSession, OpenSession } from "./native-session.ts";

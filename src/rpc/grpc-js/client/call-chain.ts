@@ -2,7 +2,7 @@
 // first interceptor outermost.
 
 import type { ClientMethodDefinition, Deadline } from "../definitions.ts";
-import type { ServerSurfaceCall } from "../server/handler-calls.ts";
+import type { ServerSurfaceCall } from "../server/surface-calls.ts";
 import type { CallCredentials } from "./call-credentials.ts";
 import type { ChannelInterface } from "./channel.ts";
 import type { InterceptingCall, InterceptingCallInterface } from "./intercepting-call.ts";

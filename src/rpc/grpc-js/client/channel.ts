@@ -6,7 +6,7 @@ import type { ChannelState, Encoding } from "../../grpc/types.ts";
 import { CompressionAlgorithms, ConnectivityState, Propagate } from "../constants.ts";
 import type { Deadline } from "../definitions.ts";
 import { type ChannelOptions, numberOf } from "../options.ts";
-import type { ServerSurfaceCall } from "../server/handler-calls.ts";
+import type { ServerSurfaceCall } from "../server/surface-calls.ts";
 import { type BytesCall, type CallRoute, ChannelCall, timeoutOf } from "./channel-call.ts";
 import { ChannelCredentials } from "./channel-credentials.ts";
 import { shareTransport, type TransportShare } from "./shared-transport.ts";

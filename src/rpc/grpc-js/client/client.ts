@@ -12,6 +12,8 @@ import type {
 import { isMetadata, Metadata } from "../metadata.ts";
 import type { ChannelOptions } from "../options.ts";
 import { type CallOptions, callChain, checkChoice, type InterceptorChoice } from "./call-chain.ts";
+import { Channel, type ChannelInterface } from "./channel.ts";
+import type { ChannelCredentials } from "./channel-credentials.ts";
 import {
   CallbackListener,
   type ClientDuplexStream,
@@ -21,9 +23,7 @@ import {
   callerCall,
   streamListener,
   type UnaryCallback,
-} from "./caller-calls.ts";
-import { Channel, type ChannelInterface } from "./channel.ts";
-import type { ChannelCredentials } from "./channel-credentials.ts";
+} from "./surface-calls.ts";
 
 export interface CallProperties<Request = Untyped, Response = Untyped> {
   argument?: Request;

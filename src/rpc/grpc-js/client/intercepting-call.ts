@@ -4,7 +4,7 @@
 import type { AuthContext } from "../auth-context.ts";
 import type { Status } from "../constants.ts";
 import type { Hook, Untyped, WriteCallback } from "../definitions.ts";
-import { InOrder } from "../in-order.ts";
+import { InOrder } from "../hook-sequencer.ts";
 import type { Metadata } from "../metadata.ts";
 import type { StatusObject } from "../statuses.ts";
 

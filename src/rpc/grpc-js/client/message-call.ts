@@ -5,8 +5,8 @@ import type { AuthContext } from "../auth-context.ts";
 import { Status } from "../constants.ts";
 import type { ClientMethodDefinition } from "../definitions.ts";
 import type { Metadata } from "../metadata.ts";
-import { serialized } from "../serialized.ts";
 import { messageOf, type StatusObject } from "../statuses.ts";
+import { serialized } from "../try-serialize.ts";
 import { type BytesCall, lastMessage } from "./channel-call.ts";
 import type {
   InterceptingCallInterface,

@@ -5,9 +5,15 @@ import { type Readable, Stream } from "node:stream";
 import { afterPromises } from "../after-promises.ts";
 import { Status } from "../constants.ts";
 import type { ServiceDefinition, Untyped } from "../definitions.ts";
-import { Inflow } from "../inflow.ts";
 import type { Metadata } from "../metadata.ts";
 import { type ServerErrorResponse, type StatusObject, statusOfFailure } from "../statuses.ts";
+import { Inflow } from "../stream-feeder.ts";
+import { failByException, type MethodSettings } from "./served-call.ts";
+import type {
+  InterceptingServerListener,
+  ServerInterceptingCallInterface,
+  ServerInterceptor,
+} from "./server-intercepting-call.ts";
 import {
   handlerCall,
   type ServerDuplexStream,
@@ -15,13 +21,7 @@ import {
   type ServerSurfaceCall,
   type ServerUnaryCall,
   type ServerWritableStream,
-} from "./handler-calls.ts";
-import { failByException, type MethodSettings } from "./served-call.ts";
-import type {
-  InterceptingServerListener,
-  ServerInterceptingCallInterface,
-  ServerInterceptor,
-} from "./server-intercepting-call.ts";
+} from "./surface-calls.ts";
 
 export type sendUnaryData<Response> = (
   error: ServerErrorResponse | Partial<StatusObject> | null,

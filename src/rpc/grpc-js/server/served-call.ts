@@ -20,8 +20,8 @@ import { LogVerbosity, Status } from "../constants.ts";
 import type { ServerMethodDefinition } from "../definitions.ts";
 import { log } from "../logging.ts";
 import { type Metadata, receivedMetadata, sentMetadata } from "../metadata.ts";
-import { serialized } from "../serialized.ts";
 import { messageOf, type PartialStatusObject } from "../statuses.ts";
+import { serialized } from "../try-serialize.ts";
 import { CallMetricRecorder, loadTrailer } from "./call-metric-recorder.ts";
 import type {
   ConnectionInfo,

@@ -4,7 +4,7 @@
 
 import type { AuthContext } from "../auth-context.ts";
 import type { Deadline, Hook, ServerMethodDefinition, Untyped } from "../definitions.ts";
-import { InOrder } from "../in-order.ts";
+import { InOrder } from "../hook-sequencer.ts";
 import { Metadata } from "../metadata.ts";
 import type { PartialStatusObject } from "../statuses.ts";
 import type { CallMetricRecorder } from "./call-metric-recorder.ts";

@@ -6,10 +6,10 @@ import {
   OrcaLoadReport,
   type OrcaLoadReportRequest,
 } from "../../../wire/generated/orca.ts";
+import { definitionOf } from "../builtin-definitions.ts";
 import { unlimited } from "../options.ts";
-import { definitionOf } from "../own-services.ts";
-import type { ServerWritableStream } from "./handler-calls.ts";
 import type { ServiceHost } from "./serve.ts";
+import type { ServerWritableStream } from "./surface-calls.ts";
 
 /** Lower limit on the report interval, which clients choose. */
 const minIntervalMs = 100;

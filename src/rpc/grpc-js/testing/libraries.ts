@@ -5,7 +5,7 @@ import { promisify } from "node:util";
 import * as original from "@grpc/grpc-js";
 import { onTestFinished } from "vitest";
 import type { Untyped } from "../definitions.ts";
-import * as layer from "../names.ts";
+import * as layer from "../exports.ts";
 
 export type Library = typeof layer;
 

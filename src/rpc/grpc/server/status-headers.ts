@@ -4,7 +4,7 @@
 
 import { Status, type StatusCode } from "../../../base/status.ts";
 import { findHeader, headerListBytes } from "../../http2/header-rules.ts";
-import { huffmanLength } from "../../http2/huffman.ts";
+import { huffmanLength } from "../../http2/hpack/huffman.ts";
 import type { HeaderList } from "../../http2/types.ts";
 import { encodeStatusMessage } from "../status-text.ts";
 

@@ -4,7 +4,7 @@
 
 import { Status } from "../../../base/status.ts";
 import type { Output } from "../../../io/net/output.ts";
-import { hasRoom } from "../../../rpc/frames/output-room.ts";
+import { hasRoom } from "../../../rpc/frames/output-limit.ts";
 import type { NativeCall } from "../../../rpc/native/native-call.ts";
 
 export class GetQueue {

@@ -23,14 +23,6 @@ export {
   type NextCall,
 } from "./client/call-chain.ts";
 export { CallCredentials, type OAuth2Client } from "./client/call-credentials.ts";
-export type {
-  Call,
-  ClientDuplexStream,
-  ClientReadableStream,
-  ClientUnaryCall,
-  ClientWritableStream,
-  UnaryCallback as requestCallback,
-} from "./client/caller-calls.ts";
 export { Channel, type ChannelInterface } from "./client/channel.ts";
 export {
   ChannelCredentials,
@@ -65,6 +57,14 @@ export type {
   RetryPolicy,
   ServiceConfig,
 } from "./client/service-config.ts";
+export type {
+  Call,
+  ClientDuplexStream,
+  ClientReadableStream,
+  ClientUnaryCall,
+  ClientWritableStream,
+  UnaryCallback as requestCallback,
+} from "./client/surface-calls.ts";
 export {
   CompressionAlgorithms as compressionAlgorithms,
   ConnectivityState as connectivityState,
@@ -87,12 +87,6 @@ export { Metadata, type MetadataOptions, type MetadataValue } from "./metadata.t
 export type { ChannelOptions } from "./options.ts";
 export type { ConnectionInjector } from "./server/connection-injector.ts";
 export type {
-  ServerDuplexStream,
-  ServerReadableStream,
-  ServerUnaryCall,
-  ServerWritableStream,
-} from "./server/handler-calls.ts";
-export type {
   handleBidiStreamingCall,
   handleClientStreamingCall,
   handleServerStreamingCall,
@@ -113,6 +107,12 @@ export {
   type ServerListener,
 } from "./server/server-intercepting-call.ts";
 export { ServerMetricRecorder } from "./server/server-metric-recorder.ts";
+export type {
+  ServerDuplexStream,
+  ServerReadableStream,
+  ServerUnaryCall,
+  ServerWritableStream,
+} from "./server/surface-calls.ts";
 export type { ServerErrorResponse, ServiceError, StatusObject } from "./statuses.ts";
 
 /** @deprecated This function always throws, as in grpc-js. Use `loadPackageDefinition`. */

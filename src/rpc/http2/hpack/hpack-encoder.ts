@@ -4,12 +4,12 @@
 // Fields that vary between requests are not indexed. Constant fields therefore keep their indexes,
 // and the cached encodings of prepared lists stay valid.
 
-import { assert } from "../../base/assert.ts";
-import { defaultTableBytes } from "./frames.ts";
+import { assert } from "../../../base/assert.ts";
+import { defaultTableBytes } from "../frames.ts";
+import { PreparedHeaderList } from "../prepared-headers.ts";
+import type { HeaderList, PreparedHeaders } from "../types.ts";
 import { huffmanEncode, huffmanLength } from "./huffman.ts";
-import { PreparedHeaderList } from "./prepared-headers.ts";
 import { fieldKey, STATIC_ENTRIES, staticIndexByField, staticIndexByName } from "./static-table.ts";
-import type { HeaderList, PreparedHeaders } from "./types.ts";
 
 const entryOverheadBytes = 32;
 const maxSizeUpdateBytes = 12;

@@ -1,15 +1,15 @@
 // Helpers for the session tests: a receiver that records its input, and a raw peer that exchanges
 // hand-built frames with a server session on a manual clock.
 
-import { MemoryConnection } from "../../io/net/memory-connection.ts";
-import type { ConnectionHandler } from "../../io/net/network.ts";
-import { ManualClock } from "../../io/testing/manual-clock.ts";
-import { Flag, FrameType, PREFACE, readUint32, writeFrameHeader } from "./frames.ts";
-import { HpackEncoder } from "./hpack-encoder.ts";
-import { prepareHeaders } from "./prepared-headers.ts";
-import { ServerSession } from "./server-session.ts";
-import { SessionHost } from "./session-host.ts";
-import type { Http2Options, Http2Stream, StreamReceiver } from "./types.ts";
+import { MemoryConnection } from "../../../io/net/memory-connection.ts";
+import type { ConnectionHandler } from "../../../io/net/network.ts";
+import { ManualClock } from "../../../io/testing/manual-clock.ts";
+import { Flag, FrameType, PREFACE, readUint32, writeFrameHeader } from "../frames.ts";
+import { HpackEncoder } from "../hpack/hpack-encoder.ts";
+import { prepareHeaders } from "../prepared-headers.ts";
+import { ServerSession } from "../server-session.ts";
+import { SessionHost } from "../session-host.ts";
+import type { Http2Options, Http2Stream, StreamReceiver } from "../types.ts";
 
 export const grpcHeaders = prepareHeaders([":status", "200", "content-type", "application/grpc"]);
 export const grpcTrailers = prepareHeaders(["grpc-status", "0"]);

@@ -14,9 +14,9 @@ import type {
   WritableOf,
   WriteCallback,
 } from "../definitions.ts";
-import { Inflow } from "../inflow.ts";
 import type { Metadata } from "../metadata.ts";
 import { type ServiceError, type StatusObject, serviceError } from "../statuses.ts";
+import { Inflow } from "../stream-feeder.ts";
 import type { InterceptingCallInterface, InterceptingListener } from "./intercepting-call.ts";
 
 export type UnaryCallback<Response> = (error: ServiceError | null, value?: Response) => void;

@@ -13,7 +13,7 @@ import { FrameType, maxStreamId, writeUint32 } from "./frames.ts";
 import { NotHttp2Error } from "./not-http2-error.ts";
 import { OpenStreams } from "./open-streams.ts";
 import { completeOptions } from "./options.ts";
-import { PingBook } from "./ping-book.ts";
+import { PingBook } from "./ping-tracker.ts";
 import { Sender, type SenderOwner } from "./sender.ts";
 import type { SessionHost, SweptSession } from "./session-host.ts";
 import { type Stream, StreamState } from "./stream.ts";

@@ -1,9 +1,9 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { prepareHeaders } from "../prepared-headers.ts";
 import { HpackDecoder } from "./hpack-decoder.ts";
 import { HpackEncoder } from "./hpack-encoder.ts";
 import { huffmanDecode, huffmanDecodedBytesMax, huffmanEncode, huffmanLength } from "./huffman.ts";
-import { prepareHeaders } from "./prepared-headers.ts";
 
 function decodeHex(decoder: HpackDecoder, hex: string): readonly string[] | undefined {
   const bytes = Buffer.from(hex.replaceAll(" ", ""), "hex");

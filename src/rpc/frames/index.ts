@@ -10,7 +10,7 @@ export {
   StatusError,
   type StatusErrorOptions,
 } from "../../base/status.ts";
-export type { Frame, FrameConnection } from "../frames/frame-connection.ts";
+export type { Frame, FrameConnection } from "./frame-connection.ts";
 export {
   connectFrames,
   type FrameConnectOptions,
@@ -18,4 +18,4 @@ export {
   type FrameListenOptions,
   type FrameOptions,
   listenFrames,
-} from "../frames/frame-ends.ts";
+} from "./frame-endpoints.ts";

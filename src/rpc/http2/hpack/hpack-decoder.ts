@@ -4,10 +4,10 @@
 // Blocks that do not modify the table are cached. The same bytes with the same table state return
 // the same `HeaderBlock`.
 
-import { defaultTableBytes } from "./frames.ts";
+import { defaultTableBytes } from "../frames.ts";
+import type { HeaderList } from "../types.ts";
 import { huffmanDecode, huffmanDecodedBytesMax } from "./huffman.ts";
 import { STATIC_ENTRIES, staticNames, staticValues } from "./static-table.ts";
-import type { HeaderList } from "./types.ts";
 
 const entryOverheadBytes = 32;
 const CACHE_SLOTS = 64;

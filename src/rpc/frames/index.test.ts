@@ -11,7 +11,7 @@ import {
   type FrameListenOptions,
   listenFrames,
   Status,
-} from "./frames.ts";
+} from "./index.ts";
 
 const open: (FrameListener | FrameConnection)[] = [];
 afterEach(async () => {
