@@ -112,5 +112,5 @@ test("a group without a command shows its help", async () => {
 test("rejects an invalid endpoint with the reason", async () => {
   const { exitCode, err } = await run(["get", "a", "--endpoints=ftp://x"]);
   expect(exitCode).toBe(1);
-  expect(err).toContain('its scheme "ftp" is none of http, https, unix');
+  expect(err).toContain('the scheme "ftp" is not supported; use http, https or unix');
 });
