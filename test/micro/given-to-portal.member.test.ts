@@ -1,4 +1,4 @@
-// What the parts in memory take, those in Portal take as well.
+// Tests that the Portal implementations accept the same unusual inputs as the in-memory ones.
 
 import { expect, onTestFinished, test, vi } from "vitest";
 import { logTo } from "../../src/base/log/text-log.ts";

@@ -1,4 +1,5 @@
-// The pages of the toolkit: the JavaScript blocks of each are one program that prints what the page says.
+// Runs the JavaScript blocks of each toolkit page as one program, and checks the output that the
+// page documents.
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-// Real processes of examples/service.mjs, one of which is killed without a word while it is called.
+// Runs examples/service.mjs in real processes and kills one with SIGKILL under load.
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -72,9 +72,9 @@ test("a killed instance is out of use within a second", async () => {
   await vi.waitFor(() => expect(count.calls).toBeGreaterThan(calls + 200), patience);
   isOver = true;
   await Promise.all(running);
-  // Its entry is still there: it is not the lease that saves the callers.
+  // The instance is still registered, so the failover did not depend on lease expiry.
   expect((await registry.getService("greeter"))[0]?.nodes.length).toBe(3);
-  // What was under way there may have been done, and is not repeated without leave.
+  // In-flight calls may have been executed, so only the idempotent ones are retried.
   expect(onceFailed).toBeLessThanOrEqual(loops / 2);
   expect(count).toMatchObject({ onceFailed, repeatedFailed: 0 });
   await client.close();

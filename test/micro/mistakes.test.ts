@@ -1,4 +1,5 @@
-// What programs without types hand over: it has the effect that was meant, or is refused with what to do.
+// Tests ill-typed input from JavaScript callers. It must either work as intended or be rejected
+// with a remedy.
 
 import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";

@@ -1,4 +1,4 @@
-// What goes wrong in a program that has no log either does no harm, or is a process warning.
+// Tests that, without a logger, every problem is either harmless or emitted as a process warning.
 
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";

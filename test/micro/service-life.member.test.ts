@@ -1,4 +1,5 @@
-// What happens to callers when instances come, go and die. Services are found through a member of Portal, and called over TCP.
+// Tests the effect on callers when instances start, stop and fail. Services register in a real
+// Portal member and are called over the network.
 
 import { setTimeout } from "node:timers/promises";
 import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
@@ -45,7 +46,10 @@ async function startInstance(id: string, options: ServiceOptions = {}) {
   return service;
 }
 
-/** Calls until it is stopped, and leaves the machine some air. Every call is made once: none of them may fail. */
+/**
+ * Makes calls until it is stopped, with short pauses to limit CPU use. The calls are not
+ * idempotent, and none may fail.
+ */
 function callUnderLoad(client: OwnClient<NonNullable<(typeof contract)["types"]>>, loops: number) {
   let isOver = false;
   const answers = new Map<string, number>();

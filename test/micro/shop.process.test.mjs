@@ -1,4 +1,5 @@
-// examples/shop as twelve processes, each of which is replaced while customers order and prices change.
+// Runs examples/shop as twelve processes, and replaces each one while customers place orders and
+// prices change.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createRequire } from "node:module";
@@ -37,7 +38,7 @@ async function stop(program) {
   expect(await program.ended, program.output).toEqual([0, null]);
 }
 
-/** Orders one item until the shop closes, and changes its price with every third order. */
+/** Orders one item repeatedly until the shop closes, and changes its price on every third order. */
 async function shopFor(item, { catalog, orders }, state) {
   for (let i = 0; state.isOpen; i++) {
     const cents = 100 + Math.floor(i / 3);
@@ -76,7 +77,8 @@ test("the shop loses no order, item, mail or new price while it is restarted", {
   const second = [];
   const restartAll = async () => {
     for (const [i, old] of first.entries()) {
-      // One of each service dies without a word. What a dead mailer had would wait for the end of its lease.
+      // Kill one instance of each service except mail, whose claimed events would wait for its
+      // lease to expire.
       if (i % 3 === 1 && old.name !== "mail") old.child.kill("SIGKILL");
       else await stop(old);
       if (!state.isOpen) return;

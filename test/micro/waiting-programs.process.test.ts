@@ -1,4 +1,4 @@
-// An idle client does not keep its process alive; whatever a program waits for must.
+// An idle client does not keep its process alive, but any operation that a program waits for must.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -45,7 +45,7 @@ test("programs that wait live on, also while the server is away", async () => {
   await sleep(300);
   await portal.close();
   await sleep(1_000);
-  // An error is no silent end: a write that was under way may fail.
+  // Only a silent exit with status 0 is wrong. An in-flight write may legitimately fail.
   expect(bodies.filter((_, i) => children[i]?.exitCode === 0)).toEqual([]);
   expect(children[0]?.exitCode).toBeNull();
 }, 60_000);

@@ -1,5 +1,5 @@
-// A store in the memory of one process: it ends with it, and has a bound. Whoever is given the same object, or a table of
-// it, shares the records.
+// A size-limited Store in the memory of one process. Its records are lost when the process exits.
+// Users of the same object or its tables share the records.
 
 import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
@@ -22,7 +22,7 @@ import {
 } from "./store.ts";
 
 export interface MemoryStoreOptions extends Pick<StoreOptions, "table"> {
-  /** Keys and values of all tables together. Default 64 MiB. */
+  /** Maximum total size of the keys and values in all tables. Default 64 MiB. */
   readonly bytesMax?: number;
 }
 
@@ -31,7 +31,7 @@ interface Kept {
   readonly expiresAtMs: number;
 }
 
-/** What all tables share. */
+/** The state shared by all tables of a store. */
 interface Shared {
   readonly tables: Map<string, Map<string, Kept>>;
   readonly bytesMax: number;
@@ -130,7 +130,7 @@ export class MemoryStore implements Store {
   }
 }
 
-/** What who reads it does with the bytes changes nothing here. */
+/** Copies a record, so that a reader cannot modify the stored bytes. */
 function copyOf({ key, value }: StoreRecord): StoreRecord {
   return new StoreRecord(key, Uint8Array.from(value));
 }

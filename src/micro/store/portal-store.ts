@@ -1,5 +1,5 @@
-// A store in Portal or etcd, for all instances of a service: a key for each record. What expires hangs on a lease, which
-// records that were written about the same time share.
+// A Store in Portal or etcd, shared by all instances of a service. Each record is one key. A record
+// with a TTL is attached to a lease, which it shares with records written at about the same time.
 
 import { hint } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
@@ -26,12 +26,12 @@ import {
 } from "./store.ts";
 
 export interface PortalStoreOptions extends StoreOptions {
-  /** Before all keys. Default "/micro/store/". */
+  /** The prefix of all keys. Default "/micro/store/". */
   readonly prefix?: string;
 }
 
 export interface PortalStoreDependencies {
-  /** Stays open when this is closed. */
+  /** The store's client. Closing the PortalStore does not close it. */
   readonly client: KeyspaceClient;
   readonly clock?: Clock;
 }

@@ -1,5 +1,5 @@
-// Leases for what is to last for a time: all that is written about the same time shares one. The store counts the time,
-// so that nobody's wall clock decides how long something is there.
+// Provides leases for keys with a TTL. Keys written at about the same time with the same TTL share
+// a lease. The store measures the TTL, so expiry does not depend on any client's wall clock.
 
 import { hasReason, type KeyspaceClient } from "../../client/index.ts";
 import type { Clock } from "../../io/time/clock.ts";
@@ -15,7 +15,7 @@ interface SharedLease {
   readonly untilMs: number;
 }
 
-/** Leases of different lengths that are remembered. */
+/** Maximum number of distinct TTLs whose leases are cached. */
 const maxLeases = 1_000;
 
 export class SharedLeases {
@@ -28,7 +28,9 @@ export class SharedLeases {
     this.#clock = suspendAwareClock(clock);
   }
 
-  /** Calls `write` with a lease that lasts for `ttlMs` from now at least, and a tenth longer at most. */
+  /**
+   * Calls `write` with a lease that lasts at least `ttlMs` from now, and about 10% longer at most.
+   */
   async write(ttlMs: number, write: (lease: bigint) => Promise<unknown>): Promise<void> {
     for (let attempt = 1; ; attempt++) {
       const lease = this.#leaseFor(ttlMs);
@@ -37,7 +39,7 @@ export class SharedLeases {
         return;
       } catch (error) {
         if (!hasReason(error, "leaseNotFound")) throw error;
-        // Somebody has revoked it, or the store was set back to a backup.
+        // The lease was revoked, or the store was restored from a backup.
         this.#forget(ttlMs, lease);
         if (attempt === 3) throw error;
       }

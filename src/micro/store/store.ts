@@ -1,5 +1,5 @@
-// State for services: records under keys, in tables of their own, that may expire. For what must change together, or
-// only if nobody else has changed it, use the client's transactions.
+// The Store interface: key-value records for a service, grouped in tables, with optional expiry.
+// For atomic or conditional updates, use the client's transactions instead.
 
 import { toBytes } from "../../base/encoding/to-bytes.ts";
 import { insteadOf } from "../../base/options/lenient-rules.ts";
@@ -11,23 +11,29 @@ import { mistake } from "../mistakes.ts";
 import { PartRules } from "../part-rules.ts";
 
 export interface StoreOptions {
-  /** Services do not see each other's records. Default "default". */
+  /**
+   * The namespace that isolates this service's records from those of other services. Default
+   * "default".
+   */
   readonly service?: string;
-  /** Default "default". */
+  /** The table within the service. Default "default". */
   readonly table?: string;
 }
 
 export interface WriteOptions {
-  /** It is gone after this time: never earlier, and a tenth or some seconds later at most. Default: it stays. */
+  /**
+   * The record's time to live, in milliseconds. It never expires early, but may expire up to 10% or
+   * a few seconds late. Default: no expiry.
+   */
   readonly ttlMs?: number;
 }
 
 export interface ListOptions {
   readonly prefix?: string;
   readonly suffix?: string;
-  /** Default 1,000. */
+  /** Maximum number of results. Default 1,000. */
   readonly limit?: number;
-  /** Go on after this key: the last one of the list before. */
+  /** Lists only keys after this one. Pass the last key of the previous page. */
   readonly after?: string;
 }
 
@@ -40,43 +46,46 @@ export class StoreRecord {
     this.value = value;
   }
 
-  /** The value as UTF-8. */
+  /** The value decoded as UTF-8. */
   get text(): string {
     return toText(this.value);
   }
 
-  /** The value parsed as JSON. Throws a SyntaxError when it is not. */
+  /** Parses the value as JSON. Throws a SyntaxError if it is not valid JSON. */
   json<Value = unknown>(): Value {
     return JSON.parse(this.text) as Value;
   }
 }
 
 export interface Store {
-  /** "memory", "file", "portal". */
+  /** The name of the implementation, such as "memory", "file" or "portal". */
   readonly name: string;
-  /** Undefined when there is none, or not any more. */
+  /** Returns a record, or undefined if it does not exist or has expired. */
   read(key: string): Promise<StoreRecord | undefined>;
-  /** Resolves when it is kept. Text is UTF-8. */
+  /** Writes a record and resolves once it is stored. A string is encoded as UTF-8. */
   write(key: string, value: Bytes, options?: WriteOptions): Promise<void>;
-  /** Resolves when it is gone; also when it never was there. */
+  /** Deletes a record. Succeeds even if it does not exist. */
   delete(key: string): Promise<void>;
-  /** Keys, sorted. */
+  /** Returns the matching keys in sorted order. */
   list(options?: ListOptions): Promise<readonly string[]>;
-  /** As `list`, with the values. */
+  /** Like `list`, but returns the records with their values. */
   records(options?: ListOptions): Promise<readonly StoreRecord[]>;
-  /** Another table of the same service; closed with this store. */
+  /** Returns another table of the same service. It does not need to be closed separately. */
   table(name: string): Store;
   close(): Promise<void>;
 }
 
 const maxKeyCharacters = 1_024;
 const maxValueBytes = 512 * 1024;
-/** A hundred years: more means for ever, and no lease lasts much longer. */
+/** One hundred years. A longer TTL means no expiry, because a lease cannot last much longer. */
 const maxTtlMs = 100 * 365 * 24 * 60 * 60 * 1_000;
-/** How many `list` gives when it is not told. */
+/** The default limit of `list`. */
 export const listLimit = 1_000;
 
-/** Numbers and ids of databases have a text. A promise has none: all who gave one would share a table. */
+/**
+ * Accepts any value with a meaningful string form, such as a number or a database id. Values such
+ * as promises are rejected, because they would all map to the same name.
+ */
 const name = {
   wanted: "a string",
   accepts: (value: unknown) => !/^\[object \w+\]$/.test(String(value)),
@@ -84,7 +93,10 @@ const name = {
 
 export const storeKinds = { service: name, table: name };
 
-/** Records of a service or table that was given as null are stored under "null", not under the default. */
+/**
+ * Replaces a null `service` or `table` with "null". Their records are stored under that name, not
+ * under the default.
+ */
 export function withNullNames<Options extends object | undefined>(options: Options): Options {
   const nulls = Object.keys(storeKinds).filter((key) => Reflect.get(Object(options), key) === null);
   return nulls.length === 0
@@ -105,7 +117,10 @@ const writeRules = new PartRules<WriteOptions>(
   { ttl: insteadOf("ttlMs"), ttlSeconds: insteadOf("ttlMs") },
 );
 
-/** A copy of the value's bytes, which its owner may change, and its time. Throws INVALID_ARGUMENT for what no store takes. */
+/**
+ * Validates a write and returns its TTL and a private copy of the value. Throws INVALID_ARGUMENT if
+ * it is invalid.
+ */
 export function checkRecord(
   key: string,
   value: Bytes,
@@ -131,7 +146,7 @@ export function checkKey(key: string): void {
   validateText("A key", key, maxKeyCharacters);
 }
 
-/** Of sorted keys those that `options` asks for. */
+/** Returns the keys that match `options`. `keys` must be sorted. */
 export function choose(keys: Iterable<string>, options: ListOptions): string[] {
   const { prefix = "", suffix = "", after, limit = listLimit } = options;
   const chosen: string[] = [];
@@ -143,7 +158,7 @@ export function choose(keys: Iterable<string>, options: ListOptions): string[] {
   return chosen;
 }
 
-/** The order of their bytes, which is that of the stores. */
+/** Compares keys by their UTF-8 bytes, as Portal and etcd do. */
 export function compareKeys(a: string, b: string): number {
   return Buffer.compare(Buffer.from(a), Buffer.from(b));
 }

@@ -1,5 +1,5 @@
-// Locks and leaders within one process, for tests and for services that run alone. Whoever is given the same object
-// shares them.
+// In-process locks and leader election, for tests and single-instance services. Users of the same
+// object share them.
 
 import { Status, StatusError } from "../../base/status.ts";
 import {
@@ -11,7 +11,7 @@ import {
   syncRules,
 } from "./sync.ts";
 
-/** Who wait for one thing, the holder first. */
+/** The queue for one lock or election. The first entry is the holder. */
 type Line = Turn[];
 
 const maxWaiting = 10_000;
@@ -37,7 +37,7 @@ export class MemorySync implements Sync {
     return this.#lines.get(keyOf("leader", name))?.[0]?.name;
   }
 
-  /** Whoever holds or waits for something loses it. */
+  /** Revokes everything that is held, and rejects all waiters. */
   async close(): Promise<void> {
     for (const line of [...this.#lines.values()]) {
       for (const turn of [...line].reverse()) turn.lose(closedError());
@@ -78,7 +78,7 @@ export class MemorySync implements Sync {
   }
 }
 
-/** A place in a line, and what its holder gets when it is the first. */
+/** An entry in a wait queue. It becomes the lock or leadership when it reaches the front. */
 class Turn implements SyncLock, SyncLeadership {
   readonly name: string;
   readonly revision: number;

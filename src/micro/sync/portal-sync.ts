@@ -1,4 +1,5 @@
-// Locks and leaders in Portal or etcd: the client's own, under a prefix of the toolkit.
+// Locks and leader election in Portal or etcd. It wraps the client's own locks and elections under
+// a key prefix.
 
 import { hint } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
@@ -16,7 +17,7 @@ import {
 } from "./sync.ts";
 
 export interface PortalSyncOptions {
-  /** Before all keys. Default "/micro/sync/". */
+  /** The prefix of all keys. Default "/micro/sync/". */
   readonly prefix?: string;
 }
 
@@ -30,7 +31,7 @@ export class PortalSync implements Sync {
   readonly name = "portal";
   readonly #client: KeyspaceClient;
 
-  /** The client stays open when this is closed. */
+  /** Closing the PortalSync does not close `client`. */
   constructor(client: KeyspaceClient, options?: PortalSyncOptions);
   /** @deprecated Use `new PortalSync(client, options)`. */
   constructor(options: PortalSyncOptions, dependencies: { readonly client: KeyspaceClient });
@@ -69,7 +70,7 @@ export class PortalSync implements Sync {
 }
 
 function withTtl(given: SyncOptions): SyncOptions {
-  // Other names are for the client to judge.
+  // The client validates the remaining options.
   const own = Kind.object.accepts(given) ? ({ ttlMs: given.ttlMs } as SyncOptions) : given;
   const options = { ...given, ...syncRules.read(own) };
   const { ttlSeconds: _, ...rest } = options;

@@ -1,5 +1,5 @@
-// Agreement between the instances of a service: one at a time holds a lock, one at a time leads. Whoever loses what it
-// has is told by a signal; hand it to the work.
+// The Sync interface: locks and leader election between the instances of a service. A signal aborts
+// when a lock or leadership is lost, so pass it to the protected work.
 
 import { typeName } from "../../base/encoding/to-bytes.ts";
 import { hint } from "../../base/options/lenient-rules.ts";
@@ -8,9 +8,12 @@ import { Status, StatusError } from "../../base/status.ts";
 import { PartRules } from "../part-rules.ts";
 
 export interface SyncOptions {
-  /** Stops waiting. */
+  /** Cancels the wait. */
   readonly signal?: AbortSignal;
-  /** So long a holder that dies or is cut off keeps it. Default 10,000. */
+  /**
+   * How long a dead or partitioned holder keeps the lock or leadership, in milliseconds. Default
+   * 10,000.
+   */
   readonly ttlMs?: number;
   /** @deprecated Use `ttlMs`. */
   readonly ttlSeconds?: number;
@@ -18,36 +21,42 @@ export interface SyncOptions {
 
 export interface SyncLock extends AsyncDisposable {
   readonly name: string;
-  /** False once it was given back or lost. */
+  /** False once the lock is released or lost. */
   readonly held: boolean;
-  /** Aborts when it is lost. */
+  /** Aborts when the lock is lost. */
   readonly signal: AbortSignal;
-  /** Higher for every later holder: what is guarded can refuse an earlier one by it. */
+  /**
+   * A fencing token. It is higher for each later holder, so a protected resource can reject a stale
+   * holder.
+   */
   readonly revision: number;
-  /** Gives it back; the next in line has it at once. */
+  /** Releases the lock. The next waiter acquires it immediately. */
   unlock(): Promise<void>;
 }
 
 export interface SyncLeadership extends AsyncDisposable {
   readonly held: boolean;
-  /** Aborts when it is lost. */
+  /** Aborts when the leadership is lost. */
   readonly signal: AbortSignal;
-  /** Higher for every later leader. */
+  /** A fencing token that is higher for each later leader. */
   readonly revision: number;
-  /** Stands down; the next candidate leads. */
+  /** Gives up the leadership, so that the next candidate is elected. */
   resign(): Promise<void>;
 }
 
 export interface Sync {
-  /** "memory", "portal". */
+  /** The name of the implementation, such as "memory" or "portal". */
   readonly name: string;
-  /** Waits for its turn, in the order of asking. Rejects when the signal aborts. */
+  /** Acquires a lock. Waiters are served in FIFO order. Rejects if the signal aborts. */
   lock(name: string, options?: SyncOptions): Promise<SyncLock>;
-  /** The lock, or undefined at once when somebody else has it. */
+  /** Acquires a lock without waiting. Resolves to undefined if it is already held. */
   tryLock(name: string, options?: SyncOptions): Promise<SyncLock | undefined>;
-  /** Stands for leader of `name`, and waits until it is elected. `candidate` says who it is. */
+  /**
+   * Campaigns in the election `name` and resolves when elected. `candidate` identifies this
+   * instance.
+   */
   lead(name: string, candidate: string, options?: SyncOptions): Promise<SyncLeadership>;
-  /** Who leads: what the leader said when it stood. Undefined while nobody does. */
+  /** Returns the `candidate` value of the current leader, or undefined if there is none. */
   leader(name: string): Promise<string | undefined>;
   close(): Promise<void>;
 }
@@ -58,7 +67,10 @@ export const syncRules = new PartRules<SyncOptions>(
   { timeoutMs: hint("give signal: AbortSignal.timeout(ms)") },
 );
 
-/** Throws INVALID_ARGUMENT for what is no name: all who gave such a one would share "undefined" or "[object Object]". */
+/**
+ * Returns the key of a lock or election. Throws INVALID_ARGUMENT for a value that would become a
+ * shared name such as "undefined" or "[object Object]".
+ */
 export function keyOf(kind: "lock" | "leader", name: string): string {
   if (name !== undefined && name !== null && !/^\[object \w+\]$/.test(name))
     return `${kind}/${name}`;

@@ -1,4 +1,4 @@
-// Toolkit services and other gRPC programs call each other.
+// Tests interoperability between the gRPC transport and grpc-js.
 
 import {
   Client,

@@ -1,5 +1,5 @@
-// Real gRPC: any gRPC client, in any language, can call the endpoints of a toolkit service by /service/endpoint, and the
-// other way round. Headers are metadata.
+// The standard gRPC transport. Any gRPC client can call a service at /service/endpoint, and this
+// transport can call any gRPC server. Headers map to gRPC metadata.
 
 import { wasNotExecuted } from "./calls/call-error.ts";
 import { GrpcConnection } from "./grpc/grpc-connection.ts";

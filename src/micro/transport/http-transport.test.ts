@@ -1,4 +1,4 @@
-// What other HTTP programs see of a toolkit service: a POST is a call.
+// Tests the HTTP transport with third-party HTTP clients.
 
 import http2 from "node:http2";
 import { connect } from "node:net";
@@ -120,7 +120,7 @@ test("a caller over HTTP/1.1 that goes away aborts its call", async () => {
   await vi.waitFor(() => expect(service.aborts).toHaveLength(1), patience);
 });
 
-/** Its messages are strings. */
+/** Returns the descriptor of a test service whose messages are strings. */
 function describeService(): DescService {
   const text = ".google.protobuf.StringValue";
   const types = { inputType: text, outputType: text };

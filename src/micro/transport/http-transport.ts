@@ -1,5 +1,6 @@
-// Plain HTTP: whatever can make a POST can call a service, curl and browsers among them. Between toolkit services it is
-// HTTP/2, which can cancel calls and says which ones were not begun.
+// The HTTP transport. Anything that can send a POST can call a service, including curl and
+// browsers. The toolkit's own clients use HTTP/2, which can cancel calls and report which ones were
+// not executed.
 
 import { systemNetwork } from "../../io/net/network.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
@@ -26,7 +27,7 @@ export class HttpTransport implements Transport {
     this.#clock = clock;
   }
 
-  /** `address` may also begin with "http://" or "https://". */
+  /** Returns a connection to `address`, which may start with "http://" or "https://". */
   dial(address: string, options: DialOptions = {}): Connection {
     return new SharedConnection(address, options, {
       clock: this.#clock,
@@ -62,7 +63,10 @@ export class HttpTransport implements Transport {
   }
 }
 
-/** Who calls by address has to know the transport, too; the registry would tell it. */
+/**
+ * Adds a hint for calls by address, where there may be no registry entry that names the server's
+ * transport.
+ */
 function otherTransport(cause: Error): Error {
   const advice =
     "give the client the service's transport, as in { transports: [new TcpTransport()] }";

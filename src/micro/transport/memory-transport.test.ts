@@ -1,4 +1,4 @@
-// What tests can make happen on the memory transport.
+// Tests the fault injection of the memory transport.
 
 import { expect, test, vi } from "vitest";
 import {

@@ -1,5 +1,5 @@
-// Calls within one process, for tests and for services that live together. Bytes are copied on their way, and everything
-// that can happen on a network happens here on request. Who shares the object reaches each other.
+// An in-process transport, for tests and for services in the same process. It copies the bytes and
+// can inject network faults. Clients and servers must share the same object.
 
 import { AsyncResource } from "node:async_hooks";
 import { Status, StatusError } from "../../base/status.ts";
@@ -51,18 +51,21 @@ export class MemoryTransport implements Transport {
     return wasNotExecuted(error);
   }
 
-  /** As if the process at `address` had ended: its connections are lost, new ones refused. */
+  /**
+   * Simulates a crash of the process at `address`. Its connections are dropped and new ones are
+   * refused.
+   */
   cut(address: string): void {
     this.#network.refused.add(address);
     this.loseConnections(address);
   }
 
-  /** New connections are taken again. */
+  /** Undoes `cut`, so that `address` accepts connections again. */
   heal(address: string): void {
     this.#network.refused.delete(address);
   }
 
-  /** Every connection to `address` is lost; the next call makes a new one. */
+  /** Drops all connections to `address`. The next call reconnects. */
   loseConnections(address: string): void {
     this.#network.lose(address);
   }
@@ -85,7 +88,7 @@ class MemoryNetwork {
       throw new Error("nobody listens there");
     }
     const [near, far] = MemoryConnection.pair();
-    // With the protocol known, the handler that it gets now is its last.
+    // Setting the protocol skips detection, so the handler that is installed next is final.
     Object.assign(far, { protocol: "h2", remoteAddress: "memory" });
     listener.context.runInAsyncScope(listener.onConnection, undefined, far);
     this.#keep(address, far, listener.context);
@@ -119,7 +122,10 @@ class MemoryNetwork {
     for (const connection of connections) connection.destroy();
   }
 
-  /** Until it is closed. What it receives is handled in the listener's context, as from a socket, and not in the sender's. */
+  /**
+   * Tracks a connection until it closes. Its events run in the listener's async context, as they
+   * would for a socket, instead of the sender's.
+   */
   #keep(address: string, connection: MemoryConnection, context: AsyncResource): void {
     const connections = this.#connections.get(address) ?? new Set();
     this.#connections.set(address, connections.add(connection));

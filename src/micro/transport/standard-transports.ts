@@ -1,11 +1,11 @@
-// What clients and servers use when nothing else is said.
+// The default transports of clients and servers.
 
 import { GrpcTransport } from "./grpc-transport.ts";
 import { HttpTransport } from "./http-transport.ts";
 import { TcpTransport } from "./tcp-transport.ts";
 import type { Transport } from "./transport.ts";
 
-/** New ones; the first is what servers listen on. */
+/** Returns new instances of the default transports. Servers listen on the first one. */
 export function standardTransports(): readonly [Transport, ...Transport[]] {
   return [new HttpTransport(), new GrpcTransport(), new TcpTransport()];
 }

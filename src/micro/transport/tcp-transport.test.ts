@@ -1,5 +1,5 @@
-// What the toolkit's own frames withstand: peers that speak something else, send garbage, never finish, never read, or do
-// not keep to the windows.
+// Tests the framed protocol against peers that use another protocol, send garbage, stall, never
+// read or ignore flow control.
 
 import { connect, createServer, type Socket as NetSocket } from "node:net";
 import {
@@ -57,7 +57,7 @@ function frame(kind: number, id: number, ...parts: readonly Uint8Array[]): Buffe
 interface RawPeer {
   readonly socket: NetSocket;
   readonly received: () => Buffer;
-  /** What came last. */
+  /** Returns the most recently received bytes. */
   readonly latest: () => Buffer;
   readonly isClosed: () => boolean;
 }
@@ -123,7 +123,7 @@ test("a server that is silent for long is asked, and given up when it does not a
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const { port } = server.address() as { port: number };
-  // A minute takes a second.
+  // The clock runs 60 times faster than real time.
   const fast = fastClock(60);
   // The readings are coarse, so the call is sent at the same clock time at which the server's hello arrives.
   const clock = { ...fast, now: () => Math.ceil(fast.now() / 5_000) * 5_000 };
@@ -215,7 +215,7 @@ test("replies that nobody reads are given up when they are too many", async () =
   const calls = Array.from({ length: 100 }, (_, i) =>
     frame(FrameKind.call, i + 1, head, bytesOf("1000000")),
   );
-  // All in one read, before the first reply.
+  // Send all calls at once, so that the server reads them before its first reply.
   peer.socket.write(Buffer.concat(calls));
   await vi.waitFor(() => expect(service.heads.length).toBe(100), patience);
   peer.socket.resume();

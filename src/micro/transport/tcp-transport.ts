@@ -1,5 +1,5 @@
-// The HTTP transport under the name "tcp". Programs of version 0.1 mean frames of their own by that name, so each
-// connection begins with a greeting that tells the two apart (`framed/greeting.ts`).
+// The HTTP transport under the name "tcp". Version 0.1 uses its own framed protocol under that
+// name, so each connection starts with a greeting that selects the protocol (`compat/greeting.ts`).
 
 import { type Network, systemNetwork } from "../../io/net/network.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
@@ -20,10 +20,13 @@ import type {
   TransportListener,
 } from "./transport.ts";
 
-/** Clients may be silent for as long as they like, but have to be there. */
+/** Clients may stay idle indefinitely. TCP keepalive detects the ones that are gone. */
 const keepAliveMs = 60_000;
 
-/** For services whose callers know them as "tcp". `HttpTransport` is as fast, and answers curl as well. */
+/**
+ * A transport for services whose callers expect "tcp". Prefer `HttpTransport`, which is as fast and
+ * also works with curl.
+ */
 export class TcpTransport implements Transport {
   readonly name: string = "tcp";
   readonly #network: Network;

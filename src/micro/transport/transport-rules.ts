@@ -1,4 +1,5 @@
-// What `listen` and `dial` may hold. Certificates that stand beside `tls` instead of in it would leave calls unencrypted.
+// Validates the `listen` and `dial` options. Ignoring certificates placed next to `tls` instead of
+// inside it would leave calls unencrypted.
 
 import { hint } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
@@ -20,12 +21,12 @@ const dialRules = new PartRules<DialOptions>(
   advice,
 );
 
-/** Unknown names stay: a transport of the program may know them. */
+/** Validates listen options. Unknown options are kept, because a custom transport may use them. */
 export function readListen(given: ListenOptions = {}): ListenOptions {
   return { ...given, ...listenRules.read(given) };
 }
 
-/** As `readListen`. */
+/** Validates dial options, and keeps unknown ones like `readListen`. */
 export function readDial(given: DialOptions = {}): DialOptions {
   return { ...given, ...dialRules.read(given) };
 }

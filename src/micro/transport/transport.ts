@@ -1,22 +1,26 @@
-// How calls travel between two processes. A transport knows services and endpoints by name only, moves bodies as
-// bytes, and tells failures as StatusErrors; which node is called, and what the bytes mean, is for others.
+// The Transport interface, which carries calls between processes. A transport identifies services
+// and endpoints by name, treats bodies as bytes and reports failures as StatusErrors. Node
+// selection and encoding happen in other layers.
 
 import type { StatusCode } from "../../base/status.ts";
 
-/** Lower-case names; values of printable ASCII. */
+/** Headers with lower-case names and printable ASCII values. */
 export type Headers = Readonly<Record<string, string>>;
 
-/** "unary" is one message each way; a stream is any number of them, each way and at any time. */
+/**
+ * A unary call has one message in each direction. A stream has any number, in both directions at
+ * any time.
+ */
 export type EndpointKind = "unary" | "stream";
 
-/** What is said before the first message. */
+/** The metadata that is sent before a call's first message. */
 export interface CallHead {
   readonly service: string;
   readonly endpoint: string;
-  /** Of the bodies, in both directions. */
+  /** The content type of the bodies, in both directions. */
   readonly contentType: string;
   readonly headers: Headers;
-  /** What is left of the caller's time when the call is sent, as seen by the receiver; Infinity without a limit. */
+  /** The caller's remaining time when the call is sent, or Infinity for no limit. */
   readonly timeoutMs: number;
 }
 
@@ -25,16 +29,20 @@ export interface Reply {
   readonly body: Uint8Array;
 }
 
-/** One end of a streaming call. Bodies stay as they are until they are sent. */
+/** One side of a streaming call. Do not modify a body until it has been sent. */
 export interface Socket {
-  /** Resolves when another one may follow; rejects with a StatusError once the call has ended. */
+  /**
+   * Sends a message, and resolves when the next one may be sent. Rejects with a StatusError once
+   * the call has ended.
+   */
   send(body: Uint8Array): Promise<void>;
-  /** Nothing more will be sent from this end. */
+  /** Signals that this side will send no more messages. */
   end(): void;
   /**
-   * What the other end sends; iterate once. Ends when it will send no more, throws a StatusError when the call has failed. When
-   * the caller leaves the loop early, the call is cancelled; a handler that does so may still answer, and the rest is dropped.
-   * At most a bounded number of bytes waits here: the sender is slowed down.
+   * The peer's messages, which can be iterated once. Iteration ends when the peer finishes sending,
+   * and throws a StatusError if the call fails. A client that leaves the loop early cancels the
+   * call. A handler that does so may still reply, and the remaining messages are dropped. The
+   * buffer is bounded and applies backpressure to the sender.
    */
   readonly messages: AsyncIterable<Uint8Array>;
   cancel(): void;
@@ -50,36 +58,49 @@ export interface CallOptions {
 }
 
 /**
- * Connections to one address, made when needed, shared by all calls and made again when lost. Failures are StatusErrors;
- * `wasNotExecuted` of the transport tells whether the other end may have acted.
+ * A connection to one address, shared by all calls. It connects on demand and reconnects after a
+ * loss. Failures are StatusErrors, and the transport's `wasNotExecuted` reports whether a retry is
+ * safe.
  */
 export interface Connection {
   call(head: CallHead, body: Uint8Array, options?: CallOptions): Promise<Reply>;
   open(head: CallHead, options?: CallOptions): Socket;
-  /** Calls under way get `graceMs` (default 0), then fail with CANCELLED. */
+  /**
+   * Closes the connection. In-flight calls have `graceMs` (default 0) to finish, and then fail with
+   * CANCELLED.
+   */
   close(graceMs?: number): Promise<void>;
 }
 
-/** What a server sees of a caller. */
+/** The server's information about a caller. */
 export interface CallContext {
-  /** Aborts when the caller gave up, its time is over, or the connection is lost. */
+  /** Aborts when the caller cancels, the deadline passes or the connection is lost. */
   readonly signal: AbortSignal;
-  /** "127.0.0.1:51234"; "memory" within a process. */
+  /** The caller's address, such as "127.0.0.1:51234", or "memory" on the memory transport. */
   readonly peer: string;
 }
 
-/** What a listener hands its calls to. A StatusError that is thrown goes to the caller; anything else as INTERNAL "internal error". */
+/**
+ * Handles a listener's calls. A thrown StatusError is sent to the caller. Any other exception
+ * becomes INTERNAL with the message "internal error".
+ */
 export interface CallHandler {
-  /** It takes no more calls for now: the caller is told that nobody has begun them, and may ask another node. */
+  /** While true, new calls are refused as not executed, so that callers can try another node. */
   readonly isFull?: boolean;
-  /** Undefined: there is no such endpoint; the caller gets UNIMPLEMENTED. */
+  /**
+   * Returns the endpoint's kind, or undefined if it does not exist. The caller then gets
+   * UNIMPLEMENTED.
+   */
   kindOf(service: string, endpoint: string): EndpointKind | undefined;
   call(head: CallHead, body: Uint8Array, context: CallContext): Promise<Reply>;
-  /** The call ends well when the promise resolves. */
+  /** Handles a streaming call, which ends successfully when the promise resolves. */
   open(head: CallHead, socket: Socket, context: CallContext): Promise<void>;
 }
 
-/** PEM texts, as for node:tls. A listener that has a `ca` lets in only who shows a certificate of it. */
+/**
+ * TLS settings in PEM, as for node:tls. A listener with a `ca` requires clients to present a
+ * certificate signed by it.
+ */
 export interface TransportTls {
   readonly ca?: string | Buffer;
   readonly cert?: string | Buffer;
@@ -90,15 +111,21 @@ export interface TransportTls {
 
 export interface DialOptions {
   readonly tls?: TransportTls;
-  /** For one attempt to connect. Default 5,000. */
+  /** Timeout for one connection attempt, in milliseconds. Default 5,000. */
   readonly connectTimeoutMs?: number;
-  /** Of one reply or message that comes back. Default 4 MiB; over it RESOURCE_EXHAUSTED. */
+  /**
+   * Maximum size of a received reply or stream message. A larger one fails with RESOURCE_EXHAUSTED.
+   * Default 4 MiB.
+   */
   readonly messageBytesMax?: number;
 }
 
 export interface ListenOptions {
   readonly tls?: TransportTls;
-  /** Of one request or message that comes in. Default 4 MiB; over it RESOURCE_EXHAUSTED. */
+  /**
+   * Maximum size of a received request or stream message. A larger one fails with
+   * RESOURCE_EXHAUSTED. Default 4 MiB.
+   */
   readonly messageBytesMax?: number;
   /**
    * Whether the address belongs to this process alone, instead of being shared among the workers of `node:cluster`.
@@ -108,23 +135,26 @@ export interface ListenOptions {
 }
 
 export interface TransportListener {
-  /** "host:port" with the real port. */
+  /** The bound address, as "host:port". */
   readonly address: string;
-  /** Takes no new calls; those under way get `graceMs`, then are cancelled. */
+  /** Stops accepting calls. In-flight calls have `graceMs` to finish, and are then cancelled. */
   close(graceMs?: number): Promise<void>;
 }
 
 export interface Transport {
-  /** "memory", "http", "grpc", "tcp": nodes say in their metadata (`transport`) which one reaches them. */
+  /**
+   * The transport's name, such as "memory", "http", "grpc" or "tcp". Nodes advertise it in their
+   * `transport` metadata.
+   */
   readonly name: string;
-  /** Connects with the first call. */
+  /** Returns a connection to `address`, which connects on the first call. */
   dial(address: string, options?: DialOptions): Connection;
-  /** `address` is "host:port"; port 0 takes a free one. */
+  /** Listens on `address`, which is "host:port". Port 0 picks a free port. */
   listen(
     address: string,
     handler: CallHandler,
     options?: ListenOptions,
   ): Promise<TransportListener>;
-  /** True when it is certain that the other end has not begun to act on the call that failed so. */
+  /** Reports whether `error` proves that the server did not start the call. */
   wasNotExecuted(error: unknown): boolean;
 }

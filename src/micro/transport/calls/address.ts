@@ -1,4 +1,4 @@
-// Addresses of nodes, "host:port" or "unix:path", in the form that the network takes.
+// Converts node addresses ("host:port" or "unix:path") to options for the network layer.
 
 import { networkInterfaces } from "node:os";
 import type { ConnectionOptions, TlsOptions } from "node:tls";
@@ -14,18 +14,21 @@ import type { NetworkAddress, NetworkListenOptions } from "../../../io/net/netwo
 import { type Endpoint, parseTargets } from "../../../rpc/grpc/target.ts";
 import type { ListenOptions, TransportTls } from "../transport.ts";
 
-/** Throws a StatusError INVALID_ARGUMENT when it is none. */
+/** Parses an address. Throws a StatusError with INVALID_ARGUMENT if it is malformed. */
 export function endpointOf(address: string): Endpoint {
   return parseTargets(address)[0] as Endpoint;
 }
 
-/** The same for sockets. */
+/** Parses an address into the form that sockets use. */
 export function placeOf(address: string): NetworkAddress {
   const { host, port, path } = endpointOf(address);
   return path === undefined ? { host, port } : { path };
 }
 
-/** Asks for the certificate of the host by its name; TLS wants no IP address there. */
+/**
+ * Returns the TLS options for dialing. Sets SNI only for a host name, because it must not be an IP
+ * address.
+ */
 export function tlsFor(
   address: string,
   tls: TransportTls | undefined,
@@ -35,7 +38,7 @@ export function tlsFor(
   return { ...(isHostName(host) && { servername: host }), ...tls };
 }
 
-/** Where and how a transport listens, in the form that the network takes. */
+/** Returns the network layer's options for listening on `address`. */
 export function listenPlaceOf(
   address: string,
   { tls, exclusive }: ListenOptions,
@@ -43,13 +46,16 @@ export function listenPlaceOf(
   return { ...placeOf(address), tls: tlsForListener(tls), exclusive };
 }
 
-/** A listener that has a `ca` lets in only who shows a certificate of it. */
+/** If `ca` is set, requires clients to present a certificate signed by it. */
 function tlsForListener(tls: TransportTls | undefined): TlsOptions | undefined {
   if (tls?.ca === undefined) return tls;
   return { requestCert: true, rejectUnauthorized: true, ...tls };
 }
 
-/** What others are told of the address that a listener is bound to. `wanted` is "host" or "host:port". */
+/**
+ * Returns the address to advertise for a listener bound to `bound`. `wanted` is an optional "host"
+ * or "host:port" override.
+ */
 export function advertised(bound: string, wanted: string | undefined): string {
   const place = parseAddress(bound);
   if (typeof place === "string") return wanted ?? bound;
@@ -61,7 +67,7 @@ export function advertised(bound: string, wanted: string | undefined): string {
   return `${scheme && `${scheme}://`}${formatAddress(hostOf(rest), place.port)}`;
 }
 
-/** The first address of this machine that is not only its own; else the loopback. */
+/** Returns this machine's first external IPv4 address, or else the loopback address. */
 function hostForOthers(): string {
   const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
   const found = all.find(({ internal, family }) => !internal && family === "IPv4");

@@ -1,13 +1,13 @@
-// How calls fail, the same on every transport. One mark matters beyond the code: that the other end has certainly not
-// begun to act. Whoever sees it may make the same call again, at another node, without doing anything twice.
+// The call errors shared by all transports. The `notExecuted` flag means that the server certainly
+// did not start the call, so it is safe to retry on another node.
 
 import { Status, StatusError } from "../../../base/status.ts";
 import { statusOfError } from "../../../rpc/grpc/rpc-error.ts";
 import type { CallFailure } from "../transport.ts";
 
 /**
- * Always UNAVAILABLE. What the caller itself has ended, by a signal or by its time, is never one, since there is nothing
- * to try again.
+ * Returns an UNAVAILABLE error for a call that was not executed. Cancellations and timeouts never
+ * use it, because they must not be retried.
  */
 export function notExecutedError(message: string, cause?: unknown): StatusError {
   return new StatusError(Status.UNAVAILABLE, message, { cause, notExecuted: true });
@@ -17,13 +17,16 @@ export function wasNotExecuted(error: unknown): boolean {
   return error instanceof StatusError && error.notExecuted && error.code === Status.UNAVAILABLE;
 }
 
-/** The error as the end of a call that may have had an effect, whatever is known of the step that failed. */
+/**
+ * Clears the `notExecuted` flag. The step that failed may not have run, but the call as a whole may
+ * have had an effect.
+ */
 export function asBegun<Failure>(error: Failure): Failure | StatusError {
   if (!(error instanceof StatusError && error.notExecuted)) return error;
   return new StatusError(error.code, error.message, { cause: error });
 }
 
-/** What a handler's exception means to its caller. */
+/** Converts a handler's exception to the failure that its caller receives. */
 export function failureOf(error: unknown): CallFailure {
   const { code, message } = statusOfError(error);
   return { code, message };
@@ -47,7 +50,7 @@ export function unknownEndpoint(service: string, endpoint: string): CallFailure 
   return { code: Status.UNIMPLEMENTED, message };
 }
 
-/** For a call that is opened as a stream and is none, or the other way round. */
+/** Returns the failure for a unary call to a streaming endpoint, or the reverse. */
 export function otherKind(service: string, endpoint: string, isStream: boolean): CallFailure {
   const what = isStream ? "is a stream: open it" : "takes one message: call it";
   return { code: Status.UNIMPLEMENTED, message: `${service}/${endpoint} ${what}` };

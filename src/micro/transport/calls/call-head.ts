@@ -1,5 +1,5 @@
-// What may stand in the head of a call and in the headers of a reply: only what every transport can carry, so that a
-// program which works on one works on all.
+// Validates call heads and reply headers. Only values that every transport can carry are allowed,
+// so that programs are portable between transports.
 
 import { typeName } from "../../../base/encoding/to-bytes.ts";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -7,14 +7,14 @@ import type { CallHead, Headers } from "../transport.ts";
 
 export const connectTimeoutMsDefault = 5_000;
 export const messageBytesMaxDefault = 4 * 1024 * 1024;
-/** Names and values together. */
+/** Maximum total size of header names and values. */
 export const maxHeadersBytes = 8 * 1024;
 
 const pathForm = /^[\w.~$-]+$/;
 const nameForm = /^[0-9a-z_.-]+$/;
 const valueForm = /^[\x20-\x7e]*$/;
 
-/** They belong to the transports. */
+/** Header names that the transports use themselves. */
 const reservedNames: ReadonlySet<string> = new Set([
   "accept-encoding",
   "connection",
@@ -35,7 +35,7 @@ export function isReserved(name: string): boolean {
   return reservedNames.has(name) || name.startsWith("grpc-") || name.startsWith("connect-");
 }
 
-/** Throws a StatusError INVALID_ARGUMENT for a head that can not be sent. */
+/** Throws a StatusError with INVALID_ARGUMENT if the head cannot be sent. */
 export function checkHead(head: CallHead): void {
   const { service, endpoint, contentType, headers } = head;
   if (!pathForm.test(service)) throw invalid("service", service, "letters, digits and _.~$-");
@@ -44,12 +44,12 @@ export function checkHead(head: CallHead): void {
   checkHeaders(headers);
 }
 
-/** Whether every transport can carry this header. */
+/** Reports whether every transport can carry this header. */
 export function canTravel(name: string, value: string): boolean {
   return nameForm.test(name) && !isReserved(name) && valueForm.test(value);
 }
 
-/** Throws a StatusError INVALID_ARGUMENT for headers that can not be sent. */
+/** Throws a StatusError with INVALID_ARGUMENT if the headers cannot be sent. */
 export function checkHeaders(headers: Headers): void {
   let bytes = 0;
   for (const name in headers) {
@@ -75,9 +75,12 @@ function invalid(what: string, value: unknown, allowed: string): StatusError {
   );
 }
 
-/** Programs without types also give a Map, or the Headers of fetch, whose entries are no properties. */
+/**
+ * Returns the headers' entries. Also accepts a Map or a fetch Headers object, which JavaScript
+ * callers pass.
+ */
 export function headerEntries(given: Headers): Iterable<[string, string]> {
-  // `headers: token && { token }` says that there are none.
+  // A falsy value means no headers, as in `headers: token && { token }`.
   if (!given) return [];
   if (typeof given !== "object" || given instanceof Promise) {
     const text = `Cannot use ${typeName(given)} as headers: give an object with texts`;

@@ -1,5 +1,6 @@
-// A call at its caller's end: begins without a connection, is given to a session once there is one, and ends once, by
-// its answer, by its time, or because the caller gave up. Who carries it learns of the last two.
+// The client side of one call. It starts without a connection and is handed to a session once one
+// exists. It ends exactly once, by a response, a timeout or a cancellation. The session is notified
+// of the last two.
 
 import type { StatusError } from "../../../base/status.ts";
 import type { Clock } from "../../../io/time/clock.ts";
@@ -16,9 +17,11 @@ export interface CallTime {
 export abstract class OutgoingCall {
   readonly head: CallHead;
   isOver = false;
-  /** Set by the session that carries the call: the caller gave up. */
+  /**
+   * Set by the session that carries the call. Called when the client cancels it or it times out.
+   */
   onGivenUp: ((error: StatusError) => void) | undefined = undefined;
-  /** Called once, however it ends. */
+  /** Called once when the call ends, for any reason. */
   onOver: (() => void) | undefined = undefined;
   readonly #time: CallTime;
   readonly #deadlineMs: number;
@@ -32,7 +35,7 @@ export abstract class OutgoingCall {
     this.#deadlineMs = time.clock.now() + head.timeoutMs;
   }
 
-  /** Begins to watch the time and the signal. The call may be over at once. */
+  /** Starts enforcing the deadline and the signal. This may end the call immediately. */
   watch(signal: AbortSignal | undefined): void {
     if (signal?.aborted) return this.fail(cancelledError(signal.reason));
     if (this.head.timeoutMs <= 0) return this.fail(deadlineError());
@@ -45,14 +48,14 @@ export abstract class OutgoingCall {
     this.#deadline = this.#time.deadlines.add(this.#deadlineMs, () => this.giveUp(deadlineError()));
   }
 
-  /** What is left of the caller's time. */
+  /** The time until the deadline. */
   get timeLeftMs(): number {
-    // The sum may have been rounded up.
+    // Floating-point rounding can make the difference exceed the original timeout.
     const leftMs = Math.min(this.head.timeoutMs, this.#deadlineMs - this.#time.clock.now());
     return Math.max(0, leftMs);
   }
 
-  /** Ends the call from this end. */
+  /** Fails the call locally and notifies the session. */
   giveUp(error: StatusError): void {
     if (this.isOver) return;
     const { onGivenUp } = this;
@@ -60,14 +63,14 @@ export abstract class OutgoingCall {
     onGivenUp?.(error);
   }
 
-  /** The call has failed. Ignored once it is over. */
+  /** Fails the call, unless it has already ended. */
   fail(error: StatusError): void {
     if (this.end()) this.onFailure(error);
   }
 
   protected abstract onFailure(error: StatusError): void;
 
-  /** False when it is over already. */
+  /** Marks the call as ended. Returns false if it had already ended. */
   protected end(): boolean {
     if (this.isOver) return false;
     this.isOver = true;
@@ -112,7 +115,7 @@ export class StreamCall extends OutgoingCall {
     () => this.giveUp(cancelledError()),
   );
 
-  /** The other end has done its part. */
+  /** Ends the call after the server has finished successfully. */
   finish(): void {
     if (this.end()) this.socket.finish();
   }

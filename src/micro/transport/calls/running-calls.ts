@@ -1,6 +1,6 @@
-// The calls that a server's handler works on: how many there are, their signals and their time. A call counts until its
-// handler has returned, also when nobody waits for the answer any more: who calls and gives up at once, again and
-// again, gets no further than who waits.
+// Tracks a server's in-flight calls, with their signals and deadlines. A call counts until its
+// handler returns, even if it was cancelled. A client therefore cannot bypass the concurrency limit
+// by starting and cancelling calls repeatedly.
 
 import { AsyncResource } from "node:async_hooks";
 import { Wakeup } from "../../../base/async/wakeup.ts";
@@ -9,15 +9,15 @@ import { type DeadlineEntry, DeadlineWheel } from "../../../rpc/grpc/deadline-wh
 import type { CallContext } from "../transport.ts";
 import { deadlineError } from "./call-error.ts";
 
-/** Handlers at work for one listener or connection; more calls are refused. */
+/** Maximum number of running handlers per listener or connection. Further calls are refused. */
 export const maxRunning = 10_000;
 
-/** One call that a handler works on. */
+/** A call whose handler is running. */
 export class RunningCall {
   readonly context: CallContext;
   readonly #onFinish: (call: RunningCall) => void;
   #controller: AbortController | undefined;
-  /** That of who asked for the signal: who listens to it is called there. */
+  /** The async context that first read the signal. Abort listeners run in it. */
   #context: AsyncResource | undefined;
   #reason: Error | undefined;
   deadline: DeadlineEntry | undefined = undefined;
@@ -27,20 +27,22 @@ export class RunningCall {
     this.context = new LazyContext(peer, this);
   }
 
-  /** Tells the handler that nobody waits any more. */
+  /** Aborts the handler's signal. */
   abort(reason: Error): void {
     this.#reason ??= reason;
     const controller = this.#controller;
-    // A timer or socket that tells it may be that of another call.
+    // The timer or socket that triggers the abort may belong to another call's context.
     if (controller) this.#context?.runInAsyncScope(controller.abort, controller, reason);
   }
 
-  /** The handler has returned. */
+  /** Records that the handler has returned. */
   finish(): void {
     this.#onFinish(this);
   }
 
-  /** Made when somebody asks: it costs as much as all else that a short call needs. */
+  /**
+   * The call's signal. It is created lazily, because it costs as much as the rest of a short call.
+   */
   get signal(): AbortSignal {
     this.#controller ??= new AbortController();
     this.#context ??= new AsyncResource("PortalCall", { requireManualDestroy: true });
@@ -49,7 +51,10 @@ export class RunningCall {
   }
 }
 
-/** `signal` is a property of its own, so that copies have it too. All share its getter: a new one for each is costly. */
+/**
+ * A CallContext with a lazy `signal`. It is an own property, so that spreading the context copies
+ * it. All instances share one getter, because a closure per call is expensive.
+ */
 class LazyContext implements CallContext {
   static readonly #signal = {
     enumerable: true,
@@ -88,7 +93,10 @@ export class RunningCalls {
     return this.#count;
   }
 
-  /** `onDeadline` is called when the time is over before the handler has returned; then the signal aborts. */
+  /**
+   * Starts tracking a call. If the deadline passes before the handler returns, calls `onDeadline`
+   * and then aborts the signal.
+   */
   begin(peer: string, timeoutMs: number, onDeadline: () => void): RunningCall {
     this.#count++;
     const call = new RunningCall(peer, this.#onFinish);
@@ -101,7 +109,7 @@ export class RunningCalls {
     return call;
   }
 
-  /** Resolves when no handler is at work, or `graceMs` are over. */
+  /** Resolves when no handler is running, or after `graceMs`. */
   async idle(graceMs: number): Promise<void> {
     if (this.#count > 0 && graceMs > 0) await this.#idle.waitAtMost(this.#clock, graceMs);
   }

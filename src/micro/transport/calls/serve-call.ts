@@ -1,4 +1,4 @@
-// Runs a server's handler for one call, in a context of its own, and says once what became of it.
+// Runs the handler of one call in its own async context, and reports the outcome exactly once.
 
 import { inOwnContext } from "../../../base/async/call-context.ts";
 import type { CallFailure, CallHandler, CallHead, Reply } from "../transport.ts";
@@ -7,7 +7,10 @@ import { checkHeaders } from "./call-head.ts";
 import type { RunningCall } from "./running-calls.ts";
 import type { StreamSocket } from "./stream-socket.ts";
 
-/** Never rejects. The reply's headers are checked; when `reply` throws, the call fails. */
+/**
+ * Serves a unary call. It never rejects. The call fails if the reply's headers are invalid or
+ * `answer.reply` throws.
+ */
 export async function serveUnary(
   handler: CallHandler,
   head: CallHead,
@@ -25,7 +28,9 @@ export async function serveUnary(
   running.finish();
 }
 
-/** Never rejects. `end` gets a failure, or nothing when the stream has ended well. */
+/**
+ * Serves a streaming call. It never rejects. `end` receives the failure, or undefined on success.
+ */
 export async function serveStream(
   handler: CallHandler,
   head: CallHead,

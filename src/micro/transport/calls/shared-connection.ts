@@ -1,5 +1,6 @@
-// One connection for all calls to an address: made when a call needs it, and again after it was lost. Calls that come
-// while it is being made wait for it together; when it can not be made, all of them fail as not executed.
+// One connection shared by all calls to an address. It connects on demand and reconnects after a
+// loss. Calls wait together while it is connecting, and they all fail as not executed if connecting
+// fails.
 
 import { inRootContext } from "../../../base/async/call-context.ts";
 import { errorText } from "../../../base/error-text.ts";
@@ -19,15 +20,15 @@ import { notExecutedError } from "./call-error.ts";
 import { checkHead, connectTimeoutMsDefault, messageBytesMaxDefault } from "./call-head.ts";
 import { type CallTime, type OutgoingCall, StreamCall, UnaryCall } from "./outgoing-call.ts";
 
-/** One connection that works. */
+/** An established connection. */
 export interface Session {
-  /** False once it was lost or the other end wants no more calls; never true again. */
+  /** Becomes permanently false when the connection is lost or the server stops accepting calls. */
   readonly isUsable: boolean;
-  /** Carries the call, or fails it. */
+  /** Sends the call, or fails it. */
   begin(call: OutgoingCall): void;
-  /** Calls under way get `graceMs`, then fail with CANCELLED. */
+  /** Closes the session. In-flight calls have `graceMs` to finish, and then fail with CANCELLED. */
   close(graceMs: number): Promise<void>;
-  /** Settles when nothing is left of it; never rejects. */
+  /** Resolves when the session is fully closed. It never rejects. */
   readonly whenClosed: Promise<void>;
 }
 
@@ -39,13 +40,13 @@ export interface SessionSettings {
 
 export interface SharedConnectionDependencies {
   readonly clock: Clock;
-  /** Rejects when there is no connection to be had, or the signal aborts first. */
+  /** Opens a byte stream. Rejects if connecting fails or the signal aborts. */
   connect(signal: AbortSignal): Promise<ByteConnection>;
-  /** Resolves when the server has said that it takes calls; rejects when the connection ends before. */
+  /** Performs the handshake. Rejects if the connection closes before it completes. */
   start(connection: ByteConnection, settings: SessionSettings): Promise<Session>;
 }
 
-/** Calls that may wait for a connection. */
+/** Maximum number of calls waiting for a connection. */
 const maxWaiting = 10_000;
 
 export class SharedConnection implements Connection {
@@ -53,7 +54,7 @@ export class SharedConnection implements Connection {
   readonly #options: DialOptions;
   readonly #dependencies: SharedConnectionDependencies;
   readonly #time: CallTime;
-  /** Those that only finish their calls, too. */
+  /** All open sessions, including those that are draining. */
   readonly #sessions = new Set<Session>();
   readonly #waiting = new Set<OutgoingCall>();
   #current: Session | undefined;
@@ -97,7 +98,7 @@ export class SharedConnection implements Connection {
       return call.fail(error as StatusError);
     }
     if (this.#isClosed) {
-      // Who has just picked this node, which others have just given up, tries the next one.
+      // The caller picked this connection just as it was closed, and can try another node.
       return call.fail(notExecutedError(`the connection to ${this.#address} is closed`));
     }
     call.watch(signal);

@@ -1,23 +1,23 @@
-// One end of a streaming call as its user sees it, on whatever carries the messages. It exists before there is a
-// connection: what is sent until then waits, and so does its sender.
+// The transport-independent Socket of a streaming call. It exists before the connection does. Until
+// then, messages are buffered and `send` stays pending.
 
 import { markHandled } from "../../../base/async/mark-handled.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import { MessageQueue } from "../../../rpc/grpc/message-queue.ts";
 import type { Socket } from "../transport.ts";
 
-/** What carries the messages. Nothing comes back from inside these calls. */
+/** The transport's side of a stream. Its methods do not call back into the socket synchronously. */
 export interface StreamCarrier {
-  /** Takes the message in any case. False: wait for `onDrain` before the next one. */
+  /** Always accepts the message. If it returns false, wait for `onDrain` before writing another. */
   write(body: Uint8Array): boolean;
-  /** Nothing more will be written. */
+  /** Ends the outgoing stream. */
   end(): void;
-  /** No messages for now; in the end the sender is slowed down. */
+  /** Stops delivering messages, which eventually applies backpressure to the sender. */
   pause(): void;
   resume(): void;
 }
 
-/** After so many messages without a pause everybody else has a turn. */
+/** A sender yields to the event loop after this many consecutive sends. */
 const maxSendsInRow = 256;
 
 interface Waiter {
@@ -34,10 +34,10 @@ export class StreamSocket implements Socket {
   #sendsInRow = 0;
   #isPaused = false;
   #hasEnded = false;
-  /** Why nothing can be sent any more. */
+  /** The error for further sends, set when the call ends. */
   #over: StatusError | undefined;
 
-  /** `onAbandoned`: the reader left its loop. */
+  /** `onAbandoned` is called when the reader leaves its loop early. */
   constructor(onCancel: () => void, onAbandoned: () => void) {
     this.#onCancel = onCancel;
     this.messages = new MessageQueue({
@@ -50,7 +50,7 @@ export class StreamSocket implements Socket {
     });
   }
 
-  /** There is a connection. */
+  /** Connects the socket to its carrier and flushes the buffered messages. */
   attach(carrier: StreamCarrier): void {
     this.#carrier = carrier;
     if (this.#isPaused) carrier.pause();
@@ -89,22 +89,22 @@ export class StreamSocket implements Socket {
     if (this.#over === undefined) this.#onCancel();
   }
 
-  /** For the carrier: a message came. */
+  /** Called by the carrier when a message arrives. */
   onMessage(body: Uint8Array): void {
     this.messages.push(body, body.length);
   }
 
-  /** For the carrier: the other end sends no more. */
+  /** Called by the carrier when the peer has finished sending. */
   onHalfClose(): void {
     this.messages.finish();
   }
 
-  /** For the carrier: there is room again. */
+  /** Called by the carrier when it can accept more messages. */
   onDrain(): void {
     for (const waiter of this.#waiters.splice(0)) waiter.resolve();
   }
 
-  /** The call is over, well or with an error, which the reader gets behind what has come. */
+  /** Ends the call. The reader receives `error`, if any, after the buffered messages. */
   finish(error?: StatusError): void {
     if (this.#over !== undefined) return;
     this.#over = error ?? new StatusError(Status.CANCELLED, "the call has ended");

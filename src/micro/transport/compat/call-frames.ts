@@ -1,5 +1,6 @@
-// The frames of calls on a link, for either end. Those that the socket has no room for wait here, as references and in
-// their order, so that a caller knows which calls have never left; streams are told to hold back meanwhile.
+// Sends and receives the frames of calls, on either side of a connection. While the socket is
+// congested, frames are queued by reference and in order. This lets a client know which calls were
+// never written. Streams are paused in the meantime.
 
 import type { Connection } from "../../../io/net/network.ts";
 import type { OutputHost } from "../../../io/net/output.ts";
@@ -11,13 +12,13 @@ import {
 import { FrameKind, maxCallId } from "./frames.ts";
 
 export interface CallFramesOwner {
-  /** The payload is never overwritten. */
+  /** Receives a frame. The payload is never overwritten, so it may be retained. */
   onFrame(kind: number, id: number, payload: Buffer): void;
-  /** A frame was longer than allowed, and is skipped. */
+  /** Reports that an oversized frame is being skipped. */
   onTooLong(kind: number, id: number): void;
-  /** `isBusy` is false again. */
+  /** Called when `isBusy` becomes false. */
   onDrain(): void;
-  /** Once, however the connection ended. */
+  /** Called once when the connection closes, for any reason. */
   onClose(error: Error | undefined): void;
 }
 
@@ -33,7 +34,7 @@ const noBytes = Buffer.alloc(0);
 export class CallFrames implements FrameLinkOwner {
   readonly link: FrameLink;
   sentMs: number;
-  /** Frames that begin a call and have left for the socket. */
+  /** Number of call and open frames written to the socket. */
   callsWritten = 0;
 
   readonly #owner: CallFramesOwner;
@@ -52,22 +53,25 @@ export class CallFrames implements FrameLinkOwner {
     this.sentMs = this.link.receivedMs;
   }
 
-  /** Who can wait with more output should. */
+  /** Whether senders should hold back further output. */
   get isBusy(): boolean {
     return this.#waiting.length > 0 || this.link.output.congested;
   }
 
-  /** What the other end has not taken yet. */
+  /** Number of bytes queued for the peer. */
   get pendingBytes(): number {
     return this.link.output.pendingBytes + this.#waitingBytes;
   }
 
-  /** For how long the socket has taken nothing although there is something. */
+  /** How long a pending write has made no progress. */
   get stalledMs(): number {
     return this.link.output.writing ? this.#host.clock.now() - this.link.output.stalledSinceMs : 0;
   }
 
-  /** Sends a frame whose payload is `head` and `body`, which must not change any more. */
+  /**
+   * Sends a frame whose payload is `head` followed by `body`. The caller must not modify them
+   * afterwards.
+   */
   send(kind: FrameKind, id: number, head: Uint8Array = noBytes, body: Uint8Array = noBytes): void {
     if (this.link.isClosed) return;
     if (!this.isBusy) return this.#write(kind, id, head, body);
@@ -75,7 +79,7 @@ export class CallFrames implements FrameLinkOwner {
     this.#waitingBytes += head.length + body.length;
   }
 
-  /** Sends what waits, then closes this side. */
+  /** Flushes the queued frames and then half-closes the connection. */
   end(): void {
     this.#isEnding = true;
     if (this.#waiting.length === 0) this.link.end();

@@ -1,4 +1,5 @@
-// Stands at the door of a "tcp" listener: greets who comes, passes on who speaks HTTP/2, and serves the others itself.
+// Accepts the connections of a "tcp" listener. It greets each client, hands HTTP/2 clients to the
+// HTTP listener, and serves clients of version 0.1 itself.
 
 import { repeat } from "../../../base/async/repeat.ts";
 import { Wakeup } from "../../../base/async/wakeup.ts";
@@ -14,7 +15,7 @@ const lookEveryMs = 5_000;
 export class FramedCallers {
   readonly #clock: Clock;
   readonly #parts: ServedDependencies;
-  /** For each that was greeted and has said nothing: what ends the wait. */
+  /** For each greeted client that has sent nothing yet, a function that ends the negotiation. */
   readonly #silent = new Set<() => void>();
   readonly #served = new Set<ServedConnection>();
   readonly #emptied = new Wakeup();
@@ -31,7 +32,7 @@ export class FramedCallers {
   }
 
   accept(connection: Connection, passOn: (connection: Connection) => void): void {
-    // Without a word: the caller knows that nobody has listened.
+    // Close without a greeting, so that the client knows that no call was executed.
     if (this.#isClosing) return connection.destroy();
     const settle = greet(connection, (spoken) => {
       this.#silent.delete(settle);
@@ -44,7 +45,8 @@ export class FramedCallers {
 
   async close(graceMs: number): Promise<void> {
     this.#isClosing = true;
-    // A first call may be on its way, whose caller has to hear that it is not taken.
+    // A client's first call may be in transit. Switch to the framed protocol, which can report that
+    // it was not accepted.
     for (const settle of this.#silent) settle();
     for (const served of this.#served) served.leave();
     if (this.#isEmpty) return;

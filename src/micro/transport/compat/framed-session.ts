@@ -1,5 +1,6 @@
-// The caller's end of a framed connection: calls by number, each with its answer. It knows of every call whether the
-// server can have begun it: not if its frame never left, and not if the server said that it takes no more before it came.
+// The client side of a framed connection, which matches responses to calls by id. It knows that a
+// call was not executed if its frame was never written, or if the server's `leaving` frame does not
+// count it.
 
 import { repeat } from "../../../base/async/repeat.ts";
 import { Wakeup } from "../../../base/async/wakeup.ts";
@@ -22,13 +23,16 @@ import {
   maxHeadBytes,
 } from "./frames.ts";
 
-/** A server that says nothing for so long, although something was sent to it, is asked; the answer may take as long again. */
+/**
+ * The client pings a server that has been silent this long after a send, and waits as long again
+ * for a response.
+ */
 const silenceMs = 15_000;
 const lookEveryMs = 5_000;
 
 interface CarriedCall {
   readonly call: OutgoingCall;
-  /** How many calls of this connection there were with it. */
+  /** The call's ordinal number on this connection, starting at 1. */
   readonly count: number;
   readonly stream: FramedStream | undefined;
 }
@@ -107,7 +111,7 @@ export class FramedSession implements Session, CallFramesOwner {
   onFrame(kind: number, id: number, payload: Buffer): void {
     if (kind === FrameKind.leaving) return this.#onLeaving(payload);
     const carried = this.#calls.get(id);
-    // Its caller gave up, and the server did not know yet.
+    // The call was cancelled before the server learned of it.
     if (carried === undefined) return;
     const { call, stream } = carried;
     try {
@@ -165,7 +169,7 @@ export class FramedSession implements Session, CallFramesOwner {
     if (this.#calls.size === 0) this.#frames.end();
   }
 
-  /** Fails the calls that came behind the first `count`: the server has not begun them. */
+  /** Fails all calls after the first `count` as not executed. */
   #failAfter(count: number, reason: string): void {
     for (const [id, carried] of [...this.#calls]) {
       if (carried.count <= count) continue;
@@ -187,7 +191,7 @@ export class FramedSession implements Session, CallFramesOwner {
     return this.#lastId;
   }
 
-  /** Finds out whether a silent server is still there. */
+  /** Pings a silent server, and closes the connection if it does not respond. */
   #look(): void {
     const frames = this.#frames;
     const nowMs = this.#host.clock.now();

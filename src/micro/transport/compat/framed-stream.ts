@@ -1,4 +1,4 @@
-// One stream on a link, for either end: sends while the other end has room, and says how much room there is here.
+// One stream of a framed connection, with credit-based flow control in both directions.
 
 import { readUint32, writeUint32 } from "../../../base/bytes.ts";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -7,7 +7,7 @@ import type { StreamCarrier, StreamSocket } from "../calls/stream-socket.ts";
 import type { CallFrames } from "./call-frames.ts";
 import { FrameKind, windowBytes } from "./frames.ts";
 
-/** What a message takes of the window besides its bytes: many empty ones need memory, too. */
+/** The window cost of a message in addition to its bytes, because empty messages use memory too. */
 const messageCostBytes = 64;
 
 export class FramedStream implements StreamCarrier {
@@ -19,9 +19,9 @@ export class FramedStream implements StreamCarrier {
   #creditBytes = windowBytes;
   #queue: Uint8Array[] = [];
   #isPaused = false;
-  /** Received and not given back to the sender yet. */
+  /** Bytes received but not yet returned to the sender as credit. */
   #owedBytes = 0;
-  /** What comes behind the last message. */
+  /** Called after the last queued message is sent. */
   #onSent: (() => void) | undefined;
 
   constructor(
@@ -46,12 +46,15 @@ export class FramedStream implements StreamCarrier {
     return this.#hasRoom;
   }
 
-  /** A server's stream ends with its handler, who may still fail. */
+  /**
+   * Half-closes a client's stream. A server's stream ends only when its handler returns, because
+   * the handler may still fail.
+   */
   end(): void {
     if (this.#isCaller) this.finish(() => this.#frames.send(FrameKind.end, this.#id));
   }
 
-  /** Calls back when everything written has been sent. */
+  /** Calls `onSent` once all written messages have been sent. */
   finish(onSent: () => void): void {
     if (this.#queue.length === 0) onSent();
     else this.#onSent = onSent;
@@ -66,7 +69,9 @@ export class FramedStream implements StreamCarrier {
     this.#giveBack();
   }
 
-  /** Throws a StatusError for a message that is too long or was not allowed yet. */
+  /**
+   * Delivers a message. Throws a StatusError if it is too long or exceeds the flow-control window.
+   */
   onMessage(body: Buffer): void {
     if (body.length > this.#maxMessageBytes) throw tooLongError(this.#maxMessageBytes);
     if (this.#owedBytes > windowBytes) {
@@ -83,7 +88,7 @@ export class FramedStream implements StreamCarrier {
     this.onDrain();
   }
 
-  /** The link or the other end has room again. */
+  /** Sends queued messages after the link drains or the peer grants credit. */
   onDrain(): void {
     if (!this.#hasRoom) return;
     let sent = 0;

@@ -1,48 +1,58 @@
-// portal-micro/1, which programs of version 0.1 speak as "tcp"; this folder is there for them alone. A frame's type is
-// what it is for (its first byte) and which call it belongs to.
+// The frames of portal-micro/1, the protocol that version 0.1 uses for the "tcp" transport. This
+// folder exists only to interoperate with that version. A frame's type holds its kind in the first
+// byte and the call id in the other three.
 
 import { asBuffer, readUint32, writeUint32 } from "../../../base/bytes.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
 import type { CallHead, Headers } from "../transport.ts";
 
 export const FrameKind = {
-  /** From the server, first of all: the name of the protocol. */
+  /** The server's first frame. It contains the protocol name. */
   hello: 1,
-  /** Caller: a whole unary call. Time left (float64), length of the head, head, body. */
+  /**
+   * Client: a complete unary call. It holds the timeout (float64), the head's length, the head and
+   * the body.
+   */
   call: 2,
-  /** Caller: the same without a body; messages follow. */
+  /** Client: opens a stream. Like `call`, but without a body. */
   open: 3,
-  /** Either end: one message of a stream. */
+  /** Either side: one message of a stream. */
   message: 4,
-  /** Caller: no more messages. Server: the stream has ended well. */
+  /** Client: no more messages follow. Server: the stream ended successfully. */
   end: 5,
-  /** Caller: nobody waits for this call any more. */
+  /** Client: cancels the call. */
   cancel: 6,
-  /** Either end: so many bytes (uint32) more may be sent on a stream. */
+  /** Either side: grants a stream more bytes (uint32) of flow-control credit. */
   window: 7,
-  /** Server: length of the headers, headers, body. */
+  /** Server: a unary reply. It holds the headers' length, the headers and the body. */
   reply: 8,
-  /** Server: the code (one byte) and the text. */
+  /** Server: the call failed. It holds the status code (one byte) and the message. */
   failure: 9,
-  /** Server: no more calls. So many (float64) of this connection's have been taken; later ones will not be. */
+  /**
+   * Server: no further calls are accepted, like HTTP/2's GOAWAY. It holds the number (float64) of
+   * calls accepted so far.
+   */
   leaving: 10,
-  /** Caller, after a long silence; the server answers with the same. */
+  /** Client: a liveness probe after a long silence. The server echoes it. */
   ping: 11,
-  /** Server: as `failure`, UNAVAILABLE, for a call that was not begun. */
+  /** Server: like `failure` with UNAVAILABLE, but the call was not executed. */
   refusal: 12,
 } as const;
 
 export type FrameKind = (typeof FrameKind)[keyof typeof FrameKind];
 
-/** Calls are numbered from 1 to here, and then from 1 again. */
+/** The highest call id. Ids then wrap around to 1. */
 export const maxCallId = 0xff_ffff;
 export const protocolName: Buffer = Buffer.from("portal-micro/1");
-/** What may be sent on a stream before the other end says more. One message may go over it. */
+/** A stream's flow-control window. A sender may exceed it by one message. */
 export const windowBytes: number = 256 * 1024;
-/** Of a head with its headers, besides the body. */
+/** Maximum size of a head, including its headers. */
 export const maxHeadBytes: number = 16 * 1024;
 
-/** What stands before the body of `call` and `open`. The head was checked, so it is ASCII. */
+/**
+ * Encodes the part of a `call` or `open` frame that precedes the body. The head has been validated,
+ * so it is ASCII.
+ */
 export function encodeHead(head: CallHead, timeoutMs: number): Buffer {
   const { service, endpoint, contentType, headers } = head;
   const text = JSON.stringify([service, endpoint, contentType, headers]);
@@ -53,12 +63,15 @@ export function encodeHead(head: CallHead, timeoutMs: number): Buffer {
   return bytes;
 }
 
-/** Reads heads; equal ones in a row cost one comparison. */
+/** Decodes call heads. It caches the last one, so a repeated head costs only a comparison. */
 export class HeadReader {
   #text = "";
   #head: Omit<CallHead, "timeoutMs"> | undefined;
 
-  /** Throws a StatusError INVALID_ARGUMENT when it is none. */
+  /**
+   * Splits a payload into head and body. Throws a StatusError with INVALID_ARGUMENT if it is
+   * malformed.
+   */
   read(payload: Buffer): { readonly head: CallHead; readonly body: Buffer } {
     const end = payload.length < 12 ? payload.length + 1 : 12 + readUint32(payload, 8);
     if (end > payload.length) throw malformed("the head of a call");

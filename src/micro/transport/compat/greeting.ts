@@ -1,6 +1,8 @@
-// How the two ends of "tcp" agree on what they speak, without a timer and on one connection. The server greets with the
-// `hello` of portal-micro/1, for which callers of version 0.1 wait. The number of a call in that frame means nothing to
-// them: 1 there offers HTTP/2, and a caller takes the offer by beginning with HTTP/2's preface.
+// Negotiates the protocol of a "tcp" connection, without a timeout or a second connection.
+//
+// The server sends the `hello` frame of portal-micro/1, which clients of version 0.1 wait for. They
+// ignore its call id, so the server sets it to 1 to offer HTTP/2. A newer client accepts the offer
+// by sending the HTTP/2 preface.
 
 import type { Connection } from "../../../io/net/network.ts";
 import { FrameKind, protocolName } from "./frames.ts";
@@ -14,8 +16,9 @@ const withoutOffer = hello(0);
 const preface = Buffer.from("PRI ");
 
 /**
- * The server's part. `onAgreed` gives the connection its handler, who then gets all that the caller has sent. Returns
- * what settles for portal-micro/1 without waiting any longer, as happens when the connection ends.
+ * Runs the server side of the negotiation. `onAgreed` must install the connection's handler, which
+ * then receives everything the client has sent. Returns a function that stops waiting and selects
+ * portal-micro/1. The same happens if the connection closes.
  */
 export function greet(connection: Connection, onAgreed: (spoken: Spoken) => void): () => void {
   const beginning = new Beginning(connection, preface.length, (seen) => {
@@ -26,7 +29,10 @@ export function greet(connection: Connection, onAgreed: (spoken: Spoken) => void
   return () => beginning.settle();
 }
 
-/** The caller's part. Resolves to what `onAgreed` makes, who gives the connection its handler at once. */
+/**
+ * Runs the client side of the negotiation and resolves to the result of `onAgreed`, which must
+ * install the connection's handler synchronously.
+ */
 export function hearGreeting<Session>(
   connection: Connection,
   onAgreed: (spoken: Spoken) => Session | Promise<Session>,
@@ -45,10 +51,10 @@ export function hearGreeting<Session>(
   });
 }
 
-/** Gets the first bytes, and returns those of them that are for the connection's next handler. */
+/** Receives the first bytes, and returns the ones that belong to the connection's next handler. */
 type Decide = (seen: Buffer, error: Error | undefined) => Buffer;
 
-/** Handles a connection until `bytes` have come, or no more will. */
+/** Handles a connection until `bytes` bytes have arrived or it closes. */
 class Beginning {
   readonly #connection: Connection;
   readonly #decide: Decide;
@@ -81,7 +87,10 @@ class Beginning {
     if (!this.#connection.write(bytes)) this.#state = "writing";
   }
 
-  /** Not before the write is done: a connection takes one at a time. */
+  /**
+   * Ends the negotiation. The handover waits for a pending write, because a connection allows only
+   * one at a time.
+   */
   settle(): void {
     this.#isDue = true;
     if (this.#state === "reading") this.#handOver(undefined);

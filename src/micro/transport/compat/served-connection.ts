@@ -1,6 +1,6 @@
-// The server's end of a framed connection: hands calls to the handler and sends what becomes of them. While too much is
-// under way for its peer, nothing more is read from it. When the server closes, it says how many calls it has taken, so
-// that the caller knows of each later one that it was not begun.
+// The server side of a framed connection. It dispatches calls to the handler and sends the results.
+// It stops reading while too many request or reply bytes are outstanding. When it closes, it
+// reports how many calls it accepted, so that the client knows that later ones were not executed.
 
 import type { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
@@ -23,10 +23,13 @@ import { CallFrames, type CallFramesOwner } from "./call-frames.ts";
 import { FramedStream } from "./framed-stream.ts";
 import { encodeFailure, encodeReplyHead, FrameKind, HeadReader, maxHeadBytes } from "./frames.ts";
 
-/** Bodies of unary calls under way, and replies that were not read: over either, no more is read. */
+/** Reading pauses when in-flight unary requests or unread replies exceed these limits. */
 const maxRequestBytes = 64 * 1024 * 1024;
 const maxUnreadBytes = 1024 * 1024;
-/** Calls that were read before the first of them was answered may have replies without end: over this they fail. */
+/**
+ * Pausing does not limit the replies of calls that were already read. Above this many unread bytes,
+ * those calls fail.
+ */
 const maxHeldBytes = 64 * 1024 * 1024;
 const frameTimeoutMs = 30_000;
 const stallTimeoutMs = 60_000;
@@ -35,7 +38,7 @@ export interface ServedDependencies {
   readonly handler: CallHandler;
   readonly messageBytesMax: number;
   readonly host: OutputHost;
-  /** For unfinished frames of all connections. */
+  /** The memory budget for partial frames, shared by all connections. */
   readonly budget: ByteBudget;
   readonly running: RunningCalls;
 
@@ -53,7 +56,7 @@ export class ServedConnection implements CallFramesOwner {
   readonly #frames: CallFrames;
   readonly #peer: string;
   readonly #heads = new HeadReader();
-  /** Those that have no answer yet. */
+  /** The calls that have not been answered yet. */
   readonly #calls = new Map<number, ServedCall>();
   #taken = 0;
   #handlers = 0;
@@ -70,7 +73,7 @@ export class ServedConnection implements CallFramesOwner {
     this.#frames = new CallFrames(connection, this, { ...parts, payloadBytesMax: maxPayloadBytes });
   }
 
-  /** Takes no more calls; ends when those under way have their answers. */
+  /** Stops accepting calls, and closes once the in-flight calls are answered. */
   leave(): void {
     if (this.#isLeaving) return;
     this.#isLeaving = true;
@@ -80,7 +83,7 @@ export class ServedConnection implements CallFramesOwner {
     this.#settle();
   }
 
-  /** Fails what is under way, and ends. */
+  /** Fails the in-flight calls and closes. */
   cut(): void {
     this.leave();
     const closing = new StatusError(Status.UNAVAILABLE, "the server was closed during the call");
@@ -89,7 +92,10 @@ export class ServedConnection implements CallFramesOwner {
     this.#end();
   }
 
-  /** Ends a connection that does not go on; shows a client that waits for long that somebody is there. */
+  /**
+   * Closes a stalled connection. While reading is paused, pings the client to show that the server
+   * is alive.
+   */
   look(): void {
     const frames = this.#frames;
     const silentMs = this.#parts.host.clock.now() - frames.link.receivedMs;
@@ -199,7 +205,7 @@ export class ServedConnection implements CallFramesOwner {
   #open(id: number, head: CallHead): void {
     const { handler, messageBytesMax } = this.#parts;
     const running = this.#begin(id, head);
-    // A handler that leaves the rest unread may still answer.
+    // A handler that stops reading may still reply.
     const socket = new StreamSocket(
       () => this.#abandon(id, cancelledError()),
       () => undefined,
@@ -210,7 +216,7 @@ export class ServedConnection implements CallFramesOwner {
     socket.attach(stream);
     const isWanted = (): boolean => this.#calls.get(id) === served;
     void serveStream(handler, head, socket, running, (failure) => {
-      // Behind what was sent before.
+      // Send the status after any queued messages.
       stream.finish(() => {
         if (!isWanted()) return;
         if (failure === undefined) this.#frames.send(FrameKind.end, id);
@@ -244,14 +250,14 @@ export class ServedConnection implements CallFramesOwner {
     this.#frames.send(FrameKind.failure, id, encodeFailure(code as StatusCode, message));
   }
 
-  /** Ends a call that still runs, and tells its caller. */
+  /** Aborts a running call and sends the error to its client. */
   #abandon(id: number, error: StatusError): void {
     if (!this.#calls.has(id)) return;
     this.#sendFailure(id, error);
     this.#drop(id, error);
   }
 
-  /** Nobody waits for this call any more. */
+  /** Aborts a running call without notifying its client. */
   #drop(id: number, reason: StatusError): void {
     const served = this.#calls.get(id);
     if (served === undefined) return;
@@ -261,7 +267,7 @@ export class ServedConnection implements CallFramesOwner {
     this.#settle();
   }
 
-  /** Reads on or not, and ends when everything is done. */
+  /** Pauses or resumes reading, and closes a draining connection once it has no calls. */
   #settle(): void {
     const frames = this.#frames;
     if (frames.pendingBytes > maxUnreadBytes) frames.link.output.flush();
@@ -276,7 +282,10 @@ export class ServedConnection implements CallFramesOwner {
     if (this.#isLeaving && this.#calls.size === 0) this.#end();
   }
 
-  /** What still comes is read and dropped: unread bytes would turn the end into a reset, which takes our last words along. */
+  /**
+   * Closes the connection but keeps discarding input. Unread bytes would cause a TCP reset, which
+   * can destroy the final frames.
+   */
   #end(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;

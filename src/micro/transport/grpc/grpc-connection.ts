@@ -1,4 +1,4 @@
-// The caller's end over gRPC: a channel, whose answers and failures are put in the transport's words.
+// The client side of the gRPC transport. It adapts a gRPC channel to the Connection interface.
 
 import { Wakeup } from "../../../base/async/wakeup.ts";
 import { Status, StatusError } from "../../../base/status.ts";
@@ -27,14 +27,17 @@ import type {
 } from "../transport.ts";
 import { headersOf, metadataOf } from "./grpc-headers.ts";
 
-/** Other servers take offence at pings that come more often than every five minutes. */
+/** By default, other gRPC servers reject pings that are less than five minutes apart. */
 const keepalive = { timeMs: 330_000, timeoutMs: 20_000, permitWithoutStream: false };
-/** A node that is down is left alone by those who choose nodes; one that is back should be reached soon. */
+/**
+ * The backoff is short so that a recovered node is reached quickly. The selector already avoids
+ * nodes that are down.
+ */
 const backoff = { initialMs: 50, maxMs: 1_000 };
 
 export class GrpcConnection implements Connection {
   readonly #address: string;
-  /** The reason why there is none, when the address can not be used. */
+  /** The channel, or the error if the address is unusable. */
   readonly #channel: Channel | StatusError;
   readonly #calls = new Set<ClientCallHandle>();
   readonly #idle = new Wakeup();
@@ -114,7 +117,7 @@ export class GrpcConnection implements Connection {
     if (this.#channel instanceof Channel) await this.#channel.close(0);
   }
 
-  /** Throws a StatusError for a call that can not be begun. */
+  /** Returns the channel for a call. Throws a StatusError if the call cannot be started. */
   #channelFor(head: CallHead): Channel {
     checkHead(head);
     if (this.#isClosed) {

@@ -1,5 +1,5 @@
-// The head of a call as gRPC metadata, and back. Calls without a content type of their own are protobuf, as all other
-// gRPC programs make them.
+// Converts between call heads and gRPC metadata. A call without an explicit content type is
+// protobuf, as is standard in gRPC.
 
 import { Metadata } from "../../../rpc/grpc/metadata.ts";
 import { isReserved } from "../calls/call-head.ts";
@@ -8,7 +8,7 @@ import type { Headers } from "../transport.ts";
 const contentTypeName = "micro-content-type";
 export const usualContentType = "application/protobuf";
 
-/** Undefined when there is nothing to say, which is the fastest. */
+/** Returns the metadata to send, or undefined if there is none, which is the fast path. */
 export function metadataOf(headers: Headers, contentType: string): Metadata | undefined {
   let metadata: Metadata | undefined;
   if (contentType !== usualContentType) {
@@ -18,7 +18,7 @@ export function metadataOf(headers: Headers, contentType: string): Metadata | un
   for (const name in headers) {
     metadata ??= new Metadata();
     const value = headers[name] as string;
-    // Headers are text; what gRPC has as bytes is base64 there.
+    // Headers are strings, so binary metadata is represented as base64.
     metadata.append(name, name.endsWith("-bin") ? Buffer.from(value, "base64") : value);
   }
   return metadata;

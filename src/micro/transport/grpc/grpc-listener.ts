@@ -1,5 +1,5 @@
-// The server's end over gRPC. The handler knows its endpoints by name; each is registered with the gRPC server when it is
-// first called, so that any gRPC client can call it by /service/endpoint.
+// The server side of the gRPC transport. The handler can only look up endpoints by name, so each
+// one is registered with the gRPC server on its first call.
 
 import { Status, StatusError } from "../../../base/status.ts";
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
@@ -68,19 +68,19 @@ export class GrpcListener implements TransportListener {
 
   #onStream(stream: Http2Stream, headers: HeaderList, endStream: boolean): StreamReceiver {
     if (this.#running.count >= maxRunning || this.#handler.isFull) {
-      // It tells the caller that nothing was begun.
+      // REFUSED_STREAM tells the client that the call was not executed.
       stream.reset(ErrorCode.REFUSED_STREAM);
       return ignoringReceiver;
     }
     const path = findHeader(headers, ":path") ?? "";
     if (!this.#registered.has(path) && this.#register(path)) {
-      // The server may remember the list as one without a method.
+      // Pass a copy, because the server may have cached this header list as an unknown method.
       return this.#server.onStream(stream, headers.slice(), endStream);
     }
     return this.#server.onStream(stream, headers, endStream);
   }
 
-  /** False when the handler does not know the endpoint either. */
+  /** Registers the endpoint at `path`. Returns false if the handler does not have it. */
   #register(path: string): boolean {
     const [, service = "", endpoint = "", ...rest] = path.split("/");
     const kind = rest.length === 0 ? this.#handler.kindOf(service, endpoint) : undefined;
@@ -132,12 +132,13 @@ export class GrpcListener implements TransportListener {
     );
     socket.attach({
       write: (body) => call.write(body, 0, body.length),
-      // The stream ends with its handler, who may still fail.
+      // The stream ends only when its handler returns, because the handler may still fail.
       end: () => undefined,
       pause: () => call.pause(),
       resume: () => call.resume(),
     });
-    // Later, so that the call has its receiver before the handler writes or ends it.
+    // Defer the handler, so that the call has its receiver before the handler writes to it or ends
+    // it.
     queueMicrotask(() => {
       void serveStream(this.#handler, head, socket, running, (failure) =>
         end(failure?.code ?? Status.OK, failure?.message ?? ""),
@@ -155,7 +156,7 @@ export class GrpcListener implements TransportListener {
     };
   }
 
-  /** The gRPC server watches over the time. */
+  /** Tracks a call without a timeout, because the gRPC server enforces the deadline. */
   #begin(call: ServerCall): RunningCall {
     return this.#running.begin(call.peer.address, Number.POSITIVE_INFINITY, () => undefined);
   }
@@ -167,7 +168,7 @@ export class GrpcListener implements TransportListener {
     return { service, endpoint: name, contentType, headers, timeoutMs };
   }
 
-  /** An endpoint may have gone since it was registered. */
+  /** Throws if the endpoint has been removed since it was registered. */
   #checkKnown({ service, endpoint }: CallHead): void {
     if (this.#handler.kindOf(service, endpoint) !== undefined) return;
     const { code, message } = unknownEndpoint(service, endpoint);

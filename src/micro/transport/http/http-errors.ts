@@ -1,5 +1,5 @@
-// How failures look over HTTP: a fitting status, and `{"code": "not_found", "message": ...}`. The names are those of the
-// Connect protocol, whose clients understand them.
+// Maps failures to an HTTP status and a body such as `{"code": "not_found", "message": ...}`. The
+// code names are those of the Connect protocol, so Connect clients understand them.
 
 import { Status, type StatusCode, StatusError } from "../../../base/status.ts";
 import { codeOfHttpStatus } from "../../../rpc/grpc/status-text.ts";
@@ -28,7 +28,7 @@ export function httpStatusOf(code: StatusCode): number {
   return forms.find((form) => form[0] === code)?.[2] ?? 500;
 }
 
-/** The JSON form. */
+/** Returns the JSON form of a failure. */
 export function failureJson({ code, message }: CallFailure): {
   readonly code: string;
   readonly message: string;
@@ -40,7 +40,7 @@ export function failureBody(failure: CallFailure): Buffer {
   return Buffer.from(`${JSON.stringify(failureJson(failure))}\n`);
 }
 
-/** Undefined when the value is no failure in its JSON form. */
+/** Parses the JSON form of a failure. Returns undefined for any other value. */
 export function errorOfJson(value: unknown): StatusError | undefined {
   const { code, message } = (value ?? {}) as {
     readonly code?: unknown;
@@ -51,7 +51,10 @@ export function errorOfJson(value: unknown): StatusError | undefined {
   return new StatusError(form[0], typeof message === "string" ? message : "");
 }
 
-/** What a reply means that has another status than 200; it may come from something on the way. */
+/**
+ * Converts a non-200 response to an error. The response may come from a proxy instead of the
+ * service.
+ */
 export function errorOfReply(httpStatus: number, body: Buffer): StatusError {
   const known = errorOfJson(parseJson(body));
   if (known !== undefined) return known;

@@ -1,6 +1,6 @@
-// The head of a call as an HTTP request: `POST /service/endpoint` with the content type of the message. Streams have
-// "application/connect+json" for "application/json" and so on, and messages behind a flag and a length, as the Connect
-// protocol has them.
+// Converts between call heads and HTTP requests. A call is `POST /service/endpoint` with the
+// message's content type. As in the Connect protocol, a stream uses a type such as
+// "application/connect+json", and prefixes each message with a flag and a length.
 
 import { Status } from "../../../base/status.ts";
 import { findHeader, joinedValue } from "../../../rpc/http2/header-rules.ts";
@@ -8,7 +8,7 @@ import { isReserved } from "../calls/call-head.ts";
 import type { CallFailure, CallHead, Headers } from "../transport.ts";
 
 const timeoutName = "connect-timeout-ms";
-/** Connect has ten digits for it. */
+/** The Connect protocol limits the timeout to ten digits. */
 const maxTimeoutMs = 9_999_999_999;
 const callPath = /^[^/?]*\/([^/?]+)\/([^/?]+)(?:\?|$)/;
 const streamType = /^([a-z]+\/)connect\+(.+)$/;
@@ -17,7 +17,7 @@ export function streamContentType(contentType: string): string {
   return contentType.replace("/", "/connect+");
 }
 
-/** name, value, name, value ... for HTTP/2. */
+/** Returns the HTTP/2 request headers as a flat list of names and values. */
 export function requestHeaders(
   head: CallHead,
   timeoutMs: number,
@@ -36,7 +36,7 @@ export function requestHeaders(
   return list;
 }
 
-/** Those that belong to the application. */
+/** Returns the application's headers, without pseudo-headers and reserved headers. */
 export function applicationHeaders(list: readonly string[]): Headers {
   const headers: Record<string, string> = {};
   for (let i = 0; i + 1 < list.length; i += 2) {
@@ -56,7 +56,7 @@ export interface HttpRefusal extends CallFailure {
   readonly httpStatus: number;
 }
 
-/** `list`: name, value, name, value ...; names in lower case. */
+/** Parses a request. `list` is a flat list of lower-case header names and their values. */
 export function readRequest(
   method: string,
   path: string,
@@ -75,7 +75,8 @@ export function readRequest(
   if (timeout !== undefined && !/^\d{1,10}$/.test(timeout)) {
     return refusal(400, Status.INVALID_ARGUMENT, `${timeoutName} is no number of milliseconds`);
   }
-  // A web page can post without one to any address that its visitor reaches, and the browser asks nobody first.
+  // Requiring a content type prevents CSRF. A web page can POST without one to any address, with no
+  // CORS preflight.
   const full = findHeader(list, "content-type");
   if (full === undefined) {
     const text = "the content type is missing: say content-type: application/json";

@@ -1,5 +1,5 @@
-// What the ends of a connection between services hold for each other. All calls to a node share one connection, so no
-// few of them may use up what the others need.
+// Memory and flow-control limits of HTTP/2 connections between services. All calls to a node share
+// one connection, so a few calls must not be able to starve the rest.
 
 import { ByteBudget } from "../../../base/limits/byte-budget.ts";
 import type { Http2Options } from "../../../rpc/http2/types.ts";
@@ -8,20 +8,21 @@ import { maxRunning } from "../calls/running-calls.ts";
 const maxHeldBytes = 256 * 1024 * 1024;
 
 export const http2Options: Http2Options = {
-  // A stream that nobody reads keeps its window of 1 MiB, out of the connection's.
+  // An unread stream holds its 1 MiB window, which counts against the connection's window.
   connectionWindowBytes: 2 * maxHeldBytes,
   sessionBytesMax: maxHeldBytes,
-  // All calls may be given up at once. That gains a caller nothing: they count until their handlers return.
+  // A client may legitimately cancel all its calls at once. Rapid resets gain nothing, because
+  // calls count until their handlers return.
   resetsPerSecondMax: 2 * maxRunning,
 };
 
 export interface MessageLimits {
   readonly messageBytesMax: number;
-  /** For messages that come in pieces. */
+  /** The memory budget for reassembling messages that arrive in several chunks. */
   readonly budget: ByteBudget;
 }
 
-/** For one listener, or one connection of a caller. */
+/** Creates the limits for one listener or one client connection. */
 export function messageLimits(messageBytesMax: number): MessageLimits {
   return { messageBytesMax, budget: new ByteBudget(Math.max(maxHeldBytes, 8 * messageBytesMax)) };
 }

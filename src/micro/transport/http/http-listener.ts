@@ -1,5 +1,5 @@
-// The server's end over HTTP/1.1 and HTTP/2: `curl -d '{"name":"Ann"}' -H 'content-type: application/json'` is a call.
-// Streams go both ways at the same time over HTTP/2; over HTTP/1.1 the server begins when it has all of the request.
+// The server side of the HTTP transport, for HTTP/1.1 and HTTP/2. Streams are full duplex over
+// HTTP/2. Over HTTP/1.1, the handler starts once the whole request has arrived.
 
 import {
   type Connection,
@@ -49,7 +49,10 @@ export class HttpListener implements TransportListener {
   address = "";
   readonly serving: Serving;
   #listener: Listener | undefined;
-  /** What the last header list said: sessions give the same list for the same bytes. */
+  /**
+   * Caches the last parsed request. A session returns the same list object for identical header
+   * bytes.
+   */
   #last: { readonly headers: HeaderList; readonly call: HttpCall | HttpRefusal } | undefined;
 
   constructor(handler: CallHandler, options: ListenOptions, clock: Clock) {
@@ -65,7 +68,7 @@ export class HttpListener implements TransportListener {
     return this.#open(listenPlaceOf(address, options), systemNetwork);
   }
 
-  /** Serves the connections that somebody else accepts and passes on. */
+  /** Serves the connections that another listener accepts and passes on. */
   openBehind(
     openDoor: (passOn: (connection: Connection) => void) => Promise<NetworkListener>,
   ): Promise<void> {
@@ -88,7 +91,7 @@ export class HttpListener implements TransportListener {
     this.address = this.#listener.address;
   }
 
-  /** Takes the calls of HTTP/2, and refuses what is too much before it begins. */
+  /** Handles an HTTP/2 POST. If the server is full, refuses the stream before the call starts. */
   #onStream(
     stream: Http2Stream,
     headers: HeaderList,
@@ -107,7 +110,7 @@ export class HttpListener implements TransportListener {
     }
     const call = this.#check(this.#last.call);
     if ("httpStatus" in call) {
-      // Now: its caller may wait for an answer before it ends its own part.
+      // Respond immediately, because the client may wait for a response before it ends its request.
       sendFailure(stream, call.httpStatus, call);
       return { ...ignoringReceiver, onData: (_source, start, end) => stream.consume(end - start) };
     }
@@ -126,7 +129,7 @@ export class HttpListener implements TransportListener {
     return served;
   }
 
-  /** Takes HTTP/1.1, and what is no POST. */
+  /** Handles HTTP/1.1 requests, and HTTP/2 requests other than POST. */
   async #onRequest(request: HttpRequest, reply: HttpReply): Promise<void> {
     const list: string[] = [];
     for (const name in request.headers) list.push(name, request.headers[name] ?? "");
@@ -168,7 +171,7 @@ export class HttpListener implements TransportListener {
     });
   }
 
-  /** A stream whose request has come as a whole, as over HTTP/1.1. */
+  /** Serves a streaming call whose whole request has already arrived, as it does over HTTP/1.1. */
   async #serveWhole(head: CallHead, request: HttpRequest, reply: HttpReply): Promise<void> {
     let isOver = false;
     const end = (failure: CallFailure | undefined): void => {

@@ -1,5 +1,5 @@
-// The messages of a stream over HTTP/2, for either end: each behind a flag and its length, both ways at any time. The last
-// one of the server says how the call has ended.
+// The message framing of an HTTP/2 stream, on either side. Each message is prefixed with a flag and
+// its length. The server's last message carries the call's status.
 
 import { Status, StatusError } from "../../../base/status.ts";
 import { MessageReader, writeFrameHeader } from "../../../rpc/grpc/message-reader.ts";
@@ -13,12 +13,12 @@ import type { MessageLimits } from "./http-limits.ts";
 const endFlag = 2;
 const maxFlag = 3;
 
-/** Reads messages with their flags. */
+/** Creates a reader that also accepts the end-of-stream flag. */
 export function createMessageReader({ messageBytesMax, budget }: MessageLimits): MessageReader {
   return new MessageReader(messageBytesMax, budget, maxFlag);
 }
 
-/** Why the reader can not go on. */
+/** Returns the error that stopped the reader, if any. */
 export function readFailure(reader: MessageReader): StatusError | undefined {
   const { failure } = reader;
   return failure && new StatusError(failure.code, failure.message.replace("grpc: ", ""));
@@ -31,7 +31,7 @@ export function encodeMessage(body: Uint8Array): Buffer {
   return frame;
 }
 
-/** The server's last message. */
+/** Encodes the server's end-of-stream message. */
 export function encodeEnd(failure: CallFailure | undefined): Buffer {
   const end = failure === undefined ? {} : { error: failureJson(failure) };
   const frame = encodeMessage(Buffer.from(JSON.stringify(end)));
@@ -40,11 +40,11 @@ export function encodeEnd(failure: CallFailure | undefined): Buffer {
 }
 
 export interface MessageEvents {
-  /** The server's last message came; an error when the call has failed. */
+  /** Called for the server's end-of-stream message, with an error if the call failed. */
   onEnd(error: StatusError | undefined): void;
-  /** Nothing more comes, behind all messages. */
+  /** Called when the input ends, after all messages have been delivered. */
   onInputEnd(): void;
-  /** What comes can not be read. */
+  /** Called when the input is malformed or exceeds a limit. */
   onFailure(error: StatusError): void;
 }
 
@@ -77,7 +77,7 @@ export class HttpMessages implements StreamCarrier {
     this.#read();
   }
 
-  /** Nothing more is read. */
+  /** Stops reading and frees the buffers. */
   release(): void {
     this.#isOver = true;
     this.#reader.release();
@@ -101,7 +101,10 @@ export class HttpMessages implements StreamCarrier {
     this.#read();
   }
 
-  /** Not entered twice: readers resume from inside. */
+  /**
+   * Delivers buffered messages. It guards against reentry, because a reader may call `resume`
+   * during delivery.
+   */
   #read(): void {
     if (this.#isReading || this.#isOver) return;
     this.#isReading = true;

@@ -1,5 +1,5 @@
-// The caller's end over HTTP/2: one connection for any number of calls. HTTP/2 says of each request that a server has not
-// begun it, which HTTP/1.1 can not.
+// The client side of the HTTP transport: one HTTP/2 connection for any number of calls. Unlike
+// HTTP/1.1, HTTP/2 can report that the server did not start a request.
 
 import { Status, StatusError } from "../../../base/status.ts";
 import type { Connection } from "../../../io/net/network.ts";
@@ -36,7 +36,9 @@ export class HttpSession implements Session {
   readonly #requestHeaders = new RepeatedHeaders();
   readonly #longRequests = new LongRequests((call) => this.#send(call));
 
-  /** Takes over the connection at once, and resolves with the server's settings. */
+  /**
+   * Takes over the connection immediately, and resolves when the server's SETTINGS frame arrives.
+   */
   static start(connection: Connection, settings: SessionSettings): Promise<HttpSession> {
     return new Promise((resolve, reject) => {
       const events: ClientHandler = {
@@ -89,14 +91,14 @@ export class HttpSession implements Session {
   }
 }
 
-/** One request and its reply; also what streams share with it. */
+/** One request and its response. It is also the base class for streams. */
 class Exchange implements StreamReceiver {
   protected readonly session: HttpSession;
   protected stream: Http2Stream | undefined;
   protected status = 0;
   readonly #call: OutgoingCall;
   #pieces: RequestBody | undefined;
-  /** A reply that came in one piece. */
+  /** The body of a response that arrived in a single chunk. */
   #whole: Buffer | undefined;
   #headers: HeaderList = [];
 
@@ -160,7 +162,7 @@ class Exchange implements StreamReceiver {
     this.leave();
   }
 
-  /** The server has answered; what it did not want to read of the request is of no use any more. */
+  /** Cleans up after the response, and discards any part of the request that is still unsent. */
   protected leave(): void {
     this.release();
     if (this.stream?.writeEnded === false || (this.stream?.bufferedBytes ?? 0) > 0) {

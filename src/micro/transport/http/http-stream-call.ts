@@ -1,4 +1,4 @@
-// One streaming call at the server over HTTP/2.
+// The server side of one streaming call over HTTP/2.
 
 import { Status, StatusError } from "../../../base/status.ts";
 import type { HeaderList, Http2Stream, StreamReceiver } from "../../../rpc/http2/types.ts";
@@ -41,7 +41,7 @@ export class HttpStreamCall implements StreamReceiver {
     this.#stream.sendHeaders([":status", "200", "content-type", type], false);
     this.#socket.attach({
       write: (body) => this.#messages.write(body),
-      // The stream ends with its handler, who may still fail.
+      // The stream ends only when its handler returns, because the handler may still fail.
       end: () => undefined,
       pause: () => this.#messages.pause(),
       resume: () => this.#messages.resume(),

@@ -1,4 +1,5 @@
-// One call with one message each way, at the server over HTTP/2. A request that comes in one piece is not copied.
+// The server side of one unary call over HTTP/2. A request that arrives in a single chunk is not
+// copied.
 
 import { RequestBody } from "../../../rpc/http2/request-body.ts";
 import { ErrorCode, type Http2Stream, type StreamReceiver } from "../../../rpc/http2/types.ts";
@@ -10,7 +11,7 @@ import { failureBody, httpStatusOf } from "./http-errors.ts";
 import type { MessageLimits } from "./http-limits.ts";
 import type { RepeatedHeaders } from "./repeated-headers.ts";
 
-/** What the calls of one listener share. */
+/** The state shared by all calls of one listener. */
 export interface Serving {
   readonly handler: CallHandler;
   readonly running: RunningCalls;
@@ -75,7 +76,7 @@ export class HttpUnaryCall implements StreamReceiver {
   }
 
   #begin(body: Buffer): void {
-    // Others may have begun while its body was on the way.
+    // Other calls may have filled the server while this body was arriving.
     if (isFull(this.#serving)) return this.#refuse();
     const { handler, running } = this.#serving;
     const peer = this.#stream.session.remoteAddress;
@@ -83,7 +84,7 @@ export class HttpUnaryCall implements StreamReceiver {
     void serveUnary(handler, this.#head, body, this.#running, this);
   }
 
-  /** Tells the caller that nothing was begun. */
+  /** Refuses the stream, which tells the client that the call was not executed. */
   #refuse(): void {
     this.#pieces?.release();
     this.#stream.reset(ErrorCode.REFUSED_STREAM);
@@ -94,7 +95,7 @@ export function isFull({ running, handler }: Serving): boolean {
   return running.count >= maxRunning || handler.isFull === true;
 }
 
-/** Does nothing where the stream has its answer. */
+/** Sends an error response, unless the stream has already been answered. */
 export function sendFailure(stream: Http2Stream, httpStatus: number, failure: CallFailure): void {
   if (stream.writeEnded) return;
   const body = failureBody(failure);

@@ -1,10 +1,11 @@
-// HTTP/2 sends the requests of a connection side by side, so a server would have to hold all long ones before the first
-// is complete. They take turns here instead, where their bytes lie anyway. Short ones never wait.
+// Limits the bytes of large requests in flight on a connection. HTTP/2 interleaves requests, so the
+// server would otherwise have to buffer all of them before any is complete. They queue on the
+// client instead, which already holds their bytes. Small requests never wait.
 
 import type { UnaryCall } from "../calls/outgoing-call.ts";
 
 export const longRequestBytes = 16 * 1024;
-/** Of requests without an answer. The last one may go over it. */
+/** Maximum total size of unanswered large requests. The last one admitted may exceed it. */
 const maxUnderWayBytes = 64 * 1024 * 1024;
 
 export class LongRequests {
@@ -21,7 +22,7 @@ export class LongRequests {
     call.onOver = () => {
       if (this.#waiting.delete(call)) return;
       this.#underWayBytes -= call.body.length;
-      // Later: the session may be in the middle of ending its streams.
+      // Defer sending, because the session may be in the middle of closing its streams.
       if (this.#waiting.size > 0) queueMicrotask(() => this.#sendNext());
     };
     this.#sendNext();

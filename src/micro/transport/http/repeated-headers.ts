@@ -1,16 +1,17 @@
-// Calls of one endpoint mostly say the same as the one before, and so do their replies. A list that repeats is prepared:
-// the session then copies its few bytes, and the other end knows it by them without decoding.
+// Caches encoded header lists, because consecutive calls and replies of an endpoint usually have
+// identical headers. The session copies the prepared bytes of a repeated list, and the peer
+// recognizes them without decoding.
 
 import { prepareHeaders } from "../../../rpc/http2/prepared-headers.ts";
 import type { HeaderList, PreparedHeaders } from "../../../rpc/http2/types.ts";
 
-/** With more, all are forgotten. */
+/** Maximum number of cached endpoints. The cache is cleared when it is full. */
 const maxEndpoints = 1_000;
 
 export class RepeatedHeaders {
   readonly #last = new Map<string, { readonly list: HeaderList; prepared?: PreparedHeaders }>();
 
-  /** What to send for `list`, which must not change any more. */
+  /** Returns the headers to send for `list`. The caller must not modify `list` afterwards. */
   of(endpoint: string, list: HeaderList): HeaderList | PreparedHeaders {
     const last = this.#last.get(endpoint);
     if (last !== undefined && areEqual(last.list, list)) {
