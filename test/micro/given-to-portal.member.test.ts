@@ -15,20 +15,20 @@ async function startClient() {
   return portal.client;
 }
 
-test("a record may live for ever by a large number, and be listed by a number", async () => {
+test("accepts a huge TTL and a numeric prefix", async () => {
   const store = new PortalStore(await startClient());
   await store.write("12/cart", "tea", { ttlMs: Number.MAX_SAFE_INTEGER });
   expect(await store.list({ prefix: 12 as never })).toEqual(["12/cart"]);
 });
 
-test("the most events of a topic need not be a whole number", async () => {
+test("accepts a fractional messagesMax", async () => {
   await using topics = new PortalTopics(await startClient(), { messagesMax: 2.5 });
   const events = new Events({ topics });
   for (let i = 0; i < 8; i++) await events.publish("a", i);
   expect(await events.read("a")).toHaveLength(4);
 });
 
-test("keys are read as editors save text, and those of a longer name are left alone", async () => {
+test("decodes keys like text files and ignores keys under a longer prefix", async () => {
   const client = await startClient();
   await client.put("/shop/marked", '\uFEFF{"a":1}');
   await client.put("/shop/wide", Buffer.from("\uFEFFcafé", "utf16le"));

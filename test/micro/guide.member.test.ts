@@ -20,7 +20,7 @@ test.each([
   "micro/access.md",
   "micro/inspect.md",
   "micro/state.md",
-])("%s prints what it says", async (name) => {
+])("the examples in %s print the documented output", async (name) => {
   await using portal = await portalKv.Portal.start({ memory: true });
   const { endpoints } = portal;
   class Client extends portalKv.Client {

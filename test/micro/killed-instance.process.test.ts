@@ -47,7 +47,7 @@ async function startInstance(): Promise<ChildProcess> {
   return child;
 }
 
-test("a killed instance is out of use within a second", async () => {
+test("stops calling a killed instance within a second", async () => {
   const [first] = await Promise.all([startInstance(), startInstance(), startInstance()]);
   const registry = new PortalRegistry(portal.client);
   const client = createClient(greeter, { registry });

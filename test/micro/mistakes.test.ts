@@ -67,11 +67,11 @@ test.each<[string, () => unknown]>([
   ["give { folder }", () => new FileStore(untyped({}))],
   ["this is undefined", () => events.forgetGroup("a", untyped(undefined))],
   ["needs perSecond", () => rateLimit(untyped({ perMinute: 5 }))],
-])("is refused: %s", async (text, act) => {
+])("rejects invalid input: %s", async (text, act) => {
   await expect(async () => act()).rejects.toThrow(text);
 });
 
-test("a time from the environment counts as its number", async () => {
+test("accepts a numeric string as a TTL", async () => {
   const clock = new ManualClock();
   const store = new MemoryStore({}, { clock });
   await clock.advance(5);
@@ -80,13 +80,13 @@ test("a time from the environment counts as its number", async () => {
   expect(await store.read("a")).toBeUndefined();
 });
 
-test("headers in a Map go with their event", async () => {
+test("accepts event headers in a Map", async () => {
   const topic = defineTopic("headers", z.number());
   await events.publish(topic, 1, untyped(new Map([["tenant", "blue"]])));
   expect(await events.read(topic)).toMatchObject([{ headers: { tenant: "blue" } }]);
 });
 
-test("numbers in the version and the metadata are registered as texts", async () => {
+test("registers numeric versions and metadata as strings", async () => {
   const registry = new MemoryRegistry();
   await using service = new Service(
     menu,
@@ -99,7 +99,7 @@ test("numbers in the version and the metadata are registered as texts", async ()
   ]);
 });
 
-test("an event that is not valid, and has no dead letters to go to, is a warning", async () => {
+test("warns about an invalid event when there is no dead-letter topic", async () => {
   const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
   onTestFinished(() => warn.mockRestore());
   for (const value of ["one", 2]) await events.publish("counts", value);
@@ -108,7 +108,7 @@ test("an event that is not valid, and has no dead letters to go to, is a warning
   expect(warn).toHaveBeenCalledWith(expect.stringContaining("A message of counts is not valid"));
 });
 
-test("one object of options serves a service and its client, and headers may be left out by false", async () => {
+test("accepts one options object for a service and its client, and headers: false", async () => {
   const shared = {
     registry: new MemoryRegistry(),
     propagateMs: 1,
@@ -121,7 +121,7 @@ test("one object of options serves a service and its client, and headers may be 
   await expect(client.today(undefined, untyped({ headers: false }))).resolves.toBeUndefined();
 });
 
-test("metadata may be a Map, and a date in it is its text", async () => {
+test("accepts metadata in a Map and converts dates to strings", async () => {
   const registry = new MemoryRegistry();
   const metadata = untyped(new Map([["built", new Date(0)]]));
   await using service = new Service(menu, { today() {} }, { registry, metadata, propagateMs: 1 });
@@ -135,7 +135,7 @@ test.each<[string, unknown]>([
   ["text/csv", "tea,3"],
   ["application/cloudevents+json", { id: 1 }],
   ["image/png", new Uint8Array([1, 2])],
-])("an event of the type %s arrives as it was given", async (type, value) => {
+])("delivers an event of type %s unchanged", async (type, value) => {
   await events.publish(type, value, { "content-type": type });
   await using consumer = events.consume(type, { from: "beginning" });
   expect((await consumer.next())?.value).toEqual(value);
@@ -144,13 +144,13 @@ test.each<[string, unknown]>([
 test.each<[unknown, string]>([
   [21.5, "21.5"],
   [{ id: 1 }, '{"id":1}'],
-])("%j that is published as text arrives as its JSON", async (value, text) => {
+])("delivers %j as JSON text when it is published as text/plain", async (value, text) => {
   await events.publish(text, value, { "content-type": "text/plain" });
   await using consumer = events.consume(text, { from: "beginning" });
   expect((await consumer.next())?.value).toBe(text);
 });
 
-test("a token that is refused for its age shows a wrong clock", async () => {
+test("includes the local time in the error for an expired token", async () => {
   const wall = vi.spyOn(Date, "now").mockReturnValue(Date.parse("2030-05-01"));
   onTestFinished(() => wall.mockRestore());
   const auth = new MemoryAuth({ key: "k".repeat(32) });

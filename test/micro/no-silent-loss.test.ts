@@ -57,12 +57,12 @@ test.each<[string, () => unknown]>([
   ["give tls", () => createClient(menu, { dial: untyped({ ca: "" }) })],
   ['"reply" is not an option', () => defineService("a", { b: untyped({ reply: z.string() }) })],
   ["a bare number", () => new MemoryStore().write("a", "b", untyped(60))],
-])("works, with a warning: %s", async (text, act) => {
+])("accepts a questionable option with a warning: %s", async (text, act) => {
   await act();
   expect(warnings).toContain(text);
 });
 
-test("console is a log, and null is no option", async () => {
+test("accepts a console-like logger and treats null options as unset", async () => {
   const log = { info: vi.fn(), warn: vi.fn(), error: vi.fn() };
   await using service = new Service(
     menu,
@@ -75,36 +75,39 @@ test("console is a log, and null is no option", async () => {
   expect(log.info).toHaveBeenCalledWith(`service: serving address='${service.address}'`);
 });
 
-test.each(["beforeStart", "check"])("a stop during %s leaves nothing running", async (step) => {
-  let stopping: Promise<void> | undefined;
-  const steps: string[] = [];
-  const service: Service<never> = new Service(untyped(menu), untyped(soup), {
-    registry,
-    propagateMs: 0,
-    async [step]() {
-      await Promise.resolve();
-      stopping = service.stop();
-      await new Promise(setImmediate);
-      steps.push("opened");
-    },
-    afterStop: () => void steps.push("closed"),
-  });
-  await service.start();
-  await stopping;
-  expect([service.address, await registry.listServices(), steps]).toEqual([
-    "",
-    [],
-    ["opened", "closed"],
-  ]);
-});
+test.each(["beforeStart", "check"])(
+  "leaves nothing running after a stop during %s",
+  async (step) => {
+    let stopping: Promise<void> | undefined;
+    const steps: string[] = [];
+    const service: Service<never> = new Service(untyped(menu), untyped(soup), {
+      registry,
+      propagateMs: 0,
+      async [step]() {
+        await Promise.resolve();
+        stopping = service.stop();
+        await new Promise(setImmediate);
+        steps.push("opened");
+      },
+      afterStop: () => void steps.push("closed"),
+    });
+    await service.start();
+    await stopping;
+    expect([service.address, await registry.listServices(), steps]).toEqual([
+      "",
+      [],
+      ["opened", "closed"],
+    ]);
+  },
+);
 
-test("a gateway that is closed during its start does not listen", async () => {
+test("does not listen if a gateway is closed while it is starting", async () => {
   const gateway = new Gateway({ registry });
   await Promise.all([gateway.start(), gateway.close()]);
   expect(gateway.address).toBe("");
 });
 
-test("a check that hangs takes the service out of the registry", async () => {
+test("deregisters a service whose health check hangs", async () => {
   const check = vi.fn(() => new Promise<boolean>(() => {})).mockResolvedValueOnce(true);
   await using service = new Service(menu, soup, {
     registry,
@@ -119,7 +122,7 @@ test("a check that hangs takes the service out of the registry", async () => {
 });
 
 test.each([() => undefined, async () => false])(
-  "a gateway exposes nothing by %s",
+  "exposes no service when expose is %s",
   async (expose) => {
     await using service = new Service(menu, soup, { registry, propagateMs: 0 });
     await service.start();
@@ -133,7 +136,7 @@ test.each([() => undefined, async () => false])(
   },
 );
 
-test("a service tells of middleware that drops the reply", async () => {
+test("warns when middleware drops the reply", async () => {
   const client = createTestClient(menu, soup, {
     middleware: [async (_, next) => void (await next())],
   });
@@ -141,7 +144,7 @@ test("a service tells of middleware that drops the reply", async () => {
   expect(warnings).toContain("is a return missing");
 });
 
-test("a rate limit holds when its key is looked up", async () => {
+test("enforces a rate limit whose key function is async", async () => {
   const client = createTestClient(menu, soup, {
     middleware: [rateLimit({ perSecond: 0, by: async () => "ann" })],
   });
@@ -149,7 +152,7 @@ test("a rate limit holds when its key is looked up", async () => {
   await expect(client.today()).rejects.toThrow("per second of ann");
 });
 
-test("a reader hears of events that went before it came to them", async () => {
+test("warns when events are deleted before they are read", async () => {
   const events = new Events({ topics: new MemoryTopics({ messagesMax: 2 }) });
   await using stream = events.consume("t");
   for (let i = 0; i < 5; i++) await events.publish("t", i);
@@ -157,7 +160,7 @@ test("a reader hears of events that went before it came to them", async () => {
   expect(warnings).toMatch(/before they were read.*count=3/);
 });
 
-test("a message is sent as it was when it was published", async () => {
+test("sends a message's body as it was at publish time", async () => {
   await using broker = new HttpBroker(registry);
   const seen: number[] = [];
   await broker.subscribe("t", ({ body }) => void seen.push(...body));
@@ -168,7 +171,7 @@ test("a message is sent as it was when it was published", async () => {
   await expect.poll(() => seen, patience).toEqual([1]);
 });
 
-test("texts of the environment become what their defaults are", async () => {
+test("converts environment variables to the types of their defaults", async () => {
   await using config = await Config.open([
     { debug: true, ports: [1], hosts: ["a"] },
     fromEnvironment("", { DEBUG: "off", PORTS: "80, 443", HOSTS: "" }),
@@ -176,7 +179,7 @@ test("texts of the environment become what their defaults are", async () => {
   expect(config.get("")).toEqual({ debug: false, ports: [80, 443], hosts: [] });
 });
 
-test("a configuration file that can not be used is told, also an optional one", async () => {
+test("warns about an unusable configuration file, even an optional one", async () => {
   const path = join(await makeFolder(), "app.json");
   await writeFile(path, "{}");
   await using _ = await Config.open([fromFile(path, { isOptional: true, checkMs: 5 })]);
@@ -184,7 +187,7 @@ test("a configuration file that can not be used is told, also an optional one", 
   await expect.poll(() => warnings, patience).toContain("more than 1 MiB");
 });
 
-test("reading an expired record spares the one that replaces it meanwhile", async () => {
+test("keeps a record that replaces an expired one during a read", async () => {
   const [folder, clock] = [await makeFolder(), new ManualClock()];
   const writer = new FileStore({ folder }, { clock });
   await writer.write("a", "old", { ttlMs: 1 });
@@ -198,7 +201,7 @@ test("reading an expired record spares the one that replaces it meanwhile", asyn
   expect((await writer.read("a"))?.text).toBe("new");
 });
 
-test("a cache tells of what it does not keep", async () => {
+test("warns about values and fields that a cache does not keep", async () => {
   await using cache = await GroupCache.start();
   const group = cache.group("g", {
     bytesMax: 65_536,
@@ -210,17 +213,17 @@ test("a cache tells of what it does not keep", async () => {
   expect(warnings).toMatch(/the group's bytesMax.*"currency"/s);
 });
 
-test("records of the table null stay where they are", async () => {
+test("stores the records of a null table under the name null", async () => {
   const store = new FileStore({ folder: await makeFolder() });
   await store.table("null").write("a", "b");
   expect(await store.table(untyped(null)).list()).toEqual(["a"]);
 });
 
-test("a gateway takes no false for exposing everything", () => {
+test("rejects expose: false instead of exposing everything", () => {
   expect(() => new Gateway({ registry, expose: untyped(false) })).toThrow("a function");
 });
 
-test("a configuration file that is empty while it is saved changes nothing", async () => {
+test("ignores a configuration file that is briefly empty while it is saved", async () => {
   const [disk, clock] = [new MemoryDisk(1), new ManualClock()];
   const listener = { changed: vi.fn(), failed: vi.fn() };
   const save = (text: string) => disk.replace("/app.yaml", Buffer.from(text));
@@ -236,7 +239,7 @@ test("a configuration file that is empty while it is saved changes nothing", asy
   expect(listener.changed.mock.calls).toEqual([[{ port: 2 }]]);
 });
 
-test("a retry delay with one of its bounds keeps the other", async () => {
+test("uses the default for a missing bound of retryDelay", async () => {
   const clock = new ManualClock();
   const events = new Events({ topics: new MemoryTopics({ clock }), clock });
   await using stream = events.consume("t", { group: "g", retryDelay: untyped({ minMs: 1000 }) });
@@ -251,7 +254,7 @@ test("a retry delay with one of its bounds keeps the other", async () => {
   expect(again).toHaveBeenCalledWith(expect.objectContaining({ attempt: 2 }));
 });
 
-test("a service's subscriber works on handlersMax messages at a time", async () => {
+test("runs up to handlersMax subscriber handlers concurrently", async () => {
   await using broker = new MemoryBroker();
   await using service = new Service(menu, soup, { broker, propagateMs: 0 });
   await using publisher = new NetworkClient({ broker });
@@ -266,7 +269,7 @@ test("a service's subscriber works on handlersMax messages at a time", async () 
   for (const done of waiting) done();
 });
 
-test("a publisher tells of a subscriber that is listed and gone", async () => {
+test("warns when a registered subscriber is unreachable", async () => {
   vi.spyOn(registry, "deregister").mockResolvedValue(undefined);
   const gone = new HttpBroker(registry);
   await gone.subscribe("t", () => {});
@@ -276,12 +279,12 @@ test("a publisher tells of a subscriber that is listed and gone", async () => {
   await expect.poll(() => warnings, patience).toContain("a subscriber misses a message");
 });
 
-test("a cached file is JSON with its byte-order mark too", async () => {
+test("parses cached JSON that starts with a byte order mark", async () => {
   await using cache = await GroupCache.start();
   expect(await cache.group("g", { load: () => "\uFEFF[1]" }).getJson("a")).toEqual([1]);
 });
 
-test("bytes of a cached reply may be changed by who gets them", async () => {
+test("keeps a cached reply intact when a caller modifies its bytes", async () => {
   const method = { name: "Get", requestType: KeyValue, responseType: KeyValue };
   const methods = {
     get: { ...method, requestStream: false, responseStream: false, options: {} },
@@ -298,7 +301,7 @@ test("bytes of a cached reply may be changed by who gets them", async () => {
   expect(get).toHaveBeenCalledOnce();
 });
 
-test("a subscription that is closed with messages waiting says how many are lost", async () => {
+test("reports how many buffered messages are lost when a subscription closes", async () => {
   await using broker = new HttpBroker(registry);
   let finish = () => {};
   const handler = vi.fn(() => new Promise<void>((resolve) => (finish = resolve)));
@@ -314,7 +317,7 @@ test("a subscription that is closed with messages waiting says how many are lost
   expect(warnings).toContain("Messages are lost, 2 of news: the subscription was closed");
 });
 
-test("a consumer stops while the store does not answer, and closes after it has failed", async () => {
+test("stops a consumer while the store is unresponsive, and closes it after a failure", async () => {
   const [topics, clock] = [new MemoryTopics(), new ManualClock()];
   const events = new Events({ topics, clock });
   vi.spyOn(topics, "open")
@@ -333,7 +336,7 @@ test("a consumer stops while the store does not answer, and closes after it has 
   await failed.close();
 });
 
-test("a service is found as soon as it has started, before the watch tells of it", async () => {
+test("finds a service as soon as it starts, before the watch reports it", async () => {
   vi.spyOn(registry, "watch").mockImplementation(() => new MemoryRegistry().watch());
   await using cached = new CachedRegistry(registry);
   await using caller = createClient(menu, { registry: cached });

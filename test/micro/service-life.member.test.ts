@@ -75,7 +75,7 @@ function callUnderLoad(client: OwnClient<NonNullable<(typeof contract)["types"]>
   };
 }
 
-test("five instances are replaced under load, and no call fails", async () => {
+test("replaces five instances under load without a failed call", async () => {
   const ids = ["a", "b", "c", "d", "e"];
   const services = new Map<string, Awaited<ReturnType<typeof startInstance>>>();
   for (const id of ids) services.set(id, await startInstance(`${id}1`));
@@ -94,7 +94,7 @@ test("five instances are replaced under load, and no call fails", async () => {
   expect(load.answers.size).toBe(10);
 });
 
-test("an instance that lost its lease is found again", async () => {
+test("registers an instance again after it loses its lease", async () => {
   await startInstance("a");
   const registry = openRegistry();
   const found = async () => (await registry.getService("greeter")).length;
@@ -106,7 +106,7 @@ test("an instance that lost its lease is found again", async () => {
   expect(leases).not.toContain(kv?.lease);
 });
 
-test("an instance that is not well leaves the registry until it is", async () => {
+test("deregisters an unhealthy instance until it recovers", async () => {
   let isWell = true;
   await startInstance("a", { check: () => isWell, checkMs: 20 });
   const registry = openRegistry();

@@ -55,7 +55,7 @@ async function shopFor(item, { catalog, orders }, state) {
   }
 }
 
-test("the shop loses no order, item, mail or new price while it is restarted", {
+test("loses no order, stock, mail or price change during a rolling restart", {
   timeout: patienceMs,
 }, async () => {
   const portal = await Portal.start({ memory: true });

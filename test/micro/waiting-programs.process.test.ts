@@ -25,7 +25,7 @@ function run(portal: Portal, body: string) {
   return child;
 }
 
-test("programs that wait live on, also while the server is away", async () => {
+test("keeps waiting programs alive, even while the server is down", async () => {
   await using portal = await Portal.start({ memory: true });
   await portal.client.lock("taken", { ttlMs: 600_000 });
   const bodies = [
@@ -50,7 +50,7 @@ test("programs that wait live on, also while the server is away", async () => {
   expect(children[0]?.exitCode).toBeNull();
 }, 60_000);
 
-test("a consumer that has no room waits for an event to come again", async () => {
+test("keeps a consumer at pendingMax alive until an event is redelivered", async () => {
   await using portal = await Portal.start({ memory: true });
   const child = run(
     portal,

@@ -34,7 +34,7 @@ afterEach(async () => {
 
 const asIs = (bytes: Buffer): Buffer => bytes;
 
-test("a grpc-js client calls endpoints of a service: messages, metadata, errors, streams", async () => {
+test("serves a grpc-js client: messages, metadata, errors and streams", async () => {
   const service = new EchoService();
   const listener = await transport.listen("127.0.0.1:0", service);
   const client = new Client(listener.address, credentials.createInsecure());
@@ -83,7 +83,7 @@ test("a grpc-js client calls endpoints of a service: messages, metadata, errors,
   expect(texts).toEqual(["one", "two"]);
 });
 
-test("the transport calls a grpc-js server: messages, metadata, errors, streams", async () => {
+test("calls a grpc-js server: messages, metadata, errors and streams", async () => {
   const server = new Server();
   const method = (name: string, isStream: boolean) => ({
     path: `/test.Echo/${name}`,

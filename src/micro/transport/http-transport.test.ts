@@ -39,7 +39,7 @@ function post(
   return fetch(url, { method: "POST", body, headers: { ...json, ...headers } });
 }
 
-test("a POST with JSON is a call, its headers come along both ways", async () => {
+test("serves a JSON POST as a call and passes headers both ways", async () => {
   const reply = await post("/test.Echo/echo", '{"name":"Ann"}', { "x-id": "5" });
   expect(reply.status).toBe(200);
   expect(reply.headers.get("content-type")).toBe("application/json");
@@ -52,7 +52,7 @@ test("a POST with JSON is a call, its headers come along both ways", async () =>
   });
 });
 
-test("cookies that HTTP/2 has cut are one line again", async () => {
+test("joins cookie headers that HTTP/2 has split", async () => {
   const client = http2.connect(`http://${listener.address}`);
   const cookie = ["a=1", "b=2"];
   const request = client.request({
@@ -69,7 +69,7 @@ test("cookies that HTTP/2 has cut are one line again", async () => {
   expect(applicationHeaders(["cookie", "a=1", "cookie", "b=2"])).toEqual(whole);
 });
 
-test("a service behind another transport is not taken for a broken one", async () => {
+test("suggests the right transport when the server uses another one", async () => {
   const other = await new TcpTransport().listen("127.0.0.1:0", service);
   const connection = new HttpTransport().dial(other.address);
   const head = { service: "test.Echo", endpoint: "echo", contentType: "application/json" };
@@ -79,7 +79,7 @@ test("a service behind another transport is not taken for a broken one", async (
   await other.close();
 });
 
-test("failures have a fitting status and say what is wrong as JSON", async () => {
+test("returns errors as JSON with a matching HTTP status", async () => {
   const failures: readonly [path: string, body: string, status: number, code: string][] = [
     ["/test.Echo/fail", "5", 404, "not_found"],
     ["/test.Echo/fail", "16", 401, "unauthenticated"],
@@ -100,7 +100,7 @@ test("failures have a fitting status and say what is wrong as JSON", async () =>
   expect([get.status, get.headers.get("allow")]).toEqual([405, "POST"]);
 });
 
-test("over HTTP/1.1 a stream is served when its request is complete", async () => {
+test("serves a stream over HTTP/1.1 once the request is complete", async () => {
   const message = (text: string) => [0, 0, 0, 0, text.length, ...Buffer.from(text)];
   const body = Uint8Array.from([...message("one"), ...message("two")]);
   const reply = await post("/test.Echo/chat", body, { "content-type": "application/connect+json" });
@@ -109,7 +109,7 @@ test("over HTTP/1.1 a stream is served when its request is complete", async () =
   expect([...new Uint8Array(await reply.arrayBuffer())]).toEqual([...body, ...end]);
 });
 
-test("a caller over HTTP/1.1 that goes away aborts its call", async () => {
+test("aborts the call when an HTTP/1.1 client disconnects", async () => {
   const [host, port] = listener.address.split(":");
   const socket = connect(Number(port), host);
   socket.write(
@@ -152,32 +152,29 @@ interface TextClient {
   deny(messages: AsyncIterable<unknown>): AsyncIterable<{ value: string }>;
 }
 
-test.each([true, false])(
-  "a Connect client calls a service (binary: %s)",
-  async (useBinaryFormat) => {
-    const transport = createConnectTransport({
-      baseUrl: `http://${listener.address}`,
-      httpVersion: "2",
-      useBinaryFormat,
-    });
-    const client = createClient(describeService(), transport) as unknown as TextClient;
-    expect((await client.echo({ value: "hello" })).value).toBe("hello");
-    if (useBinaryFormat) expect(service.heads[0]?.contentType).toBe("application/proto");
-    async function* messages() {
-      for (const value of ["one", "two"]) yield create(StringValueSchema, { value });
-    }
-    const texts: string[] = [];
-    for await (const { value } of client.chat(messages())) texts.push(value);
-    expect(texts).toEqual(["one", "two"]);
-    const denied = await errorOf(client.deny(messages())[Symbol.asyncIterator]().next());
-    expect(denied).toBeInstanceOf(ConnectError);
-    expect(denied).toMatchObject({ code: Code.FailedPrecondition, rawMessage: "not now" });
-    const crashed = await errorOf(client.crash({ value: "" }));
-    expect(crashed).toMatchObject({ code: Code.Internal, rawMessage: "internal error" });
-  },
-);
+test.each([true, false])("serves a Connect client (binary: %s)", async (useBinaryFormat) => {
+  const transport = createConnectTransport({
+    baseUrl: `http://${listener.address}`,
+    httpVersion: "2",
+    useBinaryFormat,
+  });
+  const client = createClient(describeService(), transport) as unknown as TextClient;
+  expect((await client.echo({ value: "hello" })).value).toBe("hello");
+  if (useBinaryFormat) expect(service.heads[0]?.contentType).toBe("application/proto");
+  async function* messages() {
+    for (const value of ["one", "two"]) yield create(StringValueSchema, { value });
+  }
+  const texts: string[] = [];
+  for await (const { value } of client.chat(messages())) texts.push(value);
+  expect(texts).toEqual(["one", "two"]);
+  const denied = await errorOf(client.deny(messages())[Symbol.asyncIterator]().next());
+  expect(denied).toBeInstanceOf(ConnectError);
+  expect(denied).toMatchObject({ code: Code.FailedPrecondition, rawMessage: "not now" });
+  const crashed = await errorOf(client.crash({ value: "" }));
+  expect(crashed).toMatchObject({ code: Code.Internal, rawMessage: "internal error" });
+});
 
-test("long requests take turns, so that more can be asked at once than a server holds", async () => {
+test("queues large requests, so that together they can exceed the server's memory budget", async () => {
   const roomy = await new HttpTransport().listen("127.0.0.1:0", service);
   const connection = new HttpTransport().dial(roomy.address);
   const body = Buffer.alloc(4_000_000);

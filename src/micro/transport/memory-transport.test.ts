@@ -11,7 +11,7 @@ import { Status } from "../../base/status.ts";
 import { patience } from "../../base/testing/patience.ts";
 import { MemoryTransport } from "./memory-transport.ts";
 
-test("addresses can be cut off, healed, and lose their connections", async () => {
+test("can cut and heal an address and drop its connections", async () => {
   const transport = new MemoryTransport();
   const service = new EchoService();
   const listener = await transport.listen("node:0", service);
@@ -38,7 +38,7 @@ test("addresses can be cut off, healed, and lose their connections", async () =>
   await listener.close();
 });
 
-test("an address is taken once", async () => {
+test("rejects a second listener on the same address", async () => {
   const transport = new MemoryTransport();
   const listener = await transport.listen("node:5", new EchoService());
   await expect(transport.listen("node:5", new EchoService())).rejects.toThrow("it is taken");

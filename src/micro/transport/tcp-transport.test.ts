@@ -90,14 +90,14 @@ async function expectService(): Promise<void> {
   await connection.close();
 }
 
-test("whoever speaks another protocol is cut off", async () => {
+test("disconnects a client that uses another protocol", async () => {
   const peer = await dialRaw();
   peer.socket.write("POST /test.Echo/echo HTTP/1.1\r\nhost: x\r\ncontent-length: 0\r\n\r\n");
   await vi.waitFor(() => expect(peer.isClosed()).toBe(true), patience);
   await expectService();
 });
 
-test("a server that speaks another protocol has executed nothing", async () => {
+test("reports a call as not executed if the server uses another protocol", async () => {
   const server = createServer((socket) => {
     socket.on("error", () => undefined);
     socket.end("SSH-2.0-OpenSSH_9.9\r\n");
@@ -114,7 +114,7 @@ test("a server that speaks another protocol has executed nothing", async () => {
   expect(transport.wasNotExecuted(error)).toBe(true);
 });
 
-test("a server that is silent for long is asked, and given up when it does not answer", async () => {
+test("pings a silent server and disconnects if it does not respond", async () => {
   const chunks: Buffer[] = [];
   const server = createServer((socket) => {
     socket.on("error", () => undefined);
@@ -141,7 +141,7 @@ test("a server that is silent for long is asked, and given up when it does not a
   expect(Buffer.concat(chunks).includes(frame(FrameKind.ping, 0))).toBe(true);
 });
 
-test("malformed heads fail their call, not the connection", async () => {
+test("fails only the call, not the connection, for a malformed head", async () => {
   const peer = await dialRaw();
   const before = peer.received().length;
   const heads = [Buffer.alloc(3), Buffer.alloc(12, 0xff), Buffer.alloc(12), Buffer.from("x")];
@@ -161,7 +161,7 @@ test("malformed heads fail their call, not the connection", async () => {
   ).toHaveLength(5);
 });
 
-test("random frames harm nobody", async () => {
+test("keeps serving after random frames", async () => {
   const frames = array(
     tuple(integer({ min: 0, max: 14 }), constantFrom(0, 1, 2), uint8Array({ maxLength: 40 })),
     { minLength: 1, maxLength: 30 },
@@ -180,7 +180,7 @@ test("random frames harm nobody", async () => {
   await expectService();
 });
 
-test("a stream that sends more than it may is ended, one that keeps to it is not", async () => {
+test("ends a stream that exceeds its flow-control window", async () => {
   const peer = await dialRaw();
   peer.socket.write(frame(FrameKind.open, 1, encodeHead(headOf("sink"), 60_000)));
   const message = frame(FrameKind.message, 1, Buffer.alloc(10_000));
@@ -192,7 +192,7 @@ test("a stream that sends more than it may is ended, one that keeps to it is not
   await expectService();
 });
 
-test("who does not read its replies is not read either", async () => {
+test("stops reading from a client that does not read its replies", async () => {
   const peer = await dialRaw();
   peer.socket.pause();
   const head = encodeHead(headOf("large"), Number.POSITIVE_INFINITY);
@@ -208,7 +208,7 @@ test("who does not read its replies is not read either", async () => {
   await vi.waitFor(() => expect(service.heads).toHaveLength(sent + 1), patience);
 });
 
-test("replies that nobody reads are given up when they are too many", async () => {
+test("fails calls when too many reply bytes are unread", async () => {
   const peer = await dialRaw();
   peer.socket.pause();
   const head = encodeHead(headOf("large"), Number.POSITIVE_INFINITY);
@@ -224,7 +224,7 @@ test("replies that nobody reads are given up when they are too many", async () =
   }, patience);
 });
 
-test("a reply for nobody and a hello that comes twice are passed over by callers", async () => {
+test("ignores a reply with an unknown id and a repeated hello", async () => {
   const server = createServer((socket) => {
     socket.on("error", () => undefined);
     socket.write(frame(FrameKind.hello, 0, protocolName));
