@@ -20,7 +20,9 @@ export async function list(run: CommandRun): Promise<void> {
   );
   if (isJson(run)) return printJson(run, { agents });
   if (agents.length > 0) return run.cli.print(agentTable(agents, screenOf(run)));
-  run.cli.note(run.cli.spell("There are no agents yet: `portal agent` makes this machine one"));
+  run.cli.note(
+    run.cli.spell("No agents are registered. Run `portal agent` to start one on this machine."),
+  );
 }
 
 export async function show(run: CommandRun, words: string[]): Promise<void> {
@@ -48,8 +50,11 @@ export async function drain(run: CommandRun, words: string[], flags: DrainFlags)
   });
   if (isJson(run)) return printJson(run, agent ?? { name });
   const count = agent?.instances.length ?? 0;
-  const moving = count === 0 ? "it has none" : `${count} instances move elsewhere`;
+  const moving =
+    count === 0
+      ? "it has no instances to move"
+      : `moving ${count} ${count === 1 ? "instance" : "instances"} to other agents`;
   await run.cli.print(
-    off ? `${name}: may have work again\n` : `${name}: gets no more work; ${moving}\n`,
+    off ? `${name}: accepts instances again\n` : `${name}: accepts no new instances; ${moving}\n`,
   );
 }

@@ -36,8 +36,8 @@ export function workerText(worker: WorkerView, reasons: readonly string[], scree
   const { colors, now } = screen;
   const { spec, generation, changedAt, changedBy, ready, wanted, status, nextRunAt } = worker;
   const facts: [string, string | undefined][] = [
-    ["runs", commandOf(worker)],
-    ["in", spec.directory],
+    ["command", commandOf(worker)],
+    ["directory", spec.directory],
     ["schedule", spec.schedule && `${spec.schedule.cron} (${spec.schedule.timeZone})`],
     ["next run", nextRunAt === undefined ? undefined : new Date(nextRunAt).toISOString()],
     [
@@ -102,7 +102,7 @@ export function historyTable({ generations }: HistoryView, screen: Screen): stri
     one.by,
     [one.reason, ...one.changes].join("; "),
   ]);
-  return plainTable(["GENERATION", "WHEN", "BY", "WHAT"], rows, screen);
+  return plainTable(["GENERATION", "WHEN", "BY", "CHANGES"], rows, screen);
 }
 
 export function jobTable(
@@ -124,7 +124,7 @@ export function jobTable(
         message,
       ]),
   ]);
-  return plainTable(["RUN", "STATE", "AGENT", "STARTED", "TOOK", "MESSAGE"], rows, screen);
+  return plainTable(["RUN", "STATE", "AGENT", "STARTED", "DURATION", "MESSAGE"], rows, screen);
 }
 
 /**

@@ -91,7 +91,7 @@ async function runHere(
     return code ?? exitCodeOf(signal);
   } catch (error) {
     const { message } = error as Error;
-    const hint = "this is tried on this machine, and with --remote on an agent";
+    const hint = "the command runs on this machine; pass --remote to run it on an agent";
     throw new CommandError(
       127,
       error instanceof StatusError ? message : `Cannot start: ${message}`,
@@ -134,8 +134,8 @@ async function runAsJob(
   if ((await readClusterState(store)).agents.size === 0) {
     throw new CommandError(
       ExitCode.error,
-      "there is no agent to run it",
-      "`portal agent` starts one",
+      "no agent is registered to run the command",
+      "start one with `portal agent`",
     );
   }
   const created = await createWorker(author, job);
@@ -157,7 +157,7 @@ async function runAsJob(
     const isInterrupted =
       failure instanceof CommandError && failure.exitCode === ExitCode.interrupted;
     if (failure && !isInterrupted) throw new CommandError(ExitCode.error, failure.message);
-    throw new CommandError(ExitCode.interrupted, "interrupted: the command is being ended");
+    throw new CommandError(ExitCode.interrupted, "interrupted; stopping the command");
   } finally {
     await deleteWorker(author, name);
   }

@@ -1,4 +1,4 @@
-// biome-ignore-all lint/suspicious/noTemplateCurlyInString: the formats have variables of that form.
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: the imported formats use this syntax for variables.
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -88,7 +88,7 @@ describe("pm2", () => {
     const fields = { env: { A: 1, B: 1 }, env_live: { B: 2 }, watch: true, novel: 1 };
     const { spec, said } = await app(fields, "--profile", "live");
     expect(spec.environment).toMatchObject({ A: "1", B: "2" });
-    expect(said).toMatch(/not taken: watch.*not taken: novel/);
+    expect(said).toMatch(/ignored: watch.*ignored: novel/);
     expect((await app(fields, "--profile", "life")).err).toContain("no app has env_life");
   });
 
@@ -145,7 +145,7 @@ stderr_logfile=%(ENV_UNSET)s/a.log`,
     logs: { maxBytes: 1_048_576, stderrApart: true },
   });
   expect(workers[0].isStopped).toBe(true);
-  expect(said).toContain("not taken: stderr_logfile");
+  expect(said).toContain("ignored: stderr_logfile");
 });
 
 describe("systemd", () => {
@@ -165,7 +165,7 @@ describe("systemd", () => {
       stop: { timeoutMs: 65_000, wholeGroup: true },
       resources: { cpuMax: 0.5 },
     });
-    expect(said).toContain("ProtectHome (it runs WITHOUT");
+    expect(said).toContain("ProtectHome (the worker runs WITHOUT");
   });
 
   test("does not start a service with a timer immediately, even if the timer is unsupported", async () => {
@@ -248,17 +248,17 @@ test.each([
 });
 
 test.each([
-  ["a.txt", "hello", "cannot tell whose file"],
+  ["a.txt", "hello", "cannot detect the format"],
   ["a.hcl", 'job "a" {\n}', "is a Nomad job"],
-  ["Procfile", "", "there is no program"],
-  ["a.js", "throw new Error('no')", "running it failed: Error: no"],
+  ["Procfile", "", "no programs were found"],
+  ["a.js", "throw new Error('no')", "executing the file failed: Error: no"],
   ["a.json", '{"apps": [{"script": "a.js"', "neither JSON nor YAML"],
-  ["a.json", '[{"script": "a.js"}, {"script": "a.py"}]', 'both be called "a"'],
+  ["a.json", '[{"script": "a.js"}, {"script": "a.py"}]', 'both be named "a"'],
   ["a.conf", '[program:a]\ncommand=a "b', "is not closed"],
   ["a.conf", "[program:a]\ncommand=%(ENV_NO)s", "set NO for the import"],
-  ["a.conf", "[program:a]\ncommand=a\nnumprocs=many", 'numprocs can not be "many"'],
-  ["a.service", "[Service]\nType=forking\nExecStart=/a", "goes into the background"],
-  ["a.yml", "services:\n  a:\n    image: ${NO:?say which}", "NO is needed: say which"],
+  ["a.conf", "[program:a]\ncommand=a\nnumprocs=many", 'numprocs has the invalid value "many"'],
+  ["a.service", "[Service]\nType=forking\nExecStart=/a", "Type=forking is not supported"],
+  ["a.yml", "services:\n  a:\n    image: ${NO:?say which}", "NO is required: say which"],
 ])("rejects %s containing %j", async (name, text, message) => {
   const { exitCode, err } = await imported({ [name]: text });
   expect(err).toContain(message);

@@ -53,7 +53,7 @@ export async function takeOver(
   const notes = files.flatMap(({ file, notes: own }) => own.map((note) => `${file}: ${note}`));
   if (drafts.length === 0) {
     const names = files.map(({ file }) => file).join(", ");
-    throw badArguments([`there is no program in ${names}`, ...notes].join("\n  "));
+    throw badArguments([`no programs were found in ${names}`, ...notes].join("\n  "));
   }
   const checked = checkedWorkers(drafts, flags);
   const { workers, refused } = checked;
@@ -83,15 +83,15 @@ async function refuseClashes({ store }: Author, workers: readonly ImportedWorker
   if (others.length === 0) return;
   throw new CommandError(
     ExitCode.error,
-    `nothing was imported: other workers are called ${others.join(", ")} already`,
-    "--replace changes those; --prefix gives the new ones other names",
+    `nothing was imported because different workers already have these names: ${others.join(", ")}`,
+    "pass --replace to update them, or --prefix to import under other names",
   );
 }
 
 function outcomeText(applied: Applied): string {
   const { stopped, spec } = applied.record;
   if (applied.existed || !stopped) return appliedText(applied);
-  return `created, and waits for \`portal worker start ${spec.name}\``;
+  return `created but not started; run \`portal worker start ${spec.name}\``;
 }
 
 /**
@@ -114,10 +114,10 @@ function report(
   if (!applied) return run.cli.print(asComments(notes) + workers.map(asYaml).join("---\n"));
   const lines = views.flatMap(({ spec, notes: own, outcome }) => [
     `${spec.name}: ${outcome}`,
-    `  runs ${spec.count === 1 ? "" : `${spec.count} times: `}${commandOf({ spec })}`,
+    `  runs ${spec.count === 1 ? "" : `${spec.count} instances of `}${commandOf({ spec })}`,
     ...(spec.directory ? [`  in ${spec.directory}`] : []),
     ...(spec.schedule
-      ? [`  by the schedule ${spec.schedule.cron} (${spec.schedule.timeZone})`]
+      ? [`  on the schedule ${spec.schedule.cron} (${spec.schedule.timeZone})`]
       : []),
     ...own.map((note) => `  ${note}`),
   ]);
@@ -126,7 +126,7 @@ function report(
 
 function asYaml({ written, notes, isStopped }: ImportedWorker): string {
   const comments = asComments(
-    isStopped ? [...notes, "is not to start by itself, so count is 0"] : notes,
+    isStopped ? [...notes, "count is 0 because the program does not start automatically"] : notes,
   );
   return comments + stringify(isStopped ? { ...written, count: 0 } : written, { lineWidth: 0 });
 }

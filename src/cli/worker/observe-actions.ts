@@ -36,8 +36,8 @@ export async function logs(run: CommandRun, words: string[], flags: LogFlags): P
   const { follow = false, lines = 100, all, agent, stdout = false, stderr = false } = flags;
   if (lines > maxLines) {
     throw badArguments(
-      `--lines: ${lines} are too many`,
-      `${maxLines} come at most; --all gives all that is kept`,
+      `--lines: ${lines} is too large`,
+      `the maximum is ${maxLines}; use --all to show all retained lines`,
     );
   }
   if (flags.list) return listLogs(run, name);

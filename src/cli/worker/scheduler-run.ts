@@ -39,7 +39,10 @@ export async function withAuthor<Result>(
 export function onlyName(words: readonly string[], what: string, example: string): string {
   const [name, ...others] = words;
   if (name !== undefined && others.length === 0) return name;
-  throw badArguments(name === undefined ? `${what} is missing` : `one ${what} at a time`, example);
+  throw badArguments(
+    name === undefined ? `${what} is missing` : `specify only one ${what}`,
+    example,
+  );
 }
 
 function userName(): string {

@@ -44,7 +44,7 @@ export async function set(run: CommandRun, words: string[], flags: SetFlags): Pr
   ];
   const hasRun = command.length > 0 || flags.shell || flags.module;
   if (!hasRun && !apart && !flags.threads && edits.length + unset.length === 0) {
-    throw badArguments("what is to change?", example);
+    throw badArguments("no changes were specified", example);
   }
   await withAuthor(run, async (author) => {
     let fields: string[] = [];
@@ -61,7 +61,7 @@ export async function set(run: CommandRun, words: string[], flags: SetFlags): Pr
       // The count is missing only after `--unset count`, which restores the default.
       return withCount(specOfRequest(check(createRequestSchema, request, "The worker"), name));
     });
-    const done = changed.isNew ? `changed ${fields.join(", ")}` : "so already";
+    const done = changed.isNew ? `changed ${fields.join(", ")}` : "unchanged";
     await tell(run, author, [[changed, done]], flags);
   });
 }
@@ -82,11 +82,11 @@ function editOfPair(pair: string): Edit {
   if (!key || text === undefined) {
     throw badArguments(
       `"${pair}" is not KEY=VALUE`,
-      `a new command stands behind "--": ${example}`,
+      `to change the command, put it after "--": ${example}`,
     );
   }
   if (/^(command|cpu|memory|cwd|instances)$/.test(key)) {
-    const hint = `\`portal worker set --help\` lists the flags; a variable of that name is -e ${pair}`;
+    const hint = `\`portal worker set --help\` lists the flags; to set a variable with that name, use -e ${pair}`;
     throw badArguments(`a worker has no field "${key}"`, hint);
   }
   const path = pathOf(key);

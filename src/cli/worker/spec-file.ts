@@ -42,8 +42,8 @@ export function readForeignFile(
     // A syntax error may be why detection failed. Parsing the file reports it.
     if (/\.(json|ya?ml)$/i.test(file)) parseData(text);
     throw badArguments(
-      `cannot tell whose file ${file} is`,
-      `say it with --format (${Object.keys(importers).join(", ")}); Portal's own are for \`portal worker apply\``,
+      `cannot detect the format of ${file}`,
+      `pass --format (${Object.keys(importers).join(", ")}), or use \`portal worker apply\` for Portal's own files`,
     );
   });
 }
@@ -62,7 +62,7 @@ async function read<Content>(file: string, io: CliIo, parse: (text: string) => C
     const bytes =
       file === "-" ? await readAll(io.stdin) : (readBytes(file) ?? readBytes(templateOf(file)));
     if (!bytes) throw badArguments(`cannot read ${file}: there is no such file`);
-    if (bytes.length > maxFileBytes) throw badArguments(`${file} is longer than 4 MiB`);
+    if (bytes.length > maxFileBytes) throw badArguments(`${file} is larger than 4 MiB`);
     return parseTextFile(bytes, file, parse);
   } catch (error) {
     if (error instanceof EncodingError) throw badArguments(error.message);
@@ -78,8 +78,8 @@ function importText(file: string, text: string, { env }: CliIo, options: ImportO
   if (format) return { file, format, ...importers[format](source) };
   if (!/^job\s+"[^"\n]+"\s*\{/m.test(text)) return undefined;
   throw badArguments(
-    `${file} is a Nomad job, which Portal does not read`,
-    "make a worker of each task; `portal worker create --help` lists the flags",
+    `${file} is a Nomad job, which Portal cannot import`,
+    "create a worker for each task; `portal worker create --help` lists the flags",
   );
 }
 
@@ -90,7 +90,7 @@ function parseOwn(file: string, text: string): unknown[] {
     keepSpelling(document);
     return (document.toJS({ maxAliasCount: 100 }) as unknown) ?? [];
   });
-  if (workers.length === 0) throw badArguments(`${file} has no worker in it`);
+  if (workers.length === 0) throw badArguments(`${file} contains no workers`);
   return workers;
 }
 

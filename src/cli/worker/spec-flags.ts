@@ -61,50 +61,76 @@ export function addSpecFlags(command: Command): Command {
   };
   const choice = (flags: string, help: string, choices: readonly string[]) =>
     command.addOption(new Option(flags, help).choices(choices));
-  add("-n, --count <number>", "how many instances (default: 1)", whole("count"));
-  add("--module", "the command is a Node module, run in threads");
-  add("--threads <number>", "with --module: threads of each instance", whole("threads"));
-  add("--shell", "the command is one line for the shell");
-  add("--job", "it ends, and is done when it has succeeded");
-  add("--schedule <cron>", 'a job that runs by the clock, e.g. "*/5 * * * *"');
-  add("--time-zone <name>", "of --schedule, e.g. Europe/Berlin (default: UTC)");
-  choice("--overlap <what>", "a run is due while the last one goes on", [
+  add("-n, --count <number>", "number of instances (default: 1)", whole("count"));
+  add("--module", "run the command as a Node.js module in threads");
+  add("--threads <number>", "threads per instance, with --module", whole("threads"));
+  add("--shell", "run the command as a shell command line");
+  add("--job", "run to completion instead of continuously");
+  add("--schedule <cron>", 'run as a job on a cron schedule, e.g. "*/5 * * * *"');
+  add("--time-zone <name>", "time zone for --schedule, e.g. Europe/Berlin (default: UTC)");
+  choice("--overlap <policy>", "what to do if the previous run is still active", [
     "skip",
     "allow",
     "replace",
   ]);
-  add("--cwd <folder>", "where it runs (default: here, when the cluster is on this machine)");
-  add("--run-as <user>", "as which user; agents that run as root can do that");
-  add("-e, --env <name=value>", "a variable; without =value as it is here", pairs("env"));
+  add(
+    "--cwd <directory>",
+    "working directory (default: the current directory, if the cluster is local)",
+  );
+  add("--run-as <user>", "user to run as; requires an agent that runs as root");
+  add(
+    "-e, --env <name=value>",
+    "set an environment variable; without =value, copy it from the current environment",
+    pairs("env"),
+  );
   add(
     "--env-file <file>",
-    "variables from lines of NAME=value, read now",
+    "read environment variables from a file of NAME=value lines, once",
     (file, before?: string[]) => [...(before ?? []), file],
   );
-  add("--secret <name=key>", "a variable with the value of a key, shown nowhere", pairs("secret"));
-  add("--config <name=key>", "the same, and the worker is told of changes", pairs("config"));
-  add("-l, --label <name=value>", "only on agents with this label", pairs("label"));
-  add("--cpu <cores>", "set aside for each instance, e.g. 0.5", number("cpu"));
-  add("--cpu-max <cores>", "slowed down when it uses more", number("cpu-max"));
-  add("--memory <size>", "set aside for each instance, e.g. 256MiB", size("memory"));
-  add("--memory-max <size>", "restarted when it uses more", size("memory-max"));
-  add("--apart", "never two of it on one machine");
-  add("--depends-on <names>", "start when these workers are ready, or done", list);
-  add("--priority <number>", "higher ones get a place first", whole("priority"));
-  choice("--restart <when>", "when it has ended", ["always", "on-failure", "never"]);
-  add("--ready-http <url>", "ready when this answers");
-  add("--ready-tcp <host:port>", "ready when something listens there");
-  add("--ready-message", "ready when it says so itself, by portal-kv/worker");
-  add("--live-http <url>", "restarted when this answers no more");
+  add(
+    "--secret <name=key>",
+    "set a variable to the value of a key, without revealing it",
+    pairs("secret"),
+  );
+  add(
+    "--config <name=key>",
+    "set a variable to the value of a key, and notify the worker when it changes",
+    pairs("config"),
+  );
+  add("-l, --label <name=value>", "run only on agents with this label", pairs("label"));
+  add("--cpu <cores>", "cores to reserve for each instance, e.g. 0.5", number("cpu"));
+  add("--cpu-max <cores>", "CPU limit; an instance is throttled above it", number("cpu-max"));
+  add("--memory <size>", "memory to reserve for each instance, e.g. 256MiB", size("memory"));
+  add("--memory-max <size>", "memory limit; an instance is restarted above it", size("memory-max"));
+  add("--apart", "run at most one instance on each machine");
+  add("--depends-on <names>", "start only after these workers are ready or done", list);
+  add("--priority <number>", "workers with a higher priority are placed first", whole("priority"));
+  choice("--restart <policy>", "when to restart an instance that exits", [
+    "always",
+    "on-failure",
+    "never",
+  ]);
+  add("--ready-http <url>", "mark an instance as ready when this URL responds");
+  add("--ready-tcp <host:port>", "mark an instance as ready when this address accepts connections");
+  add("--ready-message", "mark an instance as ready when it reports so through portal-kv/worker");
+  add("--live-http <url>", "restart an instance when this URL stops responding");
   add(
     "--stop-timeout <duration>",
-    "killed so long after it was asked to end",
+    "time to wait after the stop signal before killing an instance",
     duration("stop-timeout"),
   );
-  add("--stop-whole-group", "its children get the signal to end at the same time");
-  add("--stderr-apart", "standard error has a log of its own");
-  choice("--update <order>", "how instances are replaced", ["stop-first", "start-first"]);
-  add("--max-parallel <number>", "how many are replaced at a time", whole("max-parallel"));
+  add("--stop-whole-group", "also send the stop signal to child processes");
+  add("--stderr-apart", "write standard error to a separate log");
+  choice("--update <order>", "order in which an update replaces instances", [
+    "stop-first",
+    "start-first",
+  ]);
+  add(
+    "--max-parallel <number>",
+    "number of instances that an update replaces at a time",
+    whole("max-parallel"),
+  );
   return command;
 }
 
@@ -203,10 +229,13 @@ export function settingsOfFlags(
 export function runOf(words: readonly string[], flags: SpecFlags): CreateRequest["run"] {
   const [first, ...rest] = words;
   if (first === undefined) {
-    throw badArguments("what is to run?", "portal worker create demo -- node server.js");
+    throw badArguments(
+      "the command to run is missing",
+      "portal worker create demo -- node server.js",
+    );
   }
   if (flags.threads !== undefined && !flags.module) {
-    throw badArguments("--threads is for --module", "--count is how many processes there are");
+    throw badArguments("--threads requires --module", "use --count to run several processes");
   }
   if (flags.shell) return { shell: words.join(" ") };
   if (!flags.module) return { command: [...words] };
@@ -218,7 +247,8 @@ function withOwn(pairs: Pairs, env: Readonly<Record<string, string | undefined>>
   const values = Object.entries(pairs).map(([name, value]) => {
     if (value !== "\0") return [name, value];
     const own = env[name];
-    if (own === undefined) throw badArguments(`--env ${name}: there is no such variable here`);
+    if (own === undefined)
+      throw badArguments(`--env ${name}: the variable is not set in the current environment`);
     return [name, own];
   });
   return Object.fromEntries(values);
@@ -277,9 +307,6 @@ export function duration(flag: string) {
   return (text: string): number => {
     const ms = parseDurationMs(text);
     if (ms !== undefined) return Math.round(ms);
-    throw badArguments(
-      `--${flag}: "${text}" is not a duration`,
-      "write it like 500ms, 5s or 1m30s",
-    );
+    throw badArguments(`--${flag}: "${text}" is not a duration`, "e.g. 500ms, 5s or 1m30s");
   };
 }

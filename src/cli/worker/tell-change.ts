@@ -58,7 +58,7 @@ export async function waitIfAsked(
 }
 
 export function appliedText({ isNew, existed }: Applied): string {
-  if (!isNew) return "there already, just so";
+  if (!isNew) return "unchanged";
   return existed ? "changed" : "created";
 }
 

@@ -12,7 +12,7 @@ const WIDTH = 40;
 
 export function usageText(usage: UsageView, span: UsageSpan, screen: Screen): string {
   const missing = usage.missing
-    .map((agent) => `Agent "${agent}" does not answer: its part is missing.\n`)
+    .map((agent) => `Agent "${agent}" did not respond, so its usage is not included.\n`)
     .join("");
   if (usage.cpuUsed.every((value) => value === null)) {
     return (
@@ -24,7 +24,7 @@ export function usageText(usage: UsageView, span: UsageSpan, screen: Screen): st
     ["memory", ...cellsOf(usage.memoryBytes, (bytes) => humanBytes(Math.round(bytes)))],
   ];
   return (
-    plainTable(["", `LAST ${span.toUpperCase()}`, "LAST", "MEAN", "MOST"], rows, screen) + missing
+    plainTable(["", `LAST ${span.toUpperCase()}`, "LAST", "MEAN", "MAX"], rows, screen) + missing
   );
 }
 

@@ -192,7 +192,7 @@ class ChangeWait {
     const error = (message: string, hint: string) =>
       new CommandError(ExitCode.error, message, hint);
     const words = lastWordsText(worker?.lastWords).trimEnd();
-    const history = `\`portal worker history ${name}\` shows what runs now, and what was tried`;
+    const history = `\`portal worker history ${name}\` shows the current and earlier generations`;
     if (outcome.state === "rolled-back") {
       return error(`${name} was rolled back: ${outcome.reason}${words}`, history);
     }
@@ -208,7 +208,7 @@ class ChangeWait {
     const title = `${name} ${outcome.state === "failed" ? "has failed" : late}`;
     return error(
       [title, ...(worker ? this.#reasons(worker) : [])].join("\n  ") + words,
-      `\`portal worker logs ${name}\` shows what it printed; \`portal worker show ${name}\` how it fares`,
+      `\`portal worker logs ${name}\` shows its output, and \`portal worker show ${name}\` shows its status`,
     );
   }
 

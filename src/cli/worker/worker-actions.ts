@@ -51,10 +51,7 @@ export async function create(
   flags: SpecFlags & WaitFlags,
 ): Promise<void> {
   if (name === undefined) {
-    throw badArguments(
-      "how is the worker to be called?",
-      "portal worker create demo -- node server.js",
-    );
+    throw badArguments("the worker name is missing", "portal worker create demo -- node server.js");
   }
   const isLocal = run.globals.endpoints.every(isThisMachine);
   const request = requestOfFlags(name, command, flags, run.cli.io.env, isLocal);
@@ -68,7 +65,7 @@ export async function create(
   await withAuthor(run, async (author) => {
     const spec = specOfRequest(check(createRequestSchema, request, "The worker"));
     const changed = await createWorker(author, spec);
-    const done = changed.isNew ? "created" : "there already, just so";
+    const done = changed.isNew ? "created" : "unchanged";
     await tell(run, author, [[changed, done]], flags);
   });
 }
@@ -129,7 +126,7 @@ export async function rollBack(run: CommandRun, words: string[], flags: WaitFlag
   const [name, text, ...others] = words;
   if (name === undefined || !/^\d{0,9}$/.test(text ?? "") || others.length > 0) {
     const hint = "portal worker roll-back demo 3; `portal worker history demo` lists generations";
-    throw badArguments("roll-back needs a worker, and perhaps a generation", hint);
+    throw badArguments("roll-back takes a worker and an optional generation number", hint);
   }
   const generation = text ? Number(text) : undefined;
   await change(run, flags, "rolling back", (author) => rollBackWorker(author, name, generation));
@@ -139,7 +136,7 @@ export async function remove(run: CommandRun, words: string[], flags: WaitFlags)
   const name = onlyName(words, "worker", "portal worker delete demo");
   await withAuthor(run, async (author) => {
     const deleted = await deleteWorker(author, name);
-    if (!isJson(run)) await run.cli.print(`${name}: deleted; its instances are ending\n`);
+    if (!isJson(run)) await run.cli.print(`${name}: deleted; its instances are stopping\n`);
     await waitIfAsked(run, author, [{ deleted }], flags);
     if (isJson(run)) await printJson(run, { name, deleted: true });
   });
@@ -152,7 +149,9 @@ export async function list(run: CommandRun): Promise<void> {
   if (isJson(run)) return printJson(run, { workers });
   if (workers.length > 0) return run.cli.print(workerTable(workers, screenOf(run)));
   run.cli.note(
-    run.cli.spell("There are no workers yet: portal worker create demo -- node server.js"),
+    run.cli.spell(
+      "No workers exist yet. To create one, run: portal worker create demo -- node server.js",
+    ),
   );
 }
 
@@ -179,7 +178,7 @@ export async function why(run: CommandRun, words: string[]): Promise<void> {
   const reasons =
     view.reasons.map((reason) => `${spelled(run, reason)}\n`).join("") +
     lastWordsText(view.lastWords);
-  await run.cli.print(events ? `${reasons}\nWhat happened last:\n${events}` : reasons);
+  await run.cli.print(events ? `${reasons}\nRecent events:\n${events}` : reasons);
 }
 
 export async function history(run: CommandRun, words: string[]): Promise<void> {
@@ -210,7 +209,7 @@ async function change(
 ): Promise<void> {
   await withAuthor(run, async (author) => {
     const changed = await act(author);
-    await tell(run, author, [[changed, changed.isNew ? done : "so already"]], flags);
+    await tell(run, author, [[changed, changed.isNew ? done : "unchanged"]], flags);
   });
 }
 
@@ -234,8 +233,8 @@ export async function schema(run: CommandRun, words: string[]): Promise<void> {
   const found = jsonSchemaOf(kind);
   if (found === undefined) {
     throw badArguments(
-      `there is no kind "${kind}"`,
-      `one of ${Object.keys(recordSchemas).join(", ")}`,
+      `unknown record kind "${kind}"`,
+      `use one of ${Object.keys(recordSchemas).join(", ")}`,
     );
   }
   run.cli.print(JSON.stringify(found, undefined, 2));

@@ -33,7 +33,7 @@ test("creates, changes, rolls back and deletes a worker without a Transfer serve
   expect((await run("worker scale demo 5")).out).toBe("demo: scaled to 5\n");
   const yaml = "name: demo\ncount: 5\nrun:\n  command: [node, y.js]\n";
   expect((await run("worker apply -", yaml)).out).toBe("demo: changed\n");
-  expect((await run("worker apply -", yaml)).out).toBe("demo: there already, just so\n");
+  expect((await run("worker apply -", yaml)).out).toBe("demo: unchanged\n");
   expect((await run("worker roll-back demo")).out).toBe("demo: rolling back\n");
   expect((await run("worker history demo")).out).toContain("rolled back to 1");
   const list = await run("worker list");
@@ -60,11 +60,11 @@ test("changes no worker if any worker in the file is invalid", async () => {
 });
 
 test.each([
-  ["worker create", "how is the worker to be called?"],
-  ["worker create a", "what is to run?"],
-  ["worker create a --threads 3 -- ls", "--threads is for --module"],
+  ["worker create", "the worker name is missing"],
+  ["worker create a", "the command to run is missing"],
+  ["worker create a --threads 3 -- ls", "--threads requires --module"],
   ["worker create a --memory much -- ls", "is not a size"],
-  ["worker create a -e NOT_THERE -- ls", "there is no such variable here"],
+  ["worker create a -e NOT_THERE -- ls", "is not set in the current environment"],
   ["worker create a --secret b -- ls", "is not name=value"],
   ["worker create a --schedule nonsense -- ls", "schedule.cron"],
   ["worker scale a", "needs a worker and a number"],
@@ -95,7 +95,7 @@ test("set changes only the named fields", async () => {
     resources: { ...before.resources, memoryBytesMax: 2 ** 30 },
     checks: { ...before.checks, ready: { ...before.checks.ready, probe: { message: "ready" } } },
   });
-  expect((await run("worker set edit A=007")).out).toBe("edit: so already\n");
+  expect((await run("worker set edit A=007")).out).toBe("edit: unchanged\n");
   expect((await run("worker set edit stop.nothing=1")).err).toContain("unknown field");
   expect((await run("worker set edit --unset Z")).err).toContain("edit has no Z");
   await Promise.all([run("worker set edit X=1"), run("worker set edit --env-file -", "Y='a b'")]);
@@ -117,7 +117,7 @@ test("import does not overwrite a worker without --replace, and its dry run can 
   expect((await run("worker show first")).exitCode).toBe(1);
   expect((await run("worker apply -", file)).out).toMatch(/^first: created\n.*second: changed/s);
   const { out } = await run("worker apply -", (await run("worker import - --dry-run", file)).out);
-  expect(out).toBe("first: there already, just so\nsecond: there already, just so\n");
+  expect(out).toBe("first: unchanged\nsecond: unchanged\n");
 });
 
 test("recognizes Portal's own file even if its strings resemble another format", async () => {
@@ -147,7 +147,7 @@ test.each<[string, (command: string, count?: number) => string]>([
   await run("worker scale kept 4");
   await run("worker stop kept");
   const again = await run(`worker ${line.replace(" --replace", "")}`, file("one"));
-  expect(again.out).toContain("kept: there already");
+  expect(again.out).toContain("kept: unchanged");
   expect((await run(`worker ${line}`, file("two"))).out).toContain("kept: changed");
   const worker = JSON.parse((await run("worker show kept -w json")).out);
   expect(worker).toMatchObject({ stopped: true, spec: { count: 4 } });
@@ -158,7 +158,7 @@ test.each<[string, (command: string, count?: number) => string]>([
 test("create without a count accepts a scaled worker, and set --unset count restores the default", async () => {
   await run("worker create scaled -- ls");
   await run("worker scale scaled 4");
-  expect((await run("worker create scaled -- ls")).out).toBe("scaled: there already, just so\n");
+  expect((await run("worker create scaled -- ls")).out).toBe("scaled: unchanged\n");
   await run("worker set scaled --unset count");
   expect((await specOf("scaled")).count).toBe(1);
 });

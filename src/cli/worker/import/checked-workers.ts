@@ -36,7 +36,7 @@ export function checkedWorkers(all: readonly Draft[], choice: Choice): CheckedWo
   const names = new Set<string>();
   for (const { name } of drafts) {
     if (names.has(name))
-      throw badArguments(`two programs would both be called "${name}"`, "rename one");
+      throw badArguments(`two programs would both be named "${name}"`, "rename one of them");
     names.add(name);
   }
   const result: CheckedWorkers = { workers: [], refused: [] };
@@ -57,7 +57,10 @@ function chosen(drafts: readonly Draft[], only: readonly string[] | undefined): 
   const names = drafts.map(({ name }) => name);
   const unknown = only?.find((name) => !names.includes(name));
   if (unknown)
-    throw badArguments(`--only: there is no "${unknown}"`, `there are ${names.join(", ")}`);
+    throw badArguments(
+      `--only: no program is named "${unknown}"`,
+      `choose from ${names.join(", ")}`,
+    );
   return drafts.filter(({ name }) => only?.includes(name) ?? true);
 }
 
@@ -68,18 +71,19 @@ function checked(
 ): ImportedWorker {
   const needed = draft.spec?.dependsOn ?? [];
   const absent = needed.filter((name) => !names.has(name));
-  if (absent.length > 0) draft.leave(`waiting for ${absent.join(", ")}`, "not imported with it");
+  if (absent.length > 0)
+    draft.leave(`dependency on ${absent.join(", ")}`, "not part of this import");
   const written = withoutEmpty({
     name: prefix + draft.name,
     ...draft.spec,
     dependsOn: needed.filter((name) => names.has(name)).map((name) => prefix + name),
     placement: { labels: label },
   });
-  const spec = specOfRequest(check(createRequestSchema, written, "as a worker it"));
+  const spec = specOfRequest(check(createRequestSchema, written, "the resulting worker"));
   const secrets = Object.keys(spec.environment).filter((name) => LIKE_A_SECRET.test(name));
   if (secrets.length > 0) {
     draft.notes.push(
-      `all who may see workers see ${secrets.join(", ")}: to hide a value, put it under a key, and name that key in \`secrets\` instead of \`environment\``,
+      `any user who can view workers can read ${secrets.join(", ")}; to hide a value, store it under a key and list that key in \`secrets\` instead of \`environment\``,
     );
   }
   const { isStopped, isReleaseJob } = draft;

@@ -50,7 +50,10 @@ const READ_BY_DOCKER = /^(PATH|HOME|DOCKER_.*|LD_.*)$/;
 export function containerOf(draft: Draft, service: string, project: Project, variables: Variables) {
   const image = draft.text("image") ?? `${project.name}-${service.toLowerCase()}`;
   const mode = draft.text("network_mode");
-  if (mode?.startsWith("service:")) throw new ImportError("it lives in another service's network");
+  if (mode?.startsWith("service:"))
+    throw new ImportError(
+      "sharing another service's network (network_mode: service:...) is not supported",
+    );
   const network = mode ?? `portal-${project.name}`;
   const aliases = mode ? [] : [service, ...listOf(draft.text("container_name"))];
   const hasEntrypoint = draft.take("entrypoint") !== undefined;
@@ -99,7 +102,8 @@ function buildOf(draft: Draft, image: string, { folder }: Project): string[] {
   if (build === undefined) return [];
   const given: Fields = isFields(build) ? build : { context: build };
   const { context = ".", dockerfile, target, args, ...others } = given;
-  for (const key of Object.keys(others)) draft.leave(`build.${key}`, "it is built without");
+  for (const key of Object.keys(others))
+    draft.leave(`build.${key}`, "the image is built without this setting");
   const isRemote = /^(\w+:\/\/|git@)/.test(String(context));
   const from = isRemote ? String(context) : resolve(folder, String(context));
   const words = [
@@ -123,7 +127,8 @@ function mountsOf(draft: Draft, project: Project): string[] {
     const [source = "", ...rest] = isFields(volume)
       ? [volume.source, volume.target, volume.read_only && "ro"].filter(Boolean).map(String)
       : String(volume).split(":");
-    if (rest.length === 0) draft.notes.push(`the nameless volume ${source} is EMPTY at each start`);
+    if (rest.length === 0)
+      draft.notes.push(`the anonymous volume ${source} is EMPTY after each start`);
     const isPath = /^[./~]/.test(source) || (isFields(volume) && volume.type === "bind");
     const from = isPath ? pathOf(source, project) : volumeName(source, project, draft);
     return `--volume=${[from, ...rest].join(":")}`;
@@ -141,7 +146,7 @@ function mountsOf(draft: Draft, project: Project): string[] {
 
 function volumeName(key: string, project: Project, draft: Draft): string {
   const { name, external, driver_opts: options } = declared(project, "volumes", key);
-  if (options) draft.leave(`driver_opts of ${key}`, "the volume has to be there already");
+  if (options) draft.leave(`driver_opts of ${key}`, "the volume must already exist");
   const own = name ?? (isFields(external) ? external.name : undefined);
   return String(own ?? (external ? key : `${project.name}_${key}`));
 }

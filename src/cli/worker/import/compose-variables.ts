@@ -54,7 +54,8 @@ export class ComposeVariables {
       }
       filled +=
         text.slice(from, found.index) + (inner === undefined ? "$" : this.#one(inner, before));
-      if (filled.length > maxFileBytes) throw new ImportError("a value grows beyond 4 MiB");
+      if (filled.length > maxFileBytes)
+        throw new ImportError("a value exceeds 4 MiB after variable substitution");
       from = start.lastIndex;
     }
     return filled + text.slice(from);
@@ -62,13 +63,15 @@ export class ComposeVariables {
 
   #one(inner: string, before?: Variables): string {
     const [, name, colon, sign, rest = ""] = /^(\w+)(?:(:?)([-+?])(.*))?$/s.exec(inner) ?? [];
-    if (name === undefined) throw new ImportError(`Compose has no form like \${${inner}}`);
+    if (name === undefined)
+      throw new ImportError(`\${${inner}} is not a valid Compose variable reference`);
     const value = this.get(name) ?? before?.[name];
     const isSet = value !== undefined && !(colon && value === "");
     if (sign === "+") return isSet ? this.#fill(rest, before) : "";
     if (isSet) return value;
     if (sign === "-") return this.#fill(rest, before);
-    if (sign === "?") throw new ImportError(`the variable ${name} is needed${rest && `: ${rest}`}`);
+    if (sign === "?")
+      throw new ImportError(`the variable ${name} is required${rest && `: ${rest}`}`);
     this.missing.add(name);
     return "";
   }
@@ -79,5 +82,5 @@ function closingBrace(text: string, from: number): number {
     if (text[at] === "{") depth++;
     else if (text[at] === "}" && --depth === 0) return at;
   }
-  throw new ImportError("the brace of a variable is not closed");
+  throw new ImportError("a variable reference has no closing brace");
 }

@@ -23,20 +23,21 @@ import {
 import { parseData } from "./parse-data.ts";
 import { joinCommand } from "./shell-words.ts";
 
-const MERGE_FIRST = "import what `docker compose config` prints";
+const MERGE_FIRST = "import the output of `docker compose config` instead";
 
 const leftovers: Leftovers = [
   [/^(x-|expose$)/, null],
   [/^logging$/, keptByAgent],
-  [/^(networks|links)$/, "all services of the file share one network"],
-  [/^(ports|volumes)$/, "it has those of the machine"],
+  [/^(networks|links)$/, "all services in the file share one network"],
+  [/^(ports|volumes)$/, "the worker uses the host's ports and files directly"],
 ];
 
 export function importCompose(source: Source): Imported {
   const folder = dirname(source.path);
   const variables = new ComposeVariables(source.env, join(folder, ".env"));
   const top = variables.fillIn(parseData(source.text));
-  if (!isFields(top) || !isFields(top.services)) throw new ImportError("it has no services");
+  if (!isFields(top) || !isFields(top.services))
+    throw new ImportError("the file defines no services");
   const name = String(variables.get("COMPOSE_PROJECT_NAME") ?? top.name ?? basename(folder));
   const project = {
     name: name
@@ -50,7 +51,8 @@ export function importCompose(source: Source): Imported {
   let hasContainers = false;
   const drafts = Object.entries(top.services).map(([service, settings]) =>
     new Draft(service, flattened(settings)).fill(leftovers, (draft) => {
-      if (draft.take("extends")) throw new ImportError(`it extends another: ${MERGE_FIRST}`);
+      if (draft.take("extends"))
+        throw new ImportError(`"extends" is not supported: ${MERGE_FIRST}`);
       const environment = environmentOf(draft, folder, variables);
       const profiles = listOf(draft.take("profiles"));
       draft.isStopped = profiles.length > 0 && !profiles.includes(source.profile);
@@ -66,13 +68,15 @@ export function importCompose(source: Source): Imported {
       };
     }),
   );
-  const notes = [...variables.missing].map((it) => `the variable ${it} is not set, so it is empty`);
+  const notes = [...variables.missing].map(
+    (it) => `the variable ${it} is not set, so an empty string was used`,
+  );
   const override = source.path.replace(/(\.\w+)?$/, ".override$1");
-  if (existsSync(override)) notes.push(`not taken: ${basename(override)} (${MERGE_FIRST})`);
-  if (top.include) notes.push(`not taken: include (${MERGE_FIRST})`);
+  if (existsSync(override)) notes.push(`ignored: ${basename(override)} (${MERGE_FIRST})`);
+  if (top.include) notes.push(`ignored: include (${MERGE_FIRST})`);
   if (hasContainers) {
     notes.push(
-      "containers find each other and their volumes on one machine only: --label keeps them there",
+      "containers share networks and volumes only on the same machine; use --label to keep them on one agent",
     );
   }
   return { drafts, notes };
@@ -81,7 +85,7 @@ export function importCompose(source: Source): Imported {
 function onHost(draft: Draft, { folder }: Project, environment: Variables) {
   const command = [...wordsOf(draft.take("entrypoint")), ...wordsOf(draft.take("command"))];
   if (command.length === 0 || command[0]?.startsWith("-")) {
-    throw new ImportError("the file does not say which program it runs");
+    throw new ImportError("the service specifies no command to run on the host");
   }
   const build = draft.take("build");
   const context = String((isFields(build) ? build.context : build) ?? ".");
@@ -151,7 +155,7 @@ function environmentOf(draft: Draft, folder: string, variables: ComposeVariables
   for (const file of listOf(draft.take("env_file"))) {
     const { path, required }: Fields = isFields(file) ? file : { path: file };
     const read = variables.readFile(resolve(folder, String(path)));
-    if (!read && required !== false) throw new ImportError(`its env_file ${path} is not there`);
+    if (!read && required !== false) throw new ImportError(`the env_file ${path} does not exist`);
     Object.assign(all, read);
   }
   for (const item of itemsOf(draft.take("environment"))) {

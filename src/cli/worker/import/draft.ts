@@ -42,7 +42,7 @@ export class ImportError extends Error {
  */
 export type Leftovers = readonly (readonly [RegExp, string | null])[];
 
-export const keptByAgent = "the agent keeps the log, and `portal worker logs` shows it";
+export const keptByAgent = "the agent stores the log; view it with `portal worker logs`";
 
 type Spec = Omit<WorkerSpecInput, "name">;
 type Signal = NonNullable<Spec["stop"]>["signal"];
@@ -64,7 +64,7 @@ export class Draft {
 
   constructor(name: string, settings: Fields) {
     this.name = workerName(name);
-    if (this.name !== name) this.notes.push(`was called ${JSON.stringify(name)}`);
+    if (this.name !== name) this.notes.push(`renamed from ${JSON.stringify(name)}`);
     this.#settings = new Map(Object.entries(settings));
   }
 
@@ -98,7 +98,7 @@ export class Draft {
 
   text(...names: readonly string[]): string | undefined {
     const value = this.take(...names);
-    if (typeof value === "object") throw new ImportError(`${names[0]} must be a text`);
+    if (typeof value === "object") throw new ImportError(`${names[0]} must be a string`);
     return value === undefined || value === "" ? undefined : String(value);
   }
 
@@ -107,7 +107,8 @@ export class Draft {
     const text = this.text(name);
     if (text === undefined) return undefined;
     const value = parse(text);
-    if (value === undefined) throw new ImportError(`${name} can not be ${JSON.stringify(text)}`);
+    if (value === undefined)
+      throw new ImportError(`${name} has the invalid value ${JSON.stringify(text)}`);
     return value;
   }
 
@@ -130,7 +131,7 @@ export class Draft {
     if (text === undefined) return undefined;
     const short = { 1: "HUP", 2: "INT", 3: "QUIT", 15: "TERM" }[text] ?? text;
     if (/^(TERM|INT|QUIT|HUP|USR[12])$/.test(short)) return `SIG${short}` as Signal;
-    this.leave(name, `it gets SIGTERM, not ${text}`);
+    this.leave(name, `${text} is not supported, so SIGTERM is used`);
     return undefined;
   }
 
@@ -140,21 +141,24 @@ export class Draft {
       if (value === undefined) return [];
       const text = typeof value === "object" ? JSON.stringify(value) : String(value);
       if (/^[A-Za-z_]\w*$/.test(name)) return [[name, text]];
-      this.leave(`the variable ${JSON.stringify(name)}`, "names have letters, digits and _");
+      this.leave(
+        `the variable ${JSON.stringify(name)}`,
+        "names may contain only letters, digits and _",
+      );
       return [];
     });
     return Object.fromEntries(taken);
   }
 
   leave(what: string, why: string): void {
-    this.notes.push(`not taken: ${what} (${why})`);
+    this.notes.push(`ignored: ${what} (${why})`);
   }
 
   #noteLeftovers(leftovers: Leftovers): void {
     const byReason = new Map<string, string[]>();
     for (const [name, value] of this.#settings) {
       if (this.#seen.has(name) || !isGiven(value) || value === false) continue;
-      const [, why = "no counterpart here"] = leftovers.find(([it]) => it.test(name)) ?? [];
+      const [, why = "Portal has no equivalent"] = leftovers.find(([it]) => it.test(name)) ?? [];
       if (why !== null) byReason.set(why, [...(byReason.get(why) ?? []), name]);
     }
     for (const [why, names] of byReason) this.leave(names.join(", "), why);

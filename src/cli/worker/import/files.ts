@@ -14,7 +14,7 @@ export const maxFileBytes = 4 * 1024 * 1024;
 export function readBytes(path: string): Uint8Array | undefined {
   const bytes = readUpTo(maxFileBytes + 1, path);
   if (!bytes || bytes.length <= maxFileBytes) return bytes;
-  throw new ImportError(`${path} is longer than 4 MiB`, path);
+  throw new ImportError(`${path} is larger than 4 MiB`, path);
 }
 
 export function beginningOf(path: string): string {

@@ -19,7 +19,7 @@ export function parseData(text: string): unknown {
     // The round trip through JSON rejects circular aliases.
     return JSON.parse(JSON.stringify(document.toJS({ maxAliasCount: 1_000 })));
   } catch (error) {
-    throw new ImportError(`it is neither JSON nor YAML: ${(error as Error).message}`);
+    throw new ImportError(`the file is neither JSON nor YAML: ${(error as Error).message}`);
   }
 }
 

@@ -15,7 +15,7 @@ export function readPm2File({ path, text }: Source): unknown {
     const exported = runScript(path, text);
     return isFields(exported) && "default" in exported ? exported.default : exported;
   } catch (error) {
-    throw new ImportError(`running it failed: ${String(error).split("\n")[0]}`);
+    throw new ImportError(`executing the file failed: ${String(error).split("\n")[0]}`);
   }
 }
 

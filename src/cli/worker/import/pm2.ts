@@ -42,11 +42,11 @@ const primaryBytes = 64 * 1024 * 1024;
 
 const leftovers: Leftovers = [
   [/^(ignore_watch|watch_|merge_logs|combine_logs|vizion|pmx|automation|windowsHide|force)/, null],
-  [/^env_/, "--profile NAME takes env_NAME"],
-  [/^(time|log_date_format|log_type)$/, "lines are kept as they were written"],
+  [/^env_/, "pass --profile NAME to use env_NAME"],
+  [/^(time|log_date_format|log_type)$/, "log lines are stored unchanged"],
   [/^(out|err|log|disable_logs)/, keptByAgent],
-  [/^watch$/, "no files are watched: `portal worker restart` after a change"],
-  [/^shutdown_with_message$/, "it gets SIGINT"],
+  [/^watch$/, "Portal does not watch files; run `portal worker restart` after a change"],
+  [/^shutdown_with_message$/, "the worker receives SIGINT instead"],
 ];
 
 export function importPm2(source: Source): Imported {
@@ -73,7 +73,10 @@ export function importPm2(source: Source): Imported {
       return specOf(draft, environment, source);
     });
   });
-  return { drafts, notes: top.deploy ? ["not taken: deploy (Portal copies no code)"] : [] };
+  return {
+    drafts,
+    notes: top.deploy ? ["ignored: deploy (Portal does not copy code to machines)"] : [],
+  };
 }
 
 function specOf(draft: Draft, environment: Record<string, string>, source: Source) {
@@ -86,7 +89,10 @@ function specOf(draft: Draft, environment: Record<string, string>, source: Sourc
   const cluster = "cluster" in processes.run ? processes.run.cluster : undefined;
   const bytes = draft.parsed("max_memory_restart", parseBytes);
   const together = cluster?.processes ?? 1;
-  if (bytes && together > 1) draft.notes.push("max_memory_restart counts for them together");
+  if (bytes && together > 1)
+    draft.notes.push(
+      "max_memory_restart is multiplied by the number of processes and limits their total memory",
+    );
   return {
     ...processes,
     ...life,
@@ -107,8 +113,9 @@ function specOf(draft: Draft, environment: Record<string, string>, source: Sourc
 
 function commandOf(draft: Draft, directory: string, searchPath: string): string[] {
   const script = withHome(draft.text("script", "exec", "cmd", "command") ?? "");
-  if (script === "") throw new ImportError("it has no script");
-  if (script === "serve") throw new ImportError('"serve" is a file server that is part of pm2');
+  if (script === "") throw new ImportError("the app has no script");
+  if (script === "serve")
+    throw new ImportError('"serve" is a file server built into pm2, which Portal does not provide');
   const path = resolve(directory, script);
   if (script.includes(" ") && !existsSync(path)) return ["bash", "-c", script];
   const args = wordsOf(draft.take("args"));
@@ -121,7 +128,7 @@ function commandOf(draft: Draft, directory: string, searchPath: string): string[
   const isFile = existsSync(path) || /[/.]/.test(script);
   let interpreter = draft.text("interpreter", "exec_interpreter");
   if (interpreter?.startsWith("node@")) {
-    draft.leave(interpreter, "it is run by the node of the agent's PATH");
+    draft.leave(interpreter, "the worker uses the node on the agent's PATH");
     interpreter = "node";
   }
   if (interpreter === undefined) {
@@ -146,7 +153,7 @@ function processesOf(draft: Draft, command: string[], environment: Variables, is
   const numberAs = draft.text("instance_var") ?? "NODE_APP_INSTANCE";
   const counted = draft.text("increment_var");
   if (![numberAs, counted ?? "_"].every((name) => /^[A-Za-z_]\w*$/.test(name))) {
-    throw new ImportError("instance_var and increment_var must be names of variables");
+    throw new ImportError("instance_var and increment_var must be valid variable names");
   }
   const isNode = /^node(js)?$/.test(basename(command[0] ?? "")) && !isJob;
   const sharesPorts = isNode && instances > 1 && mode.startsWith("cluster") && !counted;
@@ -154,8 +161,8 @@ function processesOf(draft: Draft, command: string[], environment: Variables, is
   // mode.
   const saysReady = isNode && (sharesPorts || instances === 1) && draft.boolean("wait_ready");
   if (sharesPorts)
-    draft.notes.push(`one instance of ${instances} processes that share their ports`);
-  if (saysReady) draft.notes.push('is ready only when it has called process.send("ready")');
+    draft.notes.push(`runs as one instance with ${instances} processes that share their ports`);
+  if (saysReady) draft.notes.push('becomes ready only after it calls process.send("ready")');
   // If the file does not set `instances`, the worker keeps its current count. In cluster mode,
   // `instances` sets the number of processes instead.
   const count = draft.has("instances") && !sharesPorts ? instances : undefined;
@@ -175,7 +182,7 @@ function processesOf(draft: Draft, command: string[], environment: Variables, is
 function instancesOf(draft: Draft): number {
   const given = draft.text("instances")?.toLowerCase() === "max" ? 0 : draft.number("instances");
   if (given === undefined || given > 0) return given ?? 1;
-  draft.notes.push("instances are counted by the cores of this machine");
+  draft.notes.push("the number of instances is based on this machine's core count");
   return Math.max(1, availableParallelism() + given);
 }
 
@@ -188,10 +195,15 @@ function lifeOf(draft: Draft) {
     const schedule = { cron, timeZone, overlap: "replace" } as const;
     return { kind: "job", schedule, restart: { policy: "never" } } as const;
   }
-  if (cron) draft.leave("cron_restart", "a job with --schedule can run `portal worker restart`");
+  if (cron)
+    draft.leave(
+      "cron_restart",
+      "for periodic restarts, create a job with --schedule that runs `portal worker restart`",
+    );
   if (!restarts) return { restart: { policy: "never" } } as const;
   const codes = listOf(draft.take("stop_exit_codes")).map(Number);
-  if (codes.some((code) => code !== 0)) draft.leave("stop_exit_codes", "only 0 is a good end");
+  if (codes.some((code) => code !== 0))
+    draft.leave("stop_exit_codes", "only exit code 0 counts as success");
   const growingMs = draft.duration("exp_backoff_restart_delay", parseMs);
   const fixedMs = draft.duration("restart_delay", parseMs) || 100;
   const upMs = draft.duration("min_uptime", parseMs) ?? 1_000;

@@ -16,19 +16,21 @@ export function importProcfile({ path, text, env }: Source): Imported {
     const [, name, command] = /^([\w-]+):\s*(\S.*)$/.exec(line.trim()) ?? [];
     if (name && command) types.set(name, command);
     else if (!/^\s*(#|$)/.test(line))
-      notes.push(`not taken: line ${index + 1} (not NAME: COMMAND)`);
+      notes.push(`ignored: line ${index + 1} (expected NAME: COMMAND)`);
   }
   const variables = variablesIn(join(directory, ".env"));
   const firstPort = Number(variables.PORT || env.PORT || 5000);
   if (!Number.isInteger(firstPort)) throw new ImportError("the variable PORT is not a number");
   if (readText(join(directory, ".foreman")) !== undefined) {
-    notes.push("not taken: .foreman (`portal worker scale` says how many there are of each)");
+    notes.push("ignored: .foreman (set instance counts with `portal worker scale`)");
   }
   const drafts = [...types].map(([name, command], index) =>
     new Draft(name, {}).fill([], (draft) => {
       const port = firstPort + 100 * index;
       if (name === "web")
-        draft.notes.push(`PORT is ${port}, and one more for each further instance`);
+        draft.notes.push(
+          `PORT is ${port} for the first instance and increases by 1 for each further instance`,
+        );
       draft.isReleaseJob = name === "release";
       return {
         run: { shell: `PORT=$((PORT + PORTAL_SLOT)); ${inPlaceOfShell(command)}` },

@@ -29,7 +29,7 @@ type Names = Readonly<Record<string, string | undefined>>;
 const leftovers: Leftovers = [
   [/^(process_name|killasgroup|serverurl)$/, null],
   [/^std(out|err)_/, keptByAgent],
-  [/^priority$/, "`portal worker set --depends-on` gives an order"],
+  [/^priority$/, "set a start order with `portal worker set --depends-on`"],
 ];
 
 /**
@@ -47,7 +47,7 @@ export function importSupervisord({ path, text, env }: Source): Imported {
   for (const pattern of patterns ?? []) {
     const files = matchFiles(resolve(common.here, pattern));
     const texts = files.map(readText);
-    if (!texts.some(Boolean)) notes.push(`[include] finds nothing at ${pattern}`);
+    if (!texts.some(Boolean)) notes.push(`[include] matches no files: ${pattern}`);
     for (const [index, file] of files.entries()) readSections(file, texts[index] ?? "", sections);
   }
   const { environment = "", user, umask, directory } = sections.get("supervisord")?.settings ?? {};
@@ -56,7 +56,7 @@ export function importSupervisord({ path, text, env }: Source): Imported {
   for (const [title, { here, settings }] of sections) {
     const [kind = "", name = ""] = title.split(":").map((part) => part.trim());
     if (kind === "eventlistener" || kind === "fcgi-program") {
-      notes.push(`not taken: [${title}] (it needs supervisord at its other end)`);
+      notes.push(`ignored: [${title}] (it works only with supervisord)`);
     }
     if (kind.toLowerCase() !== "program") continue;
     const group = groupOf(name, sections);
@@ -79,7 +79,7 @@ function specOf(draft: Draft, given: Names, shared: Variables, folder: string) {
   const own = pairsOf(expand(draft.text("environment") ?? "", before));
   const names = { ...before, ...asNames(own) };
   const command = splitCommand(expand(draft.text("command") ?? "", names));
-  if (command.length === 0) throw new ImportError("it has no command");
+  if (command.length === 0) throw new ImportError("the program has no command");
   const directory = resolve(folder, expand(draft.text("directory") ?? ".", names));
   const variables = Object.entries(draft.variables({ ...shared, ...own }));
   const steps = variables
@@ -120,7 +120,8 @@ function restartOf(draft: Draft) {
     const always = parseBoolean(text);
     return always === undefined ? undefined : always ? ("always" as const) : ("never" as const);
   });
-  if ((draft.text("exitcodes") ?? "0") !== "0") draft.leave("exitcodes", "only 0 is a good end");
+  if ((draft.text("exitcodes") ?? "0") !== "0")
+    draft.leave("exitcodes", "only exit code 0 counts as success");
   const upMs = draft.duration("startsecs", parseSeconds) ?? 1_000;
   const retries = Math.max(1, draft.number("startretries") ?? 3);
   // With startsecs=0, supervisord never counts a start as failed.
@@ -152,7 +153,7 @@ function readSections(path: string, text: string, into: Map<string, Section>): v
       settings[last.key] = line.slice(at + 1).trim();
     } else {
       throw new ImportError(
-        `line ${index + 1} of ${path} is no [section] and no key=value in one`,
+        `line ${index + 1} of ${path} is neither a [section] header nor a key=value inside a section`,
         path,
       );
     }
@@ -189,7 +190,7 @@ function expandKnown(text: string, names: Names): string {
 function pairsOf(text: string): Variables {
   const pair = /[\s,\\]*([^\s=,\\]+)\s*=[ \t]*(?:"([^"]*)"|'([^']*)'|([^\s,"']*))/gy;
   if (/[^\s,;]/.test(text.replace(pair, ""))) {
-    throw new ImportError('environment is not like KEY="value",OTHER="value"');
+    throw new ImportError('environment must have the form KEY="value",OTHER="value"');
   }
   const pairs = [...text.matchAll(pair)];
   return Object.fromEntries(pairs.map(([, name, ...forms]) => [name, forms.join("")]));

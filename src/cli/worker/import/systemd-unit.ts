@@ -66,7 +66,7 @@ export function withSpecifiers(text: string, path: string): string {
   };
   return text.replace(/%([%A-Za-z])/g, (all, letter: string) => {
     const value = letter === "u" ? userInfo().username : known[letter];
-    if (value === undefined) throw new ImportError(`the specifier ${all} has no value here`);
+    if (value === undefined) throw new ImportError(`the specifier ${all} is not supported`);
     return value;
   });
 }

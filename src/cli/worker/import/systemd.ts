@@ -32,13 +32,13 @@ import {
 const leftovers: Leftovers = [
   [/^(Description|Documentation|WantedBy|RequiredBy|Alias|Also|PIDFile|RemainAfterExit)$/, null],
   [/^(Standard(Output|Error)|Syslog)/, keptByAgent],
-  [/^(Supplementary)?Groups?$/, "it has the first group of its user"],
-  [/^(Runtime|State|Cache|Logs|Configuration)Directory/, "make the folder yourself"],
-  [/^ExecStop$/, "it is ended by its signal"],
-  [/^(Condition|Assert)/, "it runs whether that holds or not"],
+  [/^(Supplementary)?Groups?$/, "the worker runs with its user's primary group"],
+  [/^(Runtime|State|Cache|Logs|Configuration)Directory/, "create the directory yourself"],
+  [/^ExecStop$/, "the worker is stopped with a signal"],
+  [/^(Condition|Assert)/, "the worker runs regardless of this condition"],
   [
     /^(Protect|Private|Restrict|SystemCall|NoNew|Capability|Read(Only|Write)|Inaccessible|MemoryDeny|Lock|Device|IPAddress)/,
-    "it runs WITHOUT this protection",
+    "the worker runs WITHOUT this protection",
   ],
 ];
 
@@ -49,10 +49,11 @@ const dialect: EnvDialect = {
 };
 
 export function importSystemd({ path, text }: Source): Imported {
-  if (/\.timer$/i.test(path)) throw new ImportError("name the service: its timer is read with it");
+  if (/\.timer$/i.test(path))
+    throw new ImportError("import the .service file instead; its timer is read automatically");
   const name = basename(path).replace(/\.service$/i, "");
   if (name.endsWith("@")) {
-    throw new ImportError(`it is a template: name an instance, as in ${name}one.service`);
+    throw new ImportError(`the unit is a template; name an instance, such as ${name}one.service`);
   }
   const draft = new Draft(name, readUnit(path, text));
   return { drafts: [draft.fill(leftovers, () => specOf(draft, path))], notes: [] };
@@ -62,13 +63,14 @@ function specOf(draft: Draft, path: string) {
   const type = draft.text("Type") ?? "simple";
   if (type === "forking") {
     throw new ImportError(
-      "Type=forking goes into the background: give ExecStart the flag that keeps it in the foreground, and Type=simple",
+      "Type=forking is not supported; change ExecStart to keep the program in the foreground, and set Type=simple",
     );
   }
   if (draft.take("RootDirectory", "RootImage")) {
-    throw new ImportError("its paths are meant for another root directory");
+    throw new ImportError("RootDirectory and RootImage are not supported");
   }
-  if (/^(notify|dbus)/.test(type)) draft.leave(`Type=${type}`, "it is ready after a second");
+  if (/^(notify|dbus)/.test(type))
+    draft.leave(`Type=${type}`, "the worker counts as ready after one second");
   const environment = environmentOf(draft, path);
   const schedule = scheduleOf(draft, path);
   const directory = withSpecifiers(draft.text("WorkingDirectory") ?? "/", path);
@@ -103,7 +105,7 @@ function runOf(draft: Draft, path: string, environment: Variables, steps: string
         const [first = "", ...rest] = words.map((word) => withSpecifiers(word, path));
         const prefix = /^[-@:+!]*/.exec(first)?.[0] ?? "";
         if (/[@+!]/.test(prefix))
-          draft.leave(`"${prefix}" of ${setting}`, "run as any other command");
+          draft.leave(`"${prefix}" of ${setting}`, "the command runs without the prefix");
         const given = rest.slice(prefix.includes("@") ? 1 : 0);
         const args = prefix.includes(":")
           ? given
@@ -112,7 +114,7 @@ function runOf(draft: Draft, path: string, environment: Variables, steps: string
       });
   const starts = commands("ExecStart");
   const main = starts.pop();
-  if (!main) throw new ImportError("it has no ExecStart (the case of the letters counts)");
+  if (!main) throw new ImportError("the unit has no ExecStart (setting names are case-sensitive)");
   const umask = draft.text("UMask");
   if (umask) steps.push(`umask ${quote(umask)}`);
   const files = draft.text("LimitNOFILE")?.split(":")[0];
@@ -145,14 +147,17 @@ function environmentOf(draft: Draft, path: string): Variables {
   for (const word of linesOf(draft, "Environment").flatMap(unitWords)) {
     const at = word.indexOf("=");
     if (at > 0) variables[word.slice(0, at)] = withSpecifiers(word.slice(at + 1), path);
-    else draft.leave("a word of Environment", "it is not NAME=value");
+    else draft.leave("an entry in Environment", "expected NAME=value");
   }
   for (const line of linesOf(draft, "EnvironmentFile")) {
     const pattern = resolve(dirname(path), withSpecifiers(line.replace(/^-/, ""), path));
     const texts = matchFiles(pattern).flatMap((file) => readText(file) ?? []);
-    if (texts.length > 0) draft.notes.push(`${pattern} was read now, and is not at each start`);
+    if (texts.length > 0)
+      draft.notes.push(
+        `${pattern} was read during the import and will not be reread at each start`,
+      );
     else if (!line.startsWith("-"))
-      throw new ImportError(`its EnvironmentFile ${pattern} is not there`);
+      throw new ImportError(`the EnvironmentFile ${pattern} does not exist`);
     for (const text of texts) Object.assign(variables, parseEnvFile(text, dialect));
   }
   return draft.variables(variables);
@@ -169,19 +174,20 @@ function scheduleOf(draft: Draft, service: string) {
     draft.isStopped = true;
     draft.leave(
       basename(path),
-      "cron can not say it: `portal worker set --schedule` gives it times",
+      "it cannot be expressed as a cron schedule; set one with `portal worker set --schedule`",
     );
     return undefined;
   }
   const left = Object.keys(others).filter((key) => /^(On|Randomized|Persistent|Unit)/.test(key));
-  if (left.length > 0) draft.leave(left.join(", "), "of a timer only OnCalendar is read");
+  if (left.length > 0)
+    draft.leave(left.join(", "), "OnCalendar is the only supported timer setting");
   return schedule;
 }
 
 function userOf(draft: Draft, path: string): string | undefined {
   const user = draft.text("User");
   if (!draft.boolean("DynamicUser")) return user && withSpecifiers(user, path);
-  draft.leave("DynamicUser", "it runs as nobody");
+  draft.leave("DynamicUser", 'the worker runs as the user "nobody"');
   return "nobody";
 }
 
@@ -195,7 +201,8 @@ function unitsBefore(draft: Draft): string[] {
   const others = ["Requires", "Wants", "BindsTo"]
     .flatMap(services)
     .filter((it) => !after.includes(it));
-  if (others.length > 0) draft.leave(others.join(", "), "no other units are started for it");
+  if (others.length > 0)
+    draft.leave(others.join(", "), "Portal does not start other units automatically");
   return after.map((unit) => workerName(unit.replace(/\.service$/, "")));
 }
 
@@ -217,7 +224,7 @@ function restartOf(draft: Draft) {
   const when = draft.text("Restart") ?? "no";
   if (when === "no") return { policy: "never" } as const;
   const policy = when === "always" || when === "on-success" ? "always" : "on-failure";
-  if (policy !== when) draft.leave(`Restart=${when}`, `it is ${policy} here`);
+  if (policy !== when) draft.leave(`Restart=${when}`, `the policy ${policy} is used instead`);
   const minDelayMs = draft.duration("RestartSec", parseSpanMs) ?? 100;
   const windowMs =
     draft.duration("StartLimitIntervalSec", parseSpanMs) ??
@@ -231,7 +238,8 @@ function restartOf(draft: Draft) {
 
 function signalsAll(draft: Draft): boolean {
   const mode = draft.text("KillMode") ?? "control-group";
-  if (/^(process|none)$/.test(mode)) draft.leave(`KillMode=${mode}`, "its children end with it");
+  if (/^(process|none)$/.test(mode))
+    draft.leave(`KillMode=${mode}`, "child processes are stopped with the worker");
   return mode === "control-group";
 }
 
