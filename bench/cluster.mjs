@@ -161,7 +161,8 @@ async function measureCatchUp(cluster, kind) {
   for (;;) {
     const status = await member.tryStatus();
     if (status && Number(status.raftAppliedIndex) >= Number(goal)) break;
-    if (performance.now() - startedMs > 600_000) throw new Error("the new member did not catch up");
+    if (performance.now() - startedMs > 600_000)
+      throw new Error("the new member did not catch up within 10 minutes");
     await sleep(20);
   }
   const seconds = (performance.now() - startedMs) / 1000;

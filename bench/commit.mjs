@@ -21,7 +21,8 @@ const { values: options, positionals } = parseArgs({
     out: { type: "string", default: join(root, "bench/RESULTS.md") },
   },
 });
-if (positionals.length !== 2) fail("name a commit: npm run bench -- commit HEAD~1");
+if (positionals.length !== 2)
+  fail("pass the commit to compare with, for example: npm run bench -- commit HEAD~1");
 ensureBuilt();
 requireH2load();
 

@@ -159,6 +159,7 @@ async function begin(url, path, body, status = 200) {
     .request(`${url}/v3/${path}`, { method: "POST", agent })
     .on("error", () => {});
   const [response] = await once(request.end(body), "response");
-  if (response.statusCode !== status) throw new Error(`${path} answered ${response.statusCode}`);
+  if (response.statusCode !== status)
+    throw new Error(`${path} returned HTTP status ${response.statusCode}`);
   return response;
 }

@@ -60,7 +60,7 @@ function buildGo() {
     encoding: "utf8",
   });
   if (built.status === 0) return true;
-  console.error(`without groupcache for Go: ${built.error?.message ?? built.stderr}`);
+  console.error(`skipping groupcache for Go: ${built.error?.message ?? built.stderr}`);
   return false;
 }
 
@@ -76,7 +76,9 @@ async function measurePair(kind, seconds) {
   try {
     await new Promise((resolve, reject) => {
       child.stdout.once("data", resolve);
-      child.once("close", () => reject(new Error(`${kind}: the owner ended at its start`)));
+      child.once("close", () =>
+        reject(new Error(`${kind}: the owner process exited during startup`)),
+      );
     });
     const asking = start("ask", asker, owner, String(seconds));
     let text = "";

@@ -98,7 +98,7 @@ export function capture(command, args, { timeoutMs = 300_000 } = {}) {
       else
         reject(
           new Error(
-            `${command} ended with ${signal ?? status}:\n${output.slice(-2000)}\n${errors}`,
+            `${command} exited with ${signal ?? status}:\n${output.slice(-2000)}\n${errors}`,
           ),
         );
     });

@@ -70,7 +70,7 @@ export class LargeLoad {
       onEnd(code, text) {
         Object.assign(got, {
           isOver: code === 0,
-          error: new Error(`${name} has ended: ${code} ${text}`),
+          error: new Error(`the ${name} stream ended with status ${code}: ${text}`),
         });
         wake();
       },

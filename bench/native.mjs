@@ -79,7 +79,7 @@ async function startRedis(port) {
   const ended = new Promise((resolve) => child.on("close", resolve));
   await new Promise((resolve, reject) => {
     child.on("error", reject);
-    child.on("close", () => reject(new Error("redis-server ended at its start")));
+    child.on("close", () => reject(new Error("redis-server exited during startup")));
     child.stdout.on("data", (text) => String(text).includes("Ready to accept") && resolve());
   });
   const stop = async () => {

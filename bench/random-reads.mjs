@@ -50,7 +50,10 @@ export async function randomReads({ port, count, inFlight, nextKey, value }) {
     while (rest.length >= 9 && rest.length >= 9 + rest.readUIntBE(0, 3)) {
       const [type, flags, body] = [rest[3], rest[4], rest.subarray(9, 9 + rest.readUIntBE(0, 3))];
       rest = rest.subarray(9 + body.length);
-      assert.ok(type !== Type.reset && type !== Type.goAway, "the server has refused a read");
+      assert.ok(
+        type !== Type.reset && type !== Type.goAway,
+        "the server rejected a read with RST_STREAM or GOAWAY",
+      );
       if (type === Type.data && body.includes(value)) right += 1;
       if (type === Type.headers && flags & ends) answered += 1;
       if (type === Type.ping && flags === 0) out.push(frame(type, acknowledges, 0, body));

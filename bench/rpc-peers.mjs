@@ -199,7 +199,8 @@ async function load(library, kind, address, [connections, calls, seconds]) {
       const askOnce = kind === "unary" ? client.unary : client.stream();
       while (performance.now() < deadline) {
         const { value } = await askOnce();
-        if (value.length !== message.value.length) throw new Error("a reply is not the request");
+        if (value.length !== message.value.length)
+          throw new Error("the echoed message has the wrong length");
         requests += 1;
       }
     };

@@ -111,7 +111,7 @@ async function streamTo({ address, pid }) {
       return { ...JSON.parse(line), cpuSeconds: cpuSeconds(pid) - cpuBefore };
     cpuBefore = cpuSeconds(pid);
   }
-  throw new Error("the client for streams ended without its figures");
+  throw new Error("the streaming client exited without printing its results");
 }
 
 async function measureClient(peer) {
@@ -165,7 +165,9 @@ async function startServer(peer) {
   const ended = once(child, "close");
   const [port] = await Promise.race([
     once(createInterface(child.stdout), "line"),
-    ended.then(([status]) => Promise.reject(new Error(`${peer} ended at its start: ${status}`))),
+    ended.then(([status]) =>
+      Promise.reject(new Error(`${peer} exited during startup with status ${status}`)),
+    ),
   ]);
   const stop = async () => {
     child.kill("SIGKILL");

@@ -38,7 +38,7 @@ changes.enableAuth(auth);
 const message = Buffer.alloc(300, 1);
 const keys = Array.from({ length: 1000 }, (_, i) => `app/${i}/key`);
 
-measure("nobody, authentication off", [undefined], false);
+measure("authentication disabled", [undefined], false);
 measure("root", ["root"]);
 measure("a user with one prefix", ["alice"]);
 measure("a user with 1,000 ranges", ["bob"]);
@@ -99,5 +99,7 @@ function measure(title, users, enabled = true) {
   };
   once(rounds / 4);
   const runs = Array.from({ length: 5 }, () => once(rounds)).sort((a, b) => a - b);
-  console.log(`${title.padEnd(32)} ${runs[2].toFixed(0).padStart(5)} ns (with reading the entry)`);
+  console.log(
+    `${title.padEnd(32)} ${runs[2].toFixed(0).padStart(5)} ns (including decoding the entry)`,
+  );
 }

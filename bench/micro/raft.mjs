@@ -67,7 +67,7 @@ function makeGroup(size) {
   settle(group);
   group[0].node.campaign();
   settle(group);
-  if (group[0].node.role !== "leader") throw new Error("no leader");
+  if (group[0].node.role !== "leader") throw new Error("the first voter did not become leader");
   return group;
 }
 

@@ -57,19 +57,23 @@ await measure(`find ${followed} services each`, () =>
 
 await measure(`renew and watch, for ${steadySeconds} s`, () => sleep(steadySeconds * 1_000));
 
-await measure("replace every instance of one service, until all who call it know", async () => {
-  const name = nameOf(0);
-  for (let i = 0; i < instances; i += services) await all[i].registry.register(record(i, "2.0.0"));
-  const callers = all.filter((_, i) => calledBy(i).includes(name));
-  for (const { registry } of callers) {
-    for (;;) {
-      const versions = await registry.getService(name);
-      if (versions.every(({ version }) => version === "2.0.0")) break;
-      await sleep(1);
+await measure(
+  "replace every instance of one service, until all its callers see the change",
+  async () => {
+    const name = nameOf(0);
+    for (let i = 0; i < instances; i += services)
+      await all[i].registry.register(record(i, "2.0.0"));
+    const callers = all.filter((_, i) => calledBy(i).includes(name));
+    for (const { registry } of callers) {
+      for (;;) {
+        const versions = await registry.getService(name);
+        if (versions.every(({ version }) => version === "2.0.0")) break;
+        await sleep(1);
+      }
     }
-  }
-  console.log(`  ${callers.length} callers`);
-});
+    console.log(`  ${callers.length} callers`);
+  },
+);
 
 await measure("deregister", () => inTurns((registry) => registry.close()));
 await Promise.all(all.map(({ client }) => client.close()));

@@ -15,7 +15,7 @@ const started = performance.now();
 const wal = await Wal.create({ folder: join(root, "wal"), nodeId: 1n, clusterId: 2n }, { disk });
 console.log(`create: ${(performance.now() - started).toFixed(1)} ms`);
 let last = 0;
-await appends("lone append of 300 bytes", 2000, 1);
+await appends("single append of 300 bytes", 2000, 1);
 await appends("batch of 100", 500, 100);
 await appends("batch of 1000", 400, 1000);
 await wal.close();
@@ -52,6 +52,6 @@ function encoding() {
       if (i % 1000 === 0) encoder.reset(encoder.crc);
       encoder.entry(1, i + 1, 0, data, 0, data.length);
     }
-    if (round === 1) console.log(`encode: ${(performance.now() - begin).toFixed(0)} ns an entry`);
+    if (round === 1) console.log(`encode: ${(performance.now() - begin).toFixed(0)} ns per entry`);
   }
 }

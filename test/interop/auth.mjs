@@ -39,7 +39,7 @@ const folder = mkdtempSync(join(tmpdir(), "portal-auth-"));
 try {
   for (const seed of seeds) {
     await checks.check(
-      `the same answers to ${steps} calls of seed ${seed}`,
+      `returns the same responses as etcd to ${steps} calls with seed ${seed}`,
       () => compare(seed),
       300_000,
     );
@@ -67,7 +67,9 @@ async function compare(seed) {
     );
     trail.push(`${pair ? pair.user : "nobody"} ${stepText(step)} -> ${theirs}`);
     if (theirs !== ours) {
-      throw new Error(`step ${trail.length}: Portal says ${ours}\n${trail.slice(-25).join("\n")}`);
+      throw new Error(
+        `step ${trail.length}: Portal returned ${ours}\n${trail.slice(-25).join("\n")}`,
+      );
     }
     return theirs;
   };
@@ -117,7 +119,7 @@ async function compare(seed) {
 
 async function together() {
   let cluster;
-  await checks.check("portal, etcd, etcd found a cluster", async () => {
+  await checks.check("one Portal and two etcd members form a cluster", async () => {
     cluster = await startCluster({
       kinds: ["portal", "etcd", "etcd"],
       etcdBinary: binary("etcd"),
@@ -128,25 +130,33 @@ async function together() {
   const [ours, ...theirs] = cluster.members;
   const check = (name, body) => checks.check(name, body, 120_000);
   try {
-    await check("users and roles that were made through each are the same at all", async () => {
-      const source = new AuthSteps(new Seeded(5));
-      for (const [i, step] of source.beginning().entries()) {
-        await cluster.members[i % 3].client.call(...step);
-      }
-      await signInAsRoot(cluster);
-      await sameRows(cluster);
-    });
-    await check("a token of one is good at all", () => tokensEverywhere(cluster));
-    for (const leader of [ours, theirs[0]]) {
-      const who = leader === ours ? "Portal" : "etcd";
-      await check(`${who} leads: random calls through each leave the same`, async () => {
-        await moveLeader(cluster, leader);
-        await randomCalls(cluster, leader === ours ? 11 : 12);
+    await check(
+      "users and roles created through any member are identical on all members",
+      async () => {
+        const source = new AuthSteps(new Seeded(5));
+        for (const [i, step] of source.beginning().entries()) {
+          await cluster.members[i % 3].client.call(...step);
+        }
         await signInAsRoot(cluster);
         await sameRows(cluster);
-        await equalHashes(cluster);
-      });
-      await check(`${who} leads: a lease with root's keys ends by itself`, () =>
+      },
+    );
+    await check("every member accepts tokens issued by the others", () =>
+      tokensEverywhere(cluster),
+    );
+    for (const leader of [ours, theirs[0]]) {
+      const leaderKind = leader === ours ? "Portal" : "etcd";
+      await check(
+        `with ${leaderKind} as leader, random calls leave all members in the same state`,
+        async () => {
+          await moveLeader(cluster, leader);
+          await randomCalls(cluster, leader === ours ? 11 : 12);
+          await signInAsRoot(cluster);
+          await sameRows(cluster);
+          await equalHashes(cluster);
+        },
+      );
+      await check(`with ${leaderKind} as leader, a lease on root's keys expires`, () =>
         leaseEnds(cluster, leader),
       );
     }
@@ -155,11 +165,11 @@ async function together() {
       [theirs[0], ours],
     ]) {
       const [a, l] = [away, leader].map(({ kind }) => (kind === "etcd" ? "etcd" : "Portal"));
-      await check(`${a} was away and gets users and roles from ${l}`, () =>
+      await check(`${a} receives users and roles in a snapshot from ${l} after downtime`, () =>
         lagAndReturn(cluster, away, leader),
       );
     }
-    await check("each restarts with what it knew", async () => {
+    await check("every member keeps its auth state across a restart", async () => {
       for (const member of cluster.members) {
         await member.kill();
         await member.start();
