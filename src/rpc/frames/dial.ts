@@ -12,7 +12,7 @@ import {
 import { systemClock } from "../../io/time/clock.ts";
 
 /** Explanations of common system error codes, with a remedy where there is one. */
-const advice: Readonly<Record<string, string>> = {
+const explanations: Readonly<Record<string, string>> = {
   EADDRINUSE: "the port is already in use. Stop the program that uses it, or choose another port",
   EADDRNOTAVAIL: "the address does not belong to this machine",
   EACCES: "permission denied. Choose a port above 1023",
@@ -26,23 +26,27 @@ export async function dial(
   options: NetworkConnectOptions & HostPort,
   timeoutMs = Number.POSITIVE_INFINITY,
 ): Promise<Connection> {
-  const late = new AbortController();
+  const timeout = new AbortController();
   const timer = systemClock.setTimer(Math.max(0, timeoutMs), () =>
-    late.abort(new Error(`timed out after ${timeoutMs} ms`)),
+    timeout.abort(new Error(`timed out after ${timeoutMs} ms`)),
   );
-  const either = anySignal([late.signal, options.signal]);
+  const combined = anySignal([timeout.signal, options.signal]);
   try {
-    return await systemNetwork.connect({ ...options, signal: either.signal });
+    return await systemNetwork.connect({ ...options, signal: combined.signal });
   } catch (error) {
-    throw explained("Cannot connect to", options, late.signal.reason ?? error);
+    throw unavailableError("Cannot connect to", options, timeout.signal.reason ?? error);
   } finally {
     timer.cancel();
-    either.dispose();
+    combined.dispose();
   }
 }
 
-export function explained(action: string, { host, port }: HostPort, cause: unknown): StatusError {
+export function unavailableError(
+  action: string,
+  { host, port }: HostPort,
+  cause: unknown,
+): StatusError {
   const { code = "", message = String(cause) } = cause as NodeJS.ErrnoException;
-  const text = `${action} ${formatAddress(host, port)}: ${advice[code] ?? message}`;
+  const text = `${action} ${formatAddress(host, port)}: ${explanations[code] ?? message}`;
   return new StatusError(Status.UNAVAILABLE, text, { cause, notExecuted: true });
 }

@@ -11,7 +11,7 @@ import { Status, type StatusCode, StatusError } from "../../base/status.ts";
 import type { Connection } from "../../io/net/network.ts";
 import { FrameLink, type FrameLinkDependencies, type FrameLinkOwner } from "./frame-link.ts";
 import { frameHeaderBytes } from "./frame-reader.ts";
-import { hasRoom, maxOutputBytes } from "./output-limit.ts";
+import { hasCapacity, maxOutputBytes } from "./output-limit.ts";
 
 export interface Frame {
   /** Application-defined frame type, from 0 to 4,294,967,295. */
@@ -34,12 +34,12 @@ const maxUnreadBytes = 64 * 1024;
 export class FrameConnection implements AsyncIterable<Frame>, AsyncDisposable {
   /** The peer's address, as "address:port". */
   readonly remoteAddress: string;
-  readonly #wire: Wire;
+  readonly #stream: FrameStream;
 
   /** @internal */
-  constructor(connection: Connection, parts: FrameLinkDependencies) {
+  constructor(connection: Connection, dependencies: FrameLinkDependencies) {
     this.remoteAddress = connection.remoteAddress;
-    this.#wire = new Wire(connection, parts);
+    this.#stream = new FrameStream(connection, dependencies);
   }
 
   /**
@@ -50,7 +50,7 @@ export class FrameConnection implements AsyncIterable<Frame>, AsyncDisposable {
    */
   send(type: number, payload: Uint8Array | string): Promise<void> {
     try {
-      return this.#wire.send(type, toBytes(payload, "Cannot send a frame"));
+      return this.#stream.send(type, toBytes(payload, "Cannot send a frame"));
     } catch (error) {
       return Promise.reject(error);
     }
@@ -61,7 +61,7 @@ export class FrameConnection implements AsyncIterable<Frame>, AsyncDisposable {
    * the connection is lost. Only one call may be pending at a time.
    */
   receive(): Promise<Frame | undefined> {
-    return markHandled(this.#wire.receive());
+    return markHandled(this.#stream.receive());
   }
 
   /**
@@ -70,7 +70,7 @@ export class FrameConnection implements AsyncIterable<Frame>, AsyncDisposable {
    */
   async *[Symbol.asyncIterator](): AsyncGenerator<Frame, void> {
     for (;;) {
-      const frame = await this.#wire.receive();
+      const frame = await this.#stream.receive();
       if (frame === undefined) return;
       yield frame;
     }
@@ -78,19 +78,19 @@ export class FrameConnection implements AsyncIterable<Frame>, AsyncDisposable {
 
   /** Finishes sending. Frames from the peer can still be received. */
   end(): void {
-    this.#wire.end();
+    this.#stream.end();
   }
 
   /**
    * Flushes pending frames, discards further input, and resolves once the connection has closed.
    */
   close(): Promise<void> {
-    return this.#wire.close();
+    return this.#stream.close();
   }
 
   /** Closes the connection immediately, without flushing pending frames. */
   destroy(): void {
-    this.#wire.destroy();
+    this.#stream.destroy();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -102,7 +102,7 @@ export class FrameConnection implements AsyncIterable<Frame>, AsyncDisposable {
  * Implements `FrameConnection`. It is a separate class so that the link's callbacks are not part of
  * the public API.
  */
-class Wire implements FrameLinkOwner {
+class FrameStream implements FrameLinkOwner {
   readonly #link: FrameLink;
   readonly #remoteAddress: string;
   readonly #maxPayloadBytes: number;
@@ -122,10 +122,10 @@ class Wire implements FrameLinkOwner {
   #hasEnded = false;
   #failure: StatusError | undefined;
 
-  constructor(connection: Connection, parts: FrameLinkDependencies) {
+  constructor(connection: Connection, dependencies: FrameLinkDependencies) {
     this.#remoteAddress = connection.remoteAddress;
-    this.#maxPayloadBytes = parts.payloadBytesMax;
-    this.#link = new FrameLink(connection, this, parts);
+    this.#maxPayloadBytes = dependencies.payloadBytesMax;
+    this.#link = new FrameLink(connection, this, dependencies);
   }
 
   /**
@@ -134,31 +134,33 @@ class Wire implements FrameLinkOwner {
    */
   send(type: number, payload: Uint8Array): Promise<void> {
     if (this.#failure !== undefined || this.#isEnding || this.#link.isClosing) {
-      const ended = this.#unsent(Status.UNAVAILABLE, "the connection has ended");
+      const ended = this.#sendError(Status.UNAVAILABLE, "the connection has ended");
       return markHandled(Promise.reject(this.#failure ?? ended));
     }
-    const refusal = this.#refusalOf(type, payload);
-    if (refusal !== undefined) return Promise.reject(refusal);
+    const error = this.#checkFrame(type, payload);
+    if (error !== undefined) return Promise.reject(error);
     this.#link.send(type, payload);
-    return hasRoom(this.#link.output) ? Promise.resolve() : markHandled(this.#room());
+    return hasCapacity(this.#link.output)
+      ? Promise.resolve()
+      : markHandled(this.#waitUntilWritable());
   }
 
-  #refusalOf(type: number, payload: Uint8Array): StatusError | undefined {
+  #checkFrame(type: number, payload: Uint8Array): StatusError | undefined {
     const maxPayloadBytes = this.#maxPayloadBytes;
     if (!Number.isInteger(type) || type < 0 || type > maxType) {
       const text = `invalid type ${type}; use an integer from 0 to ${maxType}`;
-      return this.#unsent(Status.INVALID_ARGUMENT, text);
+      return this.#sendError(Status.INVALID_ARGUMENT, text);
     }
     if (payload.length > maxPayloadBytes) {
       const sizes = `the payload has ${payload.length} bytes, but at most ${maxPayloadBytes}`;
-      return this.#unsent(Status.INVALID_ARGUMENT, `${sizes} are allowed (payloadBytesMax)`);
+      return this.#sendError(Status.INVALID_ARGUMENT, `${sizes} are allowed (payloadBytesMax)`);
     }
     if (this.#link.output.pendingBytes < maxOutputBytes + maxPayloadBytes) return undefined;
     const text = "the send buffer is full; wait for each call of send";
-    return this.#unsent(Status.RESOURCE_EXHAUSTED, text);
+    return this.#sendError(Status.RESOURCE_EXHAUSTED, text);
   }
 
-  async #room(): Promise<void> {
+  async #waitUntilWritable(): Promise<void> {
     await this.#writable.wait();
     if (this.#failure !== undefined) throw this.#failure;
   }
@@ -172,7 +174,7 @@ class Wire implements FrameLinkOwner {
       if (this.#hasEnded) return undefined;
       if (this.#failure !== undefined) throw this.#failure;
       if (this.#link.isClosed) return undefined;
-      this.#forgetUnread();
+      this.#discardUnread();
       this.#link.resume();
       await this.#readable.wait();
     }
@@ -189,13 +191,13 @@ class Wire implements FrameLinkOwner {
   }
 
   async close(): Promise<void> {
-    this.#forgetUnread();
+    this.#discardUnread();
     this.#link.close();
     if (!this.#link.isClosed) await this.#closed.wait();
   }
 
   destroy(): void {
-    this.#forgetUnread();
+    this.#discardUnread();
     this.#link.destroy();
   }
 
@@ -209,11 +211,11 @@ class Wire implements FrameLinkOwner {
   onTooLong(_type: number, length: number): void {
     const sizes = `${length} bytes, at most ${this.#maxPayloadBytes} are allowed`;
     const text = `A frame from ${this.#remoteAddress} is too long: ${sizes}. The peer may be using a different protocol`;
-    this.#refuse(new StatusError(Status.INVALID_ARGUMENT, text));
+    this.#queueError(new StatusError(Status.INVALID_ARGUMENT, text));
   }
 
   onNoMemory(): void {
-    this.#refuse(
+    this.#queueError(
       new StatusError(
         Status.RESOURCE_EXHAUSTED,
         "Cannot receive a frame: incomplete frames have reached the memory limit",
@@ -226,40 +228,41 @@ class Wire implements FrameLinkOwner {
   }
 
   onEnd(): void {
-    if (this.#link.isMidFrame) this.#refuse(this.#lost("it ended in the middle of a frame"));
+    if (this.#link.isMidFrame)
+      this.#queueError(this.#lostError("it ended in the middle of a frame"));
     this.#hasEnded = !this.#link.isPaused;
     this.#readable.wake();
   }
 
   onClose(error: Error | undefined): void {
-    if (error !== undefined) this.#failure ??= this.#lost(error.message);
+    if (error !== undefined) this.#failure ??= this.#lostError(error.message);
     this.#writable.wake();
     this.#readable.wake();
     this.#closed.wake();
   }
 
   /** Queues an error after the frames received so far, and stops reading. */
-  #refuse(error: StatusError): void {
+  #queueError(error: StatusError): void {
     this.#link.pause();
     this.#unread.push(error);
     this.#readable.wake();
   }
 
-  #forgetUnread(): void {
+  #discardUnread(): void {
     this.#unread = [];
     this.#nextUnread = 0;
     this.#unreadBytes = 0;
   }
 
-  #lost(why: string): StatusError {
+  #lostError(reason: string): StatusError {
     return new StatusError(
       Status.UNAVAILABLE,
-      `The connection with ${this.#remoteAddress} was lost: ${why}`,
+      `The connection with ${this.#remoteAddress} was lost: ${reason}`,
     );
   }
 
-  #unsent(code: StatusCode, why: string): StatusError {
-    return new StatusError(code, `Cannot send a frame to ${this.#remoteAddress}: ${why}`, {
+  #sendError(code: StatusCode, reason: string): StatusError {
+    return new StatusError(code, `Cannot send a frame to ${this.#remoteAddress}: ${reason}`, {
       notExecuted: true,
     });
   }

@@ -11,7 +11,7 @@ import type { HostPort } from "../../base/text/address.ts";
 import { type Connection, systemNetwork } from "../../io/net/network.ts";
 import { OutputHost } from "../../io/net/output.ts";
 import { systemClock } from "../../io/time/clock.ts";
-import { dial, explained } from "./dial.ts";
+import { dial, unavailableError } from "./dial.ts";
 import { FrameConnection } from "./frame-connection.ts";
 import type { FrameLinkDependencies } from "./frame-link.ts";
 
@@ -80,8 +80,8 @@ const connectRules = new LenientRules<FrameConnectOptions>("connectFrames", {
   connectTimeoutMs: Kind.timeout,
 });
 
-const payloadBytes = 1024 * 1024;
-const connections = 10_000;
+const defaultMaxPayloadBytes = 1024 * 1024;
+const defaultMaxConnections = 10_000;
 /** Memory limit for the incomplete frames of all connections of one listener. */
 const maxUnfinishedBytes = 64 * 1024 * 1024;
 /** Idle time after which TCP keepalive probes start. */
@@ -92,18 +92,18 @@ const keepAliveMs = 60_000;
  * promise settles.
  */
 export async function listenFrames(
-  given: FrameListenOptions,
+  input: FrameListenOptions,
   serve: (connection: FrameConnection) => Promise<void>,
 ): Promise<FrameListener> {
-  const options = listenRules.read(given);
+  const options = listenRules.read(input);
   if (typeof serve !== "function") {
     throw new StatusError(
       Status.INVALID_ARGUMENT,
       "Cannot listen: pass a function that serves a connection as the second argument",
     );
   }
-  const { port, host = "127.0.0.1", connectionsMax = connections, onError } = options;
-  const parts = partsOf(options);
+  const { port, host = "127.0.0.1", connectionsMax = defaultMaxConnections, onError } = options;
+  const dependencies = linkDependencies(options);
   const open = new Set<FrameConnection>();
   let isClosing = false;
   const serveOne = async (connection: FrameConnection): Promise<void> => {
@@ -119,7 +119,7 @@ export async function listenFrames(
   };
   const accept = (connection: Connection): void => {
     if (isClosing || open.size >= connectionsMax) return connection.destroy();
-    const accepted = new FrameConnection(connection, parts);
+    const accepted = new FrameConnection(connection, dependencies);
     open.add(accepted);
     void inOwnContext(serveOne, undefined, accepted);
   };
@@ -133,22 +133,24 @@ export async function listenFrames(
 }
 
 /** Connects to a frame server. Rejects with UNAVAILABLE if the connection cannot be established. */
-export async function connectFrames(given: FrameConnectOptions): Promise<FrameConnection> {
-  const options = connectRules.read(given);
+export async function connectFrames(input: FrameConnectOptions): Promise<FrameConnection> {
+  const options = connectRules.read(input);
   const { port, host = "127.0.0.1", signal, connectTimeoutMs } = options;
   const connection = await dial({ host, port, signal }, connectTimeoutMs);
-  return new FrameConnection(connection, partsOf(options));
+  return new FrameConnection(connection, linkDependencies(options));
 }
 
 async function listen(address: HostPort, accept: (connection: Connection) => void) {
   try {
     return await systemNetwork.listen({ ...address, keepAliveMs }, accept);
   } catch (error) {
-    throw explained("Cannot listen on", address, error);
+    throw unavailableError("Cannot listen on", address, error);
   }
 }
 
-function partsOf({ payloadBytesMax = payloadBytes }: FrameOptions): FrameLinkDependencies {
+function linkDependencies({
+  payloadBytesMax = defaultMaxPayloadBytes,
+}: FrameOptions): FrameLinkDependencies {
   const budget = new ByteBudget(Math.max(maxUnfinishedBytes, 2 * payloadBytesMax));
   return { host: new OutputHost(systemClock), budget, payloadBytesMax };
 }

@@ -57,16 +57,16 @@ export class FrameLink implements ConnectionHandler {
   #isPaused = false;
   #isSocketPaused = false;
   #isReading = false;
-  #isDeaf = false;
+  #discardsInput = false;
   #isClosing = false;
 
-  constructor(connection: Connection, owner: FrameLinkOwner, parts: FrameLinkDependencies) {
+  constructor(connection: Connection, owner: FrameLinkOwner, dependencies: FrameLinkDependencies) {
     this.#connection = connection;
     this.#owner = owner;
-    this.#host = parts.host;
-    this.output = new Output(connection, parts.host);
-    this.#reader = new FrameReader(parts.payloadBytesMax, parts.budget);
-    this.receivedMs = parts.host.clock.now();
+    this.#host = dependencies.host;
+    this.output = new Output(connection, dependencies.host);
+    this.#reader = new FrameReader(dependencies.payloadBytesMax, dependencies.budget);
+    this.receivedMs = dependencies.host.clock.now();
     connection.handler = this;
   }
 
@@ -84,7 +84,7 @@ export class FrameLink implements ConnectionHandler {
    * reading.
    */
   get isMidFrame(): boolean {
-    return !this.#isPaused && !this.#isDeaf && this.#reader.isMidFrame;
+    return !this.#isPaused && !this.#discardsInput && this.#reader.isMidFrame;
   }
 
   /** The type of the last frame whose header has arrived. */
@@ -127,8 +127,8 @@ export class FrameLink implements ConnectionHandler {
   }
 
   /** Discards all bytes that arrive from now on. Buffered frames are still delivered. */
-  stopListening(): void {
-    this.#isDeaf = true;
+  discardInput(): void {
+    this.#discardsInput = true;
   }
 
   /**
@@ -144,7 +144,7 @@ export class FrameLink implements ConnectionHandler {
    */
   close(): void {
     if (this.#isClosing) return;
-    this.#letGo();
+    this.#beginClosing();
     this.output.end();
     // Closing with unread bytes would send a TCP reset, which can discard our last frames.
     this.#connection.resume();
@@ -153,12 +153,12 @@ export class FrameLink implements ConnectionHandler {
 
   /** Closes the connection immediately. */
   destroy(error?: Error): void {
-    this.#letGo();
+    this.#beginClosing();
     this.#connection.destroy(error);
   }
 
   onData(chunk: Buffer): void {
-    if (this.#isDeaf) return;
+    if (this.#discardsInput) return;
     this.receivedMs = this.#host.clock.now();
     this.#reader.push(chunk);
     this.#read();
@@ -176,14 +176,14 @@ export class FrameLink implements ConnectionHandler {
   onClose(error: Error | undefined): void {
     if (this.isClosed) return;
     this.isClosed = true;
-    this.#letGo();
+    this.#beginClosing();
     this.output.discard();
     this.#owner.onClose(error);
   }
 
-  #letGo(): void {
+  #beginClosing(): void {
     this.#isClosing = true;
-    this.#isDeaf = true;
+    this.#discardsInput = true;
     this.#reader.release();
   }
 
@@ -197,12 +197,12 @@ export class FrameLink implements ConnectionHandler {
     const reader = this.#reader;
     const owner = this.#owner;
     while (!this.#isPaused) {
-      const found = reader.next();
-      if (found === "frame") owner.onFrame(reader.type, reader.source, reader.start, reader.end);
-      else if (found === "nothing") break;
-      else if (found === "too long") owner.onTooLong(reader.type, reader.length);
+      const result = reader.next();
+      if (result === "frame") owner.onFrame(reader.type, reader.source, reader.start, reader.end);
+      else if (result === "nothing") break;
+      else if (result === "too long") owner.onTooLong(reader.type, reader.length);
       else {
-        this.#isDeaf = true;
+        this.#discardsInput = true;
         owner.onNoMemory();
       }
     }

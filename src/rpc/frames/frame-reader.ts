@@ -9,12 +9,12 @@ import type { ByteBudget } from "../../base/limits/byte-budget.ts";
 
 /** Size of a frame header: type and length, 4 bytes each, big-endian. */
 export const frameHeaderBytes = 8;
-const leastHeldBytes = 4096;
+const minPartialBytes = 4096;
 /**
  * Bytes that each reader may buffer outside the shared budget. Clients that exhaust the budget with
  * large incomplete frames therefore cannot block short requests.
  */
-const ownBytes = 32 * 1024;
+const exemptBytes = 32 * 1024;
 
 /**
  * The result of `next`:
@@ -24,7 +24,7 @@ const ownBytes = 32 * 1024;
  * - "no memory": an incomplete frame does not fit the budget, and the connection must close.
  * - "nothing": more input is needed.
  */
-export type Found = "frame" | "too long" | "no memory" | "nothing";
+export type ReadResult = "frame" | "too long" | "no memory" | "nothing";
 
 export class FrameReader {
   type = 0;
@@ -39,8 +39,8 @@ export class FrameReader {
   #chunk: Buffer = noBytes;
   #at = 0;
   /** The first part of an incomplete frame. */
-  #held: Buffer = noBytes;
-  #heldBytes = 0;
+  #partial: Buffer = noBytes;
+  #partialBytes = 0;
   #skipBytes = 0;
 
   /** `budget` limits the memory that the incomplete frames of all connections use together. */
@@ -51,7 +51,7 @@ export class FrameReader {
 
   /** True if only part of the current frame has arrived. */
   get isMidFrame(): boolean {
-    return this.#heldBytes > 0 || this.#skipBytes > 0;
+    return this.#partialBytes > 0 || this.#skipBytes > 0;
   }
 
   /** Adds a chunk of input. The caller must not modify the chunk afterwards. */
@@ -61,18 +61,19 @@ export class FrameReader {
     this.#at = 0;
   }
 
-  next(): Found {
+  next(): ReadResult {
     if (this.#skipBytes > 0 && !this.#skip()) return "nothing";
-    if (this.#heldBytes > 0) return this.#nextHeld();
+    if (this.#partialBytes > 0) return this.#nextFromPartial();
     const chunk = this.#chunk;
     const at = this.#at;
     const available = chunk.length - at;
-    if (available < frameHeaderBytes) return available === 0 ? "nothing" : this.#hold(available);
+    if (available < frameHeaderBytes)
+      return available === 0 ? "nothing" : this.#bufferPartial(available);
     this.type = readUint32(chunk, at);
     const length = readUint32(chunk, at + 4);
     this.length = length;
     if (length > this.#maxPayloadBytes) return this.#skipFrame(frameHeaderBytes, "too long");
-    if (available - frameHeaderBytes < length) return this.#hold(available);
+    if (available - frameHeaderBytes < length) return this.#bufferPartial(available);
     this.source = chunk;
     this.start = at + frameHeaderBytes;
     this.end = this.start + length;
@@ -82,34 +83,34 @@ export class FrameReader {
 
   /** Discards all buffered input and returns its memory to the budget. */
   release(): void {
-    this.#drop();
+    this.#releasePartial();
     this.#chunk = noBytes;
     this.#at = 0;
   }
 
-  #nextHeld(): Found {
-    if (this.#heldBytes < frameHeaderBytes) {
-      if (!this.#take(frameHeaderBytes)) return this.#giveUp();
-      if (this.#heldBytes < frameHeaderBytes) return "nothing";
+  #nextFromPartial(): ReadResult {
+    if (this.#partialBytes < frameHeaderBytes) {
+      if (!this.#append(frameHeaderBytes)) return this.#outOfMemory();
+      if (this.#partialBytes < frameHeaderBytes) return "nothing";
     }
-    this.type = readUint32(this.#held, 0);
-    this.length = readUint32(this.#held, 4);
+    this.type = readUint32(this.#partial, 0);
+    this.length = readUint32(this.#partial, 4);
     if (this.length > this.#maxPayloadBytes) {
-      this.#drop();
+      this.#releasePartial();
       return this.#skipFrame(0, "too long");
     }
     const frameBytes = frameHeaderBytes + this.length;
-    if (!this.#take(frameBytes)) return this.#giveUp();
-    if (this.#heldBytes < frameBytes) return "nothing";
-    this.source = this.#held;
+    if (!this.#append(frameBytes)) return this.#outOfMemory();
+    if (this.#partialBytes < frameBytes) return "nothing";
+    this.source = this.#partial;
     this.start = frameHeaderBytes;
     this.end = frameBytes;
-    this.#drop();
+    this.#releasePartial();
     return "frame";
   }
 
-  #hold(available: number): Found {
-    if (!this.#take(available)) return this.#giveUp();
+  #bufferPartial(available: number): ReadResult {
+    if (!this.#append(available)) return this.#outOfMemory();
     return "nothing";
   }
 
@@ -117,38 +118,38 @@ export class FrameReader {
    * Appends input to the incomplete frame until it has `bytes` bytes or the chunk ends. Returns
    * false if the budget is exhausted.
    */
-  #take(bytes: number): boolean {
+  #append(bytes: number): boolean {
     const from = this.#at;
-    const count = Math.min(bytes - this.#heldBytes, this.#chunk.length - from);
-    const needed = this.#heldBytes + count;
-    if (needed > this.#held.length && !this.#grow(needed)) return false;
-    this.#chunk.copy(this.#held, this.#heldBytes, from, from + count);
-    this.#heldBytes = needed;
+    const count = Math.min(bytes - this.#partialBytes, this.#chunk.length - from);
+    const needed = this.#partialBytes + count;
+    if (needed > this.#partial.length && !this.#grow(needed)) return false;
+    this.#chunk.copy(this.#partial, this.#partialBytes, from, from + count);
+    this.#partialBytes = needed;
     this.#at = from + count;
     return true;
   }
 
   #grow(needed: number): boolean {
     const maxFrameBytes = frameHeaderBytes + this.#maxPayloadBytes;
-    const size = Math.min(Math.max(2 * needed, leastHeldBytes), Math.max(maxFrameBytes, needed));
-    if (!this.#budget.tryAcquire(countedBytes(size) - countedBytes(this.#held.length)))
+    const size = Math.min(Math.max(2 * needed, minPartialBytes), Math.max(maxFrameBytes, needed));
+    if (!this.#budget.tryAcquire(countedBytes(size) - countedBytes(this.#partial.length)))
       return false;
     const grown = Buffer.allocUnsafeSlow(size);
-    this.#held.copy(grown, 0, 0, this.#heldBytes);
-    this.#held = grown;
+    this.#partial.copy(grown, 0, 0, this.#partialBytes);
+    this.#partial = grown;
     return true;
   }
 
-  #giveUp(): Found {
+  #outOfMemory(): ReadResult {
     this.release();
     return "no memory";
   }
 
-  #skipFrame(headerBytes: number, found: Found): Found {
+  #skipFrame(headerBytes: number, result: ReadResult): ReadResult {
     this.#at += headerBytes;
     this.#skipBytes = this.length;
     this.#skip();
-    return found;
+    return result;
   }
 
   /** Skips payload bytes. Returns false if more bytes remain to be skipped. */
@@ -159,15 +160,15 @@ export class FrameReader {
     return this.#skipBytes === 0;
   }
 
-  #drop(): void {
-    this.#budget.release(countedBytes(this.#held.length));
-    this.#held = noBytes;
-    this.#heldBytes = 0;
+  #releasePartial(): void {
+    this.#budget.release(countedBytes(this.#partial.length));
+    this.#partial = noBytes;
+    this.#partialBytes = 0;
   }
 }
 
-function countedBytes(heldBytes: number): number {
-  return Math.max(0, heldBytes - ownBytes);
+function countedBytes(bufferBytes: number): number {
+  return Math.max(0, bufferBytes - exemptBytes);
 }
 
 const noBytes = Buffer.alloc(0);

@@ -14,7 +14,7 @@ export const maxOutputBytes = 1024 * 1024;
  * Returns whether the output is below the limit. If it is not, the caller must wait for it to
  * drain.
  */
-export function hasRoom(output: Output): boolean {
+export function hasCapacity(output: Output): boolean {
   if (output.pendingBytes < maxOutputBytes) return true;
   // The socket may accept the buffered bytes immediately. If it does not, a write is now in flight,
   // and its completion triggers `onWritable`.

@@ -10,6 +10,8 @@ export interface AuthContext {
 
 export function authContextOf({ secure, certificate }: Peer): AuthContext {
   if (!secure) return {};
-  const shown = certificate !== undefined && { sslPeerCertificate: certificate as PeerCertificate };
-  return { transportSecurityType: "ssl", ...shown };
+  const presented = certificate !== undefined && {
+    sslPeerCertificate: certificate as PeerCertificate,
+  };
+  return { transportSecurityType: "ssl", ...presented };
 }

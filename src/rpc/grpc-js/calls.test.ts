@@ -4,7 +4,7 @@ import { Readable } from "node:stream";
 import { describe, expect, it, onTestFinished } from "vitest";
 import * as layer from "./exports.ts";
 import {
-  ask,
+  callUnary,
   decode,
   dial,
   echo,
@@ -81,7 +81,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     const { client } = await start(grpc, {
       one: (call, callback) => callback({ ...call.request, metadata }),
     });
-    const error = await ask(client, given);
+    const error = await callUnary(client, given);
     expect(error).toBeInstanceOf(Error);
     expect([error.message, error.metadata.get("why")]).toEqual([message, ["so"]]);
   });
@@ -95,10 +95,12 @@ describe.each(libraries)("%s", (_, grpc) => {
       new Promise((resolve) =>
         client.makeUnaryRequest(path, write, read, 1, (error) => resolve(error?.message)),
       );
-    expect((await ask(client, 1n)).message).toMatch(
+    expect((await callUnary(client, 1n)).message).toMatch(
       "13 INTERNAL: Request message serialization failure",
     );
-    expect((await ask(client, "unfit")).message).toMatch("13 INTERNAL: Error serializing response");
+    expect((await callUnary(client, "unfit")).message).toMatch(
+      "13 INTERNAL: Error serializing response",
+    );
     expect(await failure(service.one.path, () => Buffer.from("{"), decode)).toMatch(
       "13 INTERNAL: Error deserializing request",
     );
@@ -212,7 +214,7 @@ describe.each(libraries)("%s", (_, grpc) => {
       },
     }).pipe(call);
     await once(call, "metadata");
-    for (let before = -1; before < written; await ask(client, 1)) before = written;
+    for (let before = -1; before < written; await callUnary(client, 1)) before = written;
     expect(written).toBeLessThan(400);
     expect(await call.map(([count]) => count).toArray()).toEqual([...Array(600).keys()]);
   });
@@ -231,7 +233,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     expect(await eventsOf(call)).toEqual(["1 CANCELLED: Cancelled on client", "status 1"]);
     await expect.poll(() => held[0]?.cancelled).toBe(true);
     for (const leftMs of [-1, 30]) {
-      expect((await ask(back.client, 1, { deadline: Date.now() + leftMs })).message).toMatch(
+      expect((await callUnary(back.client, 1, { deadline: Date.now() + leftMs })).message).toMatch(
         "4 DEADLINE_EXCEEDED: Deadline exceeded",
       );
     }
@@ -296,12 +298,12 @@ describe("behaviour specific to the layer", () => {
       down: (call) => call.destroy(Object.assign(new Error("broken"), { code: 15 })),
     });
     for (const how of ["throws", "rejects", "plain trailers"])
-      expect((await ask(client, how)).message).toBe("2 UNKNOWN: Unknown error");
+      expect((await callUnary(client, how)).message).toBe("2 UNKNOWN: Unknown error");
     for (const how of ["throws", "rejects"])
       expect(await eventsOf(client.both().end(how))).toContain("status 2");
     expect(await eventsOf(client.down(1))).toContain("15 DATA_LOSS: broken");
     expect(logged).toEqual(["RangeError", "URIError", "TypeError", "SyntaxError", "EvalError"]);
-    expect(await ask(client, "right")).toBe(1);
+    expect(await callUnary(client, "right")).toBe(1);
   });
 
   it("lets a handler respond after leaving its loop, and a client write after the call ends", async () => {
@@ -341,12 +343,14 @@ describe("behaviour specific to the layer", () => {
     const { address } = await start(layer, echo);
     const client = dial(layer, `http://${address}`, {}, layer.credentials.createSsl());
     for (const request of [1, 2])
-      expect((await ask(client, request)).message).toMatch(/^14 UNAVAILABLE.*remove the http:/);
+      expect((await callUnary(client, request)).message).toMatch(
+        /^14 UNAVAILABLE.*remove the http:/,
+      );
   });
 
   it("accepts a batch of calls that exceeds the connection's stream limit", async () => {
     const { client } = await start(layer, echo);
     const ids = [...Array(22_000).keys()];
-    expect(await Promise.all(ids.map((id) => ask(client, id)))).toEqual(ids);
+    expect(await Promise.all(ids.map((id) => callUnary(client, id)))).toEqual(ids);
   });
 });

@@ -13,7 +13,7 @@ import type { handleUnaryCall, ServiceHost, UntypedServiceImplementation } from 
  * The servers and channels that channelz reports. Their owners add them on creation and remove them
  * on close.
  */
-export const listed = { servers: new Set<GrpcServer>(), channels: new Set<Channel>() };
+export const channelzRegistry = { servers: new Set<GrpcServer>(), channels: new Set<Channel>() };
 
 export function getChannelzServiceDefinition(): ServiceDefinition {
   return definitionOf(ChannelzDefinition);
@@ -21,13 +21,13 @@ export function getChannelzServiceDefinition(): ServiceDefinition {
 
 export function getChannelzHandlers(): UntypedServiceImplementation {
   const service = new ChannelzService();
-  const answers: Record<string, Untyped> = service.handlers();
+  const handlers: Record<string, Untyped> = service.handlers();
   const handlerOf =
     (key: string): handleUnaryCall<unknown, unknown> =>
     ({ request }, callback) => {
-      service.setTracked(listed.servers, listed.channels);
+      service.setTracked(channelzRegistry.servers, channelzRegistry.channels);
       try {
-        callback(null, answers[key](request));
+        callback(null, handlers[key](request));
       } catch (error) {
         callback(error as Error);
       }

@@ -9,7 +9,7 @@ import { makeCertificate } from "../../store/peer/testing/certificates.ts";
 import type { Untyped } from "./definitions.ts";
 import type { experimental, Server } from "./exports.ts";
 import {
-  ask,
+  callUnary,
   dial,
   echo,
   eventsOf,
@@ -20,7 +20,7 @@ import {
   start,
 } from "./testing/libraries.ts";
 
-const tellsPeer: Handlers = { ...echo, one: (call, callback) => callback(null, call.getPeer()) };
+const returnsPeer: Handlers = { ...echo, one: (call, callback) => callback(null, call.getPeer()) };
 const made = await makeCertificate("ann");
 const [cert, key] = [Buffer.from(made.cert), Buffer.from(made.key)];
 const pairs = [{ private_key: key, cert_chain: cert }];
@@ -47,17 +47,17 @@ describe.each(libraries)("%s", (_, grpc) => {
     await changed;
     expect(channel.getConnectivityState(false)).toBe(SHUTDOWN);
     expect(await call.end(2).toArray()).toEqual([1, 2]);
-    await expect(ask(client, 1)).rejects.toThrow("Channel has been shut down");
+    await expect(callUnary(client, 1)).rejects.toThrow("Channel has been shut down");
   });
 
   it("shares a connection between clients with the same settings", async () => {
-    const { client, address } = await start(grpc, tellsPeer);
-    const [peer, second] = [await ask(client, 1), dial(grpc, address)];
-    expect(await ask(second, 1)).toBe(peer);
+    const { client, address } = await start(grpc, returnsPeer);
+    const [peer, second] = [await callUnary(client, 1), dial(grpc, address)];
+    expect(await callUnary(second, 1)).toBe(peer);
     client.close();
-    expect(await ask(second, 1)).toBe(peer);
+    expect(await callUnary(second, 1)).toBe(peer);
     for (const options of [{ "grpc.use_local_subchannel_pool": 1 }, { "pool.member": 2 }]) {
-      expect([peer]).not.toContain(await ask(dial(grpc, address, options), 1));
+      expect([peer]).not.toContain(await callUnary(dial(grpc, address, options), 1));
     }
   });
 
@@ -70,34 +70,36 @@ describe.each(libraries)("%s", (_, grpc) => {
       "grpc.max_reconnect_backoff_ms": 20,
     };
     const [client, closed] = [dial(grpc, address, options), dial(grpc, address, options)];
-    const givenUp = ask(closed, 1, new grpc.Metadata({ waitForReady: true }));
-    expect((await ask(client, 1)).message).toMatch(
+    const abandoned = callUnary(closed, 1, new grpc.Metadata({ waitForReady: true }));
+    expect((await callUnary(client, 1)).message).toMatch(
       /^14 UNAVAILABLE: No connection established.*ENOENT/,
     );
     await expect(promisify(grpc.waitForClientReady)(client, Date.now() + 5)).rejects.toThrow(
       "Failed to connect before the deadline",
     );
     closed.close();
-    expect((await givenUp).message).toBe("14 UNAVAILABLE: Channel closed before call started");
-    const patient = ask(client, 2, new grpc.Metadata({ waitForReady: true }));
+    expect((await abandoned).message).toBe("14 UNAVAILABLE: Channel closed before call started");
+    const waiting = callUnary(client, 2, new grpc.Metadata({ waitForReady: true }));
     expect(await bind((await start(grpc, echo)).server, address)).toBe(1);
-    expect(await patient).toBe(2);
+    expect(await waiting).toBe(2);
   });
 
   it("binds, drains and unbinds ports, and changes services while serving", async () => {
-    const { server, client, address, port } = await start(grpc, tellsPeer);
+    const { server, client, address, port } = await start(grpc, returnsPeer);
     expect(await bind(server, address)).toBe(port);
     await expect(bind((await start(grpc, echo)).server, address)).rejects.toThrow(
       /No address added.*EADDRINUSE/,
     );
-    const peer = await ask(client, 1);
+    const peer = await callUnary(client, 1);
     server.drain(address, 60_000);
-    await expect.poll(async () => String(await ask(client, 1)).replace(peer, "")).toMatch(/^127/);
+    await expect
+      .poll(async () => String(await callUnary(client, 1)).replace(peer, ""))
+      .toMatch(/^127/);
     expect(() => server.addService(service, echo)).toThrow("already provided");
     server.removeService(service);
-    expect((await ask(client, 1)).code).toBe(12);
+    expect((await callUnary(client, 1)).code).toBe(12);
     server.addService(service, { One: echo.one as never });
-    expect(await ask(client, 1)).toBe(1);
+    expect(await callUnary(client, 1)).toBe(1);
     server.unbind(address);
     await expect
       .poll(() => client.getChannel().getConnectivityState(false))
@@ -134,7 +136,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     await once(front, "listening");
     const address = `127.0.0.1:${(front.address() as AddressInfo).port}`;
     expect(
-      await ask(
+      await callUnary(
         dial(grpc, address, byName, isSecure ? grpc.credentials.createSsl(cert) : undefined),
         1,
       ),
@@ -172,12 +174,12 @@ describe.each(libraries)("%s", (_, grpc) => {
     const credentials = createFromMetadataGenerator(({ method_name }, done) =>
       done(null, metadataOf(grpc, { method_name })),
     );
-    expect(await ask(client, 1, { credentials })).toMatchObject([
+    expect(await callUnary(client, 1, { credentials })).toMatchObject([
       "ann",
       { url: "https://api/test.Json", method_name: "/test.Json/One" },
     ]);
     const broken = createFromMetadataGenerator((_, done) => done(new Error("expired")));
-    expect((await ask(client, 1, { credentials: broken })).message).toBe(
+    expect((await callUnary(client, 1, { credentials: broken })).message).toBe(
       "2 UNKNOWN: Getting metadata from plugin failed with error: expired",
     );
     const refused = [
@@ -191,7 +193,7 @@ describe.each(libraries)("%s", (_, grpc) => {
         createSsl(cert, key, cert, { checkServerIdentity: () => new Error("no") }),
       ),
     ];
-    for (const one of refused) expect((await ask(one, 1)).code).toBe(14);
+    for (const one of refused) expect((await callUnary(one, 1)).code).toBe(14);
     expect(() => grpc.credentials.createInsecure().compose(google)).toThrow(
       "Cannot compose insecure",
     );
@@ -200,15 +202,18 @@ describe.each(libraries)("%s", (_, grpc) => {
   it.each(libraries)("limits and compresses messages sent to a server of %s", async (_, other) => {
     const { address, client } = await start(other, echo, { "grpc.max_receive_message_length": -1 });
     const large = "x".repeat(4_200_000);
-    expect((await ask(client, large)).message).toMatch(
+    expect((await callUnary(client, large)).message).toMatch(
       "8 RESOURCE_EXHAUSTED: Received message larger than max",
     );
     expect(
-      (await ask(dial(grpc, address, { "grpc.max_send_message_length": 3 }), "long")).code,
+      (await callUnary(dial(grpc, address, { "grpc.max_send_message_length": 3 }), "long")).code,
     ).toBe(8);
     for (const algorithm of [1, 2]) {
       expect(
-        await ask(dial(grpc, address, { "grpc.default_compression_algorithm": algorithm }), "abc"),
+        await callUnary(
+          dial(grpc, address, { "grpc.default_compression_algorithm": algorithm }),
+          "abc",
+        ),
       ).toBe("abc");
     }
   });
@@ -231,9 +236,9 @@ describe.each(libraries)("%s", (_, grpc) => {
     const options = {
       "grpc.service_config": JSON.stringify({ loadBalancingConfig: [], methodConfig }),
     };
-    expect((await ask(dial(grpc, address, options), 1)).details).toBe("2");
+    expect((await callUnary(dial(grpc, address, options), 1)).details).toBe("2");
     expect(
-      (await ask(dial(grpc, address, { ...options, "grpc.enable_retries": 0 }), 1)).details,
+      (await callUnary(dial(grpc, address, { ...options, "grpc.enable_retries": 0 }), 1)).details,
     ).toBe("");
   });
 
@@ -258,14 +263,14 @@ describe.each(libraries)("%s", (_, grpc) => {
       "grpc.service_config": '{"loadBalancingConfig":[{"round_robin":{}}]}',
     });
     await expect
-      .poll(async () => [await ask(client, 1), await ask(client, 1)].sort())
+      .poll(async () => [await callUnary(client, 1), await callUnary(client, 1)].sort())
       .toEqual(["a", "b"]);
   });
 
   it("reports channels and servers through channelz", async () => {
     const { server, client, address } = await start(grpc, echo);
     grpc.addAdminServicesToServer(server);
-    await ask(client, 1);
+    await callUnary(client, 1);
     const Channelz = grpc.makeClientConstructor(grpc.getChannelzServiceDefinition(), "Channelz");
     const admin: Untyped = new Channelz(address, grpc.credentials.createInsecure(), {
       "grpc.enable_http_proxy": 0,
@@ -285,7 +290,7 @@ describe.each(libraries)("%s", (_, grpc) => {
       callback({ code: 8 });
     };
     const { client } = await start(grpc, { one }, { "grpc.server_call_metric_recording": 1 });
-    const [report] = (await ask(client, 1)).metadata.get("endpoint-load-metrics-bin");
+    const [report] = (await callUnary(client, 1)).metadata.get("endpoint-load-metrics-bin");
     expect(report.toString("hex")).toBe("09000000000000e03f420c0a0161110000000000000040");
   });
 

@@ -7,7 +7,7 @@
 
 import type { Hook } from "./definitions.ts";
 
-export class InOrder {
+export class HookSequencer {
   #awaitsMetadata = false;
   #awaitsMessage = false;
   readonly #messages: (() => void)[] = [];
@@ -18,7 +18,7 @@ export class InOrder {
     (hook ?? unchanged)(value, (result) => {
       this.#awaitsMetadata = false;
       pass(result);
-      this.#release();
+      this.#flush();
     });
   }
 
@@ -27,14 +27,14 @@ export class InOrder {
     (hook ?? unchanged)(value, (result) => {
       this.#awaitsMessage = false;
       this.#messages.push(() => pass(result));
-      this.#release();
+      this.#flush();
     });
   }
 
   end<Value>(hook: Hook<Value> | undefined, value: Value, pass: (value: Value) => void): void {
     (hook ?? unchanged)(value, (result) => {
       this.#end = () => pass(result);
-      this.#release();
+      this.#flush();
     });
   }
 
@@ -43,7 +43,7 @@ export class InOrder {
     this.end<void>(hook && ((_, next) => hook(next)), undefined, pass);
   }
 
-  #release(): void {
+  #flush(): void {
     if (this.#awaitsMetadata) return;
     while (this.#messages.length > 0) this.#messages.shift()?.();
     if (this.#awaitsMessage) return;

@@ -1,12 +1,20 @@
 import { Readable } from "node:stream";
 import { describe, expect, it } from "vitest";
 import type { InterceptingListener, Interceptor, ServerInterceptor } from "./exports.ts";
-import { ask, dial, echo, eventsOf, libraries, metadataOf, start } from "./testing/libraries.ts";
+import {
+  callUnary,
+  dial,
+  echo,
+  eventsOf,
+  libraries,
+  metadataOf,
+  start,
+} from "./testing/libraries.ts";
 
 /** Returns a hook that records its invocation and forwards the value. */
-function noting(turns: string[], name: string) {
+function recordingHook(events: string[], name: string) {
   return <Value>(value: Value, next: (value: Value) => void) => {
-    turns.push(name);
+    events.push(name);
     next(value);
   };
 }
@@ -18,14 +26,14 @@ function slowly<Value>(value: Value, next: (value: Value) => void): void {
 
 describe.each(libraries)("%s", (_, grpc) => {
   it("runs client interceptors with the first one outermost", async () => {
-    const turns: string[] = [];
+    const events: string[] = [];
     const named =
       (name: string): Interceptor =>
       (options, nextCall) => {
         const listener = new grpc.ListenerBuilder()
-          .withOnReceiveMetadata(noting(turns, `${name}:metadata`))
-          .withOnReceiveMessage(noting(turns, `${name}:response`))
-          .withOnReceiveStatus(noting(turns, `${name}:status`));
+          .withOnReceiveMetadata(recordingHook(events, `${name}:metadata`))
+          .withOnReceiveMessage(recordingHook(events, `${name}:response`))
+          .withOnReceiveStatus(recordingHook(events, `${name}:status`));
         const requester = new grpc.RequesterBuilder()
           .withStart((metadata, _, next) => next(metadata, listener.build()))
           .withSendMessage((message, next) => next(message + name));
@@ -34,35 +42,35 @@ describe.each(libraries)("%s", (_, grpc) => {
     const client = dial(grpc, (await start(grpc, echo)).address, {
       interceptors: [named("a"), named("b")],
     });
-    expect(await ask(client, "-")).toBe("-ab");
-    expect(turns.join(" ")).toBe("b:metadata a:metadata b:response a:response b:status a:status");
+    expect(await callUnary(client, "-")).toBe("-ab");
+    expect(events.join(" ")).toBe("b:metadata a:metadata b:response a:response b:status a:status");
     const interceptor_providers = [({ path }: { path: string }) => named(path), () => undefined];
-    expect(await ask(client, "-", { interceptor_providers })).toBe("-/test.Json/One");
+    expect(await callUnary(client, "-", { interceptor_providers })).toBe("-/test.Json/One");
     await expect(
-      ask(client, "-", { interceptor_providers, interceptors: [named("c")] }),
+      callUnary(client, "-", { interceptor_providers, interceptors: [named("c")] }),
     ).rejects.toThrow(grpc.InterceptorConfigurationError);
   });
 
   it("runs server interceptors with the first one closest to the network", async () => {
-    const turns: string[] = [];
+    const events: string[] = [];
     const named =
       (name: string): ServerInterceptor =>
       (_, call) => {
         const listener = new grpc.ServerListenerBuilder()
-          .withOnReceiveMetadata(noting(turns, `${name}:metadata`))
-          .withOnReceiveMessage(noting(turns, `${name}:request`))
-          .withOnCancel(() => turns.push(`${name}:over`));
+          .withOnReceiveMetadata(recordingHook(events, `${name}:metadata`))
+          .withOnReceiveMessage(recordingHook(events, `${name}:request`))
+          .withOnCancel(() => events.push(`${name}:over`));
         const responder = new grpc.ResponderBuilder()
           .withStart((next) => next(listener.build()))
-          .withSendMetadata(noting(turns, `${name}:headers`))
+          .withSendMetadata(recordingHook(events, `${name}:headers`))
           .withSendMessage((message, next) => next(message + name))
-          .withSendStatus(noting(turns, `${name}:status`));
+          .withSendStatus(recordingHook(events, `${name}:status`));
         return new grpc.ServerInterceptingCall(call, responder.build());
       };
     const { client } = await start(grpc, echo, { interceptors: [named("a"), named("b")] });
-    expect(await ask(client, "-")).toBe("-ba");
+    expect(await callUnary(client, "-")).toBe("-ba");
     await expect
-      .poll(() => turns.join(" "))
+      .poll(() => events.join(" "))
       .toBe(
         "a:metadata b:metadata a:request b:request b:headers a:headers b:status a:status a:over b:over",
       );
@@ -88,9 +96,9 @@ describe.each(libraries)("%s", (_, grpc) => {
         sendMessage: slowly,
       });
     const { client } = await start(grpc, echo, { interceptors: [guard] });
-    expect((await ask(client, 1)).code).toBe(16);
+    expect((await callUnary(client, 1)).code).toBe(16);
     expect(await eventsOf(client.both())).toEqual(["16 UNAUTHENTICATED: who?", "status 16"]);
-    expect(await ask(client, 1, { interceptors: [signing] })).toBe(1);
+    expect(await callUnary(client, 1, { interceptors: [signing] })).toBe(1);
     const call = Readable.from([2, 3, 4, 5, 6]).pipe(client.both({ interceptors: [signing] }));
     expect(await eventsOf(call)).toEqual(["metadata", 2, 3, 4, 5, 6, "status 0"]);
   });
@@ -116,7 +124,7 @@ describe.each(libraries)("%s", (_, grpc) => {
     const { client } = await start(grpc, {
       one: ({ request }, callback) => callback(request === "first" ? { code: 14 } : null, request),
     });
-    expect(await ask(client, "first", { interceptors: [again] })).toBe("second");
+    expect(await callUnary(client, "first", { interceptors: [again] })).toBe("second");
   });
 
   it("lets an interceptor respond directly, and a transformer change the call", async () => {
@@ -135,6 +143,6 @@ describe.each(libraries)("%s", (_, grpc) => {
       interceptors: [cached],
       callInvocationTransformer: (call) => ({ ...call, callOptions: { host: "other" } }),
     });
-    expect(await ask(new Proxy(client, {}), 1)).toBe("kept 1 for other");
+    expect(await callUnary(new Proxy(client, {}), 1)).toBe("kept 1 for other");
   });
 });

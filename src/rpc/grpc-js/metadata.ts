@@ -34,14 +34,14 @@ export class Metadata {
   /** Creates metadata from HTTP/2 headers, skipping pseudo-headers and invalid entries. */
   static fromHttp2Headers(headers: IncomingHttpHeaders): Metadata {
     const metadata = new Metadata();
-    for (const [name, given = []] of Object.entries(headers)) {
+    for (const [name, headerValue = []] of Object.entries(headers)) {
       if (name.startsWith(":")) continue;
-      const texts = [given].flat();
+      const texts = [headerValue].flat();
       const values = name.endsWith("-bin")
         ? texts.flatMap((text) => text.split(",")).map((text) => Buffer.from(text, "base64"))
         : texts;
       for (const value of values)
-        if (faultOf(name.toLowerCase(), value) === undefined) metadata.add(name, value);
+        if (findEntryError(name.toLowerCase(), value) === undefined) metadata.add(name, value);
     }
     return metadata;
   }
@@ -159,8 +159,8 @@ function byName<Value>(
 
 function checkedName(key: string, value: MetadataValue): string {
   const name = key.toLowerCase();
-  const fault = faultOf(name, value);
-  if (fault !== undefined) throw new Error(`Metadata key ${JSON.stringify(name)} ${fault}`);
+  const problem = findEntryError(name, value);
+  if (problem !== undefined) throw new Error(`Metadata key ${JSON.stringify(name)} ${problem}`);
   return name;
 }
 
@@ -168,7 +168,7 @@ function checkedName(key: string, value: MetadataValue): string {
  * Returns why an entry is invalid, or undefined if it is valid. Numbers and similar values are
  * accepted and sent as text, because untyped programs pass them.
  */
-function faultOf(name: string, value: MetadataValue): string | undefined {
+function findEntryError(name: string, value: MetadataValue): string | undefined {
   if (!/^[:0-9a-z_.-]+$/.test(name)) return "contains illegal characters";
   if (value === undefined || value === null) return undefined;
   const isBytes = Buffer.isBuffer(value);

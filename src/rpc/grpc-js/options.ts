@@ -61,22 +61,22 @@ export function channelSettings(options: ChannelOptions): TransportOptions {
     "grpc-node-js/portal",
     options["grpc.secondary_user_agent"],
   ];
-  return given({
+  return withoutUndefined({
     ...messageLimits(options),
     authority: options["grpc.default_authority"],
     userAgent: agents.filter(Boolean).join(" "),
     keepalive: keepaliveOf(options, numberOf(options, "grpc.keepalive_permit_without_calls") === 1),
-    backoff: given({
-      initialMs: amountOf(options, "grpc.initial_reconnect_backoff_ms"),
-      maxMs: amountOf(options, "grpc.max_reconnect_backoff_ms"),
+    backoff: withoutUndefined({
+      initialMs: positiveNumberOf(options, "grpc.initial_reconnect_backoff_ms"),
+      maxMs: positiveNumberOf(options, "grpc.max_reconnect_backoff_ms"),
     }),
-    dns: given({
+    dns: withoutUndefined({
       minIntervalMs: numberOf(options, "grpc.dns_min_time_between_resolutions_ms"),
       serviceConfig: numberOf(options, "grpc.service_config_disable_resolution") === 0,
     }),
-    idleTimeoutMs: amountOf(options, "grpc.client_idle_timeout_ms"),
-    retryBytesPerCallMax: amountOf(options, "grpc.per_rpc_retry_buffer_size"),
-    retryBytesMax: amountOf(options, "grpc.retry_buffer_size"),
+    idleTimeoutMs: positiveNumberOf(options, "grpc.client_idle_timeout_ms"),
+    retryBytesPerCallMax: positiveNumberOf(options, "grpc.per_rpc_retry_buffer_size"),
+    retryBytesMax: positiveNumberOf(options, "grpc.retry_buffer_size"),
     pendingCallsMax: maxWaitingCalls,
     http2Options: { ...http2Settings(options), pendingStreamsMax: maxWaitingCalls },
     allowPlainCredentials: true,
@@ -85,21 +85,21 @@ export function channelSettings(options: ChannelOptions): TransportOptions {
 }
 
 export function serverSettings(options: ChannelOptions): GrpcServerOptions {
-  return given({
+  return withoutUndefined({
     ...messageLimits(options),
     keepalive: keepaliveOf(options, true),
     // grpc-js does not limit how often clients may ping.
     pingPolicy: { minTimeMs: 0, permitWithoutStream: true },
-    maxConcurrentStreams: amountOf(options, "grpc.max_concurrent_streams"),
-    maxConnectionAgeMs: amountOf(options, "grpc.max_connection_age_ms"),
-    maxConnectionAgeGraceMs: amountOf(options, "grpc.max_connection_age_grace_ms"),
-    maxConnectionIdleMs: amountOf(options, "grpc.max_connection_idle_ms"),
+    maxConcurrentStreams: positiveNumberOf(options, "grpc.max_concurrent_streams"),
+    maxConnectionAgeMs: positiveNumberOf(options, "grpc.max_connection_age_ms"),
+    maxConnectionAgeGraceMs: positiveNumberOf(options, "grpc.max_connection_age_grace_ms"),
+    maxConnectionIdleMs: positiveNumberOf(options, "grpc.max_connection_idle_ms"),
   });
 }
 
 export function http2Settings(options: ChannelOptions): Http2Options {
-  const bytes = amountOf(options, "grpc-node.flow_control_window");
-  return given({ streamWindowBytes: bytes, connectionWindowBytes: bytes });
+  const bytes = positiveNumberOf(options, "grpc-node.flow_control_window");
+  return withoutUndefined({ streamWindowBytes: bytes, connectionWindowBytes: bytes });
 }
 
 /**
@@ -118,7 +118,7 @@ export function numberOf(options: ChannelOptions, name: NumberOption): number | 
  * Returns a positive numeric option. Zero and negative values return undefined, which selects the
  * default.
  */
-function amountOf(options: ChannelOptions, name: NumberOption): number | undefined {
+function positiveNumberOf(options: ChannelOptions, name: NumberOption): number | undefined {
   const amount = numberOf(options, name) ?? 0;
   return amount > 0 ? amount : undefined;
 }
@@ -135,15 +135,15 @@ function messageLimits(options: ChannelOptions) {
 }
 
 function keepaliveOf(options: ChannelOptions, permitWithoutStream: boolean) {
-  const timeMs = amountOf(options, "grpc.keepalive_time_ms");
-  const timeoutMs = amountOf(options, "grpc.keepalive_timeout_ms") ?? 20_000;
+  const timeMs = positiveNumberOf(options, "grpc.keepalive_time_ms");
+  const timeoutMs = positiveNumberOf(options, "grpc.keepalive_timeout_ms") ?? 20_000;
   return timeMs === undefined ? undefined : { timeMs, timeoutMs, permitWithoutStream };
 }
 
-type Given<All> = { [Name in keyof All]?: Exclude<All[Name], undefined> };
+type Defined<All> = { [Name in keyof All]?: Exclude<All[Name], undefined> };
 
-function given<All extends object>(all: All): Given<All> {
+function withoutUndefined<All extends object>(all: All): Defined<All> {
   return Object.fromEntries(
     Object.entries(all).filter(([, value]) => value !== undefined),
-  ) as Given<All>;
+  ) as Defined<All>;
 }

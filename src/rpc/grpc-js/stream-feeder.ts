@@ -5,40 +5,40 @@
 import type { Readable } from "node:stream";
 import { afterPromises } from "./after-promises.ts";
 
-export class Inflow {
+export class StreamFeeder {
   readonly #stream: Readable;
   readonly #call: { startRead(): void };
-  #hasAsked = false;
+  #isReadRequested = false;
   #isWaiting = false;
 
   constructor(stream: Readable, call: { startRead(): void }) {
     this.#stream = stream;
     this.#call = call;
-    stream._read = () => this.#ask();
+    stream._read = () => this.#request();
   }
 
   /** Requests the next message after pending promise jobs have run. */
-  askLater(): void {
+  requestLater(): void {
     this.#isWaiting = true;
     afterPromises(() => {
       this.#isWaiting = false;
-      this.#ask();
+      this.#request();
     });
   }
 
   push(message: unknown): void {
     const stream = this.#stream;
-    this.#hasAsked = false;
+    this.#isReadRequested = false;
     if (!stream.push(message)) return;
     // A consumer that uses `once("data")` has not added its next listener yet, and would miss the
     // message.
-    if (stream.readableFlowing && stream.listenerCount("data") === 0) this.askLater();
-    else this.#ask();
+    if (stream.readableFlowing && stream.listenerCount("data") === 0) this.requestLater();
+    else this.#request();
   }
 
-  #ask(): void {
-    if (this.#hasAsked || this.#isWaiting) return;
-    this.#hasAsked = true;
+  #request(): void {
+    if (this.#isReadRequested || this.#isWaiting) return;
+    this.#isReadRequested = true;
     this.#call.startRead();
   }
 }

@@ -5,7 +5,7 @@ import type { Serialize } from "./definitions.ts";
 import { messageOf } from "./statuses.ts";
 
 /** Returns the serialized bytes, or an error message if serialization failed. */
-export function serialized<Message>(
+export function trySerialize<Message>(
   serialize: Serialize<Message>,
   message: Message,
 ): Buffer | string {

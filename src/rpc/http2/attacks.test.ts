@@ -3,8 +3,8 @@ import { Flag, FrameType } from "./frames.ts";
 import { makeFrame, RawPeer, replyAtEnd, uint32 } from "./testing/raw-peer.ts";
 import { ErrorCode, type Http2Stream } from "./types.ts";
 
-const CALM = ErrorCode.ENHANCE_YOUR_CALM;
-const NOTHING = Buffer.alloc(0);
+const enhanceYourCalm = ErrorCode.ENHANCE_YOUR_CALM;
+const noBytes = Buffer.alloc(0);
 
 /** Sends up to `count` frames from `make` in batches, and stops when the server sends GOAWAY. */
 async function flood(peer: RawPeer, count: number, make: (i: number) => Buffer): Promise<void> {
@@ -18,28 +18,28 @@ async function flood(peer: RawPeer, count: number, make: (i: number) => Buffer):
 }
 
 test.each([
-  ["SETTINGS", 1_000, () => makeFrame(FrameType.SETTINGS, 0, 0, NOTHING)],
+  ["SETTINGS", 1_000, () => makeFrame(FrameType.SETTINGS, 0, 0, noBytes)],
   ["PING", 100_000, () => makeFrame(FrameType.PING, 0, 0, Buffer.alloc(8))],
   ["PRIORITY", 10_000, () => makeFrame(FrameType.PRIORITY, 0, 1, Buffer.alloc(5))],
-  ["unknown frames", 10_000, () => makeFrame(77, 0, 0, NOTHING)],
+  ["unknown frames", 10_000, () => makeFrame(77, 0, 0, noBytes)],
   ["WINDOW_UPDATE", 100_000, () => makeFrame(FrameType.WINDOW_UPDATE, 0, 0, uint32(1))],
 ])("a flood of %s ends with ENHANCE_YOUR_CALM", async (_name, count, make) => {
   const peer = new RawPeer();
   await flood(peer, count, make);
-  expect(peer.goAwayCode).toBe(CALM);
+  expect(peer.goAwayCode).toBe(enhanceYourCalm);
   expect(peer.closed).toBe(true);
   expect(peer.session.bufferedBytes).toBe(0);
 });
 
 test("a flood of empty DATA ends with ENHANCE_YOUR_CALM, padded or not", async () => {
   for (const [flags, payload] of [
-    [0, NOTHING],
+    [0, noBytes],
     [Flag.PADDED, Buffer.from([3, 0, 0, 0])],
   ] as const) {
     const peer = new RawPeer();
     peer.request(1, false);
     await flood(peer, 5_000, () => makeFrame(FrameType.DATA, flags, 1, payload));
-    expect(peer.goAwayCode).toBe(CALM);
+    expect(peer.goAwayCode).toBe(enhanceYourCalm);
   }
 });
 
@@ -63,7 +63,7 @@ test("rapid reset: immediately reset requests cause ENHANCE_YOUR_CALM", async ()
       makeFrame(FrameType.RST_STREAM, 0, id, uint32(ErrorCode.CANCEL)),
     ]);
   });
-  expect(peer.goAwayCode).toBe(CALM);
+  expect(peer.goAwayCode).toBe(enhanceYourCalm);
   expect(open).toBe(0);
 });
 
@@ -78,7 +78,7 @@ test("MadeYouReset: resets that the peer provokes count towards its limit", asyn
       makeFrame(FrameType.WINDOW_UPDATE, 0, id, uint32(0)),
     ]);
   });
-  expect(peer.goAwayCode).toBe(CALM);
+  expect(peer.goAwayCode).toBe(enhanceYourCalm);
 });
 
 test("each completed request allows one additional reset", async () => {
@@ -98,12 +98,12 @@ test("CONTINUATION flood: too many frames or bytes cause ENHANCE_YOUR_CALM", asy
     [40, 16_384],
   ] as const) {
     const peer = new RawPeer();
-    peer.frame(FrameType.HEADERS, 0, 1, NOTHING);
+    peer.frame(FrameType.HEADERS, 0, 1, noBytes);
     for (let i = 0; i < count; i++) {
       peer.frame(FrameType.CONTINUATION, 0, 1, Buffer.alloc(bytes));
     }
     await peer.settle();
-    expect(peer.goAwayCode).toBe(CALM);
+    expect(peer.goAwayCode).toBe(enhanceYourCalm);
   }
 });
 
@@ -113,7 +113,7 @@ test("HPACK bomb: a block that expands to megabytes ends the connection", async 
   const bomb = Buffer.alloc(16_000, 0xbe);
   peer.frame(FrameType.HEADERS, Flag.END_HEADERS | Flag.END_STREAM, 3, bomb);
   await peer.settle();
-  expect(peer.goAwayCode).toBe(CALM);
+  expect(peer.goAwayCode).toBe(enhanceYourCalm);
 });
 
 test("an oversized header list gets status 431, and the connection stays open", async () => {
@@ -138,13 +138,13 @@ test("large header lists share a budget while their streams are open, and small 
   const long = [":method", "POST", ":scheme", "http", ":path", "/", "x", "y".repeat(10_000)];
   for (const id of [1, 3, 5]) peer.request(id, false, long);
   peer.request(7, false);
-  peer.frame(FrameType.DATA, Flag.END_STREAM, 1, NOTHING);
+  peer.frame(FrameType.DATA, Flag.END_STREAM, 1, noBytes);
   peer.request(9, false, long);
   await peer.settle();
   expect(served).toEqual([1, 3, 7, 9]);
   peer.frame(FrameType.HEADERS, 0, 11, Buffer.alloc(10_000));
   await peer.settle();
-  expect(peer.goAwayCode).toBe(CALM);
+  expect(peer.goAwayCode).toBe(enhanceYourCalm);
   expect(peer.host.headerBytes).toBe(0);
 });
 
@@ -205,7 +205,7 @@ test("a window opened byte by byte ends with ENHANCE_YOUR_CALM", async () => {
   peer.frame(FrameType.SETTINGS, 0, 0, settings);
   peer.request(1, true);
   await flood(peer, 60_000, () => makeFrame(FrameType.WINDOW_UPDATE, 0, 1, uint32(1)));
-  expect(peer.goAwayCode).toBe(CALM);
+  expect(peer.goAwayCode).toBe(enhanceYourCalm);
 });
 
 test("times out an incomplete preface, SETTINGS frame or header block", async () => {
@@ -220,5 +220,5 @@ test("times out an incomplete preface, SETTINGS frame or header block", async ()
   expect(half.session.closed).toBe(false);
   half.clock.advance(12_000);
   await half.settle();
-  expect(half.goAwayCode).toBe(CALM);
+  expect(half.goAwayCode).toBe(enhanceYourCalm);
 });

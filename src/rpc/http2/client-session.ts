@@ -16,7 +16,7 @@ import {
   type ClientHttp2Session,
   ErrorCode,
   errorCodeName,
-  type Farewell,
+  type GoAwayInfo,
   type HeaderList,
   type Http2Options,
   type PreparedHeaders,
@@ -24,7 +24,7 @@ import {
 } from "./types.ts";
 
 /** Maximum number of concurrent streams until the server's SETTINGS arrive. */
-const streamsMaxBeforeSettings = 100;
+const maxStreamsBeforeSettings = 100;
 
 interface PendingRequest {
   readonly headers: HeaderList | PreparedHeaders;
@@ -33,10 +33,10 @@ interface PendingRequest {
 
 export class ClientSession extends Session implements ClientHttp2Session {
   readonly isServer = false;
-  streamsMax = streamsMaxBeforeSettings;
+  streamsMax = maxStreamsBeforeSettings;
   ready = false;
   hasAnswered = false;
-  farewell: Farewell | undefined = undefined;
+  farewell: GoAwayInfo | undefined = undefined;
   streamsSucceeded = 0;
   readonly #handler: ClientHandler;
   #nextStreamId = 1;
@@ -54,7 +54,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
     const at = this.output.reserve(PREFACE.length);
     PREFACE.copy(this.output.bytes, at);
     this.output.length = at + PREFACE.length;
-    this.writeGreeting();
+    this.writeInitialFrames();
   }
 
   request(
@@ -219,7 +219,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
   }
 
   protected onPeerSettings(settings: PeerSettings): void {
-    if (settings.streamsMax >= 0) this.streamsMax = settings.streamsMax;
+    if (settings.maxStreams >= 0) this.streamsMax = settings.maxStreams;
     else if (!this.ready) this.streamsMax = maxStreamId;
     const first = !this.ready;
     this.ready = true;

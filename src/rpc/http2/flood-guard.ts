@@ -14,13 +14,13 @@ export type FloodKind =
   | "unknown";
 
 class Counter {
-  readonly perSecondMax: number;
+  readonly maxPerSecond: number;
   count = 0;
   sinceMs: number;
   creditBase = 0;
 
-  constructor(perSecondMax: number, nowMs: number) {
-    this.perSecondMax = perSecondMax;
+  constructor(maxPerSecond: number, nowMs: number) {
+    this.maxPerSecond = maxPerSecond;
     this.sinceMs = nowMs;
   }
 }
@@ -49,7 +49,7 @@ export class FloodGuard {
    */
   allow(kind: FloodKind, credit: number): boolean {
     const counter = this.#counters[kind];
-    if (++counter.count <= counter.perSecondMax) return true;
+    if (++counter.count <= counter.maxPerSecond) return true;
     const now = this.#clock.now();
     if (now - counter.sinceMs >= 1000) {
       counter.sinceMs = now;
@@ -57,6 +57,6 @@ export class FloodGuard {
       counter.creditBase = credit;
       return true;
     }
-    return counter.count <= counter.perSecondMax + credit - counter.creditBase;
+    return counter.count <= counter.maxPerSecond + credit - counter.creditBase;
   }
 }

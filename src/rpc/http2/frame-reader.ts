@@ -53,7 +53,7 @@ export interface FrameReaderLimits {
   readonly continuationsMax: number;
 }
 
-const EMPTY = Buffer.alloc(0);
+const noBytes = Buffer.alloc(0);
 
 export class FrameReader {
   /**
@@ -67,7 +67,7 @@ export class FrameReader {
   #settingsSeen = false;
 
   // A frame that spans chunks. Its first #carryBytes bytes have arrived.
-  #carry: Buffer = EMPTY;
+  #carry: Buffer = noBytes;
   #carryBytes = 0;
 
   // An unpadded DATA frame whose payload is still arriving.
@@ -77,7 +77,7 @@ export class FrameReader {
 
   // A header block that is waiting for a CONTINUATION frame.
   #blockStreamId = 0;
-  #block: Buffer = EMPTY;
+  #block: Buffer = noBytes;
   #blockBytes = 0;
   #blockEndStream = false;
   #blockSelfDependent = false;
@@ -106,7 +106,7 @@ export class FrameReader {
 
   /** Frees the incomplete header block. Call it only after the sink has stopped reading. */
   dropBlock(): void {
-    this.#block = EMPTY;
+    this.#block = noBytes;
   }
 
   read(chunk: Buffer): void {
@@ -122,7 +122,7 @@ export class FrameReader {
         continue;
       }
       const available = end - at;
-      if (available < frameHeaderBytes) return this.#keep(chunk, at, frameHeaderBytes);
+      if (available < frameHeaderBytes) return this.#startCarry(chunk, at, frameHeaderBytes);
       const length =
         ((chunk[at] as number) << 16) |
         ((chunk[at + 1] as number) << 8) |
@@ -132,7 +132,7 @@ export class FrameReader {
       }
       if (available < frameHeaderBytes + length) {
         if (!this.#beginData(chunk, at, length)) {
-          return this.#keep(chunk, at, frameHeaderBytes + length);
+          return this.#startCarry(chunk, at, frameHeaderBytes + length);
         }
         at += frameHeaderBytes;
         if (at === end) return;
@@ -160,7 +160,7 @@ export class FrameReader {
    * Buffers the start of an incomplete frame until the next chunk. `frameBytes` is the size of the
    * frame, or of its header if the length is not yet known.
    */
-  #keep(chunk: Buffer, at: number, frameBytes: number): void {
+  #startCarry(chunk: Buffer, at: number, frameBytes: number): void {
     const bytes = chunk.length - at;
     if (bytes === 0) return;
     // Allocate a new buffer each time, because a receiver may keep DATA that is delivered from it.
@@ -212,7 +212,7 @@ export class FrameReader {
   }
 
   #dropCarry(): void {
-    this.#carry = EMPTY;
+    this.#carry = noBytes;
     this.#carryBytes = 0;
   }
 
@@ -333,7 +333,7 @@ export class FrameReader {
     if ((flags & Flag.END_HEADERS) === 0 || !sink.reading) return;
     const block = this.#block;
     this.#blockStreamId = 0;
-    this.#block = EMPTY;
+    this.#block = noBytes;
     sink.onHeaderBlock(
       block,
       0,

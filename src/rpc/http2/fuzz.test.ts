@@ -46,23 +46,23 @@ function someHeaders(random: Random): string[] {
 }
 
 /** The state of a generated conversation, from which the next valid frame is derived. */
-interface Talk {
+interface Conversation {
   readonly random: Random;
   readonly peer: RawPeer;
   /** On average, one in this many frames is invalid. */
-  readonly calmness: number;
+  readonly invalidOneIn: number;
   nextId: number;
 }
 
-function sensibleFrame(talk: Talk): Buffer {
-  const { random, peer } = talk;
-  const someId = 1 + 2 * random(Math.max(1, (talk.nextId - 1) / 2));
+function validFrame(conversation: Conversation): Buffer {
+  const { random, peer } = conversation;
+  const someId = 1 + 2 * random(Math.max(1, (conversation.nextId - 1) / 2));
   const kind = random(10);
-  if (kind < 4 || talk.nextId === 1) {
+  if (kind < 4 || conversation.nextId === 1) {
     const block = peer.encoder.encode(random(6) > 0 ? requestHeaders : someHeaders(random));
     const fields = block.bytes.subarray(0, block.length);
-    const id = talk.nextId;
-    talk.nextId += 2;
+    const id = conversation.nextId;
+    conversation.nextId += 2;
     return makeFrame(FrameType.HEADERS, Flag.END_HEADERS | random(2), id, fields);
   }
   if (kind < 6) return makeFrame(FrameType.DATA, 0, someId, Buffer.alloc(random(600), "d"));
@@ -77,9 +77,11 @@ function sensibleFrame(talk: Talk): Buffer {
   return frames[random(2)] as Buffer;
 }
 
-function oddFrame(talk: Talk): Buffer {
-  const { random, peer } = talk;
-  const streamId = [0, 1, 3, talk.nextId, talk.nextId + 2, 2, 101, 0x7fffffff][random(8)] as number;
+function invalidFrame(conversation: Conversation): Buffer {
+  const { random, peer } = conversation;
+  const streamId = [0, 1, 3, conversation.nextId, conversation.nextId + 2, 2, 101, 0x7fffffff][
+    random(8)
+  ] as number;
   const kind = random(9);
   if (kind < 3) {
     const block = peer.encoder.encode(someHeaders(random));
@@ -99,9 +101,9 @@ function oddFrame(talk: Talk): Buffer {
   return noise(random, 60);
 }
 
-function someFrame(talk: Talk): Buffer {
-  if (talk.random(talk.calmness) > 0) return sensibleFrame(talk);
-  return mutate(talk.random, oddFrame(talk));
+function someFrame(conversation: Conversation): Buffer {
+  if (conversation.random(conversation.invalidOneIn) > 0) return validFrame(conversation);
+  return mutate(conversation.random, invalidFrame(conversation));
 }
 
 function mutate(random: Random, bytes: Buffer): Buffer {
@@ -119,8 +121,8 @@ test("a server survives 600 corrupted conversations", async () => {
       capacityBytes: 1 + random(5_000),
       onStream: (stream) => replyAtEnd(stream, Buffer.alloc(random(40_000))),
     });
-    const talk: Talk = { random, peer, calmness: 1 + random(60), nextId: 1 };
-    const frames = Array.from({ length: 5 + random(80) }, () => someFrame(talk));
+    const conversation: Conversation = { random, peer, invalidOneIn: 1 + random(60), nextId: 1 };
+    const frames = Array.from({ length: 5 + random(80) }, () => someFrame(conversation));
     const bytes = Buffer.concat(frames);
     for (let at = 0; at < bytes.length; ) {
       const to = at + 1 + random(400);
@@ -151,7 +153,7 @@ test("a client survives 300 misbehaving servers", async () => {
     const response = peer.encoder.encode([":status", "200", "content-type", "application/grpc"]);
     const fields = Buffer.from(response.bytes.subarray(0, response.length));
     const frames = [makeFrame(FrameType.SETTINGS, 0, 0, Buffer.alloc(0))];
-    const talk: Talk = { random, peer, calmness: 1 + random(60), nextId: 11 };
+    const conversation: Conversation = { random, peer, invalidOneIn: 1 + random(60), nextId: 11 };
     for (let i = random(40); i > 0; i--) {
       const id = 1 + 2 * random(5);
       const flags = Flag.END_HEADERS | random(2);
@@ -159,7 +161,9 @@ test("a client survives 300 misbehaving servers", async () => {
         random(3) > 0
           ? makeFrame(FrameType.HEADERS, flags, id, fields)
           : makeFrame(FrameType.DATA, random(2), id, noise(random, 300));
-      frames.push(random(talk.calmness) > 0 ? useful : mutate(random, oddFrame(talk)));
+      frames.push(
+        random(conversation.invalidOneIn) > 0 ? useful : mutate(random, invalidFrame(conversation)),
+      );
     }
     right.write(Buffer.concat(frames));
     await peer.settle();

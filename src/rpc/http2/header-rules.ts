@@ -6,12 +6,12 @@ import type { HeaderBlock } from "./hpack/hpack-decoder.ts";
 import type { HeaderList } from "./types.ts";
 
 // The characters allowed in field names: token characters, excluding uppercase letters.
-const NAME_CHARS = new Uint8Array(256);
+const nameChars = new Uint8Array(256);
 for (const char of "!#$%&'*+-.^_`|~0123456789abcdefghijklmnopqrstuvwxyz") {
-  NAME_CHARS[char.charCodeAt(0)] = 1;
+  nameChars[char.charCodeAt(0)] = 1;
 }
 
-const CONNECTION_HEADERS = new Set([
+const connectionHeaders = new Set([
   "connection",
   "keep-alive",
   "proxy-connection",
@@ -19,21 +19,21 @@ const CONNECTION_HEADERS = new Set([
   "upgrade",
 ]);
 
-const REQUEST_PSEUDO = new Set([":method", ":scheme", ":authority", ":path", ":protocol"]);
+const requestPseudoHeaders = new Set([":method", ":scheme", ":authority", ":path", ":protocol"]);
 
 export function checkRequest(block: HeaderBlock): string {
-  block.verdict ??= findRequestFault(block);
-  return block.verdict;
+  block.checkResult ??= findRequestFault(block);
+  return block.checkResult;
 }
 
 export function checkResponse(block: HeaderBlock): string {
-  block.verdict ??= findResponseFault(block);
-  return block.verdict;
+  block.checkResult ??= findResponseFault(block);
+  return block.checkResult;
 }
 
 export function checkTrailers(block: HeaderBlock): string {
-  block.verdict ??= findFieldFault(block, 0);
-  return block.verdict;
+  block.checkResult ??= findFieldFault(block, 0);
+  return block.checkResult;
 }
 
 function findRequestFault(block: HeaderBlock): string {
@@ -43,7 +43,7 @@ function findRequestFault(block: HeaderBlock): string {
   for (; i < list.length && (list[i] as string).startsWith(":"); i += 2) {
     const name = list[i] as string;
     const value = list[i + 1] as string;
-    if (!REQUEST_PSEUDO.has(name)) return `unknown pseudo-header ${name}`;
+    if (!requestPseudoHeaders.has(name)) return `unknown pseudo-header ${name}`;
     if (seen.has(name)) return `duplicate ${name}`;
     if (!isValue(value)) return `invalid value for ${name}`;
     seen.set(name, value);
@@ -76,7 +76,7 @@ function findFieldFault(block: HeaderBlock, first: number): string {
     if (name.startsWith(":")) return `misplaced or duplicate pseudo-header ${name}`;
     if (!isName(name)) return `bad header name ${JSON.stringify(name)}`;
     if (!isValue(value)) return `invalid value for ${name}`;
-    if (CONNECTION_HEADERS.has(name)) return `connection-specific header ${name} is not allowed`;
+    if (connectionHeaders.has(name)) return `connection-specific header ${name} is not allowed`;
     if (name === "te" && value !== "trailers") return "te header has a value other than trailers";
     if (name === "content-length") {
       if (!/^[0-9]{1,15}$/.test(value)) return "bad content-length";
@@ -92,7 +92,7 @@ function findFieldFault(block: HeaderBlock, first: number): string {
 function isName(name: string): boolean {
   if (name.length === 0) return false;
   for (let i = 0; i < name.length; i++) {
-    if (NAME_CHARS[name.charCodeAt(i) & 0xff] === 0) return false;
+    if (nameChars[name.charCodeAt(i) & 0xff] === 0) return false;
   }
   return true;
 }

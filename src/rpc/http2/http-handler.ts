@@ -76,23 +76,23 @@ export interface HttpRefusal {
  * Dispatches the plain HTTP requests of one listener to its handler, and holds their shared body
  * limits.
  */
-export class HttpEntrance {
+export class HttpDispatcher {
   readonly handler: HttpHandler;
-  readonly bodyBytesMax: number;
+  readonly maxBodyBytes: number;
   readonly bodies: ByteBudget;
 
-  constructor(handler: HttpHandler, bodyBytesMax = defaultMaxBodyBytes) {
+  constructor(handler: HttpHandler, maxBodyBytes = defaultMaxBodyBytes) {
     this.handler = handler;
-    this.bodyBytesMax = bodyBytesMax;
-    this.bodies = new ByteBudget(Math.max(maxAllBodiesBytes, 8 * bodyBytesMax));
+    this.maxBodyBytes = maxBodyBytes;
+    this.bodies = new ByteBudget(Math.max(maxAllBodiesBytes, 8 * maxBodyBytes));
   }
 
   newBody(): RequestBody {
-    return new RequestBody(this.bodyBytesMax, this.bodies);
+    return new RequestBody(this.maxBodyBytes, this.bodies);
   }
 
   /** Runs the handler in a new async context, and releases the body when the handler finishes. */
-  answer(request: HttpRequest, reply: HttpReply, body: RequestBody): void {
+  dispatch(request: HttpRequest, reply: HttpReply, body: RequestBody): void {
     const run = async () => {
       try {
         await this.handler(request, reply);
@@ -108,7 +108,7 @@ export class HttpEntrance {
   bodyRefusal(status: BodyRefusal, headers: HttpRequest["headers"]): HttpRefusal {
     const reason =
       status === 413
-        ? `request is too large: the body is larger than max (${this.bodyBytesMax} bytes)`
+        ? `request is too large: the body is larger than max (${this.maxBodyBytes} bytes)`
         : "too many request bytes are in flight";
     return this.refusal(status, reason, headers);
   }
@@ -123,19 +123,19 @@ class Http2Exchange implements StreamReceiver, HttpReply {
   onGone: (() => void) | undefined = undefined;
   readonly #stream: Http2Stream;
   readonly #headers: HeaderList;
-  readonly #entrance: HttpEntrance;
+  readonly #dispatcher: HttpDispatcher;
   readonly #abort = callAbortController();
   readonly #body: RequestBody;
   #isRefused = false;
   #headOnly = false;
   #headSent = false;
-  readonly #room = new Wakeup();
+  readonly #writable = new Wakeup();
 
-  constructor(stream: Http2Stream, headers: HeaderList, entrance: HttpEntrance) {
+  constructor(stream: Http2Stream, headers: HeaderList, dispatcher: HttpDispatcher) {
     this.#stream = stream;
     this.#headers = headers;
-    this.#entrance = entrance;
-    this.#body = entrance.newBody();
+    this.#dispatcher = dispatcher;
+    this.#body = dispatcher.newBody();
   }
 
   onData(source: Buffer, start: number, end: number, endStream: boolean): void {
@@ -143,7 +143,7 @@ class Http2Exchange implements StreamReceiver, HttpReply {
     const refusal = end > start ? this.#body.add(source, start, end) : undefined;
     if (refusal !== undefined) {
       this.#isRefused = true;
-      const { headers, body } = this.#entrance.bodyRefusal(refusal, this.#headerFields());
+      const { headers, body } = this.#dispatcher.bodyRefusal(refusal, this.#headerFields());
       if (!this.#headSent) this.send(refusal, headers, body);
       return;
     }
@@ -159,16 +159,16 @@ class Http2Exchange implements StreamReceiver, HttpReply {
     this.#body.release();
     this.#abort.abort(new Error(reason));
     this.onGone?.();
-    this.#room.wake();
+    this.#writable.wake();
   }
 
   onWritable(): void {
-    this.#room.wake();
+    this.#writable.wake();
   }
 
   refuse(status: number, reason: string): void {
     const fields = this.#headerFields();
-    const { headers, body } = this.#entrance.refusal(status, reason, fields);
+    const { headers, body } = this.#dispatcher.refusal(status, reason, fields);
     this.#headOnly = fields[":method"] === "HEAD";
     this.send(status, headers, body);
   }
@@ -200,7 +200,7 @@ class Http2Exchange implements StreamReceiver, HttpReply {
       peerCertificate: () => session.peerCertificate(),
       signal: this.#abort.signal,
     };
-    this.#entrance.answer(request, this, this.#body);
+    this.#dispatcher.dispatch(request, this, this.#body);
   }
 
   send(status: number, headers: Readonly<Record<string, string>>, body: string | Uint8Array): void {
@@ -225,7 +225,7 @@ class Http2Exchange implements StreamReceiver, HttpReply {
   async write(chunk: Uint8Array): Promise<void> {
     this.#stream.sendData(chunk, 0, chunk.length, false);
     if (this.#stream.bufferedBytes <= maxBufferedBytes || this.#stream.writeEnded) return;
-    await this.#room.wait();
+    await this.#writable.wait();
   }
 
   end(): void {
@@ -244,9 +244,9 @@ export function serveHttp2(
   stream: Http2Stream,
   headers: HeaderList,
   endStream: boolean,
-  entrance: HttpEntrance,
+  dispatcher: HttpDispatcher,
 ): StreamReceiver {
-  const exchange = new Http2Exchange(stream, headers, entrance);
+  const exchange = new Http2Exchange(stream, headers, dispatcher);
   if (endStream) exchange.begin();
   return exchange;
 }
@@ -257,7 +257,7 @@ export function refuseHttp2(
   headers: HeaderList,
   status: number,
   reason: string,
-  entrance: HttpEntrance,
+  dispatcher: HttpDispatcher,
 ): void {
-  new Http2Exchange(stream, headers, entrance).refuse(status, reason);
+  new Http2Exchange(stream, headers, dispatcher).refuse(status, reason);
 }

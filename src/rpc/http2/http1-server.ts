@@ -11,14 +11,14 @@ import {
   rejectionLingerMs,
 } from "../../io/net/http-header-limits.ts";
 import { plainAddress } from "../../io/net/tls-accept.ts";
-import type { HttpEntrance, HttpRefusal, HttpReply, HttpRequest } from "./http-handler.ts";
+import type { HttpDispatcher, HttpRefusal, HttpReply, HttpRequest } from "./http-handler.ts";
 import type { BodyRefusal } from "./request-body.ts";
 
 /**
  * Creates a node:http server that does not listen. The caller passes it sockets by emitting
  * "connection".
  */
-export function makeHttp1Server(entrance: HttpEntrance): http.Server {
+export function makeHttp1Server(dispatcher: HttpDispatcher): http.Server {
   const server = http.createServer({
     maxHeaderSize: maxHeaderBytes,
     keepAliveTimeout: 0,
@@ -26,31 +26,31 @@ export function makeHttp1Server(entrance: HttpEntrance): http.Server {
     // Node would reject the request without an explanation, so `serve` checks the Host header.
     requireHostHeader: false,
   });
-  limitHeaders(server, (status, reason) => entrance.refusal(status, reason, {}));
+  limitHeaders(server, (status, reason) => dispatcher.refusal(status, reason, {}));
   let isClosed = false;
   server.on("close", () => {
     isClosed = true;
   });
-  const closeIfOver = () => isClosed && server.closeIdleConnections();
+  const closeIdleIfClosed = () => isClosed && server.closeIdleConnections();
   server.on("checkContinue", (incoming, response) => {
-    if (!isTooLong(incoming, entrance)) response.writeContinue();
+    if (!isTooLong(incoming, dispatcher)) response.writeContinue();
     server.emit("request", incoming, response);
   });
   server.on("checkExpectation", (incoming, response) => server.emit("request", incoming, response));
   server.on("request", (incoming, response) => {
-    response.on("error", () => {}).on("close", closeIfOver);
-    serve(incoming, response, entrance);
+    response.on("error", () => {}).on("close", closeIdleIfClosed);
+    serve(incoming, response, dispatcher);
   });
   // Node starts its checks for idle and slow connections on the "listening" event.
   server.emit("listening");
   return server;
 }
 
-function isTooLong({ headers }: http.IncomingMessage, entrance: HttpEntrance): boolean {
-  return Number(headers["content-length"]) > entrance.bodyBytesMax;
+function isTooLong({ headers }: http.IncomingMessage, dispatcher: HttpDispatcher): boolean {
+  return Number(headers["content-length"]) > dispatcher.maxBodyBytes;
 }
 
-function faultOf({
+function findRequestError({
   headers,
   httpVersion,
 }: http.IncomingMessage): [status: number, reason: string] | undefined {
@@ -63,10 +63,10 @@ function faultOf({
 function serve(
   incoming: http.IncomingMessage,
   response: http.ServerResponse,
-  entrance: HttpEntrance,
+  dispatcher: HttpDispatcher,
 ): void {
   const reply = new Http1Reply(response);
-  const body = entrance.newBody();
+  const body = dispatcher.newBody();
   const refuse = (status: number, { headers, body: text }: HttpRefusal): void => {
     incoming.off("data", onData).off("end", onEnd).resume();
     const length = Buffer.byteLength(text);
@@ -77,7 +77,7 @@ function serve(
     response.once("close", () => clearTimeout(timer));
   };
   const refuseBody = (status: BodyRefusal) =>
-    refuse(status, entrance.bodyRefusal(status, headersOf(incoming)));
+    refuse(status, dispatcher.bodyRefusal(status, headersOf(incoming)));
   const onData = (chunk: Buffer): void => {
     const refusal = body.add(chunk, 0, chunk.length);
     if (refusal !== undefined) refuseBody(refusal);
@@ -98,11 +98,11 @@ function serve(
         return reply.signal;
       },
     };
-    entrance.answer(request, reply, body);
+    dispatcher.dispatch(request, reply, body);
   };
-  if (isTooLong(incoming, entrance)) return refuseBody(413);
-  const fault = faultOf(incoming);
-  if (fault) return refuse(fault[0], entrance.refusal(...fault, headersOf(incoming)));
+  if (isTooLong(incoming, dispatcher)) return refuseBody(413);
+  const fault = findRequestError(incoming);
+  if (fault) return refuse(fault[0], dispatcher.refusal(...fault, headersOf(incoming)));
   incoming.on("data", onData).on("end", onEnd);
   incoming.on("close", () => incoming.readableEnded || body.release());
 }
@@ -119,14 +119,14 @@ class Http1Reply implements HttpReply {
   onGone: (() => void) | undefined = undefined;
   readonly #response: http.ServerResponse;
   #abort: AbortController | undefined;
-  #gone: Error | undefined;
+  #closeError: Error | undefined;
 
   constructor(response: http.ServerResponse) {
     this.#response = response;
     response.on("close", () => {
       if (response.writableFinished) return;
-      this.#gone = new Error("connection closed");
-      this.#abort?.abort(this.#gone);
+      this.#closeError = new Error("connection closed");
+      this.#abort?.abort(this.#closeError);
       this.onGone?.();
     });
   }
@@ -137,7 +137,7 @@ class Http1Reply implements HttpReply {
    */
   get signal(): AbortSignal {
     this.#abort ??= callAbortController();
-    if (this.#gone !== undefined) this.#abort.abort(this.#gone);
+    if (this.#closeError !== undefined) this.#abort.abort(this.#closeError);
     return this.#abort.signal;
   }
 

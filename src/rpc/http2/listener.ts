@@ -17,7 +17,7 @@ import {
 import type { TlsRules } from "../../io/net/tls-accept.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { findHeader } from "./header-rules.ts";
-import { HttpEntrance, type HttpHandler, refuseHttp2, serveHttp2 } from "./http-handler.ts";
+import { HttpDispatcher, type HttpHandler, refuseHttp2, serveHttp2 } from "./http-handler.ts";
 import { makeHttp1Server } from "./http1-server.ts";
 import { ServerSession } from "./server-session.ts";
 import { SessionHost } from "./session-host.ts";
@@ -109,22 +109,22 @@ export async function listen(
   options: ListenOptions,
   dependencies: ListenDependencies = {},
 ): Promise<Listener> {
-  const door = new Door(options, dependencies.clock ?? systemClock);
+  const listener = new HttpListener(options, dependencies.clock ?? systemClock);
   const tls = options.tls && { ALPNProtocols: ["h2", "http/1.1"], ...options.tls };
   const network = dependencies.network ?? systemNetwork;
-  door.listener = await network.listen({ ...options, tls }, (connection) => {
-    door.accept(connection);
+  listener.listener = await network.listen({ ...options, tls }, (connection) => {
+    listener.accept(connection);
   });
-  return door;
+  return listener;
 }
 
 /** Creates a listener without an address, which serves connections that the caller has accepted. */
 export function acceptor(options: ListenOptions, dependencies: ListenDependencies = {}): Acceptor {
-  const door = new Door(options, dependencies.clock ?? systemClock);
+  const listener = new HttpListener(options, dependencies.clock ?? systemClock);
   return {
-    accept: (stream) => door.accept(connectionOver(stream)),
-    drain: (graceMs) => door.drain(graceMs),
-    close: (graceMs) => door.close(graceMs),
+    accept: (stream) => listener.accept(connectionOver(stream)),
+    drain: (graceMs) => listener.drain(graceMs),
+    close: (graceMs) => listener.close(graceMs),
   };
 }
 
@@ -135,7 +135,7 @@ export interface Acceptor extends Pick<Listener, "drain" | "close"> {
 
 const notFound: HttpHandler = (_request, reply) => reply.send(404, {}, "404 page not found\n");
 
-class Door implements Listener, ServerHandler {
+class HttpListener implements Listener, ServerHandler {
   readonly sessions = new Set<Http2Session>();
   listener: NetworkListener | undefined = undefined;
   readonly #options: ListenOptions;
@@ -143,8 +143,8 @@ class Door implements Listener, ServerHandler {
   readonly #http1: http.Server;
   readonly #http1Sockets = new Set<Duplex>();
   /** Connections whose protocol has not been detected yet. */
-  readonly #undecided = new Set<Connection>();
-  readonly #entrance: HttpEntrance;
+  readonly #sniffing = new Set<Connection>();
+  readonly #dispatcher: HttpDispatcher;
   /**
    * Caches whether the last header list was gRPC, because requests usually repeat the same list.
    */
@@ -155,8 +155,11 @@ class Door implements Listener, ServerHandler {
   constructor(options: ListenOptions, clock: Clock) {
     this.#options = options;
     this.#host = new SessionHost(clock);
-    this.#entrance = new HttpEntrance(options.httpHandler ?? notFound, options.httpBodyBytesMax);
-    this.#http1 = makeHttp1Server(this.#entrance);
+    this.#dispatcher = new HttpDispatcher(
+      options.httpHandler ?? notFound,
+      options.httpBodyBytesMax,
+    );
+    this.#http1 = makeHttp1Server(this.#dispatcher);
   }
 
   get address(): string {
@@ -178,24 +181,24 @@ class Door implements Listener, ServerHandler {
       return;
     }
     if (connection.protocol === "http/1.1") return this.#startHttp1(connection, Buffer.alloc(0));
-    this.#undecided.add(connection);
+    this.#sniffing.add(connection);
     const timer = this.#host.clock.setTimer(10_000, () => connection.destroy(), { unref: true });
-    const decide = (seen: Buffer, protocol: Spoken): void => {
+    const decide = (seen: Buffer, protocol: DetectedProtocol): void => {
       timer.cancel();
-      this.#undecided.delete(connection);
+      this.#sniffing.delete(connection);
       if (protocol === "http/2") this.#startHttp2(connection)?.onData(seen);
       else if (protocol === "http/1.1") this.#startHttp1(connection, seen);
-      else this.#turnAway(connection);
+      else this.#closeUnknown(connection);
     };
     connection.handler = new Sniffer(decide, () => {
       timer.cancel();
-      this.#undecided.delete(connection);
+      this.#sniffing.delete(connection);
       connection.destroy();
     });
   }
 
   /** Closes a connection with an unknown protocol, without a response. */
-  #turnAway(connection: Connection): void {
+  #closeUnknown(connection: Connection): void {
     const destroy = (): void => connection.destroy();
     const timer = this.#host.clock.setTimer(1_000, destroy, { unref: true });
     connection.handler = {
@@ -237,11 +240,11 @@ class Door implements Listener, ServerHandler {
       return onGrpcStream(stream, headers, endStream);
     }
     const receiver = this.#options.onPlainStream?.(stream, headers, endStream);
-    return receiver ?? serveHttp2(stream, headers, endStream, this.#entrance);
+    return receiver ?? serveHttp2(stream, headers, endStream, this.#dispatcher);
   }
 
   refuseHeaders(stream: Http2Stream, headers: HeaderList, status: number, reason: string): void {
-    if (!isGrpc(headers)) return refuseHttp2(stream, headers, status, reason, this.#entrance);
+    if (!isGrpc(headers)) return refuseHttp2(stream, headers, status, reason, this.#dispatcher);
     const outcome = ["grpc-status", String(Status.RESOURCE_EXHAUSTED), "grpc-message", reason];
     stream.sendHeaders([":status", "200", "content-type", "application/grpc", ...outcome], true);
   }
@@ -262,8 +265,8 @@ class Door implements Listener, ServerHandler {
   async close(graceMs: number): Promise<void> {
     this.#closing = true;
     await this.listener?.close();
-    for (const connection of this.#undecided) connection.destroy();
-    const cut = this.#host.clock.setTimer(graceMs, () => {
+    for (const connection of this.#sniffing) connection.destroy();
+    const graceTimer = this.#host.clock.setTimer(graceMs, () => {
       for (const socket of this.#http1Sockets) socket.destroy();
     });
     const http1Done = [...this.#http1Sockets].map(
@@ -273,7 +276,7 @@ class Door implements Listener, ServerHandler {
     this.#http1.close();
     this.#http1.closeIdleConnections();
     await Promise.all([this.drain(graceMs), ...http1Done]);
-    cut.cancel();
+    graceTimer.cancel();
   }
 }
 
@@ -281,42 +284,42 @@ function isGrpc(headers: HeaderList): boolean {
   return findHeader(headers, "content-type")?.startsWith("application/grpc") ?? false;
 }
 
-type Spoken = "http/2" | "http/1.1" | "unknown";
+type DetectedProtocol = "http/2" | "http/1.1" | "unknown";
 
 /** Maps the first four bytes of a connection to its protocol. */
-const BEGINNINGS: ReadonlyMap<string, Spoken> = new Map([
+const protocolsByPrefix: ReadonlyMap<string, DetectedProtocol> = new Map([
   ["PRI ", "http/2"],
   ...["GET ", "HEAD", "POST", "PUT ", "DELE", "OPTI", "PATC", "CONN", "TRAC"].map(
-    (method): [string, Spoken] => [method, "http/1.1"],
+    (method): [string, DetectedProtocol] => [method, "http/1.1"],
   ),
 ]);
-const beginningBytes = 4;
+const prefixBytes = 4;
 
 /** Buffers the first bytes of a connection until they identify the protocol. */
 class Sniffer implements ConnectionHandler {
-  readonly #decide: (seen: Buffer, protocol: Spoken) => void;
-  readonly #gone: () => void;
+  readonly #decide: (seen: Buffer, protocol: DetectedProtocol) => void;
+  readonly #onClosed: () => void;
   #seen: Buffer = Buffer.alloc(0);
 
-  constructor(decide: (seen: Buffer, protocol: Spoken) => void, gone: () => void) {
+  constructor(decide: (seen: Buffer, protocol: DetectedProtocol) => void, onClosed: () => void) {
     this.#decide = decide;
-    this.#gone = gone;
+    this.#onClosed = onClosed;
   }
 
   onData(chunk: Buffer): void {
     this.#seen = this.#seen.length === 0 ? chunk : Buffer.concat([this.#seen, chunk]);
-    if (this.#seen.length < beginningBytes) return;
-    const beginning = this.#seen.toString("latin1", 0, beginningBytes);
-    this.#decide(this.#seen, BEGINNINGS.get(beginning) ?? "unknown");
+    if (this.#seen.length < prefixBytes) return;
+    const prefix = this.#seen.toString("latin1", 0, prefixBytes);
+    this.#decide(this.#seen, protocolsByPrefix.get(prefix) ?? "unknown");
   }
 
   onWritable(): void {}
 
   onEnd(): void {
-    this.#gone();
+    this.#onClosed();
   }
 
   onClose(): void {
-    this.#gone();
+    this.#onClosed();
   }
 }

@@ -13,9 +13,9 @@ import {
 } from "./frames.ts";
 import type { Sender } from "./sender.ts";
 
-const maxWaiting = 64;
+const maxPendingPings = 64;
 const payloadBytes = 8;
-const MARK = 0x706f7274;
+const payloadMarker = 0x706f7274;
 /**
  * This many consecutive PINGs are treated as bandwidth probes if they follow each other closely and
  * we sent DATA between them.
@@ -23,19 +23,19 @@ const MARK = 0x706f7274;
 const minProbes = 8;
 const maxProbeGapMs = 20;
 
-interface Waiting {
+interface PendingPing {
   readonly sentMs: number;
   readonly resolve: (roundTripMs: number) => void;
   readonly reject: (error: Error) => void;
 }
 
-export class PingBook {
+export class PingTracker {
   readonly #sender: Sender;
   readonly #clock: Clock;
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #pending = new Map<number, PendingPing>();
   #next = 1;
   #probes = 0;
-  #lastAskedMs = 0;
+  #lastPingMs = 0;
   #dataBytesSent = 0;
   #isFlushDue = false;
   readonly #flush = (): void => {
@@ -53,16 +53,16 @@ export class PingBook {
    * are unacknowledged.
    */
   send(): Promise<number> {
-    if (this.#waiting.size >= maxWaiting) {
+    if (this.#pending.size >= maxPendingPings) {
       return Promise.reject(new Error("too many unacknowledged PINGs"));
     }
     const number = this.#next;
     this.#next = (number + 1) >>> 0;
     const payload = Buffer.allocUnsafe(payloadBytes);
-    writeUint32(payload, writeUint32(payload, 0, MARK), number);
+    writeUint32(payload, writeUint32(payload, 0, payloadMarker), number);
     this.#sender.controlFrame(FrameType.PING, 0, payload, 0, payloadBytes);
     return new Promise((resolve, reject) => {
-      this.#waiting.set(number, { sentMs: this.#clock.now(), resolve, reject });
+      this.#pending.set(number, { sentMs: this.#clock.now(), resolve, reject });
     });
   }
 
@@ -73,12 +73,11 @@ export class PingBook {
    * would then make up half the writes of a busy connection. The acknowledgement of such a probe is
    * therefore sent with the next output, or after one millisecond.
    */
-  answer(source: Buffer, start: number, nowMs: number): void {
+  acknowledge(source: Buffer, start: number, nowMs: number): void {
     const { output, dataBytesSent } = this.#sender;
-    const isProbe =
-      dataBytesSent > this.#dataBytesSent && nowMs - this.#lastAskedMs < maxProbeGapMs;
+    const isProbe = dataBytesSent > this.#dataBytesSent && nowMs - this.#lastPingMs < maxProbeGapMs;
     this.#probes = isProbe ? this.#probes + 1 : 0;
-    this.#lastAskedMs = nowMs;
+    this.#lastPingMs = nowMs;
     this.#dataBytesSent = dataBytesSent;
     const mayWait = this.#probes >= minProbes;
     const length = frameHeaderBytes + payloadBytes;
@@ -90,16 +89,16 @@ export class PingBook {
     this.#clock.setTimer(1, this.#flush, { unref: true });
   }
 
-  answered(source: Buffer, start: number): void {
+  onAck(source: Buffer, start: number): void {
     const number = readUint32(source, start + 4);
-    const waiting = this.#waiting.get(number);
-    if (waiting === undefined || readUint32(source, start) !== MARK) return;
-    this.#waiting.delete(number);
-    waiting.resolve(this.#clock.now() - waiting.sentMs);
+    const ping = this.#pending.get(number);
+    if (ping === undefined || readUint32(source, start) !== payloadMarker) return;
+    this.#pending.delete(number);
+    ping.resolve(this.#clock.now() - ping.sentMs);
   }
 
   fail(error: Error): void {
-    for (const waiting of this.#waiting.values()) waiting.reject(error);
-    this.#waiting.clear();
+    for (const ping of this.#pending.values()) ping.reject(error);
+    this.#pending.clear();
   }
 }

@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { RequestBody } from "./request-body.ts";
 
-const piece = (length: number, byte = 1) => Buffer.alloc(length, byte);
+const chunk = (length: number, byte = 1) => Buffer.alloc(length, byte);
 
 it("joins chunks using at most twice their total length", () => {
   const budget = new ByteBudget(1 << 20);
@@ -18,18 +18,18 @@ it("joins chunks using at most twice their total length", () => {
 it("rejects an oversized body and releases its memory", () => {
   const budget = new ByteBudget(1 << 20);
   const body = new RequestBody(3_000, budget);
-  expect(body.add(piece(3_000), 0, 3_000)).toBeUndefined();
-  expect(body.add(piece(1), 0, 1)).toBe(413);
+  expect(body.add(chunk(3_000), 0, 3_000)).toBeUndefined();
+  expect(body.add(chunk(1), 0, 1)).toBe(413);
   expect(budget.usedBytes).toBe(0);
 });
 
 it("rejects bodies while the budget is exhausted, and accepts them again afterwards", () => {
   const budget = new ByteBudget(10_000);
   const bodies = Array.from({ length: 4 }, () => new RequestBody(4_000, budget));
-  const refusals = bodies.map((body) => body.add(piece(4_000), 0, 4_000));
+  const refusals = bodies.map((body) => body.add(chunk(4_000), 0, 4_000));
   expect(refusals).toEqual([undefined, undefined, 503, 503]);
   expect(budget.usedBytes).toBe(8_000);
   bodies[0]?.release();
-  expect(bodies[3]?.add(piece(4_000, 7), 0, 4_000)).toBeUndefined();
-  expect(bodies[3]?.bytes).toEqual(piece(4_000, 7));
+  expect(bodies[3]?.add(chunk(4_000, 7), 0, 4_000)).toBeUndefined();
+  expect(bodies[3]?.bytes).toEqual(chunk(4_000, 7));
 });

@@ -11,12 +11,12 @@ import type { ByteBudget } from "../../base/limits/byte-budget.ts";
 export type BodyRefusal = 413 | 503;
 
 const minBytes = 1024;
-const nothing = Buffer.alloc(0);
+const noBytes = Buffer.alloc(0);
 
 export class RequestBody {
   readonly #maxBytes: number;
   readonly #budget: ByteBudget;
-  #held = nothing;
+  #buffer = noBytes;
   #length = 0;
 
   constructor(maxBytes: number, budget: ByteBudget) {
@@ -31,31 +31,31 @@ export class RequestBody {
   add(source: Uint8Array, start: number, end: number): BodyRefusal | undefined {
     const length = this.#length + end - start;
     if (length > this.#maxBytes) return this.#refuse(413);
-    if (length > this.#held.length && !this.#grow(length)) return this.#refuse(503);
-    this.#held.set(source.subarray(start, end), this.#length);
+    if (length > this.#buffer.length && !this.#grow(length)) return this.#refuse(503);
+    this.#buffer.set(source.subarray(start, end), this.#length);
     this.#length = length;
     return undefined;
   }
 
   /** The bytes received so far. They are valid until `release`. */
   get bytes(): Buffer {
-    return this.#held.subarray(0, this.#length);
+    return this.#buffer.subarray(0, this.#length);
   }
 
   /** Returns the body's memory to the budget. It is safe to call more than once. */
   release(): void {
-    this.#budget.release(this.#held.length);
-    this.#held = nothing;
+    this.#budget.release(this.#buffer.length);
+    this.#buffer = noBytes;
     this.#length = 0;
   }
 
   #grow(length: number): boolean {
-    const wanted = Math.min(Math.max(length, 2 * this.#held.length, minBytes), this.#maxBytes);
+    const wanted = Math.min(Math.max(length, 2 * this.#buffer.length, minBytes), this.#maxBytes);
     if (!this.#budget.tryAcquire(wanted)) return false;
     const grown = Buffer.allocUnsafeSlow(wanted);
     grown.set(this.bytes);
-    this.#budget.release(this.#held.length);
-    this.#held = grown;
+    this.#budget.release(this.#buffer.length);
+    this.#buffer = grown;
     return true;
   }
 

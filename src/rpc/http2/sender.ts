@@ -48,7 +48,7 @@ export class Sender implements StreamSender {
   /** The connection's send window. */
   window = defaultWindowBytes;
   /** Maximum payload size of the frames that we send. */
-  frameBytesMax = defaultFrameBytes;
+  maxFrameBytes = defaultFrameBytes;
   framesSent = 0;
   /** Total DATA payload bytes sent. */
   dataBytesSent = 0;
@@ -234,7 +234,7 @@ export class Sender implements StreamSender {
         stream.bufferedBytes,
         stream.sendWindow,
         this.window,
-        this.frameBytesMax,
+        this.maxFrameBytes,
       );
       if ((stream.state & StreamState.CLOSED) !== 0 || length <= 0) continue;
       this.#sendQueued(stream, length);
@@ -289,7 +289,7 @@ export class Sender implements StreamSender {
   }
 
   #shiftQueue(queue: SendQueue): void {
-    queue.sources[queue.head] = EMPTY;
+    queue.sources[queue.head] = noBytes;
     queue.head++;
     if (queue.head === queue.sources.length || queue.head >= 1024) {
       queue.sources.splice(0, queue.head);
@@ -326,7 +326,7 @@ export class Sender implements StreamSender {
     return (
       (length <= stream.sendWindow &&
         length <= this.window &&
-        length <= this.frameBytesMax &&
+        length <= this.maxFrameBytes &&
         stream.bufferedBytes === 0 &&
         stream.id !== 0 &&
         !this.output.congested) ||
@@ -380,7 +380,7 @@ export class Sender implements StreamSender {
     let type: number = FrameType.HEADERS;
     let flags = endStream ? Flag.END_STREAM : 0;
     do {
-      const length = Math.min(block.length - from, this.frameBytesMax);
+      const length = Math.min(block.length - from, this.maxFrameBytes);
       if (from + length === block.length) flags |= Flag.END_HEADERS;
       const start = output.reserve(frameHeaderBytes + length);
       const at = writeFrameHeader(output.bytes, start, length, type, flags, streamId);
@@ -393,7 +393,7 @@ export class Sender implements StreamSender {
   }
 }
 
-const EMPTY = new Uint8Array(0);
+const noBytes = new Uint8Array(0);
 
 /** Writes a DATA frame that holds one complete gRPC message. */
 function writeMessageFrame(

@@ -16,7 +16,7 @@ import { ErrorCode, errorCodeName, type Http2Options, type ServerHandler } from 
  * The larger lists of a listener may together use half of `totalBytesMax`.
  */
 const uncountedListBytes = 8 << 10;
-const noRoomText = "too many header bytes are in flight; try again";
+const headerBudgetMessage = "too many header bytes are in flight; try again";
 
 export class ServerSession extends Session {
   readonly isServer = true;
@@ -41,7 +41,7 @@ export class ServerSession extends Session {
     super(connection, handler, options, host, true);
     this.#handler = handler;
     this.#maxStreams = this.options.maxConcurrentStreams;
-    this.writeGreeting();
+    this.writeInitialFrames();
   }
 
   /** On a server, a stream completes as soon as its response ends, so the two counts are equal. */
@@ -103,7 +103,7 @@ export class ServerSession extends Session {
       return this.#refuse(stream, block, 431, `the headers are larger than max (${sizes})`);
     }
     if (block.listBytes > uncountedListBytes && !this.#countList(stream, block.listBytes)) {
-      return this.#refuse(stream, block, 503, noRoomText);
+      return this.#refuse(stream, block, 503, headerBudgetMessage);
     }
     stream.receiver = this.#handler.onStream(stream, block.list, endStream);
   }
@@ -115,13 +115,13 @@ export class ServerSession extends Session {
     this.#listBytes.delete(stream);
   }
 
-  #hasRoomFor(headerBytes: number): boolean {
+  #fitsHeaderBudget(headerBytes: number): boolean {
     return this.host.headerBytes + headerBytes <= this.options.totalBytesMax / 2;
   }
 
   #countList(stream: Stream, bytes: number): boolean {
     this.#countBlock();
-    if (!this.#hasRoomFor(bytes)) return false;
+    if (!this.#fitsHeaderBudget(bytes)) return false;
     this.host.headerBytes += bytes;
     this.#listBytes ??= new Map();
     this.#listBytes.set(stream, bytes);
@@ -135,8 +135,8 @@ export class ServerSession extends Session {
   #countBlock(): void {
     const { reader, host } = this;
     host.headerBytes -= this.#blockBytes;
-    if (reader.blockBytes > uncountedListBytes && !this.#hasRoomFor(reader.blockBytes)) {
-      this.connectionError(ErrorCode.ENHANCE_YOUR_CALM, noRoomText);
+    if (reader.blockBytes > uncountedListBytes && !this.#fitsHeaderBudget(reader.blockBytes)) {
+      this.connectionError(ErrorCode.ENHANCE_YOUR_CALM, headerBudgetMessage);
     }
     if (!this.reading) reader.dropBlock();
     this.#blockBytes = reader.blockBytes;

@@ -13,7 +13,7 @@ import { FrameType, maxStreamId, writeUint32 } from "./frames.ts";
 import { NotHttp2Error } from "./not-http2-error.ts";
 import { OpenStreams } from "./open-streams.ts";
 import { completeOptions } from "./options.ts";
-import { PingBook } from "./ping-tracker.ts";
+import { PingTracker } from "./ping-tracker.ts";
 import { Sender, type SenderOwner } from "./sender.ts";
 import type { SessionHost, SweptSession } from "./session-host.ts";
 import { type Stream, StreamState } from "./stream.ts";
@@ -24,7 +24,7 @@ const pauseOutputBytes = 512 << 10;
 /** The time that a closing connection has to finish before it is destroyed. */
 const lingerMs = 1_000;
 
-export abstract class SessionLife
+export abstract class SessionLifecycle
   implements Http2Session, ConnectionHandler, SenderOwner, SweptSession
 {
   abstract readonly isServer: boolean;
@@ -51,7 +51,7 @@ export abstract class SessionLife
   protected abstract readonly reader: FrameReader;
   protected readonly connection: Connection;
   protected readonly events: SessionEvents;
-  protected readonly pings: PingBook;
+  protected readonly pings: PingTracker;
   /** The last stream id announced in our GOAWAY. Higher ids are refused. */
   protected lastServedStreamId = maxStreamId;
   /** Bytes received and not yet consumed, across all streams. */
@@ -61,7 +61,7 @@ export abstract class SessionLife
   /** True once closing has started. No streams remain, and only pending output is still written. */
   #closing = false;
   /** True once the connection has closed. */
-  #gone = false;
+  #isConnectionClosed = false;
   #lingerUntilMs = Number.POSITIVE_INFINITY;
   #closeError: Error | undefined = undefined;
   #resolveClosed: () => void = () => {};
@@ -86,7 +86,7 @@ export abstract class SessionLife
     this.host = host;
     this.output = new Output(connection, host);
     this.sender = new Sender(this, this.output, this.options);
-    this.pings = new PingBook(this.sender, host.clock);
+    this.pings = new PingTracker(this.sender, host.clock);
     this.#startedMs = host.clock.now();
     this.lastReceivedMs = this.#startedMs;
     this.whenClosed = new Promise((resolve) => {
@@ -181,8 +181,8 @@ export abstract class SessionLife
   }
 
   onClose(error: Error | undefined): void {
-    if (this.#gone) return;
-    this.#gone = true;
+    if (this.#isConnectionClosed) return;
+    this.#isConnectionClosed = true;
     this.#closing = true;
     this.reading = false;
     this.draining = true;
@@ -191,7 +191,7 @@ export abstract class SessionLife
     this.host.remove(this);
     this.host.totalBytes -= this.#accountedBytes;
     this.#accountedBytes = 0;
-    this.#loseStreams(ErrorCode.CANCEL, cause?.message ?? "connection closed");
+    this.#failAllStreams(ErrorCode.CANCEL, cause?.message ?? "connection closed");
     this.pings.fail(cause ?? new Error("connection closed"));
     this.events.onClose?.(this, cause);
     this.#resolveClosed();
@@ -199,7 +199,7 @@ export abstract class SessionLife
 
   /** Updates the host's total with this session's buffered bytes. */
   #account(): void {
-    if (this.#gone) return;
+    if (this.#isConnectionClosed) return;
     const bytes = this.bufferedBytes;
     this.host.totalBytes += bytes - this.#accountedBytes;
     this.#accountedBytes = bytes;
@@ -227,8 +227,8 @@ export abstract class SessionLife
       return;
     }
     const text = `HTTP/2 error ${errorCode}: ${debug}`;
-    const isStranger = !this.isServer && !this.reader.settingsSeen;
-    this.close(errorCode, debug, isStranger ? new NotHttp2Error(text) : new Error(text));
+    const isNotHttp2 = !this.isServer && !this.reader.settingsSeen;
+    this.close(errorCode, debug, isNotHttp2 ? new NotHttp2Error(text) : new Error(text));
   }
 
   protected writeGoAway(lastStreamId: number, errorCode: number, debug: string): void {
@@ -258,12 +258,12 @@ export abstract class SessionLife
   }
 
   destroy(error?: Error): void {
-    if (this.#gone) return;
+    if (this.#isConnectionClosed) return;
     this.#closeError ??= error;
     this.reading = false;
     this.draining = true;
     this.#closing = true;
-    this.#loseStreams(ErrorCode.CANCEL, error?.message ?? "connection destroyed");
+    this.#failAllStreams(ErrorCode.CANCEL, error?.message ?? "connection destroyed");
     this.connection.destroy(error);
   }
 
@@ -276,7 +276,7 @@ export abstract class SessionLife
     this.#closing = true;
     this.reading = false;
     this.draining = true;
-    this.#loseStreams(errorCode, reason);
+    this.#failAllStreams(errorCode, reason);
     this.#closeError ??= error;
     this.#lingerUntilMs = this.host.clock.now() + lingerMs;
     if (this.#paused) this.#resume();
@@ -290,7 +290,7 @@ export abstract class SessionLife
     }
   }
 
-  #loseStreams(errorCode: number, reason: string): void {
+  #failAllStreams(errorCode: number, reason: string): void {
     const lost = this.streams.list();
     this.streams.clear();
     for (const stream of lost) {

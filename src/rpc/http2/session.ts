@@ -9,12 +9,12 @@ import { FrameReader, type FrameSink } from "./frame-reader.ts";
 import { defaultWindowBytes, Flag, FrameType, maxWindowBytes } from "./frames.ts";
 import { type HeaderBlock, HpackDecoder } from "./hpack/hpack-decoder.ts";
 import type { SessionHost } from "./session-host.ts";
-import { SessionLife } from "./session-lifecycle.ts";
+import { SessionLifecycle } from "./session-lifecycle.ts";
 import { type PeerSettings, readSettings, writeOwnSettings } from "./settings.ts";
 import { type Stream, StreamState } from "./stream.ts";
 import { ErrorCode, type Http2Options, resetByPeer, type SessionEvents } from "./types.ts";
 
-export abstract class Session extends SessionLife implements FrameSink {
+export abstract class Session extends SessionLifecycle implements FrameSink {
   readonly closedStreams = new ClosedStreams();
   /** The number of streams that completed normally. */
   streamsCompleted = 0;
@@ -47,7 +47,7 @@ export abstract class Session extends SessionLife implements FrameSink {
   /**
    * Writes our SETTINGS, and a WINDOW_UPDATE if the connection's window is larger than the default.
    */
-  protected writeGreeting(): void {
+  protected writeInitialFrames(): void {
     writeOwnSettings(this.sender, this.options, this.isServer);
     const more = this.#receiveWindow - defaultWindowBytes;
     if (more > 0) this.sender.windowUpdateFrame(0, more);
@@ -99,13 +99,13 @@ export abstract class Session extends SessionLife implements FrameSink {
     const stream = this.streams.get(streamId);
     if (stream === undefined) return this.#dataOnClosed(streamId);
     if ((stream.state & StreamState.REMOTE_ENDED) !== 0) {
-      this.#giveBack();
+      this.#updateConnectionWindow();
       return this.failStream(stream, ErrorCode.STREAM_CLOSED, "DATA after END_STREAM");
     }
     stream.receiveWindow -= flowBytes;
     stream.unconsumedBytes += flowBytes;
     this.unconsumedBytes += flowBytes;
-    this.#giveBack();
+    this.#updateConnectionWindow();
     if (stream.receiveWindow < 0) {
       return this.failStream(stream, ErrorCode.FLOW_CONTROL_ERROR, "stream window exceeded");
     }
@@ -127,7 +127,7 @@ export abstract class Session extends SessionLife implements FrameSink {
     if (this.isIdle(streamId)) {
       return this.connectionError(ErrorCode.PROTOCOL_ERROR, "DATA on an idle stream");
     }
-    this.#giveBack();
+    this.#updateConnectionWindow();
     // A stream that is too old to be remembered may have been reset by us, so its DATA is ignored.
     if (this.closedStreams.lookUp(streamId) === "ended") {
       this.connectionError(ErrorCode.STREAM_CLOSED, "DATA on a closed stream");
@@ -135,16 +135,16 @@ export abstract class Session extends SessionLife implements FrameSink {
   }
 
   onEmptyDataFrame(): void {
-    this.calm("emptyData", 0);
+    this.allowFrame("emptyData", 0);
   }
 
   consume(stream: Stream, bytes: number): void {
-    const given = Math.min(bytes, stream.unconsumedBytes);
-    stream.unconsumedBytes -= given;
-    this.unconsumedBytes -= given;
-    this.#giveBack();
+    const consumed = Math.min(bytes, stream.unconsumedBytes);
+    stream.unconsumedBytes -= consumed;
+    this.unconsumedBytes -= consumed;
+    this.#updateConnectionWindow();
     if ((stream.state & StreamState.REMOTE_ENDED) !== 0) return;
-    stream.creditBytes += given;
+    stream.creditBytes += consumed;
     if (stream.creditBytes * 2 < this.options.streamWindowBytes) return;
     stream.receiveWindow += stream.creditBytes;
     this.sender.windowUpdateFrame(stream.id, stream.creditBytes);
@@ -155,7 +155,7 @@ export abstract class Session extends SessionLife implements FrameSink {
    * Sends a connection-level WINDOW_UPDATE once the increment is at least the peer's remaining
    * window. That happens at half the window, unless unread bytes hold back part of it.
    */
-  #giveBack(): void {
+  #updateConnectionWindow(): void {
     if (this.#owedBytes < this.#receiveWindow) return;
     const bytes = this.#owedBytes - Math.max(0, this.unconsumedBytes - this.unreadBytesAllowed);
     if (bytes <= 0 || bytes < this.#receiveWindow) return;
@@ -184,7 +184,7 @@ export abstract class Session extends SessionLife implements FrameSink {
     if (stream.bufferedBytes > 0) this.sender.drop(stream);
     if (stream.unconsumedBytes > 0) {
       this.unconsumedBytes -= stream.unconsumedBytes;
-      this.#giveBack();
+      this.#updateConnectionWindow();
       stream.unconsumedBytes = 0;
     }
   }
@@ -208,7 +208,7 @@ export abstract class Session extends SessionLife implements FrameSink {
   failStream(stream: Stream, errorCode: number, reason: string): void {
     this.resetStream(stream, errorCode);
     stream.receiver.onReset(errorCode, reason);
-    this.calm("reset", this.streamsCompleted);
+    this.allowFrame("reset", this.streamsCompleted);
   }
 
   streamError(streamId: number, errorCode: number, reason: string): void {
@@ -216,7 +216,7 @@ export abstract class Session extends SessionLife implements FrameSink {
     if (stream !== undefined) return this.failStream(stream, errorCode, reason);
     this.closedStreams.addReset(streamId);
     this.sender.resetFrame(streamId, errorCode);
-    this.calm("reset", this.streamsCompleted);
+    this.allowFrame("reset", this.streamsCompleted);
   }
 
   onResetFrame(streamId: number, errorCode: number): void {
@@ -225,7 +225,8 @@ export abstract class Session extends SessionLife implements FrameSink {
       return this.connectionError(ErrorCode.PROTOCOL_ERROR, "RST_STREAM on an idle stream");
     }
     const counts = stream === undefined || this.isRapidReset(streamId);
-    if ((counts && !this.calm("reset", this.streamsCompleted)) || stream === undefined) return;
+    if ((counts && !this.allowFrame("reset", this.streamsCompleted)) || stream === undefined)
+      return;
     this.closedStreams.addEnded(streamId);
     this.dropStream(stream);
     stream.receiver.onReset(errorCode, resetByPeer);
@@ -235,18 +236,18 @@ export abstract class Session extends SessionLife implements FrameSink {
   // ---- Other frames ----
 
   onPriorityFrame(_streamId: number): void {
-    this.calm("priority", this.streamsCompleted);
+    this.allowFrame("priority", this.streamsCompleted);
   }
 
   onUnknownFrame(): void {
-    this.calm("unknown", 0);
+    this.allowFrame("unknown", 0);
   }
 
   onWindowUpdateFrame(streamId: number, increment: number): void {
     // The data that we sent earns the peer additional updates, but not enough to open a window byte
     // by byte.
     const credit = this.streamsCompleted * 2 + (this.sender.dataBytesSent >>> 8);
-    if (!this.calm("windowUpdate", credit)) return;
+    if (!this.allowFrame("windowUpdate", credit)) return;
     if (streamId === 0) {
       if (increment === 0) {
         return this.connectionError(
@@ -286,7 +287,7 @@ export abstract class Session extends SessionLife implements FrameSink {
   }
 
   onSettingsFrame(source: Buffer, start: number, end: number): void {
-    if (!this.calm("settings", 0)) return;
+    if (!this.allowFrame("settings", 0)) return;
     const settings = readSettings(source, start, end, this.isServer);
     if (typeof settings === "string") {
       const window = settings === "window";
@@ -297,7 +298,7 @@ export abstract class Session extends SessionLife implements FrameSink {
     }
     if (settings.headerTableBytes >= 0)
       this.sender.encoder.setTableBytes(settings.headerTableBytes);
-    if (settings.headerListBytesMax >= 0) this.peerHeaderListBytesMax = settings.headerListBytesMax;
+    if (settings.maxHeaderListBytes >= 0) this.peerHeaderListBytesMax = settings.maxHeaderListBytes;
     if (settings.windowBytes >= 0) this.#changePeerWindow(settings.windowBytes);
     if (!this.reading) return;
     this.sender.controlFrame(FrameType.SETTINGS, Flag.ACK, source, start, start);
@@ -322,16 +323,16 @@ export abstract class Session extends SessionLife implements FrameSink {
   }
 
   onPingFrame(source: Buffer, start: number, ack: boolean): void {
-    if (ack) return this.pings.answered(source, start);
-    if (!this.calm("ping", this.sender.framesSent)) return;
-    this.pings.answer(source, start, this.lastReceivedMs);
+    if (ack) return this.pings.onAck(source, start);
+    if (!this.allowFrame("ping", this.sender.framesSent)) return;
+    this.pings.acknowledge(source, start, this.lastReceivedMs);
     this.events.onPing?.(this);
   }
 
   /**
    * Counts a rate-limited frame. If it exceeds the limit, closes the connection and returns false.
    */
-  protected calm(kind: FloodKind, credit: number): boolean {
+  protected allowFrame(kind: FloodKind, credit: number): boolean {
     if (this.#guard.allow(kind, credit)) return true;
     this.connectionError(ErrorCode.ENHANCE_YOUR_CALM, `too many frames: ${kind}`);
     return false;

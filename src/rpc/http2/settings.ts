@@ -19,10 +19,10 @@ import type { Http2Options } from "./types.ts";
  */
 export interface PeerSettings {
   headerTableBytes: number;
-  streamsMax: number;
+  maxStreams: number;
   windowBytes: number;
-  frameBytesMax: number;
-  headerListBytesMax: number;
+  maxFrameBytes: number;
+  maxHeaderListBytes: number;
 }
 
 export type SettingsFault = "push" | "window" | "frame size";
@@ -35,10 +35,10 @@ export function readSettings(
 ): PeerSettings | SettingsFault {
   const settings: PeerSettings = {
     headerTableBytes: -1,
-    streamsMax: -1,
+    maxStreams: -1,
     windowBytes: -1,
-    frameBytesMax: -1,
-    headerListBytesMax: -1,
+    maxFrameBytes: -1,
+    maxHeaderListBytes: -1,
   };
   for (let at = start; at < end; at += 6) {
     const id = ((source[at] as number) << 8) | (source[at + 1] as number);
@@ -51,7 +51,7 @@ export function readSettings(
         if (value > 1 || (value === 1 && !fromClient)) return "push";
         break;
       case Setting.MAX_CONCURRENT_STREAMS:
-        settings.streamsMax = value;
+        settings.maxStreams = value;
         break;
       case Setting.INITIAL_WINDOW_SIZE:
         if (value > maxWindowBytes) return "window";
@@ -59,10 +59,10 @@ export function readSettings(
         break;
       case Setting.MAX_FRAME_SIZE:
         if (value < defaultFrameBytes || value > maxFrameBytes) return "frame size";
-        settings.frameBytesMax = value;
+        settings.maxFrameBytes = value;
         break;
       case Setting.MAX_HEADER_LIST_SIZE:
-        settings.headerListBytesMax = value;
+        settings.maxHeaderListBytes = value;
         break;
     }
   }

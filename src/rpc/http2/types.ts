@@ -251,10 +251,10 @@ export interface ClientHttp2Session extends Http2Session {
   /** True once the server has started a response on any stream. */
   readonly hasAnswered: boolean;
   /** The server's most recent GOAWAY. It is set before the streams are notified. */
-  readonly farewell: Farewell | undefined;
+  readonly farewell: GoAwayInfo | undefined;
 }
 
-export interface Farewell {
+export interface GoAwayInfo {
   readonly errorCode: number;
   /**
    * True if the server accepted some requests and reported no error. It only wants later requests

@@ -35,8 +35,8 @@ const maxReplyBytes = 0xffff_ffff;
  * Frame types from this value up are not part of any protocol version. The first bytes of an HTTP
  * or TLS response parse as such a type.
  */
-const foreignTypesFrom = 256;
-const foreignText =
+const minForeignType = 256;
+const foreignProtocolMessage =
   "the server does not speak the native protocol (port 2378 by default), or requires TLS";
 
 export class ClientConnection implements FrameLinkOwner {
@@ -66,7 +66,7 @@ export class ClientConnection implements FrameLinkOwner {
     return this.#failure === undefined && !this.#isEnding;
   }
 
-  async ask<Request, Reply>(
+  async send<Request, Reply>(
     { type, requests, replies }: Exchange<Request, Reply>,
     request: DeepPartial<Request>,
   ): Promise<Reply> {
@@ -89,7 +89,7 @@ export class ClientConnection implements FrameLinkOwner {
     });
     this.#watches.set(watchId, watch);
     try {
-      await this.ask(exchanges.watch, { ...request, watchId });
+      await this.send(exchanges.watch, { ...request, watchId });
       return watch;
     } catch (error) {
       // After a timeout the server may still create the watch, so cancel it. The cancellation fails
@@ -108,7 +108,7 @@ export class ClientConnection implements FrameLinkOwner {
   }
 
   onFrame(type: number, source: Buffer, start: number, end: number): void {
-    if (type >= foreignTypesFrom) return this.link.destroy();
+    if (type >= minForeignType) return this.link.destroy();
     try {
       this.#dispatch(type, source.subarray(start, end));
     } catch (cause) {
@@ -123,12 +123,12 @@ export class ClientConnection implements FrameLinkOwner {
   onWritable(): void {}
 
   onEnd(): void {
-    this.#lose(undefined);
+    this.#onConnectionLost(undefined);
     this.link.close();
   }
 
   onClose(error: Error | undefined): void {
-    this.#lose(error);
+    this.#onConnectionLost(error);
     this.#closed.wake();
   }
 
@@ -140,12 +140,12 @@ export class ClientConnection implements FrameLinkOwner {
     } else if (type === MessageType.MsgErrorRsp) {
       const { code, message, cause, requestId } = ErrorResponse.decode(payload);
       const error = new StatusError(code as StatusCode, cause ? `${message} (${cause})` : message);
-      if (requestId !== 0n) return this.#take(Number(requestId))?.reject(error);
+      if (requestId !== 0n) return this.#takePending(Number(requestId))?.reject(error);
       // An error without an id cannot be matched to a request, so all requests fail.
       this.#fail(error);
       this.link.close();
     } else {
-      this.#take(requestIdOf(payload))?.resolve(payload);
+      this.#takePending(requestIdOf(payload))?.resolve(payload);
     }
   }
 
@@ -153,11 +153,11 @@ export class ClientConnection implements FrameLinkOwner {
     if (this.#timeoutMs === Number.POSITIVE_INFINITY) return undefined;
     return systemClock.setTimer(this.#timeoutMs, () => {
       const text = `no reply within ${this.#timeoutMs} ms`;
-      this.#take(requestId)?.reject(new StatusError(Status.DEADLINE_EXCEEDED, text));
+      this.#takePending(requestId)?.reject(new StatusError(Status.DEADLINE_EXCEEDED, text));
     });
   }
 
-  #take(requestId: number): PendingReply | undefined {
+  #takePending(requestId: number): PendingReply | undefined {
     const pending = this.#pending.get(requestId);
     this.#pending.delete(requestId);
     pending?.timer?.cancel();
@@ -174,21 +174,23 @@ export class ClientConnection implements FrameLinkOwner {
   async #cancel(watchId: number): Promise<void> {
     if (!this.#watches.delete(watchId)) return;
     try {
-      await this.ask(exchanges.cancelWatch, { watchId });
+      await this.send(exchanges.cancelWatch, { watchId });
     } catch (error) {
       // If the connection has ended, so has the watch, and the error does not matter.
       if (this.isUsable) throw error;
     }
   }
 
-  #lose(cause: Error | undefined): void {
+  #onConnectionLost(cause: Error | undefined): void {
     const { lastType } = this.link;
     // Replies have odd types, so 0 means that no reply has ever arrived.
-    const doubt =
-      lastType >= foreignTypesFrom ? foreignText : lastType === 0 && `perhaps ${foreignText}`;
-    const why = [cause?.message, doubt].filter(Boolean).join("; ");
+    const hint =
+      lastType >= minForeignType
+        ? foreignProtocolMessage
+        : lastType === 0 && `perhaps ${foreignProtocolMessage}`;
+    const reason = [cause?.message, hint].filter(Boolean).join("; ");
     this.#fail(
-      new StatusError(Status.UNAVAILABLE, `the connection was lost${why ? `: ${why}` : ""}`, {
+      new StatusError(Status.UNAVAILABLE, `the connection was lost${reason ? `: ${reason}` : ""}`, {
         cause,
       }),
     );
@@ -196,7 +198,8 @@ export class ClientConnection implements FrameLinkOwner {
 
   #fail(error: StatusError): void {
     this.#failure ??= error;
-    for (const requestId of this.#pending.keys()) this.#take(requestId)?.reject(this.#failure);
+    for (const requestId of this.#pending.keys())
+      this.#takePending(requestId)?.reject(this.#failure);
     this.#endWatches(this.#failure);
   }
 

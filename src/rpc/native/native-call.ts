@@ -4,7 +4,13 @@
 import type { StatusCode } from "../../base/status.ts";
 import { MessageType } from "../../wire/generated/portal.ts";
 import type { FrameTarget } from "../frames/write-frame.ts";
-import { type Answered, writeError, writeGetReply, writeReply, writeSetReply } from "./replies.ts";
+import {
+  type RequestRanges,
+  writeError,
+  writeGetReply,
+  writeReply,
+  writeSetReply,
+} from "./replies.ts";
 import type { RequestView } from "./request-view.ts";
 
 /** The connection that a call's reply is written to. */
@@ -22,7 +28,7 @@ export interface CallOwner {
  * A request being served. The server must answer it exactly once, immediately or later, with
  * `reply`, `replyValue` or `fail`.
  */
-export class NativeCall implements Answered {
+export class NativeCall implements RequestRanges {
   readonly type: number;
   /** The request without its id is source[start, end). The bytes are never overwritten. */
   readonly source: Buffer;
@@ -44,11 +50,11 @@ export class NativeCall implements Answered {
    * The call's state in the queue of calls without an id (see ordered-calls.ts). It stays "free"
    * for a call with an id.
    */
-  place: "free" | "waiting" | "its turn" | "begun" | "answered" = "free";
+  queueState: "free" | "waiting" | "its turn" | "begun" | "answered" = "free";
   /** A reply that is buffered until all earlier replies have been sent. */
-  held: HeldFrame | undefined = undefined;
+  bufferedReply: BufferedFrame | undefined = undefined;
   /** The error to reply with if the request could not be parsed. */
-  refusal: { readonly code: StatusCode; readonly message: string } | undefined = undefined;
+  parseError: { readonly code: StatusCode; readonly message: string } | undefined = undefined;
 
   constructor(owner: CallOwner, type: number, view: RequestView) {
     this.#owner = owner;
@@ -104,7 +110,7 @@ export class NativeCall implements Answered {
 }
 
 /** A frame in its own buffer, for a reply that cannot be sent yet. */
-export class HeldFrame implements FrameTarget {
+export class BufferedFrame implements FrameTarget {
   bytes = Buffer.alloc(0);
   length = 0;
 

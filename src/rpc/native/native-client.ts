@@ -26,7 +26,7 @@ import { dial } from "../frames/dial.ts";
 import { ClientConnection, closedError } from "./client-connection.ts";
 import { type Exchange, exchanges } from "./exchanges.ts";
 import type { NativeWatch } from "./native-watch.ts";
-import { givenFields } from "./normalize-request.ts";
+import { normalizeRequest } from "./normalize-request.ts";
 
 export interface NativeClientOptions {
   /**
@@ -64,7 +64,7 @@ const loginRules = new LenientRules("a login", {
   password: Kind.any,
   token: Kind.any,
 });
-const usualPort = 2378;
+const defaultPort = 2378;
 
 /**
  * A client for Portal's native protocol. Create one with `NativeClient.connect`. Failed requests
@@ -72,7 +72,7 @@ const usualPort = 2378;
  */
 export class NativeClient implements AsyncDisposable {
   readonly #options: NativeClientOptions;
-  readonly #place: Place;
+  readonly #address: ServerAddress;
   #login: Native.AuthRequest | undefined;
   #connection: ClientConnection | undefined;
   #connecting: Promise<ClientConnection> | undefined;
@@ -82,7 +82,7 @@ export class NativeClient implements AsyncDisposable {
     // The options may be shared with a Client, for which 0 means no limit.
     this.#options =
       options.timeoutMs === 0 ? { ...options, timeoutMs: Number.POSITIVE_INFINITY } : options;
-    this.#place = placeOf(options);
+    this.#address = serverAddressOf(options);
     const auth = options.user ?? options.auth;
     this.#login = auth ? loginOf(auth) : undefined;
   }
@@ -91,8 +91,8 @@ export class NativeClient implements AsyncDisposable {
    * Connects, and authenticates if `auth` is set. Rejects with the system error if the connection
    * cannot be established.
    */
-  static async connect(given: NativeClientOptions): Promise<NativeClient> {
-    const options = rules.read(given);
+  static async connect(input: NativeClientOptions): Promise<NativeClient> {
+    const options = rules.read(input);
     const client = new NativeClient(options);
     try {
       client.#connection = await client.#open(options.signal);
@@ -108,7 +108,7 @@ export class NativeClient implements AsyncDisposable {
     more?: DeepPartial<Native.SetRequest>,
   ): Promise<Native.SetResponse> {
     const pair = { key: keyOf(key), value: toBytes(value, "Cannot set a key") };
-    return this.#askWith(exchanges.set, pair, more);
+    return this.#sendWith(exchanges.set, pair, more);
   }
 
   /** Reads a key. Resolves with undefined if the key does not exist. */
@@ -116,7 +116,7 @@ export class NativeClient implements AsyncDisposable {
     key: Bytes,
     more?: DeepPartial<Native.GetRequest>,
   ): Promise<Native.GetResponse | undefined> {
-    const reply = await this.#askWith(exchanges.get, { key: keyOf(key) }, more);
+    const reply = await this.#sendWith(exchanges.get, { key: keyOf(key) }, more);
     return reply.found ? reply : undefined;
   }
 
@@ -125,40 +125,40 @@ export class NativeClient implements AsyncDisposable {
     key: Bytes,
     more?: DeepPartial<Native.DeleteRequest>,
   ): Promise<Native.DeleteResponse> {
-    return this.#askWith(exchanges.delete, { key: keyOf(key) }, more);
+    return this.#sendWith(exchanges.delete, { key: keyOf(key) }, more);
   }
 
   async range(request: DeepPartial<Native.RangeRequest>): Promise<Native.RangeResponse> {
-    return this.#ask(exchanges.range, givenFields(exchanges.range, request));
+    return this.#send(exchanges.range, normalizeRequest(exchanges.range, request));
   }
 
   async txn(request: DeepPartial<Native.TxnRequest>): Promise<Native.TxnResponse> {
-    return this.#ask(exchanges.txn, givenFields(exchanges.txn, request));
+    return this.#send(exchanges.txn, normalizeRequest(exchanges.txn, request));
   }
 
   /** Grants a lease. The TTL is rounded up to whole seconds, which is the protocol's unit. */
   grantLease(options: { readonly ttlMs: number }): Promise<Native.LeaseGrantResponse>;
   /** @deprecated Use `grantLease({ ttlMs })`. */
   grantLease(ttlSeconds: number): Promise<Native.LeaseGrantResponse>;
-  async grantLease(given: { readonly ttlMs: number } | number): Promise<Native.LeaseGrantResponse> {
-    if (typeof given === "object") leaseRules.check(given);
+  async grantLease(input: { readonly ttlMs: number } | number): Promise<Native.LeaseGrantResponse> {
+    if (typeof input === "object") leaseRules.check(input);
     const ttl =
-      typeof given === "object" ? leaseSecondsOf(given, Number.NaN) : Math.ceil(Number(given));
-    if (Number.isSafeInteger(ttl)) return this.#ask(exchanges.grantLease, { ttl });
+      typeof input === "object" ? leaseSecondsOf(input, Number.NaN) : Math.ceil(Number(input));
+    if (Number.isSafeInteger(ttl)) return this.#send(exchanges.grantLease, { ttl });
     throw new StatusError(Status.INVALID_ARGUMENT, "Cannot grant a lease: ttlMs must be a number");
   }
 
   /** Renews a lease once. Call it repeatedly, at intervals well below the lease's TTL. */
   keepLeaseAlive(lease: bigint): Promise<Native.LeaseKeepAliveResponse> {
-    return markHandled(this.#ask(exchanges.keepLeaseAlive, { lease }));
+    return markHandled(this.#send(exchanges.keepLeaseAlive, { lease }));
   }
 
   revokeLease(lease: bigint): Promise<Native.LeaseRevokeResponse> {
-    return markHandled(this.#ask(exchanges.revokeLease, { lease }));
+    return markHandled(this.#send(exchanges.revokeLease, { lease }));
   }
 
   leaseTimeToLive(lease: bigint, keys = false): Promise<Native.LeaseTimeToLiveResponse> {
-    return this.#ask(exchanges.leaseTimeToLive, { lease, keys });
+    return this.#send(exchanges.leaseTimeToLive, { lease, keys });
   }
 
   /**
@@ -169,13 +169,13 @@ export class NativeClient implements AsyncDisposable {
     const login = loginOf(user);
     // A reconnection must use the new credentials, because the old ones may no longer be valid.
     if (!this.#connection?.isUsable) this.#login = login;
-    const reply = await this.#ask(exchanges.authenticate, login);
+    const reply = await this.#send(exchanges.authenticate, login);
     this.#login = login;
     return reply;
   }
 
   hello(): Promise<Native.HelloResponse> {
-    return this.#ask(exchanges.hello, { version: 1, client: "portal-kv" });
+    return this.#send(exchanges.hello, { version: 1, client: "portal-kv" });
   }
 
   /**
@@ -186,7 +186,7 @@ export class NativeClient implements AsyncDisposable {
    * for a slow consumer.
    */
   async watch(key: Bytes, more: DeepPartial<Native.WatchCreateRequest> = {}): Promise<NativeWatch> {
-    const request = { ...givenFields(exchanges.watch, more || {}), key: keyOf(key) };
+    const request = { ...normalizeRequest(exchanges.watch, more || {}), key: keyOf(key) };
     const connection = this.#connection?.isUsable ? this.#connection : await this.#reconnect();
     return connection.watch(request);
   }
@@ -223,37 +223,37 @@ export class NativeClient implements AsyncDisposable {
     this.#connection?.link.onClose(error);
   }
 
-  #askWith<Request, Reply>(
+  #sendWith<Request, Reply>(
     exchange: Exchange<Request, Reply>,
     request: NoInfer<DeepPartial<Request>>,
     more: NoInfer<DeepPartial<Request>> | undefined,
   ): Promise<Reply> {
-    return this.#ask(
+    return this.#send(
       exchange,
       // Ignore the index that `keys.map(client.get, client)` passes. A number after a value was
       // probably meant as a TTL, so let validation reject it.
       more && (typeof more !== "number" || "value" in Object(request))
-        ? Object.assign({}, givenFields(exchange, more), request)
+        ? Object.assign({}, normalizeRequest(exchange, more), request)
         : request,
     );
   }
 
-  #ask<Request, Reply>(
+  #send<Request, Reply>(
     exchange: Exchange<Request, Reply>,
     request: DeepPartial<Request>,
   ): Promise<Reply> {
-    if (this.#connection?.isUsable) return this.#connection.ask(exchange, request);
-    return this.#askAnew(exchange, request);
+    if (this.#connection?.isUsable) return this.#connection.send(exchange, request);
+    return this.#reconnectAndSend(exchange, request);
   }
 
-  async #askAnew<Request, Reply>(
+  async #reconnectAndSend<Request, Reply>(
     exchange: Exchange<Request, Reply>,
     request: DeepPartial<Request>,
   ): Promise<Reply> {
     // Copy the request, because the caller may reuse its buffers while the client connects.
     const { requests } = exchange;
     const copy = requests.decode(requests.encode(requests.fromPartial(request)).finish());
-    return (await this.#reconnect()).ask(exchange, copy as DeepPartial<Request>);
+    return (await this.#reconnect()).send(exchange, copy as DeepPartial<Request>);
   }
 
   /**
@@ -276,12 +276,12 @@ export class NativeClient implements AsyncDisposable {
   async #open(signal?: AbortSignal): Promise<ClientConnection> {
     const timeoutMs = this.#options.timeoutMs ?? Number.POSITIVE_INFINITY;
     const socket = await inRootContext(() =>
-      dial({ ...this.#place, signal }, this.#options.connectTimeoutMs ?? timeoutMs),
+      dial({ ...this.#address, signal }, this.#options.connectTimeoutMs ?? timeoutMs),
     );
     const connection = new ClientConnection(socket, timeoutMs);
     if (!this.#login) return connection;
     try {
-      const login = connection.ask(exchanges.authenticate, this.#login);
+      const login = connection.send(exchanges.authenticate, this.#login);
       await (signal ? orAborted(login, signal) : login);
       return connection;
     } catch (error) {
@@ -291,26 +291,32 @@ export class NativeClient implements AsyncDisposable {
   }
 }
 
-interface Place extends HostPort {
+interface ServerAddress extends HostPort {
   readonly tls?: ConnectionOptions;
 }
 
-function placeOf({ address = "", tls }: NativeClientOptions): Place {
+function serverAddressOf({ address = "", tls }: NativeClientOptions): ServerAddress {
   const { scheme, rest } = splitScheme(address.trim());
   const isKnown = ["", "tcp", "tls"].includes(scheme);
-  const place = isKnown
-    ? parseRemoteAddress(rest.replace(/\/$/, ""), usualPort)
+  const parsed = isKnown
+    ? parseRemoteAddress(rest.replace(/\/$/, ""), defaultPort)
     : "the scheme must be tcp or tls";
-  if (typeof place === "string") {
-    throw new StatusError(Status.INVALID_ARGUMENT, `Cannot use the address "${address}": ${place}`);
+  if (typeof parsed === "string") {
+    throw new StatusError(
+      Status.INVALID_ARGUMENT,
+      `Cannot use the address "${address}": ${parsed}`,
+    );
   }
-  if (!tls && scheme !== "tls") return place;
-  return { ...place, tls: { ...(isHostName(place.host) && { servername: place.host }), ...tls } };
+  if (!tls && scheme !== "tls") return parsed;
+  return {
+    ...parsed,
+    tls: { ...(isHostName(parsed.host) && { servername: parsed.host }), ...tls },
+  };
 }
 
 /** Extracts the credentials from a user object, which may have other properties too. */
 function loginOf(user: DeepPartial<Native.AuthRequest>): Native.AuthRequest {
-  return givenFields(exchanges.authenticate, loginRules.read(user));
+  return normalizeRequest(exchanges.authenticate, loginRules.read(user));
 }
 
 function keyOf(key: Bytes): Uint8Array {

@@ -12,9 +12,9 @@ import {
   type FrameLinkDependencies,
   type FrameLinkOwner,
 } from "../frames/frame-link.ts";
-import { hasRoom, maxOutputBytes } from "../frames/output-limit.ts";
+import { hasCapacity, maxOutputBytes } from "../frames/output-limit.ts";
 import type { FrameTarget } from "../frames/write-frame.ts";
-import { type CallOwner, HeldFrame, NativeCall } from "./native-call.ts";
+import { BufferedFrame, type CallOwner, NativeCall } from "./native-call.ts";
 import type { NativeSession, OpenSession } from "./native-session.ts";
 import { OrderedCalls } from "./ordered-calls.ts";
 import { writeError } from "./replies.ts";
@@ -42,7 +42,7 @@ export interface ConnectionDependencies extends FrameLinkDependencies {
 export class NativeConnection implements FrameLinkOwner, CallOwner {
   readonly link: FrameLink;
   readonly output: Output;
-  readonly #parts: ConnectionDependencies;
+  readonly #dependencies: ConnectionDependencies;
   readonly #view = new RequestView();
   readonly #session: NativeSession;
   readonly #ordered: OrderedCalls;
@@ -53,22 +53,22 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
    * True once no more requests are accepted. The connection closes after the pending ones are
    * answered.
    */
-  #isLast = false;
+  #isShuttingDown = false;
 
-  constructor(connection: Connection, parts: ConnectionDependencies) {
-    this.#parts = parts;
-    this.link = new FrameLink(connection, this, parts);
+  constructor(connection: Connection, dependencies: ConnectionDependencies) {
+    this.#dependencies = dependencies;
+    this.link = new FrameLink(connection, this, dependencies);
     this.output = this.link.output;
-    this.#session = parts.open({
+    this.#session = dependencies.open({
       remoteAddress: connection.remoteAddress,
       secure: connection.secure,
       certificate: connection.peerCertificate(),
       output: this.output,
     });
     this.#ordered = new OrderedCalls(maxCalls, {
-      readsAtOnce: () => this.#session.readsAtOnce,
-      hasRoom: () => hasRoom(this.output),
-      begin: (call) => this.#begin(call),
+      readsLocally: () => this.#session.readsLocally,
+      hasCapacity: () => hasCapacity(this.output),
+      begin: (call) => this.#dispatch(call),
       send: (frame) => {
         const at = this.output.reserve(frame.length);
         this.output.bytes.set(frame, at);
@@ -82,7 +82,7 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
   }
 
   onFrame(type: number, source: Buffer, start: number, end: number): void {
-    this.#take(type, source, start, end);
+    this.#onRequest(type, source, start, end);
     if (this.#isFull) this.link.pause();
   }
 
@@ -93,9 +93,9 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
       this.refuse(Status.INVALID_ARGUMENT, `portal: ${what}; gRPC and HTTP use a different port`);
       return;
     }
-    const limit = this.#parts.payloadBytesMax;
+    const limit = this.#dependencies.payloadBytesMax;
     const text = `portal: request is too large: ${length} bytes, at most ${limit} (see --max-request-bytes)`;
-    this.#failUnread(type, Status.INVALID_ARGUMENT, text);
+    this.#failUnparsed(type, Status.INVALID_ARGUMENT, text);
     if (this.#isFull) this.link.pause();
   }
 
@@ -118,13 +118,13 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
 
   onClose(): void {
     this.#session.close();
-    this.#parts.onClose(this);
+    this.#dependencies.onClose(this);
   }
 
   /** Stops accepting requests, and closes once the in-flight requests are answered. */
   shutdown(): void {
-    this.#isLast = true;
-    this.link.stopListening();
+    this.#isShuttingDown = true;
+    this.link.discardInput();
     this.#settleSoon();
   }
 
@@ -137,9 +137,9 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
   }
 
   targetOf(call: NativeCall): FrameTarget {
-    if (call.place === "free" || this.#ordered.isNext(call)) return this.output;
-    call.held = new HeldFrame();
-    return call.held;
+    if (call.queueState === "free" || this.#ordered.isNext(call)) return this.output;
+    call.bufferedReply = new BufferedFrame();
+    return call.bufferedReply;
   }
 
   causeOf(message: string): string | undefined {
@@ -150,8 +150,8 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
     this.#calls--;
     this.#requestBytes -= call.idEnd - call.start;
     if (call.isCounted) this.#session.onAnswered(call);
-    if (call.place !== "free") this.#ordered.onAnswered(call);
-    if (this.link.isPaused || this.#isLast) this.#settleSoon();
+    if (call.queueState !== "free") this.#ordered.onAnswered(call);
+    if (this.link.isPaused || this.#isShuttingDown) this.#settleSoon();
   }
 
   get #isFull(): boolean {
@@ -181,12 +181,12 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
     this.#isSettling = false;
     if (this.link.isClosing) return;
     if (!this.#isFull) this.link.resume();
-    if (this.#isLast && !this.link.isPaused && this.#calls === 0) this.link.close();
+    if (this.#isShuttingDown && !this.link.isPaused && this.#calls === 0) this.link.close();
   }
 
-  #take(type: number, source: Buffer, start: number, end: number): void {
+  #onRequest(type: number, source: Buffer, start: number, end: number): void {
     if (!requestTypes.has(type)) {
-      this.#failUnread(type, Status.UNIMPLEMENTED, `portal: unknown message type ${type}`);
+      this.#failUnparsed(type, Status.UNIMPLEMENTED, `portal: unknown message type ${type}`);
       return;
     }
     const view = this.#view;
@@ -194,13 +194,13 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
       view.read(source, start, end);
     } catch (error) {
       if (!(error instanceof StatusError)) throw error;
-      this.#failUnread(type, error.code, `portal: ${error.message}`);
+      this.#failUnparsed(type, error.code, `portal: ${error.message}`);
       return;
     }
     const call = new NativeCall(this, type, view);
     this.#calls++;
     this.#requestBytes += call.idEnd - call.start;
-    if (call.hasId) this.#begin(call);
+    if (call.hasId) this.#dispatch(call);
     else this.#ordered.add(call);
   }
 
@@ -208,18 +208,19 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
    * Fails a request that could not be parsed. The error is queued so that it keeps its position
    * among the replies.
    */
-  #failUnread(type: number, code: StatusCode, message: string): void {
+  #failUnparsed(type: number, code: StatusCode, message: string): void {
     const call = new NativeCall(this, type, this.#view.read(noBytes, 0, 0));
-    call.refusal = { code, message };
+    call.parseError = { code, message };
     this.#calls++;
     this.#ordered.add(call);
   }
 
-  #begin(call: NativeCall): void {
+  #dispatch(call: NativeCall): void {
     const session = this.#session;
     try {
       if (this.isClosed) call.fail(Status.CANCELLED, "the connection is closed");
-      else if (call.refusal !== undefined) call.fail(call.refusal.code, call.refusal.message);
+      else if (call.parseError !== undefined)
+        call.fail(call.parseError.code, call.parseError.message);
       else if (call.type === MessageType.MsgSetReq) session.set(call);
       else if (call.type === MessageType.MsgGetReq) session.get(call);
       else session.request(call);

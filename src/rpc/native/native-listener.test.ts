@@ -43,7 +43,7 @@ async function openPair(answer: (call: NativeCall) => void) {
     },
   };
   const session: NativeSession = {
-    readsAtOnce: true,
+    readsLocally: true,
     set: answer,
     get: answer,
     request: answer,

@@ -27,7 +27,7 @@ export interface NativeListenOptions extends NetworkListenOptions {
 const maxUnfinishedBytes = 256 * 1024 * 1024;
 /** A connection is closed if an incomplete frame makes no progress for this long. */
 const frameTimeoutMs = 30_000;
-const lookEveryMs = 5_000;
+const sweepIntervalMs = 5_000;
 /**
  * Idle time before TCP keepalive probes. Clients may stay idle indefinitely as long as they are
  * reachable.
@@ -47,7 +47,7 @@ export class NativeListener {
   private constructor(options: NativeListenOptions, clock: Clock) {
     this.#options = options;
     this.#host = new OutputHost(clock);
-    this.#timer = repeat(clock, lookEveryMs, () => this.#look());
+    this.#timer = repeat(clock, sweepIntervalMs, () => this.#closeStalled());
   }
 
   /** Starts listening. Rejects if the address cannot be bound. */
@@ -84,7 +84,7 @@ export class NativeListener {
     this.#isClosing = true;
     await this.#listener?.close();
     for (const connection of this.connections) connection.shutdown();
-    const cut = this.#host.clock.setTimer(graceMs, () => {
+    const graceTimer = this.#host.clock.setTimer(graceMs, () => {
       for (const connection of this.connections) connection.link.destroy();
     });
     if (this.connections.size > 0) {
@@ -92,7 +92,7 @@ export class NativeListener {
         this.#whenEmpty = resolve;
       });
     }
-    cut.cancel();
+    graceTimer.cancel();
     this.#timer.cancel();
   }
 
@@ -112,7 +112,7 @@ export class NativeListener {
     this.connections.add(accepted);
   }
 
-  #look(): void {
+  #closeStalled(): void {
     const beforeMs = this.#host.clock.now() - frameTimeoutMs;
     for (const connection of this.connections) {
       if (!connection.link.isMidFrame || connection.link.receivedMs > beforeMs) continue;

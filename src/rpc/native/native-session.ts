@@ -21,7 +21,7 @@ export interface NativePeer {
  */
 export interface NativeSession {
   /** True if `get` answers synchronously, without contacting other members. */
-  readonly readsAtOnce: boolean;
+  readonly readsLocally: boolean;
   set(call: NativeCall): void;
   get(call: NativeCall): void;
   /** Serves all request types other than Set and Get. */

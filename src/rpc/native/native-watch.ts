@@ -14,17 +14,17 @@ export interface NativeWatchDependencies {
 const maxWaitingEvents = 10_000;
 
 export class NativeWatch implements AsyncIterableIterator<Event> {
-  readonly #parts: NativeWatchDependencies;
+  readonly #dependencies: NativeWatchDependencies;
   #events: Event[] = [];
   #at = 0;
   #isFull = false;
   #hasEnded = false;
   #failure: Error | undefined;
-  readonly #news = new Wakeup();
+  readonly #changed = new Wakeup();
 
   /** @internal */
-  constructor(parts: NativeWatchDependencies) {
-    this.#parts = parts;
+  constructor(dependencies: NativeWatchDependencies) {
+    this.#dependencies = dependencies;
   }
 
   /** @internal Adds a batch of events from the server. */
@@ -40,9 +40,9 @@ export class NativeWatch implements AsyncIterableIterator<Event> {
       this.end(new StatusError(compactRevision > 0 ? Status.OUT_OF_RANGE : Status.CANCELLED, text));
     } else if (!this.#isFull && this.#events.length - this.#at > maxWaitingEvents) {
       this.#isFull = true;
-      this.#parts.onFull(true);
+      this.#dependencies.onFull(true);
     }
-    this.#news.wake();
+    this.#changed.wake();
   }
 
   /**
@@ -53,8 +53,8 @@ export class NativeWatch implements AsyncIterableIterator<Event> {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     this.#failure = failure;
-    this.#goOn();
-    this.#news.wake();
+    this.#resume();
+    this.#changed.wake();
   }
 
   async next(): Promise<IteratorResult<Event, undefined>> {
@@ -65,8 +65,8 @@ export class NativeWatch implements AsyncIterableIterator<Event> {
         if (this.#failure === undefined) return { done: true, value: undefined };
         throw this.#failure;
       }
-      this.#goOn();
-      await this.#news.wait();
+      this.#resume();
+      await this.#changed.wait();
     }
     return { done: false, value: this.#events[this.#at++] as Event };
   }
@@ -75,7 +75,7 @@ export class NativeWatch implements AsyncIterableIterator<Event> {
     this.end(undefined);
     this.#events = [];
     this.#at = 0;
-    await this.#parts.cancel();
+    await this.#dependencies.cancel();
     return { done: true, value: undefined };
   }
 
@@ -83,9 +83,9 @@ export class NativeWatch implements AsyncIterableIterator<Event> {
     return this;
   }
 
-  #goOn(): void {
+  #resume(): void {
     if (!this.#isFull) return;
     this.#isFull = false;
-    this.#parts.onFull(false);
+    this.#dependencies.onFull(false);
   }
 }

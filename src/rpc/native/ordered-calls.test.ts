@@ -4,7 +4,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { MessageType } from "../../wire/generated/portal.ts";
-import { HeldFrame, NativeCall } from "./native-call.ts";
+import { BufferedFrame, NativeCall } from "./native-call.ts";
 import { OrderedCalls } from "./ordered-calls.ts";
 import { RequestView } from "./request-view.ts";
 
@@ -14,23 +14,23 @@ const { MsgSetReq, MsgGetReq, MsgDeleteReq } = MessageType;
  * A store that holds one number. A Set increments it, a Get reads it, and a Delete resets it to 0.
  * The test controls when operations complete.
  */
-class World {
+class FakeStore {
   readonly replies: string[] = [];
   #value = 0;
   #proposed: NativeCall[] = [];
   #reading: NativeCall[] = [];
-  #hasRoom = true;
+  #hasCapacity = true;
   readonly #ordered: OrderedCalls;
 
   constructor(readsAtOnce: boolean) {
     const owner = {
       isClosed: true,
-      targetOf: () => new HeldFrame(),
+      targetOf: () => new BufferedFrame(),
       onAnswered: (call: NativeCall) => this.#ordered.onAnswered(call),
     };
     this.#ordered = new OrderedCalls(1000, {
-      readsAtOnce: () => readsAtOnce,
-      hasRoom: () => this.#hasRoom,
+      readsLocally: () => readsAtOnce,
+      hasCapacity: () => this.#hasCapacity,
       begin: (call) => {
         if (call.type !== MsgGetReq) this.#proposed.push(call);
         else if (readsAtOnce) this.#read(call);
@@ -62,8 +62,8 @@ class World {
   }
 
   /** Simulates a client that stops reading or has caught up. */
-  setRoom(hasRoom: boolean): void {
-    this.#hasRoom = hasRoom;
+  setCapacity(hasRoom: boolean): void {
+    this.#hasCapacity = hasRoom;
     if (hasRoom) this.#ordered.onDrained();
   }
 
@@ -82,9 +82,9 @@ class World {
   #answer(call: NativeCall, text: string): void {
     if (this.#ordered.isNext(call)) this.replies.push(text);
     else {
-      call.held = new HeldFrame();
-      call.held.reserve(text.length);
-      call.held.length = call.held.bytes.write(text);
+      call.bufferedReply = new BufferedFrame();
+      call.bufferedReply.reserve(text.length);
+      call.bufferedReply.length = call.bufferedReply.bytes.write(text);
     }
     call.fail(3, "");
   }
@@ -104,13 +104,13 @@ test("replies arrive in request order, and each reflects all earlier requests an
   );
   fc.assert(
     fc.property(fc.boolean(), fc.array(step, { maxLength: 80 }), (readsAtOnce, steps) => {
-      const world = new World(readsAtOnce);
+      const world = new FakeStore(readsAtOnce);
       const expected: string[] = [];
       let value = 0;
       for (const one of steps) {
         if (one === "apply") world.apply();
         else if (one === "confirm") world.confirm();
-        else if (one === "full" || one === "read") world.setRoom(one === "read");
+        else if (one === "full" || one === "read") world.setCapacity(one === "read");
         else if (one === "set") {
           value++;
           expected.push("set");
@@ -125,7 +125,7 @@ test("replies arrive in request order, and each reflects all earlier requests an
         }
         expect(world.replies).toEqual(expected.slice(0, world.replies.length));
       }
-      world.setRoom(true);
+      world.setCapacity(true);
       while (!world.isIdle) {
         world.apply();
         world.confirm();

@@ -17,19 +17,19 @@ import type { NativeCall } from "./native-call.ts";
 
 export interface OrderedCallsDependencies {
   /** Returns whether reads are served synchronously, without contacting other members. */
-  readsAtOnce(): boolean;
+  readsLocally(): boolean;
   /**
    * Returns whether the output can accept a large reply. After it returns false, `onDrained` will
    * be called.
    */
-  hasRoom(): boolean;
+  hasCapacity(): boolean;
   begin(call: NativeCall): void;
   /** Sends a buffered reply whose call has reached the head of the queue. */
   send(frame: Uint8Array): void;
 }
 
 export class OrderedCalls {
-  readonly #parts: OrderedCallsDependencies;
+  readonly #dependencies: OrderedCallsDependencies;
   readonly #queue: BoundedQueue<NativeCall>;
   /**
    * The number of calls at the front of the queue that have started or are only waiting to reach
@@ -40,12 +40,12 @@ export class OrderedCalls {
   #gets = 0;
   #others = 0;
   /** Total size of the replies that are buffered behind earlier calls. */
-  #heldBytes = 0;
+  #bufferedBytes = 0;
   #isRunning = false;
 
-  constructor(maxCalls: number, parts: OrderedCallsDependencies) {
+  constructor(maxCalls: number, dependencies: OrderedCallsDependencies) {
     this.#queue = new BoundedQueue(maxCalls);
-    this.#parts = parts;
+    this.#dependencies = dependencies;
   }
 
   /** True if the queue is full. An answered call occupies its slot until its reply is sent. */
@@ -55,7 +55,7 @@ export class OrderedCalls {
 
   /** Queues a call. The queue must not be full. */
   add(call: NativeCall): void {
-    call.place = "waiting";
+    call.queueState = "waiting";
     const fits = this.#queue.push(call);
     assert(fits, "a call was added to a full queue");
     this.#run();
@@ -69,9 +69,9 @@ export class OrderedCalls {
     if (call.type === MessageType.MsgSetReq) this.#sets--;
     else if (call.type === MessageType.MsgGetReq) this.#gets--;
     else this.#others--;
-    call.place = "answered";
-    if (this.#queue.peek() === call) this.#leave();
-    else this.#heldBytes += call.held?.length ?? 0;
+    call.queueState = "answered";
+    if (this.#queue.peek() === call) this.#dequeue();
+    else this.#bufferedBytes += call.bufferedReply?.length ?? 0;
     this.#run();
   }
 
@@ -79,7 +79,7 @@ export class OrderedCalls {
     this.#run();
   }
 
-  #leave(): void {
+  #dequeue(): void {
     this.#queue.shift();
     this.#begun--;
   }
@@ -100,18 +100,18 @@ export class OrderedCalls {
    */
   #step(): boolean {
     const first = this.#queue.peek();
-    if (first?.place === "answered") {
-      const { held } = first;
+    if (first?.queueState === "answered") {
+      const { bufferedReply: held } = first;
       if (held !== undefined) {
-        this.#heldBytes -= held.length;
-        this.#parts.send(held.bytes.subarray(0, held.length));
+        this.#bufferedBytes -= held.length;
+        this.#dependencies.send(held.bytes.subarray(0, held.length));
       }
-      this.#leave();
+      this.#dequeue();
       return true;
     }
-    if (first?.place === "its turn") {
+    if (first?.queueState === "its turn") {
       // If a later Set has already started, the Get must run now, before that Set is applied.
-      if (this.#sets === 0 && !this.#parts.hasRoom()) return false;
+      if (this.#sets === 0 && !this.#dependencies.hasCapacity()) return false;
       this.#begin(first);
       return true;
     }
@@ -121,10 +121,10 @@ export class OrderedCalls {
     if (next.type === MessageType.MsgSetReq) {
       if (this.#gets + this.#others > 0) return false;
     } else if (next.type === MessageType.MsgGetReq) {
-      if (this.#others > 0 || this.#heldBytes >= maxOutputBytes) return false;
-      if (!this.#parts.hasRoom()) return false;
-      if (!isFirst && this.#parts.readsAtOnce()) {
-        next.place = "its turn";
+      if (this.#others > 0 || this.#bufferedBytes >= maxOutputBytes) return false;
+      if (!this.#dependencies.hasCapacity()) return false;
+      if (!isFirst && this.#dependencies.readsLocally()) {
+        next.queueState = "its turn";
         this.#begun++;
         return true;
       }
@@ -136,10 +136,10 @@ export class OrderedCalls {
   }
 
   #begin(call: NativeCall): void {
-    call.place = "begun";
+    call.queueState = "begun";
     if (call.type === MessageType.MsgSetReq) this.#sets++;
     else if (call.type === MessageType.MsgGetReq) this.#gets++;
     else this.#others++;
-    this.#parts.begin(call);
+    this.#dependencies.begin(call);
   }
 }

@@ -10,7 +10,7 @@ import { frameHeaderBytes } from "../frames/frame-reader.ts";
 import { type FrameTarget, writeFrame, writeHeader } from "../frames/write-frame.ts";
 
 /** The parts of a request that are needed to encode its reply. */
-export interface Answered {
+export interface RequestRanges {
   readonly type: number;
   readonly source: Buffer;
   readonly keyStart: number;
@@ -29,7 +29,7 @@ const fields = new FieldReader(Buffer.alloc(0));
 /** Writes a reply whose payload is source[start, end) followed by the request id. */
 export function writeReply(
   target: FrameTarget,
-  call: Answered,
+  call: RequestRanges,
   type: number,
   source: Uint8Array,
   start: number,
@@ -59,7 +59,7 @@ export function writeEvent(
  */
 export function writeSetReply(
   target: FrameTarget,
-  call: Answered,
+  call: RequestRanges,
   source: Uint8Array,
   start: number,
   end: number,
@@ -98,7 +98,7 @@ export function writeSetReply(
  */
 export function writeGetReply(
   target: FrameTarget,
-  call: Answered,
+  call: RequestRanges,
   found: Uint8Array | undefined,
   revision: number,
 ): void {
@@ -131,7 +131,7 @@ export function writeGetReply(
 
 export function writeError(
   target: FrameTarget,
-  call: Pick<Answered, "type" | "source" | "end" | "idEnd">,
+  call: Pick<RequestRanges, "type" | "source" | "end" | "idEnd">,
   code: StatusCode,
   message: string,
   cause = "",
@@ -203,14 +203,14 @@ function writeBytes(
 }
 
 /** Writes the key, which is field 1 of both the Set and the Get reply. */
-function writeKey(bytes: Buffer, at: number, { source, keyStart, keyEnd }: Answered): number {
+function writeKey(bytes: Buffer, at: number, { source, keyStart, keyEnd }: RequestRanges): number {
   return writeBytes(bytes, at, 0x0a, source, keyStart, keyEnd);
 }
 
 function copyId(
   bytes: Buffer,
   at: number,
-  call: Pick<Answered, "source" | "end" | "idEnd">,
+  call: Pick<RequestRanges, "source" | "end" | "idEnd">,
 ): number {
   for (let i = call.end; i < call.idEnd; i++) bytes[at++] = call.source[i] as number;
   return at;

@@ -106,14 +106,14 @@ export class RequestView {
         id = reader.uint64Big();
         parts.push(source.subarray(partStart, before));
         partStart = reader.position;
-      } else if (reader.wireType === WireType.bytes) this.#note(reader);
+      } else if (reader.wireType === WireType.bytes) this.#recordField(reader);
     }
     if (parts.length === 0) return;
     parts.push(source.subarray(partStart, end));
     this.#putIdLast(parts, id);
   }
 
-  #note({ field, valueStart, valueEnd }: FieldReader): void {
+  #recordField({ field, valueStart, valueEnd }: FieldReader): void {
     if (field === 1) {
       this.keyStart = valueStart;
       this.keyEnd = valueEnd;
@@ -135,7 +135,7 @@ export class RequestView {
     this.start = this.keyStart = this.keyEnd = this.valueStart = this.valueEnd = 0;
     this.end = end;
     this.idEnd = source.length;
-    while (reader.next()) if (reader.wireType === WireType.bytes) this.#note(reader);
+    while (reader.next()) if (reader.wireType === WireType.bytes) this.#recordField(reader);
   }
 }
 

@@ -48,9 +48,9 @@ export function callChain(
   channel: ChannelInterface,
   method: ClientMethodDefinition,
   options: CallOptions,
-  ofClient: InterceptorChoice,
+  clientChoice: InterceptorChoice,
 ): InterceptingCallInterface {
-  const interceptors = interceptorsOf(options, method) ?? interceptorsOf(ofClient, method);
+  const interceptors = interceptorsOf(options, method) ?? interceptorsOf(clientChoice, method);
   if (interceptors === undefined) return innermost(channel, method, options);
   const from =
     (index: number): NextCall =>

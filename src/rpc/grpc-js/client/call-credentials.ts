@@ -27,14 +27,16 @@ export type OAuth2Client =
 
 export abstract class CallCredentials {
   static createFromMetadataGenerator(generator: CallMetadataGenerator): CallCredentials {
-    return new AskedCredentials((options) => answerOf((callback) => generator(options, callback)));
+    return new GeneratorCredentials((options) =>
+      fromCallback((callback) => generator(options, callback)),
+    );
   }
 
   static createFromGoogleCredential(client: OAuth2Client): CallCredentials {
-    return new AskedCredentials(async ({ service_url: url }) => {
+    return new GeneratorCredentials(async ({ service_url: url }) => {
       const headers = await ("getRequestHeaders" in client
         ? client.getRequestHeaders(url)
-        : answerOf<GoogleHeaders>((callback) => client.getRequestMetadata(url, callback)));
+        : fromCallback<GoogleHeaders>((callback) => client.getRequestMetadata(url, callback)));
       const metadata = new Metadata();
       for (const [name, value] of Symbol.iterator in headers ? headers : Object.entries(headers))
         metadata.add(name, value);
@@ -43,14 +45,14 @@ export abstract class CallCredentials {
   }
 
   static createEmpty(): CallCredentials {
-    return new AskedCredentials(async () => new Metadata());
+    return new GeneratorCredentials(async () => new Metadata());
   }
 
   abstract generateMetadata(options: CallMetadataOptions): Promise<Metadata>;
 
   /** Returns credentials that generate the metadata of both `this` and `other`. */
   compose(other: CallCredentials): CallCredentials {
-    return new AskedCredentials(async (options) => {
+    return new GeneratorCredentials(async (options) => {
       const parts = await Promise.all([this, other].map((one) => one.generateMetadata(options)));
       const metadata = new Metadata();
       for (const part of parts) metadata.merge(part);
@@ -59,21 +61,21 @@ export abstract class CallCredentials {
   }
 }
 
-class AskedCredentials extends CallCredentials {
+class GeneratorCredentials extends CallCredentials {
   readonly generateMetadata: CallCredentials["generateMetadata"];
 
-  constructor(ask: CallCredentials["generateMetadata"]) {
+  constructor(generate: CallCredentials["generateMetadata"]) {
     super();
-    this.generateMetadata = ask;
+    this.generateMetadata = generate;
   }
 }
 
-function answerOf<Answer>(
-  ask: (callback: (error: Error | null, answer?: Answer) => void) => void,
-): Promise<Answer> {
+function fromCallback<Result>(
+  generate: (callback: (error: Error | null, result?: Result) => void) => void,
+): Promise<Result> {
   return new Promise((resolve, reject) => {
-    ask((error, answer) =>
-      answer ? resolve(answer) : reject(error ?? new Error("the generator returned no metadata")),
+    generate((error, result) =>
+      result ? resolve(result) : reject(error ?? new Error("the generator returned no metadata")),
     );
   });
 }

@@ -61,7 +61,7 @@ const contextOptions = { requireManualDestroy: true };
 const maxLateWrites = 1_024;
 
 /** Status codes that only a server may produce (gRFC A54). */
-const serversCodes: ReadonlySet<Status> = new Set([
+const serverOnlyCodes: ReadonlySet<Status> = new Set([
   Status.OK,
   Status.INVALID_ARGUMENT,
   Status.NOT_FOUND,
@@ -83,12 +83,12 @@ export class ChannelCall implements BytesCall, InternalListener {
   #listener: InterceptingListener | undefined;
   #handle: ClientCallHandle | undefined;
   #status: StatusObject | undefined;
-  #isAsked = false;
-  #unasked: Buffer | undefined;
+  #isReadRequested = false;
+  #buffered: Buffer | undefined;
   #onWritten: WriteCallback | undefined;
   #lateWrites = 0;
-  #leaveChannel: (() => void) | undefined;
-  #leaveParent: (() => void) | undefined;
+  #detachFromChannel: (() => void) | undefined;
+  #detachFromParent: (() => void) | undefined;
 
   constructor(route: CallRoute, path: string, deadlineMs: number, host: string | undefined) {
     this.#route = route;
@@ -101,7 +101,7 @@ export class ChannelCall implements BytesCall, InternalListener {
   cancelWith(parent: EventEmitter): void {
     const cancel = () => this.cancelWithStatus(Status.CANCELLED, "Cancelled by parent call");
     parent.on("cancelled", cancel);
-    this.#leaveParent = () => parent.off("cancelled", cancel);
+    this.#detachFromParent = () => parent.off("cancelled", cancel);
   }
 
   setCredentials(credentials: CallCredentials): void {
@@ -111,14 +111,14 @@ export class ChannelCall implements BytesCall, InternalListener {
   start(metadata: Metadata, listener: InterceptingListener): void {
     this.#context = new AsyncResource("PortalCall", contextOptions);
     this.#listener = listener;
-    if (this.#status !== undefined) return this.#tellEnd();
+    if (this.#status !== undefined) return this.#notifyEnd();
     const options = this.#optionsWith(metadata);
     if (options.timeoutMs === 0)
       return this.cancelWithStatus(
         Status.DEADLINE_EXCEEDED,
         "Deadline exceeded before the call began",
       );
-    if (options.waitForReady) this.#waitUntilClosed();
+    if (options.waitForReady) this.#cancelOnChannelClose();
     try {
       this.#handle = this.#route.transport.rawStream(this.#path, this, options);
     } catch (error) {
@@ -145,9 +145,9 @@ export class ChannelCall implements BytesCall, InternalListener {
   }
 
   startRead(): void {
-    if (this.#isAsked) return;
-    this.#isAsked = true;
-    if (this.#unasked !== undefined) process.nextTick(() => this.#goOn());
+    if (this.#isReadRequested) return;
+    this.#isReadRequested = true;
+    if (this.#buffered !== undefined) process.nextTick(() => this.#deliverBuffered());
   }
 
   cancelWithStatus(code: Status, details: string): void {
@@ -165,20 +165,20 @@ export class ChannelCall implements BytesCall, InternalListener {
   }
 
   onHeaders(headers: TransportMetadata): void {
-    this.#tell(this.#listener?.onReceiveMetadata, receivedMetadata(headers));
+    this.#invoke(this.#listener?.onReceiveMetadata, receivedMetadata(headers));
   }
 
   onMessage(source: Buffer, start: number, end: number): void {
     const message = source.subarray(start, end);
-    if (this.#isAsked) return this.#deliver(message);
-    this.#unasked = message;
+    if (this.#isReadRequested) return this.#deliver(message);
+    this.#buffered = message;
     this.#handle?.pause();
   }
 
   onDrain(): void {
     const onWritten = this.#onWritten;
     this.#onWritten = undefined;
-    this.#tell(onWritten, undefined);
+    this.#invoke(onWritten, undefined);
   }
 
   onEnd(code: StatusCode, message: string, trailers: TransportMetadata): void {
@@ -201,14 +201,14 @@ export class ChannelCall implements BytesCall, InternalListener {
     return options;
   }
 
-  #waitUntilClosed(): void {
+  #cancelOnChannelClose(): void {
     const { waiting } = this.#route;
-    const giveUp = () => {
+    const cancel = () => {
       if (!this.#handle?.peer)
         this.cancelWithStatus(Status.UNAVAILABLE, "Channel closed before call started");
     };
-    waiting.add(giveUp);
-    this.#leaveChannel = () => waiting.delete(giveUp);
+    waiting.add(cancel);
+    this.#detachFromChannel = () => waiting.delete(cancel);
   }
 
   async #authorize(credentials: CallCredentials, service: string) {
@@ -220,40 +220,40 @@ export class ChannelCall implements BytesCall, InternalListener {
         ) ?? {}
       );
     } catch (error) {
-      const given = (error as Partial<StatusObject> | undefined)?.code;
-      const code = typeof given === "number" ? given : Status.UNKNOWN;
+      const errorCode = (error as Partial<StatusObject> | undefined)?.code;
+      const code = typeof errorCode === "number" ? errorCode : Status.UNKNOWN;
       // Google's client libraries match this text.
       const details = `Getting metadata from plugin failed with error: ${messageOf(error)}`;
-      this.cancelWithStatus(serversCodes.has(code) ? Status.INTERNAL : code, details);
+      this.cancelWithStatus(serverOnlyCodes.has(code) ? Status.INTERNAL : code, details);
       throw error;
     }
   }
 
-  #goOn(): void {
-    const message = this.#unasked;
+  #deliverBuffered(): void {
+    const message = this.#buffered;
     if (message === undefined) return;
-    this.#unasked = undefined;
+    this.#buffered = undefined;
     this.#deliver(message);
     this.#handle?.resume();
   }
 
   #deliver(message: Buffer): void {
-    this.#isAsked = false;
-    this.#tell(this.#listener?.onReceiveMessage, message);
+    this.#isReadRequested = false;
+    this.#invoke(this.#listener?.onReceiveMessage, message);
   }
 
   #end(status: StatusObject): void {
     if (this.#status !== undefined) return;
     this.#status = status;
-    this.#unasked = undefined;
-    this.#leaveParent?.();
-    this.#leaveChannel?.();
-    if (this.#listener !== undefined) this.#tellEnd();
+    this.#buffered = undefined;
+    this.#detachFromParent?.();
+    this.#detachFromChannel?.();
+    if (this.#listener !== undefined) this.#notifyEnd();
   }
 
-  #tellEnd(): void {
+  #notifyEnd(): void {
     afterPromises(() => {
-      this.#tell(this.#listener?.onReceiveStatus, this.#status as StatusObject);
+      this.#invoke(this.#listener?.onReceiveStatus, this.#status as StatusObject);
       this.onDrain();
     });
   }
@@ -263,7 +263,7 @@ export class ChannelCall implements BytesCall, InternalListener {
    * as in grpc-js. It is rethrown on the next tick so that it does not unwind through the shared
    * connection.
    */
-  #tell<Value>(method: ((value: Value) => void) | undefined, value: Value): void {
+  #invoke<Value>(method: ((value: Value) => void) | undefined, value: Value): void {
     if (method === undefined) return;
     try {
       this.#context?.runInAsyncScope(method, this.#listener, value);
@@ -281,6 +281,6 @@ export class ChannelCall implements BytesCall, InternalListener {
  */
 export function timeoutOf(deadline: Deadline): number | undefined {
   if (deadline === Number.POSITIVE_INFINITY) return undefined;
-  const leftMs = Number(deadline) - Date.now();
-  return leftMs > unlimited ? undefined : Math.max(0, leftMs);
+  const remainingMs = Number(deadline) - Date.now();
+  return remainingMs > unlimited ? undefined : Math.max(0, remainingMs);
 }

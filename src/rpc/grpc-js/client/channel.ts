@@ -10,7 +10,7 @@ import type { ServerSurfaceCall } from "../server/surface-calls.ts";
 import { type BytesCall, type CallRoute, ChannelCall, timeoutOf } from "./channel-call.ts";
 import { ChannelCredentials } from "./channel-credentials.ts";
 import { shareTransport, type TransportShare } from "./shared-transport.ts";
-import { readTarget } from "./targets.ts";
+import { parseChannelTarget } from "./targets.ts";
 
 /** The channel methods that a client uses. Channel pools also implement this interface. */
 export type ChannelInterface = Pick<Channel, keyof Channel>;
@@ -27,14 +27,14 @@ export class Channel {
     if (!(credentials instanceof ChannelCredentials))
       throw new TypeError("Channel credentials must be a ChannelCredentials object");
     if (typeof options !== "object") throw new TypeError("Channel options must be an object");
-    const read = readTarget(target, options);
+    const parsed = parseChannelTarget(target, options);
     const algorithm = numberOf(options, "grpc.default_compression_algorithm");
-    this.#target = read.name;
-    this.#share = shareTransport(read, credentials.tls, options);
+    this.#target = parsed.name;
+    this.#share = shareTransport(parsed, credentials.tls, options);
     this.#route = {
       transport: this.#share.transport,
-      target: read.name,
-      authority: options["grpc.default_authority"] ?? read.host,
+      target: parsed.name,
+      authority: options["grpc.default_authority"] ?? parsed.host,
       credentials: credentials.callCredentials,
       waiting: new Set(),
       encoding: algorithm ? (CompressionAlgorithms[algorithm] as Encoding) : undefined,
@@ -46,7 +46,7 @@ export class Channel {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#closing.abort();
-    for (const giveUp of this.#route.waiting) giveUp();
+    for (const cancel of this.#route.waiting) cancel();
     this.#share.release();
   }
 
@@ -72,15 +72,15 @@ export class Channel {
     deadline: Deadline,
     callback: (error?: Error) => void,
   ): void {
-    this.#refuseIfClosed();
+    this.#throwIfClosed();
     const timeoutMs = timeoutOf(deadline);
     const options = { signal: this.#closing.signal, ...(timeoutMs !== undefined && { timeoutMs }) };
-    const late = () => new Error("Deadline passed without connectivity state change");
+    const deadlineError = () => new Error("Deadline passed without connectivity state change");
     // Call back outside the promise, so that a throwing callback causes an ordinary uncaught
     // exception.
     this.#share.transport.watchState(ConnectivityState[known] as ChannelState, options).then(
       () => process.nextTick(callback),
-      () => process.nextTick(callback, this.#isClosed ? undefined : late()),
+      () => process.nextTick(callback, this.#isClosed ? undefined : deadlineError()),
     );
   }
 
@@ -94,16 +94,16 @@ export class Channel {
     if (typeof path !== "string") throw new TypeError("The method of a call must be a string");
     if (Number.isNaN(Number(deadline)) || typeof deadline === "string")
       throw new TypeError("The deadline must be a number or Date");
-    this.#refuseIfClosed();
-    const taken = propagateFlags ?? Propagate.DEFAULTS;
-    const inherited = parent && taken & Propagate.DEADLINE ? parent.getDeadline() : deadline;
+    this.#throwIfClosed();
+    const flags = propagateFlags ?? Propagate.DEFAULTS;
+    const inherited = parent && flags & Propagate.DEADLINE ? parent.getDeadline() : deadline;
     const deadlineMs = Math.min(Number(deadline), Number(inherited));
     const call = new ChannelCall(this.#route, path, deadlineMs, host ?? undefined);
-    if (parent && taken & Propagate.CANCELLATION) call.cancelWith(parent);
+    if (parent && flags & Propagate.CANCELLATION) call.cancelWith(parent);
     return call;
   }
 
-  #refuseIfClosed(): void {
+  #throwIfClosed(): void {
     if (this.#isClosed) throw new Error("Channel has been shut down");
   }
 }

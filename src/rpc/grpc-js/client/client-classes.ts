@@ -81,9 +81,9 @@ function isType(definition: PackageDefinition[string]): definition is ProtobufTy
 function clientMethod(definition: MethodDefinition) {
   const { path, requestStream, responseStream, requestSerialize, responseDeserialize } = definition;
 
-  const ofStream = responseStream ? makeBidiStreamRequest : makeClientStreamRequest;
-  const ofOne = responseStream ? makeServerStreamRequest : makeUnaryRequest;
-  const make: ServiceClient[string] = requestStream ? ofStream : ofOne;
+  const withRequestStream = responseStream ? makeBidiStreamRequest : makeClientStreamRequest;
+  const withSingleRequest = responseStream ? makeServerStreamRequest : makeUnaryRequest;
+  const make: ServiceClient[string] = requestStream ? withRequestStream : withSingleRequest;
   return function (this: Client, ...args: unknown[]) {
     return make.call(this, path, requestSerialize, responseDeserialize, ...args);
   };

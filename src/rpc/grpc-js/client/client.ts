@@ -20,7 +20,7 @@ import {
   type ClientReadableStream,
   type ClientUnaryCall,
   type ClientWritableStream,
-  callerCall,
+  createClientCall,
   streamListener,
   type UnaryCallback,
 } from "./surface-calls.ts";
@@ -67,10 +67,10 @@ interface ClientDependencies extends InterceptorChoice {
  * The key of a client's state. A string key could collide with a service method, and a #private
  * field would be unreachable through a Proxy around the client.
  */
-const parts = Symbol("parts");
+const stateKey = Symbol("parts");
 
 export class Client {
-  private readonly [parts]: ClientDependencies;
+  private readonly [stateKey]: ClientDependencies;
 
   constructor(address: string, credentials: ChannelCredentials, options?: ClientOptions) {
     const {
@@ -79,38 +79,38 @@ export class Client {
       callInvocationTransformer: transform,
       channelOverride,
       channelFactoryOverride,
-      ...ofChannel
+      ...channelOptions
     } = options ?? {};
     checkChoice({ interceptors, interceptor_providers });
     const channel =
       channelOverride ??
-      channelFactoryOverride?.(address, credentials, ofChannel) ??
-      new Channel(address, credentials, ofChannel);
-    this[parts] = { channel, transform, interceptors, interceptor_providers };
+      channelFactoryOverride?.(address, credentials, channelOptions) ??
+      new Channel(address, credentials, channelOptions);
+    this[stateKey] = { channel, transform, interceptors, interceptor_providers };
   }
 
   close(): void {
-    this[parts].channel.close();
+    this[stateKey].channel.close();
   }
 
   getChannel(): ChannelInterface {
-    return this[parts].channel;
+    return this[stateKey].channel;
   }
 
   /**
    * Starts connecting, and calls back when the channel is ready or with an error at the deadline.
    */
   waitForReady(deadline: Deadline, callback: (error?: Error) => void): void {
-    const { channel } = this[parts];
-    const look = (late?: Error): void => {
-      if (late) return callback(new Error("Failed to connect before the deadline"));
+    const { channel } = this[stateKey];
+    const checkState = (deadlineError?: Error): void => {
+      if (deadlineError) return callback(new Error("Failed to connect before the deadline"));
       const state = channel.getConnectivityState(true);
       if (state === ConnectivityState.READY) callback();
       else if (state === ConnectivityState.SHUTDOWN)
         callback(new Error("The channel has been closed"));
-      else channel.watchConnectivityState(state, deadline, look);
+      else channel.watchConnectivityState(state, deadline, checkState);
     };
-    setImmediate(look);
+    setImmediate(checkState);
   }
 
   makeUnaryRequest<Request, Response>(
@@ -120,7 +120,12 @@ export class Client {
     request: Request,
     ...rest: SettingsAndCallback<Response>
   ): ClientUnaryCall {
-    return begin(this[parts], methodOf(path, false, serialize, false, deserialize), request, rest);
+    return startCall(
+      this[stateKey],
+      methodOf(path, false, serialize, false, deserialize),
+      request,
+      rest,
+    );
   }
 
   makeClientStreamRequest<Request, Response>(
@@ -129,7 +134,12 @@ export class Client {
     deserialize: Deserialize<Response>,
     ...rest: SettingsAndCallback<Response>
   ): ClientWritableStream<Request> {
-    return begin(this[parts], methodOf(path, true, serialize, false, deserialize), undefined, rest);
+    return startCall(
+      this[stateKey],
+      methodOf(path, true, serialize, false, deserialize),
+      undefined,
+      rest,
+    );
   }
 
   makeServerStreamRequest<Request, Response>(
@@ -139,7 +149,12 @@ export class Client {
     request: Request,
     ...rest: Settings
   ): ClientReadableStream<Response> {
-    return begin(this[parts], methodOf(path, false, serialize, true, deserialize), request, rest);
+    return startCall(
+      this[stateKey],
+      methodOf(path, false, serialize, true, deserialize),
+      request,
+      rest,
+    );
   }
 
   makeBidiStreamRequest<Request, Response>(
@@ -148,7 +163,12 @@ export class Client {
     deserialize: Deserialize<Response>,
     ...rest: Settings
   ): ClientDuplexStream<Request, Response> {
-    return begin(this[parts], methodOf(path, true, serialize, true, deserialize), undefined, rest);
+    return startCall(
+      this[stateKey],
+      methodOf(path, true, serialize, true, deserialize),
+      undefined,
+      rest,
+    );
   }
 }
 
@@ -182,33 +202,33 @@ function methodOf(
   return { path, requestStream, responseStream, requestSerialize, responseDeserialize };
 }
 
-function begin<Held extends ClientUnaryCall>(
+function startCall<Surface extends ClientUnaryCall>(
   client: ClientDependencies,
   method: ClientMethodDefinition,
   request: unknown,
   rest: readonly unknown[],
-): Held {
-  const given = propertiesOf(client.channel, method, request, rest);
+): Surface {
+  const properties = propertiesOf(client.channel, method, request, rest);
   const {
     argument,
     metadata,
-    call: held,
+    call: surface,
     channel,
     methodDefinition,
     callOptions,
     callback,
-  } = client.transform?.(given) ?? given;
+  } = client.transform?.(properties) ?? properties;
   const call = callChain(channel, methodDefinition, callOptions, client);
-  held.call = call;
+  surface.call = call;
   const listener = method.responseStream
-    ? streamListener(held as ClientReadableStream<unknown>, method.path, call)
-    : new CallbackListener(held, method.path, callback);
+    ? streamListener(surface as ClientReadableStream<unknown>, method.path, call)
+    : new CallbackListener(surface, method.path, callback);
   call.start(metadata, listener);
   if (!method.requestStream) {
     call.sendMessage(argument);
     call.halfClose();
   }
-  return held as Held;
+  return surface as Surface;
 }
 
 /**
@@ -236,7 +256,7 @@ function propertiesOf(
   return {
     argument,
     metadata: hasMetadata ? first : new Metadata(),
-    call: callerCall(methodDefinition),
+    call: createClientCall(methodDefinition),
     channel,
     methodDefinition,
     callOptions: (hasOptions && rest[optionsAt]) || {},

@@ -4,7 +4,7 @@
 import type { AuthContext } from "../auth-context.ts";
 import type { Status } from "../constants.ts";
 import type { Hook, Untyped, WriteCallback } from "../definitions.ts";
-import { InOrder } from "../hook-sequencer.ts";
+import { HookSequencer } from "../hook-sequencer.ts";
 import type { Metadata } from "../metadata.ts";
 import type { StatusObject } from "../statuses.ts";
 
@@ -53,7 +53,7 @@ export interface InterceptingCallInterface {
 export class InterceptingCall implements InterceptingCallInterface {
   readonly #next: InterceptingCallInterface;
   readonly #requester: Requester;
-  readonly #outgoing = new InOrder();
+  readonly #outgoing = new HookSequencer();
 
   constructor(nextCall: InterceptingCallInterface, requester?: Requester) {
     this.#next = nextCall;
@@ -71,7 +71,8 @@ export class InterceptingCall implements InterceptingCallInterface {
       requester.start &&
         ((_, next) => requester.start?.(metadata, outer, (...passed) => next(passed))),
       [metadata, outer],
-      ([sent, own = outer]) => this.#next.start(sent, takesNoNext(own) ? own : hooked(own, outer)),
+      ([sent, own = outer]) =>
+        this.#next.start(sent, isInterceptingListener(own) ? own : withHooks(own, outer)),
     );
   }
 
@@ -111,12 +112,14 @@ export class InterceptingCall implements InterceptingCallInterface {
 }
 
 /** Distinguishes the two kinds of listener. They differ only in the number of parameters. */
-function takesNoNext(listener: InterceptingListener | Listener): listener is InterceptingListener {
+function isInterceptingListener(
+  listener: InterceptingListener | Listener,
+): listener is InterceptingListener {
   return listener.onReceiveMetadata?.length === 1;
 }
 
-function hooked(hooks: Listener, outer: InterceptingListener): InterceptingListener {
-  const incoming = new InOrder();
+function withHooks(hooks: Listener, outer: InterceptingListener): InterceptingListener {
+  const incoming = new HookSequencer();
   return {
     onReceiveMetadata: (metadata) =>
       incoming.metadata(hooks.onReceiveMetadata?.bind(hooks), metadata, outer.onReceiveMetadata),

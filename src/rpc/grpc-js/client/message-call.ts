@@ -6,7 +6,7 @@ import { Status } from "../constants.ts";
 import type { ClientMethodDefinition } from "../definitions.ts";
 import type { Metadata } from "../metadata.ts";
 import { messageOf, type StatusObject } from "../statuses.ts";
-import { serialized } from "../try-serialize.ts";
+import { trySerialize } from "../try-serialize.ts";
 import { type BytesCall, lastMessage } from "./channel-call.ts";
 import type {
   InterceptingCallInterface,
@@ -41,7 +41,7 @@ export class MessageCall implements InterceptingCallInterface, InterceptingListe
   }
 
   sendMessageWithContext(context: MessageContext, message: unknown): void {
-    const bytes = serialized(this.#method.requestSerialize, message);
+    const bytes = trySerialize(this.#method.requestSerialize, message);
     if (typeof bytes === "string")
       this.cancelWithStatus(Status.INTERNAL, `Request message serialization failure: ${bytes}`);
     else if (this.#method.requestStream || context.callback)

@@ -7,7 +7,7 @@ import { Status } from "../constants.ts";
 import { receivedMetadata } from "../metadata.ts";
 import type { StatusObject } from "../statuses.ts";
 
-const beginnings: readonly (readonly [Status, ours: string, theirs: string])[] = [
+const translatedPrefixes: readonly (readonly [Status, ours: string, theirs: string])[] = [
   [Status.DEADLINE_EXCEEDED, "context deadline exceeded", "Deadline exceeded"],
   [Status.RESOURCE_EXHAUSTED, "grpc: received message larger", "Received message larger"],
   [Status.UNAVAILABLE, "connection error:", "No connection established. Last error:"],
@@ -25,6 +25,8 @@ export function receivedStatus(
   if (trailers instanceof NonstandardStatusTrailers)
     return { code: trailers.code, details: message, metadata };
   const [, ours = "", theirs = ""] =
-    beginnings.find(([its, text]) => its === code && message.startsWith(text)) ?? [];
+    translatedPrefixes.find(
+      ([prefixCode, text]) => prefixCode === code && message.startsWith(text),
+    ) ?? [];
   return { code, details: theirs + message.slice(ours.length), metadata };
 }

@@ -42,11 +42,11 @@ export function standardConfig(
   config: Partial<ServiceConfig>,
   options: ChannelOptions,
 ): TransportConfig {
-  const mayRepeat = numberOf(options, "grpc.enable_retries") !== 0;
+  const retriesEnabled = numberOf(options, "grpc.enable_retries") !== 0;
   const methodConfig = (config.methodConfig ?? []).map(
     ({ timeout, retryPolicy, hedgingPolicy, ...rest }) => ({
       ...rest,
-      ...(mayRepeat && { retryPolicy, hedgingPolicy }),
+      ...(retriesEnabled && { retryPolicy, hedgingPolicy }),
       timeout:
         typeof timeout === "object"
           ? `${(timeout.seconds + timeout.nanos / 1e9).toFixed(9)}s`

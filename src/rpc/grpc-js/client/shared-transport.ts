@@ -7,7 +7,7 @@ import { isHostName } from "../../../base/text/address.ts";
 import { nodeTls } from "../../../io/node-modules.ts";
 import { Channel as Transport } from "../../grpc/client/channel.ts";
 
-import { listed } from "../channelz.ts";
+import { channelzRegistry } from "../channelz.ts";
 import { type ChannelOptions, channelSettings, numberOf } from "../options.ts";
 import { standardConfig } from "./service-config.ts";
 import type { Target } from "./targets.ts";
@@ -42,8 +42,8 @@ export function shareTransport(
     ...(config && { serviceConfig: standardConfig(JSON.parse(config), options) }),
   };
   const serverName = options["grpc.ssl_target_name_override"] || target.host;
-  const isAlone = numberOf(options, "grpc.use_local_subchannel_pool") || target.resolvers;
-  const pool = poolOf(isAlone ? {} : (tls ?? withoutTls));
+  const isPrivate = numberOf(options, "grpc.use_local_subchannel_pool") || target.resolvers;
+  const pool = poolOf(isPrivate ? {} : (tls ?? withoutTls));
   // The key includes unknown options, because applications vary one to get separate connections.
   const plain = Object.entries(options).filter(([, value]) => Object(value) !== value);
   const key = JSON.stringify([target.address, plain.map(String).sort()]);
@@ -51,19 +51,20 @@ export function shareTransport(
     transport: new Transport(target.address, {
       ...settings,
       ...(target.resolvers && { resolvers: target.resolvers }),
-      tls: tls && expecting(serverName, tls),
+      tls: tls && withServerName(serverName, tls),
     }),
     users: 0,
   };
   pool.set(key, shared);
   shared.users++;
-  if (numberOf(options, "grpc.enable_channelz") !== 0) listed.channels.add(shared.transport);
+  if (numberOf(options, "grpc.enable_channelz") !== 0)
+    channelzRegistry.channels.add(shared.transport);
   return {
     transport: shared.transport,
     release() {
       if (--shared.users > 0) return;
       pool.delete(key);
-      listed.channels.delete(shared.transport);
+      channelzRegistry.channels.delete(shared.transport);
       void shared.transport.close(Number.POSITIVE_INFINITY);
     },
   };
@@ -79,7 +80,7 @@ function poolOf(owner: object): Pool {
  * Returns TLS options that verify the server's certificate against `name`, regardless of
  * `:authority`.
  */
-function expecting(name: string, tls: ConnectionOptions): ConnectionOptions {
+function withServerName(name: string, tls: ConnectionOptions): ConnectionOptions {
   const { checkServerIdentity = nodeTls().checkServerIdentity } = tls;
   return {
     ...tls,

@@ -16,7 +16,7 @@ import type {
 } from "../definitions.ts";
 import type { Metadata } from "../metadata.ts";
 import { type ServiceError, type StatusObject, serviceError } from "../statuses.ts";
-import { Inflow } from "../stream-feeder.ts";
+import { StreamFeeder } from "../stream-feeder.ts";
 import type { InterceptingCallInterface, InterceptingListener } from "./intercepting-call.ts";
 
 export type UnaryCallback<Response> = (error: ServiceError | null, value?: Response) => void;
@@ -46,7 +46,7 @@ export type Call =
   | ClientDuplexStream<Untyped, Untyped>;
 
 /** Creates the call object for a method. Its `call` property is set when the call starts. */
-export function callerCall(method: ClientMethodDefinition): ClientUnaryCall {
+export function createClientCall(method: ClientMethodDefinition): ClientUnaryCall {
   const { requestStream, responseStream } = method;
   if (!requestStream && !responseStream) return new UnaryCall();
   const Stream = requestStream ? (responseStream ? DuplexCall : WritableCall) : ReadableCall;
@@ -56,7 +56,7 @@ export function callerCall(method: ClientMethodDefinition): ClientUnaryCall {
   });
 }
 
-function controlled(Base: new (options?: object) => EventEmitter) {
+function withCallControl(Base: new (options?: object) => EventEmitter) {
   return class ClientCall extends Base {
     call?: InterceptingCallInterface;
 
@@ -74,10 +74,10 @@ function controlled(Base: new (options?: object) => EventEmitter) {
   };
 }
 
-const UnaryCall = controlled(EventEmitter);
-const ReadableCall = controlled(Readable);
-const WritableCall = controlled(Writable);
-const DuplexCall = controlled(Duplex);
+const UnaryCall = withCallControl(EventEmitter);
+const ReadableCall = withCallControl(Readable);
+const WritableCall = withCallControl(Writable);
+const DuplexCall = withCallControl(Duplex);
 
 /** Implements `Writable._write`. As in grpc-js, write flags are passed in place of the encoding. */
 function write(this: CallControl, message: unknown, flags: unknown, callback: WriteCallback): void {
@@ -138,16 +138,16 @@ export function streamListener(
   path: string,
   call: InterceptingCallInterface,
 ): InterceptingListener {
-  const inflow = new Inflow(stream, call);
+  const feeder = new StreamFeeder(stream, call);
   let hasEnded = false;
   return {
     onReceiveMetadata(metadata) {
       stream.emit("metadata", metadata);
       // The status follows the messages, so start reading now. Otherwise a caller that reads no
       // messages would never see an error.
-      inflow.askLater();
+      feeder.requestLater();
     },
-    onReceiveMessage: (message) => inflow.push(message),
+    onReceiveMessage: (message) => feeder.push(message),
     onReceiveStatus(status) {
       if (hasEnded) return;
       hasEnded = true;

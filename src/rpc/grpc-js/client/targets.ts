@@ -56,13 +56,18 @@ export function registerResolver(scheme: string, resolver: ResolverConstructor):
   registered.set(scheme.toLowerCase(), resolver);
 }
 
-export function readTarget(text: string, options: ChannelOptions): Target {
+export function parseChannelTarget(text: string, options: ChannelOptions): Target {
   const { scheme = "", authority = "", path = "" } = parseTargetUri(text) ?? {};
-  const Own = registered.get(scheme);
-  if (Own !== undefined) {
+  const CustomResolver = registered.get(scheme);
+  if (CustomResolver !== undefined) {
     const uri = { scheme, ...(text.startsWith("//", scheme.length + 1) && { authority }), path };
-    const host = hostOf(Own.getDefaultAuthority(uri));
-    return { name: text, address: text, host, resolvers: { [scheme]: adapted(Own, uri, options) } };
+    const host = hostOf(CustomResolver.getDefaultAuthority(uri));
+    return {
+      name: text,
+      address: text,
+      host,
+      resolvers: { [scheme]: adaptResolver(CustomResolver, uri, options) },
+    };
   }
   const name = /^(dns|ipv4|ipv6|unix|unix-abstract)$/.test(scheme) ? text : `dns:${text}`;
   try {
@@ -70,7 +75,9 @@ export function readTarget(text: string, options: ChannelOptions): Target {
     if (/^https?:\/\//i.test(text)) throw new Error(`remove the ${scheme}:// prefix`);
     return { name, address: text, host: parseTargets(text, 443)[0]?.host || "localhost" };
   } catch (error) {
-    const unusable = failing(`Name resolution failed for target ${name}: ${messageOf(error)}`);
+    const unusable = failingResolver(
+      `Name resolution failed for target ${name}: ${messageOf(error)}`,
+    );
     return { name, address: `unusable:${text}`, host: "", resolvers: { unusable } };
   }
 }
@@ -79,8 +86,12 @@ export function subchannelAddressToString(address: SubchannelAddress): string {
   return "port" in address ? formatAddress(address.host, address.port) : address.path;
 }
 
-function adapted(Own: ResolverConstructor, uri: GrpcUri, options: ChannelOptions): ResolverFactory {
-  const authority = Own.getDefaultAuthority(uri);
+function adaptResolver(
+  CustomResolver: ResolverConstructor,
+  uri: GrpcUri,
+  options: ChannelOptions,
+): ResolverFactory {
+  const authority = CustomResolver.getDefaultAuthority(uri);
   const endpointOf = (one: SubchannelAddress) => ({
     address: ("port" in one ? "" : "unix:") + subchannelAddressToString(one),
     authority,
@@ -98,7 +109,7 @@ function adapted(Own: ResolverConstructor, uri: GrpcUri, options: ChannelOptions
       }
       return found.ok && found.value.length > 0;
     };
-    const resolver = new Own(uri, onResult, options);
+    const resolver = new CustomResolver(uri, onResult, options);
     resolver.updateResolution();
     return {
       resolveNow: () => invokeCallback(() => resolver.updateResolution()),
@@ -110,7 +121,7 @@ function adapted(Own: ResolverConstructor, uri: GrpcUri, options: ChannelOptions
   };
 }
 
-function failing(reason: string): ResolverFactory {
+function failingResolver(reason: string): ResolverFactory {
   return (_, listener) => {
     listener.onFailed(reason);
     return { resolveNow() {}, close() {} };

@@ -73,17 +73,17 @@ export class BoundPorts {
 
   async #listen(endpoints: readonly Endpoint[], binding: Binding): Promise<number> {
     const { listeners, options } = binding;
-    const places = (await Promise.all(endpoints.map(addressesOf))).flat();
+    const addresses = (await Promise.all(endpoints.map(addressesOf))).flat();
     const failures: string[] = [];
-    for (const { host, port, path } of places) {
+    for (const { host, port, path } of addresses) {
       // With port 0, all addresses use the port assigned to the first one, and the port is not
       // shared with other cluster workers.
-      const place =
+      const listenAddress =
         path === undefined
           ? { host, port: port || (listeners[0]?.port ?? 0), exclusive: port === 0 }
           : { path };
       try {
-        listeners.push(await this.#server.listen({ ...options, ...place }));
+        listeners.push(await this.#server.listen({ ...options, ...listenAddress }));
       } catch (error) {
         failures.push(messageOf(error));
       }
@@ -93,7 +93,7 @@ export class BoundPorts {
     const [first] = listeners;
     if (first === undefined)
       throw new Error(
-        `No address added out of total ${places.length} resolved: ${failures.join("; ")}`,
+        `No address added out of total ${addresses.length} resolved: ${failures.join("; ")}`,
       );
     binding.name = nameOf(endpoints.map((one) => ({ ...one, port: one.port || first.port })));
     return first.port || 1;

@@ -7,15 +7,15 @@ import { Status } from "../constants.ts";
 import type { ServiceDefinition, Untyped } from "../definitions.ts";
 import type { Metadata } from "../metadata.ts";
 import { type ServerErrorResponse, type StatusObject, statusOfFailure } from "../statuses.ts";
-import { Inflow } from "../stream-feeder.ts";
-import { failByException, type MethodSettings } from "./served-call.ts";
+import { StreamFeeder } from "../stream-feeder.ts";
+import { failWithException, type MethodSettings } from "./served-call.ts";
 import type {
   InterceptingServerListener,
   ServerInterceptingCallInterface,
   ServerInterceptor,
 } from "./server-intercepting-call.ts";
 import {
-  handlerCall,
+  createServerCall,
   type ServerDuplexStream,
   type ServerReadableStream,
   type ServerSurfaceCall,
@@ -75,7 +75,7 @@ export function serve(served: ServerInterceptingCallInterface, method: ServedMet
     for (const intercept of method.interceptors) call = intercept(method.definition, call);
     call.start(new HandlerRun(call, method));
   } catch (error) {
-    failByException(served, method.definition.path, error);
+    failWithException(served, method.definition.path, error);
   }
 }
 
@@ -84,8 +84,8 @@ class HandlerRun implements InterceptingServerListener {
   readonly #method: ServedMethod;
   #metadata: Metadata | undefined;
   #request: unknown;
-  #held: ServerSurfaceCall | undefined;
-  #inflow: Inflow | undefined;
+  #surface: ServerSurfaceCall | undefined;
+  #feeder: StreamFeeder | undefined;
 
   constructor(call: ServerInterceptingCallInterface, method: ServedMethod) {
     this.#call = call;
@@ -94,43 +94,45 @@ class HandlerRun implements InterceptingServerListener {
 
   onReceiveMetadata(metadata: Metadata): void {
     this.#metadata = metadata;
-    if (this.#method.definition.requestStream) this.#begin();
+    if (this.#method.definition.requestStream) this.#startHandler();
     else this.#call.startRead();
   }
 
   onReceiveMessage(message: unknown): void {
-    if (this.#inflow !== undefined) return this.#inflow.push(message);
+    if (this.#feeder !== undefined) return this.#feeder.push(message);
     this.#request = message;
     this.#call.startRead();
   }
 
   onReceiveHalfClose(): void {
-    if (this.#inflow !== undefined) afterPromises(() => this.#inflow?.push(null));
-    else this.#begin();
+    if (this.#feeder !== undefined) afterPromises(() => this.#feeder?.push(null));
+    else this.#startHandler();
   }
 
   onCancel(): void {
-    const held = this.#held;
-    if (held === undefined) return;
-    held.cancelled = true;
-    held.emit("cancelled", "cancelled");
-    if (held instanceof Stream) (held as Stream as Readable).destroy();
+    const surface = this.#surface;
+    if (surface === undefined) return;
+    surface.cancelled = true;
+    surface.emit("cancelled", "cancelled");
+    if (surface instanceof Stream) (surface as Stream as Readable).destroy();
   }
 
-  #begin(): void {
+  #startHandler(): void {
     const call = this.#call;
     const { definition, func: handler } = this.#method;
-    const held = handlerCall(definition, call, this.#metadata as Metadata, this.#request);
-    this.#held = held;
+    const surface = createServerCall(definition, call, this.#metadata as Metadata, this.#request);
+    this.#surface = surface;
     if (definition.requestStream)
-      this.#inflow = new Inflow(held as ServerReadableStream<unknown, unknown>, call);
-    this.#inflow?.askLater();
+      this.#feeder = new StreamFeeder(surface as ServerReadableStream<unknown, unknown>, call);
+    this.#feeder?.requestLater();
     try {
-      const result = definition.responseStream ? handler(held) : handler(held, callbackOf(call));
+      const result = definition.responseStream
+        ? handler(surface)
+        : handler(surface, callbackOf(call));
       if (result instanceof Promise)
-        result.catch((error) => failByException(call, definition.path, error));
+        result.catch((error) => failWithException(call, definition.path, error));
     } catch (error) {
-      failByException(call, definition.path, error);
+      failWithException(call, definition.path, error);
     }
   }
 }

@@ -21,7 +21,7 @@ import type { ServerMethodDefinition } from "../definitions.ts";
 import { log } from "../logging.ts";
 import { type Metadata, receivedMetadata, sentMetadata } from "../metadata.ts";
 import { messageOf, type PartialStatusObject } from "../statuses.ts";
-import { serialized } from "../try-serialize.ts";
+import { trySerialize } from "../try-serialize.ts";
 import { CallMetricRecorder, loadTrailer } from "./call-metric-recorder.ts";
 import type {
   ConnectionInfo,
@@ -39,13 +39,13 @@ export abstract class ServedCall<Raw extends ServerCall = ServerCall>
   implements ServerInterceptingCallInterface
 {
   protected readonly raw: Raw;
-  protected unasked: Buffer | undefined;
+  protected buffered: Buffer | undefined;
   protected input: "open" | "ended" | "told" = "open";
   readonly #method: ServerMethodDefinition;
   readonly #reportsLoad: boolean;
   #load: CallMetricRecorder | undefined;
   #listener: InterceptingServerListener | undefined;
-  #isAsked = false;
+  #isReadRequested = false;
   #isDelivering = false;
   #hasSentHeaders = false;
   #hasEnded = false;
@@ -63,7 +63,7 @@ export abstract class ServedCall<Raw extends ServerCall = ServerCall>
     trailers: TransportMetadata | undefined,
   ): void;
   /** Called when no message is buffered any longer. */
-  protected onRoom(): void {}
+  protected onBufferEmpty(): void {}
 
   start(listener: InterceptingServerListener): void {
     this.#listener = listener;
@@ -71,7 +71,7 @@ export abstract class ServedCall<Raw extends ServerCall = ServerCall>
   }
 
   startRead(): void {
-    this.#isAsked = true;
+    this.#isReadRequested = true;
     this.deliver();
   }
 
@@ -84,7 +84,7 @@ export abstract class ServedCall<Raw extends ServerCall = ServerCall>
 
   sendMessage(message: unknown, callback: () => void): void {
     if (this.#hasEnded) return;
-    const bytes = serialized(this.#method.responseSerialize, message);
+    const bytes = trySerialize(this.#method.responseSerialize, message);
     if (typeof bytes === "string")
       return this.sendStatus({
         code: Status.INTERNAL,
@@ -100,7 +100,7 @@ export abstract class ServedCall<Raw extends ServerCall = ServerCall>
     try {
       trailers = sentMetadata(metadata);
     } catch (error) {
-      return failByException(this, this.#method.path, error);
+      return failWithException(this, this.#method.path, error);
     }
     if (this.#reportsLoad) {
       trailers ??= new TransportMetadata();
@@ -117,8 +117,8 @@ export abstract class ServedCall<Raw extends ServerCall = ServerCall>
   onCancel(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
-    this.unasked = undefined;
-    setImmediate(ServedCall.#tellEnd, this);
+    this.buffered = undefined;
+    setImmediate(ServedCall.#notifyEnd, this);
   }
 
   getPeer(): string {
@@ -159,22 +159,22 @@ export abstract class ServedCall<Raw extends ServerCall = ServerCall>
     this.#isDelivering = true;
     try {
       while (
-        this.#isAsked &&
+        this.#isReadRequested &&
         !this.#hasEnded &&
-        (this.unasked !== undefined || this.input === "ended")
+        (this.buffered !== undefined || this.input === "ended")
       )
         this.#deliverNext();
     } catch (error) {
-      failByException(this, this.#method.path, error);
+      failWithException(this, this.#method.path, error);
     }
     this.#isDelivering = false;
-    if (this.unasked === undefined) this.onRoom();
+    if (this.buffered === undefined) this.onBufferEmpty();
   }
 
   #deliverNext(): void {
-    const bytes = this.unasked;
-    this.#isAsked = false;
-    this.unasked = undefined;
+    const bytes = this.buffered;
+    this.#isReadRequested = false;
+    this.buffered = undefined;
     if (bytes === undefined) {
       this.input = "told";
       return this.#listener?.onReceiveHalfClose();
@@ -191,11 +191,11 @@ export abstract class ServedCall<Raw extends ServerCall = ServerCall>
     this.#listener?.onReceiveMessage(message);
   }
 
-  static #tellEnd(call: ServedCall): void {
+  static #notifyEnd(call: ServedCall): void {
     try {
       call.#listener?.onCancel();
     } catch (error) {
-      failByException(call, call.#method.path, error);
+      failWithException(call, call.#method.path, error);
     }
   }
 }
@@ -209,7 +209,7 @@ export class ServedUnaryCall extends ServedCall<RawUnaryCall> {
 
   constructor(raw: RawUnaryCall, method: MethodSettings, request: Buffer) {
     super(raw, method);
-    this.unasked = request;
+    this.buffered = request;
     this.input = "ended";
     raw.onCancel = () => this.onCancel();
   }
@@ -246,9 +246,9 @@ export class ServedStreamCall extends ServedCall<RawStreamCall> implements RawSt
   }
 
   onMessage(source: Buffer, start: number, end: number): void {
-    this.unasked = source.subarray(start, end);
+    this.buffered = source.subarray(start, end);
     this.deliver();
-    if (this.unasked !== undefined) this.raw.pause();
+    if (this.buffered !== undefined) this.raw.pause();
   }
 
   onHalfClose(): void {
@@ -260,16 +260,16 @@ export class ServedStreamCall extends ServedCall<RawStreamCall> implements RawSt
     for (const onWritten of this.#onWritten.splice(0)) onWritten();
   }
 
-  protected override onRoom(): void {
+  protected override onBufferEmpty(): void {
     this.raw.resume();
   }
 
   protected write(message: Buffer, onWritten: () => void): void {
-    const hasRoom = this.raw.write(message, 0, message.length);
+    const isWritable = this.raw.write(message, 0, message.length);
     // An oversized message ends the call. If that happens while the call is being opened, the
     // transport has no handler to notify yet.
     if (this.raw.cancelled) this.onCancel();
-    else if (hasRoom) onWritten();
+    else if (isWritable) onWritten();
     else this.#onWritten.push(onWritten);
   }
 
@@ -286,7 +286,7 @@ export class ServedStreamCall extends ServedCall<RawStreamCall> implements RawSt
  * Fails a call after application code has thrown. The details are logged for the operator and are
  * not sent to the client.
  */
-export function failByException(
+export function failWithException(
   call: ServerInterceptingCallInterface,
   path: string,
   error: unknown,

@@ -4,7 +4,7 @@
 
 import type { AuthContext } from "../auth-context.ts";
 import type { Deadline, Hook, ServerMethodDefinition, Untyped } from "../definitions.ts";
-import { InOrder } from "../hook-sequencer.ts";
+import { HookSequencer } from "../hook-sequencer.ts";
 import { Metadata } from "../metadata.ts";
 import type { PartialStatusObject } from "../statuses.ts";
 import type { CallMetricRecorder } from "./call-metric-recorder.ts";
@@ -42,7 +42,7 @@ export interface ConnectionInfo {
 }
 
 /** Information about a call that is available to both interceptors and handlers. */
-export interface CallFacts {
+export interface ServerCallInfo {
   getPeer(): string;
   getDeadline(): Deadline;
   getHost(): string;
@@ -51,7 +51,7 @@ export interface CallFacts {
   getMetricsRecorder(): CallMetricRecorder;
 }
 
-export interface ServerInterceptingCallInterface extends CallFacts {
+export interface ServerInterceptingCallInterface extends ServerCallInfo {
   start(listener: InterceptingServerListener): void;
   /** Requests one more message, or the end of the request stream. */
   startRead(): void;
@@ -69,7 +69,7 @@ export type ServerInterceptor = (
 export class ServerInterceptingCall implements ServerInterceptingCallInterface {
   readonly #next: ServerInterceptingCallInterface;
   readonly #responder: Responder;
-  readonly #outgoing = new InOrder();
+  readonly #outgoing = new HookSequencer();
   #hasSentMetadata = false;
 
   constructor(nextCall: ServerInterceptingCallInterface, responder?: Responder) {
@@ -79,7 +79,7 @@ export class ServerInterceptingCall implements ServerInterceptingCallInterface {
 
   start(listener: InterceptingServerListener): void {
     const start = (hooks?: ServerListener) =>
-      this.#next.start(hooks ? hooked(hooks, listener) : listener);
+      this.#next.start(hooks ? withHooks(hooks, listener) : listener);
     if (this.#responder.start) this.#responder.start(start);
     else start();
   }
@@ -133,11 +133,11 @@ export class ServerInterceptingCall implements ServerInterceptingCallInterface {
   }
 }
 
-function hooked(
+function withHooks(
   hooks: ServerListener,
   inner: InterceptingServerListener,
 ): InterceptingServerListener {
-  const incoming = new InOrder();
+  const incoming = new HookSequencer();
   // Values that a hook forwards after the call has ended are dropped.
   let open: InterceptingServerListener | undefined = inner;
   return {

@@ -2,7 +2,7 @@
 // soon as a port is bound.
 
 import { GrpcServer } from "../../grpc/server/server.ts";
-import { listed } from "../channelz.ts";
+import { channelzRegistry } from "../channelz.ts";
 import { Status } from "../constants.ts";
 import type {
   Deserialize,
@@ -44,7 +44,8 @@ export class Server {
     this.#options = options ?? {};
     this.#transport = new GrpcServer(serverSettings(this.#options));
     this.#ports = new BoundPorts(this.#transport);
-    if (numberOf(this.#options, "grpc.enable_channelz") !== 0) listed.servers.add(this.#transport);
+    if (numberOf(this.#options, "grpc.enable_channelz") !== 0)
+      channelzRegistry.servers.add(this.#transport);
   }
 
   /**
@@ -176,7 +177,7 @@ export class Server {
   #shutDown(graceMs: number): Promise<void> {
     this.#isShutDown = true;
     this.#ports.forgetAll();
-    listed.servers.delete(this.#transport);
+    channelzRegistry.servers.delete(this.#transport);
     return this.#transport.shutdown(graceMs);
   }
 

@@ -7,11 +7,14 @@ import { Status } from "../constants.ts";
 import type { ReadableOf, ServerMethodDefinition, Untyped, WritableOf } from "../definitions.ts";
 import { isMetadata, type Metadata } from "../metadata.ts";
 import { type PartialStatusObject, statusOfFailure } from "../statuses.ts";
-import { failByException } from "./served-call.ts";
-import type { CallFacts, ServerInterceptingCallInterface } from "./server-intercepting-call.ts";
+import { failWithException } from "./served-call.ts";
+import type {
+  ServerCallInfo,
+  ServerInterceptingCallInterface,
+} from "./server-intercepting-call.ts";
 
 export type ServerSurfaceCall = EventEmitter &
-  Omit<CallFacts, "getConnectionInfo"> & {
+  Omit<ServerCallInfo, "getConnectionInfo"> & {
     /**
      * Becomes true when the call ends for any reason. The "cancelled" event is emitted at the same
      * time.
@@ -31,7 +34,7 @@ export type ServerWritableStream<Request, Response> = ServerUnaryCall<Request, R
 export type ServerDuplexStream<Request, Response> = ServerReadableStream<Request, Response> &
   Responses<Response>;
 
-export function handlerCall(
+export function createServerCall(
   method: ServerMethodDefinition,
   call: ServerInterceptingCallInterface,
   metadata: Metadata,
@@ -46,11 +49,11 @@ export function handlerCall(
     autoDestroy: false,
     captureRejections: true,
   });
-  if (responseStream) respondBy(stream as unknown as Writable, call);
+  if (responseStream) connectResponses(stream as unknown as Writable, call);
   return stream;
 }
 
-function served(Base: new (options?: object) => EventEmitter) {
+function withServerCall(Base: new (options?: object) => EventEmitter) {
   return class ServerCall extends Base {
     cancelled = false;
     readonly path: string;
@@ -80,13 +83,13 @@ function served(Base: new (options?: object) => EventEmitter) {
       try {
         return super.emit(event, ...args);
       } catch (error) {
-        failByException(this.call, this.path, error);
+        failWithException(this.call, this.path, error);
         return true;
       }
     }
 
     override [EventEmitter.captureRejectionSymbol](error: unknown): void {
-      failByException(this.call, this.path, error);
+      failWithException(this.call, this.path, error);
     }
 
     sendMetadata(metadata: Metadata): void {
@@ -119,10 +122,10 @@ function served(Base: new (options?: object) => EventEmitter) {
   };
 }
 
-const UnaryCall = served(EventEmitter);
-const ReadableCall = served(Readable);
-const WritableCall = served(Writable);
-const DuplexCall = served(
+const UnaryCall = withServerCall(EventEmitter);
+const ReadableCall = withServerCall(Readable);
+const WritableCall = withServerCall(Writable);
+const DuplexCall = withServerCall(
   class extends Duplex {
     /**
      * Keeps the stream open when a handler leaves its loop over the requests, so that it can still
@@ -134,7 +137,7 @@ const DuplexCall = served(
   },
 );
 
-function respondBy(
+function connectResponses(
   stream: Writable & { cancelled?: boolean },
   call: ServerInterceptingCallInterface,
 ): void {

@@ -82,7 +82,7 @@ export function dial(
 }
 
 /** Makes a unary call and resolves with its error or its response. */
-export function ask(client: JsonClient, ...args: unknown[]): Promise<Untyped> {
+export function callUnary(client: JsonClient, ...args: unknown[]): Promise<Untyped> {
   return new Promise((resolve) =>
     client.one(...args, (error: unknown, response: unknown) => resolve(error ?? response)),
   );

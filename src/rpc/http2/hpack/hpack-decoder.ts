@@ -6,18 +6,18 @@
 
 import { defaultTableBytes } from "../frames.ts";
 import type { HeaderList } from "../types.ts";
-import { huffmanDecode, huffmanDecodedBytesMax } from "./huffman.ts";
-import { STATIC_ENTRIES, staticNames, staticValues } from "./static-table.ts";
+import { huffmanDecode, maxHuffmanDecodedBytes } from "./huffman.ts";
+import { staticNames, staticTableLength, staticValues } from "./static-table.ts";
 
 const entryOverheadBytes = 32;
-const CACHE_SLOTS = 64;
+const cacheSlots = 64;
 const maxCachedBlockBytes = 192;
 const maxKeptScratchBytes = 16 << 10;
 /**
  * A header list larger than this multiple of the limit is treated as an attack, and ends the
  * connection.
  */
-const FAR_TOO_LARGE = 8;
+const farTooLargeFactor = 8;
 
 /** A decoded header block, with the cached results of its validation. */
 export class HeaderBlock {
@@ -30,7 +30,7 @@ export class HeaderBlock {
    * The result of `checkRequest`, `checkResponse` or `checkTrailers`. It is undefined until
    * checked, and "" if the block is valid.
    */
-  verdict: string | undefined = undefined;
+  checkResult: string | undefined = undefined;
   /** The value of content-length, or -1 if it is absent. Validation sets it. */
   contentLength = -1;
 
@@ -73,7 +73,7 @@ export class HpackDecoder {
   #count = 0;
   /** Incremented whenever the dynamic table changes, which invalidates cached blocks. */
   #generation = 0;
-  readonly #cache: (CacheSlot | undefined)[] = new Array(CACHE_SLOTS).fill(undefined);
+  readonly #cache: (CacheSlot | undefined)[] = new Array(cacheSlots).fill(undefined);
   #scratch = Buffer.allocUnsafeSlow(256);
 
   // The cursor into the block being decoded.
@@ -104,7 +104,7 @@ export class HpackDecoder {
     if (length > maxCachedBlockBytes) return this.#decodeLong(source, start, end);
     let hash = length;
     for (let i = start; i < end; i++) hash = (Math.imul(hash, 31) + (source[i] as number)) | 0;
-    const index = (hash ^ (hash >>> 15)) & (CACHE_SLOTS - 1);
+    const index = (hash ^ (hash >>> 15)) & (cacheSlots - 1);
     let slot = this.#cache[index];
     if (
       slot !== undefined &&
@@ -180,7 +180,8 @@ export class HpackDecoder {
       fields++;
       listBytes += name.length + value.length + entryOverheadBytes;
       if (listBytes <= this.#maxListBytes) list.push(name, value);
-      else if (listBytes > this.#maxListBytes * FAR_TOO_LARGE) return this.#fail("far-too-large");
+      else if (listBytes > this.#maxListBytes * farTooLargeFactor)
+        return this.#fail("far-too-large");
     }
     return new HeaderBlock(list, listBytes, listBytes > this.#maxListBytes);
   }
@@ -221,21 +222,21 @@ export class HpackDecoder {
     if (length < 0 || end > this.#end) return undefined;
     this.#at = end;
     if (!huffman) return this.#source.toString("latin1", start, end);
-    const maxBytes = huffmanDecodedBytesMax(length);
+    const maxBytes = maxHuffmanDecodedBytes(length);
     if (this.#scratch.length < maxBytes) this.#scratch = Buffer.allocUnsafeSlow(maxBytes);
     const decoded = huffmanDecode(this.#source, start, end, this.#scratch);
     return decoded < 0 ? undefined : this.#scratch.toString("latin1", 0, decoded);
   }
 
   #nameAt(index: number): string | undefined {
-    if (index <= STATIC_ENTRIES) return index > 0 ? staticNames[index] : undefined;
-    const dynamic = index - STATIC_ENTRIES - 1;
+    if (index <= staticTableLength) return index > 0 ? staticNames[index] : undefined;
+    const dynamic = index - staticTableLength - 1;
     return dynamic < this.#count ? this.#names[(this.#first - dynamic) & this.#mask] : undefined;
   }
 
   #valueAt(index: number): string | undefined {
-    if (index <= STATIC_ENTRIES) return index > 0 ? staticValues[index] : undefined;
-    const dynamic = index - STATIC_ENTRIES - 1;
+    if (index <= staticTableLength) return index > 0 ? staticValues[index] : undefined;
+    const dynamic = index - staticTableLength - 1;
     return dynamic < this.#count ? this.#values[(this.#first - dynamic) & this.#mask] : undefined;
   }
 

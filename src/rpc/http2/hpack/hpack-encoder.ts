@@ -9,7 +9,12 @@ import { defaultTableBytes } from "../frames.ts";
 import { PreparedHeaderList } from "../prepared-headers.ts";
 import type { HeaderList, PreparedHeaders } from "../types.ts";
 import { huffmanEncode, huffmanLength } from "./huffman.ts";
-import { fieldKey, STATIC_ENTRIES, staticIndexByField, staticIndexByName } from "./static-table.ts";
+import {
+  fieldKey,
+  staticIndexByField,
+  staticIndexByName,
+  staticTableLength,
+} from "./static-table.ts";
 
 const entryOverheadBytes = 32;
 const maxSizeUpdateBytes = 12;
@@ -17,19 +22,19 @@ const maxFieldOverheadBytes = 16;
 /** Longer values are not indexed, because they would take too much of the dynamic table. */
 const maxIndexedValueBytes = 512;
 
-const INDEXED = 0x80;
-const LITERAL_INDEXED = 0x40;
-const SIZE_UPDATE = 0x20;
-const LITERAL_NEVER = 0x10;
-const LITERAL = 0x00;
+const indexedField = 0x80;
+const literalWithIndexing = 0x40;
+const tableSizeUpdate = 0x20;
+const literalNeverIndexed = 0x10;
+const literalWithoutIndexing = 0x00;
 
 /**
  * Sensitive fields. They are sent as never-indexed literals, so intermediaries must not index them
  * either.
  */
-const NEVER_INDEXED = new Set(["authorization", "cookie", "proxy-authorization", "set-cookie"]);
+const neverIndexedNames = new Set(["authorization", "cookie", "proxy-authorization", "set-cookie"]);
 /** Fields whose values differ on most requests, and which are therefore not indexed. */
-const VOLATILE = new Set([
+const volatileNames = new Set([
   "connect-timeout-ms",
   "content-length",
   "date",
@@ -145,30 +150,34 @@ export class HpackEncoder implements EncodedBlock {
 
   #writeSizeUpdates(): void {
     if (this.#pendingShrinkBytes < this.#maxTableBytes) {
-      this.#integer(SIZE_UPDATE, 5, this.#pendingShrinkBytes);
+      this.#integer(tableSizeUpdate, 5, this.#pendingShrinkBytes);
     }
-    this.#integer(SIZE_UPDATE, 5, this.#maxTableBytes);
+    this.#integer(tableSizeUpdate, 5, this.#maxTableBytes);
     this.#sizeChanged = false;
     this.#pendingShrinkBytes = -1;
   }
 
-  #field(name: string, value: string, place: number): void {
-    if (NEVER_INDEXED.has(name)) return this.#literal(LITERAL_NEVER, 4, name, value);
-    let last = this.#lastFields[place];
+  #field(name: string, value: string, position: number): void {
+    if (neverIndexedNames.has(name)) return this.#literal(literalNeverIndexed, 4, name, value);
+    let last = this.#lastFields[position];
     if (last?.name !== name || last.value !== value) {
       last = { name, value, key: fieldKey(name, value) };
-      this.#lastFields[place] = last;
+      this.#lastFields[position] = last;
     }
     const { key } = last;
     const staticIndex = staticIndexByField.get(key);
-    if (staticIndex !== undefined) return this.#integer(INDEXED, 7, staticIndex);
+    if (staticIndex !== undefined) return this.#integer(indexedField, 7, staticIndex);
     const dynamic = this.#byField.get(key);
-    if (dynamic !== undefined) return this.#integer(INDEXED, 7, this.#wireIndex(dynamic));
+    if (dynamic !== undefined) return this.#integer(indexedField, 7, this.#wireIndex(dynamic));
     const size = name.length + value.length + entryOverheadBytes;
-    if (VOLATILE.has(name) || value.length > maxIndexedValueBytes || size > this.#maxTableBytes) {
-      return this.#literal(LITERAL, 4, name, value);
+    if (
+      volatileNames.has(name) ||
+      value.length > maxIndexedValueBytes ||
+      size > this.#maxTableBytes
+    ) {
+      return this.#literal(literalWithoutIndexing, 4, name, value);
     }
-    this.#literal(LITERAL_INDEXED, 6, name, value);
+    this.#literal(literalWithIndexing, 6, name, value);
     this.#insert(name, key, size);
   }
 
@@ -211,7 +220,7 @@ export class HpackEncoder implements EncodedBlock {
   }
 
   #wireIndex(absolute: number): number {
-    return STATIC_ENTRIES + this.#dropped + this.#entries.length - absolute;
+    return staticTableLength + this.#dropped + this.#entries.length - absolute;
   }
 
   #insert(name: string, key: string, bytes: number): void {

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { prepareHeaders } from "../prepared-headers.ts";
 import { HpackDecoder } from "./hpack-decoder.ts";
 import { HpackEncoder } from "./hpack-encoder.ts";
-import { huffmanDecode, huffmanDecodedBytesMax, huffmanEncode, huffmanLength } from "./huffman.ts";
+import { huffmanDecode, huffmanEncode, huffmanLength, maxHuffmanDecodedBytes } from "./huffman.ts";
 
 function decodeHex(decoder: HpackDecoder, hex: string): readonly string[] | undefined {
   const bytes = Buffer.from(hex.replaceAll(" ", ""), "hex");
@@ -78,7 +78,7 @@ test("Huffman coding round-trips every string of bytes", () => {
       const text = Buffer.from(bytes).toString("latin1");
       const coded = new Uint8Array(huffmanLength(text));
       expect(huffmanEncode(text, coded, 0)).toBe(coded.length);
-      const decoded = Buffer.alloc(huffmanDecodedBytesMax(coded.length));
+      const decoded = Buffer.alloc(maxHuffmanDecodedBytes(coded.length));
       const length = huffmanDecode(coded, 0, coded.length, decoded);
       expect(decoded.toString("latin1", 0, length)).toBe(text);
     }),

@@ -5,7 +5,7 @@
 // shorter than five bits, so a step emits at most one byte.
 
 // biome-ignore format: sixteen symbols a row
-const CODE_BITS = [
+const codeLengths = [
   13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28,
   28, 28, 28, 28, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 28,
   6, 10, 10, 12, 13, 6, 8, 11, 10, 10, 8, 11, 8, 6, 6, 6,
@@ -25,27 +25,27 @@ const CODE_BITS = [
   30,
 ];
 const EOS = 256;
-const LONGEST_BITS = 30;
+const maxCodeBits = 30;
 
 // A decoder step is packed into an integer. Bits 0-7 hold the decoded byte, bit 8 says whether to
 // emit it, and bits 9-16 hold the next state. -1 means invalid input.
-const EMIT = 0x100;
-const FAIL = -1;
+const emitFlag = 0x100;
+const invalidStep = -1;
 
 function makeCodes(): Uint32Array {
   const codes = new Uint32Array(257);
   let code = 0;
-  for (let bits = 1; bits <= LONGEST_BITS; bits++) {
+  for (let bits = 1; bits <= maxCodeBits; bits++) {
     code <<= 1;
     for (let symbol = 0; symbol <= EOS; symbol++) {
-      if (CODE_BITS[symbol] === bits) codes[symbol] = code++;
+      if (codeLengths[symbol] === bits) codes[symbol] = code++;
     }
   }
   return codes;
 }
 
 const codes = makeCodes();
-const codeBits = Uint8Array.from(CODE_BITS);
+const codeBits = Uint8Array.from(codeLengths);
 
 /**
  * Builds the code tree as an array with two children per inner node. A leaf is stored as ~symbol.
@@ -80,11 +80,11 @@ function makeSteps(tree: Int32Array): Int32Array {
         if (child >= 0) node = child;
         else {
           if (~child === EOS) failed = true;
-          emitted = EMIT | (~child & 0xff);
+          emitted = emitFlag | (~child & 0xff);
           node = 0;
         }
       }
-      steps[state * 16 + nibble] = failed ? FAIL : (node << 9) | emitted;
+      steps[state * 16 + nibble] = failed ? invalidStep : (node << 9) | emitted;
     }
   }
   return steps;
@@ -124,18 +124,18 @@ export function huffmanDecode(
   for (let i = start; i < end; i++) {
     const byte = source[i] as number;
     let step = steps[(state << 4) | (byte >>> 4)] as number;
-    if (step === FAIL) return -1;
-    if ((step & EMIT) !== 0) target[length++] = step & 0xff;
+    if (step === invalidStep) return -1;
+    if ((step & emitFlag) !== 0) target[length++] = step & 0xff;
     state = step >>> 9;
     step = steps[(state << 4) | (byte & 15)] as number;
-    if (step === FAIL) return -1;
-    if ((step & EMIT) !== 0) target[length++] = step & 0xff;
+    if (step === invalidStep) return -1;
+    if ((step & emitFlag) !== 0) target[length++] = step & 0xff;
     state = step >>> 9;
   }
   return ends[state] === 1 ? length : -1;
 }
 
-export function huffmanDecodedBytesMax(encodedBytes: number): number {
+export function maxHuffmanDecodedBytes(encodedBytes: number): number {
   return ((encodedBytes * 8) / 5 + 1) | 0;
 }
 

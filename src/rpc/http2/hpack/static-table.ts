@@ -1,7 +1,7 @@
 // HPACK's static table (RFC 7541 appendix A): indexes 1 to 61.
 
 // biome-ignore format: one entry a pair
-const ENTRIES: readonly string[] = [
+const entries: readonly string[] = [
   ":authority", "", ":method", "GET", ":method", "POST", ":path", "/", ":path", "/index.html",
   ":scheme", "http", ":scheme", "https", ":status", "200", ":status", "204", ":status", "206",
   ":status", "304", ":status", "400", ":status", "404", ":status", "500", "accept-charset", "",
@@ -17,11 +17,11 @@ const ENTRIES: readonly string[] = [
   "www-authenticate", "",
 ];
 
-export const STATIC_ENTRIES = ENTRIES.length / 2;
+export const staticTableLength = entries.length / 2;
 
 /** The names by index. Index 0 is unused. */
-export const staticNames: readonly string[] = ["", ...ENTRIES.filter((_, i) => i % 2 === 0)];
-export const staticValues: readonly string[] = ["", ...ENTRIES.filter((_, i) => i % 2 === 1)];
+export const staticNames: readonly string[] = ["", ...entries.filter((_, i) => i % 2 === 0)];
+export const staticValues: readonly string[] = ["", ...entries.filter((_, i) => i % 2 === 1)];
 
 /** Maps a name to its lowest index. */
 export const staticIndexByName: ReadonlyMap<string, number> = new Map(

@@ -4,7 +4,7 @@
 
 import { Status } from "../../../base/status.ts";
 import type { Output } from "../../../io/net/output.ts";
-import { hasRoom } from "../../../rpc/frames/output-limit.ts";
+import { hasCapacity } from "../../../rpc/frames/output-limit.ts";
 import type { NativeCall } from "../../../rpc/native/native-call.ts";
 
 export class GetQueue {
@@ -22,13 +22,13 @@ export class GetQueue {
    * queues it.
    */
   add(call: NativeCall): void {
-    if (this.#calls.length === 0 && hasRoom(this.#output)) this.#answer(call);
+    if (this.#calls.length === 0 && hasCapacity(this.#output)) this.#answer(call);
     else this.#calls.push(call);
   }
 
   /** Answers queued Gets after the client has drained its output. */
   onDrained(): void {
-    while (this.#calls.length > 0 && hasRoom(this.#output)) {
+    while (this.#calls.length > 0 && hasCapacity(this.#output)) {
       this.#answer(this.#calls.shift() as NativeCall);
     }
   }

@@ -87,7 +87,7 @@ export class MemberSession implements NativeSession, KvSession {
     return this.#output.pendingBytes > maxUnreadBytes;
   }
 
-  get readsAtOnce(): boolean {
+  get readsLocally(): boolean {
     return this.#services.kv.readsAtOnce;
   }
 
