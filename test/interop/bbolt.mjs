@@ -1,5 +1,6 @@
-// Database files between Portal and etcd's own storage library: each reads what the other wrote, and the library
-// changes ours as etcd would. Prints "N passed, N failed".
+// Checks Portal's bbolt reader and writer against the Go bbolt library. Each reads the files that
+// the other wrote, and the library also modifies Portal's files as etcd would. Prints "N passed, N
+// failed".
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
@@ -22,7 +23,7 @@ const root = mkdtempSync(join(tmpdir(), "portal-bbolt-"));
 const checks = createChecks("bbolt");
 const filesEach = 40;
 
-/** What the judge prints of a bucket's records. */
+/** Builds the line that `bboltcheck dump` prints for a bucket: its name, record count and hash. */
 class RecordHash {
   #hash = createHash("sha256");
   #records = 0;
@@ -51,7 +52,10 @@ try {
 }
 checks.finish();
 
-/** Ours as they read it, and then after they changed it, page by page as etcd does. */
+/**
+ * Writes a random file with Portal. bbolt reads it and modifies it in place, and then Portal reads
+ * the result.
+ */
 async function weWrite(seed) {
   const path = join(root, `ours-${seed}.db`);
   let written;
@@ -90,7 +94,9 @@ async function writeLarge() {
   rmSync(path);
 }
 
-/** A snapshot that etcd made, as we read it, and as etcd takes it when we wrote it anew. */
+/**
+ * Checks that Portal reads a real etcd snapshot, and that etcd accepts a copy that Portal rewrote.
+ */
 async function onEtcd() {
   const etcd = await startEtcd({ binary: binary("etcd") });
   const client = connect(etcd.endpoint);
@@ -132,7 +138,7 @@ async function startOnCopy(copy, wanted) {
     equal(hashOf(found), hashOf(wanted));
     const users = ctl(etcdctl, etcd.endpoint, "user", "list");
     equal(users, "alice\nroot\n");
-    // Writing changes the tree that we made.
+    // These writes make etcd modify the B+ tree that Portal built.
     const client = connect(etcd.endpoint);
     await putLoad(client, { keys: 2_000, firstLease: 601n });
     client.close();
@@ -146,7 +152,7 @@ function statusOf(path) {
   return JSON.parse(run(etcdutl, "snapshot", "status", path, "-w", "json"));
 }
 
-/** Written by our writer from what our reader reads. */
+/** Copies a database file record by record, with Portal's reader and writer. */
 async function copyFile(from, to) {
   const file = await BboltFile.open({ disk, path: from });
   const writer = await BboltWriter.create({ disk, path: to });
@@ -162,7 +168,7 @@ async function copyFile(from, to) {
   await file.close();
 }
 
-/** Writes a random file; returns what a dump of it should say. */
+/** Writes a random file, and returns the expected output of `bboltcheck dump`. */
 async function writeRandom(path, random) {
   const writer = await BboltWriter.create({ disk, path, chunkBytes: 16_384 });
   const lines = new Map();
@@ -194,7 +200,7 @@ function randomRecords(random) {
   return [...records.values()].sort(([a], [b]) => Buffer.compare(a, b));
 }
 
-/** The same lines that the judge prints. */
+/** Reads a file with Portal, and returns the lines that `bboltcheck dump` would print. */
 async function dump(path) {
   const file = await BboltFile.open({ disk, path });
   await file.check();
@@ -215,7 +221,7 @@ function run(program, ...args) {
   return execFileSync(program, args, options);
 }
 
-/** Line by line, for a short message. */
+/** Compares two dumps line by line, so that a failure reports only the first difference. */
 function same(found, wanted) {
   const [ours, theirs] = [found, wanted].map((text) => text.split("\n"));
   const at = theirs.findIndex((line, i) => line !== ours[i]);

@@ -1,8 +1,8 @@
-// The foreign programs that the interop suites and benchmarks run: built from the Go modules pinned in
-// go/*/go.mod into .cache/bin, and only when those files have changed. PORTAL_INTEROP_BIN names a folder
-// that already has them.
+// Builds the external programs that the interop suites and benchmarks run. The Go modules in go/
+// pin their versions. The binaries go to .cache/bin, and are rebuilt only when a module's files
+// change. Set PORTAL_INTEROP_BIN to use a directory of prebuilt binaries instead.
 //
-//   node test/interop/binaries.mjs      builds what is missing
+//     node test/interop/binaries.mjs      builds the missing binaries
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -14,7 +14,9 @@ const here = dirname(fileURLToPath(import.meta.url));
 const cacheFolder = join(here, ".cache/bin");
 const givenFolder = process.env.PORTAL_INTEROP_BIN || undefined;
 
-/** Module folder under go/ -> its binaries and the packages they are built from. */
+/**
+ * Maps each module directory under go/ to its binaries and the packages that they are built from.
+ */
 const modules = {
   etcd: {
     etcd: ".",
@@ -29,7 +31,7 @@ const modules = {
     porcupine: ".",
   },
   "etcd-tests": {
-    // A package of tests becomes a program of its own.
+    // A name that ends in .test is built from the package's tests.
     "robustness.test": "go.etcd.io/etcd/tests/v3/robustness",
     "common.test": "go.etcd.io/etcd/tests/v3/common",
     "e2e.test": "go.etcd.io/etcd/tests/v3/e2e",
@@ -44,7 +46,7 @@ const modules = {
   },
 };
 
-/** Those that no suite needs, only `npm run bench`. */
+/** Modules that only `npm run bench` needs. */
 const benchModules = {
   benchmark: {
     benchmark: "go.etcd.io/etcd/v3/tools/benchmark",
@@ -55,18 +57,21 @@ const benchModules = {
 };
 
 /**
- * The judges are large, run for seconds, and share only the standard library with etcd: inlining them costs more than it
- * saves. Nothing that a benchmark runs belongs here.
+ * Extra compiler flags by module. The conformance tools in `judges` are large and run only for
+ * seconds, so inlining costs more build time than it saves. They share only the standard library's
+ * build cache with etcd. Do not add a program that a benchmark runs.
  */
 const moreFlags = { judges: ["-gcflags=all=-dwarf=false -l", "-gcflags=std=-dwarf=false"] };
 
-/** Builds what is missing of the suites' binaries and returns their folder. Ends the process when that fails. */
+/**
+ * Builds the missing binaries of the suites and returns their directory. Exits if a build fails.
+ */
 export function ensureBinaries() {
   for (const name of Object.values(modules).flatMap(Object.keys)) binary(name);
   return givenFolder ?? cacheFolder;
 }
 
-/** The path of one binary; builds its module first when needed. */
+/** Returns the path of a binary, after building its module if necessary. */
 export function binary(name) {
   const path = join(givenFolder ?? cacheFolder, name);
   if (givenFolder === undefined) {

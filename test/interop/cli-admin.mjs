@@ -1,6 +1,7 @@
-// The commands for users, roles, alarms, defragmentation, locks and elections beside etcdctl's: the same session of
-// commands by etcdctl on one server and by our command line on another, fresh one; same bytes, same exit codes.
-// Ours runs on etcd and on Portal. Prints "N passed, N failed".
+// Compares Portal's CLI with etcdctl on the commands for users, roles, alarms, defragmentation,
+// locks and elections. etcdctl runs a sequence of commands against a fresh etcd, and Portal's CLI
+// runs it against another fresh server. Output and exit codes must be identical. Portal's CLI is
+// tested against both etcd and Portal. Prints "N passed, N failed".
 import { strict as assert } from "node:assert";
 import { spawn, spawnSync } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -39,7 +40,7 @@ function run(path, endpoint, args, input = "") {
   return { status, stdout: stdout.toString("latin1"), stderr: stderr.toString() };
 }
 
-/** What differs between two servers, and from one run to the next. */
+/** Masks the values that differ between servers or runs. */
 function mask(output) {
   return (
     output
@@ -49,13 +50,13 @@ function mask(output) {
       )
       .replace(/(AuthRevision: |"authRevision":)\d+/g, "$1N")
       .replace(/member\[[^\]]*\]\. took .*/g, "member[M]. took T")
-      // Servers look at it every few seconds: whether the downgrade has begun is chance.
+      // Servers poll the downgrade state every few seconds, so the version here depends on timing.
       .replace(/(Downgrade cancel success, cluster version )[\d.]+/g, "$1V")
       .replace(/^(\w+\/)[0-9a-f]{16}$/gm, "$1LEASE")
   );
 }
 
-/** One command on both, which must say and do the same. */
+/** Runs each command with both tools, and compares the output and exit code. */
 async function session(server, { theirs, ours }) {
   const same = (args, { input = "", exitCodeOnly = false } = {}) =>
     suite.test(`${server}: same as etcdctl: ${JSON.stringify(args)}`, () => {
@@ -66,7 +67,7 @@ async function session(server, { theirs, ours }) {
     });
   await same(["auth", "status"]);
   await same(["auth", "status", "-w", "json"]);
-  await same(["auth", "enable"]); // there is no root yet
+  await same(["auth", "enable"]); // The root user does not exist yet.
   await same(["auth", "disable"]);
   await same(["user", "add", "root:rp"]);
   await same(["user", "add", "root:rp"]);
@@ -76,7 +77,8 @@ async function session(server, { theirs, ours }) {
   await same(["user", "add", "dan", "--new-user-password", "dp"]);
   await same(["user", "add", "eve", "--no-password"]);
   await same(["user", "add", ":x"]);
-  await same(["user", "add", "fay"], { exitCodeOnly: true }); // no terminal to ask on
+  // No terminal for the password prompt.
+  await same(["user", "add", "fay"], { exitCodeOnly: true });
   await same(["user", "add"]);
   await same(["user", "passwd", "cid", "--interactive=false"], { input: "cp2\n" });
   await same(["user", "passwd", "nobody", "--interactive=false"], { input: "x\n" });
@@ -173,10 +175,10 @@ async function session(server, { theirs, ours }) {
   await same(["auth", "disable", "--user", "ann:ap"]);
   await same(["auth", "disable", ...root]);
   await same(["auth", "status"]);
-  await same(["get", "app/x", "--user", "ann:ap"]); // it is off again
+  await same(["get", "app/x", "--user", "ann:ap"]); // Authentication is disabled again.
 }
 
-/** Resolves when so many wait in a line: a program needs a moment to get there. */
+/** Waits until `wanted` clients hold or are queued for the lock or election `name`. */
 async function untilInLine(endpoint, name, wanted) {
   for (let tries = 0; tries < 100; tries++) {
     const args = ["get", "--prefix", `${name}/`, "--count-only", "-w", "fields"];
@@ -204,7 +206,7 @@ async function locks(server, endpoint) {
     second.child.kill("SIGTERM");
     assert.equal(await second.ended, 0);
     await third.says(/^shared\//);
-    third.child.kill("SIGKILL"); // gone without a word: its lease ends it
+    third.child.kill("SIGKILL"); // The lock is released only when its lease expires.
     const fourth = start(portalPath, ["lock", "shared", "--", "echo", "mine"], endpoint);
     await fourth.says(/^mine\n$/);
     assert.equal(await fourth.ended, 0);
@@ -244,7 +246,7 @@ async function elections(server, endpoint) {
   });
 }
 
-/** A command that goes on: what it has said so far, and how it ends. */
+/** Starts a long-running command. Returns a handle to its output so far and its exit code. */
 function start(path, args, endpoint) {
   const separator = args.indexOf("--");
   const flag = `--endpoints=${endpoint}`;

@@ -1,5 +1,5 @@
-// The command line against a real etcd, side by side with etcdctl: same arguments, same bytes, same exit
-// codes. Then against Portal. Prints "N passed, N failed".
+// Compares Portal's CLI with etcdctl: the same arguments must produce the same output and exit
+// code. Both tools run against a real etcd and then against Portal. Prints "N passed, N failed".
 import { strict as assert } from "node:assert";
 import { spawn, spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -47,7 +47,9 @@ function runTool(path, endpoint, args, { input = "", env = {} } = {}) {
   return { status, stdout: stdout.toString("latin1"), stderr: stderr.toString() };
 }
 
-/** What differs from one run to the next: revisions, indexes, lease ids, times. */
+/**
+ * Masks the values that differ between runs, such as revisions, indexes, lease ids and durations.
+ */
 function mask(output) {
   return output
     .replace(
@@ -56,7 +58,7 @@ function mask(output) {
     )
     .replace(/("(?:ID|id|Lease|lease|PrevLease)" ?: ?)[1-9]\d*/g, "$1N")
     .replace(/\blease [0-9a-f]{16}\b/g, "lease L")
-    .replace(/found \d+ leases\n(?:[0-9a-f]{16}\n)*/, "found N leases\n") // Some end meanwhile.
+    .replace(/found \d+ leases\n(?:[0-9a-f]{16}\n)*/, "found N leases\n") // Leases may expire between the runs.
     .replace(/^[0-9a-f]{16}$/gm, "L")
     .replace(/(remaining\()\d+/g, "$1N")
     .replace(/("ttl" ?: ?|"TTL" : )\d+/g, "$1N")
@@ -139,7 +141,7 @@ async function sideBySide(endpoint) {
       "\nput onlykey\n\n\n",
       "\nput a b\nput a c\n\n\n",
     ]) {
-      if (input.includes("onlykey")) continue; // etcdctl would read standard input for the value.
+      if (input.includes("onlykey")) continue; // etcdctl would read the value from stdin.
       await same(["txn", ...w], { input, before: fresh });
     }
     await same(["lease", "grant", "100", ...w]);
@@ -211,7 +213,9 @@ async function sideBySide(endpoint) {
   }
 }
 
-/** What a program that does not end prints, up to `last` and a moment beyond. */
+/**
+ * Runs a command that does not exit, and returns its output until 200 ms after it matches `last`.
+ */
 async function firstOutput(path, args, last) {
   const child = spawn(path, args, {
     env: plainEnv,
@@ -230,7 +234,7 @@ async function firstOutput(path, args, last) {
   return output;
 }
 
-/** Where this command is more than etcdctl's. */
+/** Checks the features that Portal's CLI adds to etcdctl's. */
 async function ownHabits(server, endpoint) {
   const portal = (args, options) => runTool(portalPath, endpoint, args, options);
   const test = (name, body) => suite.test(`${server}: ${name}`, body);
@@ -341,7 +345,7 @@ async function ownHabits(server, endpoint) {
         return sleep(200, false);
       });
     child.stdin.write("watch --prefix i/\n");
-    // Only a watch that has begun is told of progress.
+    // A progress notification shows that the watch has been created.
     await askForProgress(/progress notify/);
     portal(["put", "i/1", "one"]);
     await askForProgress(/one\nprogress notify/);
@@ -394,7 +398,7 @@ async function ownHabits(server, endpoint) {
   });
 }
 
-/** The scripts, in the shells that they are for. */
+/** Tests each completion script in its shell, if that shell is installed. */
 async function completion() {
   const has = (shell) => spawnSync(shell, ["-c", "exit 0"]).status === 0;
   const script = (shell) => spawnSync(portalPath, ["completion", shell]).stdout.toString();
@@ -417,7 +421,7 @@ async function completion() {
     });
   }
   if (has("zsh")) {
-    // A terminal of its own, where a person presses Tab.
+    // Types the line and a Tab into an interactive zsh on a pseudo-terminal.
     const completes = (line, wanted) => {
       const keys = `zmodload zsh/zpty
         zpty shell env PATH=${JSON.stringify(process.env.PATH)} zsh -f -i

@@ -1,5 +1,6 @@
-// Our client's locks, elections, users and tokens on a real etcd and on Portal; locks are shared with etcdctl's, which
-// are those of etcd's own client. Prints "N passed, N failed".
+// Tests the locks, elections, users and tokens of Portal's client against a real etcd and against
+// Portal. The locks must interoperate with etcdctl, which uses etcd's own client. Prints "N passed,
+// N failed".
 import { strict as assert } from "node:assert";
 import { spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -47,7 +48,7 @@ async function locks(test, open, server) {
       await sleep(5);
       inside -= 1;
       await lock.unlock();
-      await lock.unlock(); // twice is once
+      await lock.unlock(); // Unlocking is idempotent.
       assert.equal(lock.held, false);
     };
     await Promise.all(Array.from({ length: 20 }, (_, i) => work(i % 2 ? a : b, i)));
@@ -195,9 +196,9 @@ async function users(test, open) {
       ],
     );
     assert.equal((await auth.status()).enabled, false);
-    await admin.put("app/before", "1"); // goes without a token
+    await admin.put("app/before", "1"); // The client sends no token yet.
     await auth.enable();
-    await admin.put("app/after", "1"); // asks for one now
+    await admin.put("app/after", "1"); // The client now authenticates.
     assert.equal((await admin.auth.status()).enabled, true);
   });
 

@@ -1,5 +1,4 @@
-// Portal's client against a real etcd, and against Portal.
-// Prints "N passed, N failed".
+// Tests Portal's client against a real etcd and against Portal. Prints "N passed, N failed".
 import { strict as assert } from "node:assert";
 import { createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -20,7 +19,7 @@ import { binary } from "./binaries.mjs";
 import { startEtcd } from "./support/etcd-process.mjs";
 import { Suite } from "./support/suite.mjs";
 
-/** Closed at the end: Node 20 has no `await using` outside of compiled code. */
+/** Clients to close at the end. Node 20 does not support `await using` in uncompiled code. */
 const opened = [];
 const open = (options) => {
   const client = new Client(options);
@@ -300,7 +299,9 @@ async function againstAnyServer(server, endpoint) {
   await client.close();
 }
 
-/** What takes a server that can be killed. */
+/**
+ * Runs the checks that need control of the server, such as killing it or enabling authentication.
+ */
 async function withRestarts() {
   await suite.test("etcd: watches and leases survive kill -9 without a gap", async () => {
     const client = open({ endpoints: [etcd.endpoint] });
@@ -316,7 +317,8 @@ async function withRestarts() {
       const writer = open({ endpoints: [etcd.endpoint] });
       for (let index = 0; index < 60; index++) {
         const key = `k/${String(index).padStart(3, "0")}`;
-        // A write whose fate is not known is put again: the watch may then see it twice, in two revisions.
+        // Retry a put whose outcome is unknown. The watch may then see the key twice, at two
+        // revisions.
         for (;;) {
           const done = await writer.put(key, "x").then(
             () => true,
@@ -374,7 +376,8 @@ async function withRestarts() {
       const auth = { name: "root", password: "pw" };
       const client = open({ endpoints: [etcd.endpoint], auth });
       await client.put("a", "1");
-      ctl("--user=root:pw", "user", "add", "other:pw"); // Makes tokens' revision old.
+      // This advances the auth revision past that of the client's token.
+      ctl("--user=root:pw", "user", "add", "other:pw");
       assert.equal((await client.get("a"))?.text, "1");
       const watcher = client.watch("a");
       await watcher.ready;

@@ -1,10 +1,13 @@
-// etcd's own tests that any way of running a cluster has to pass, driven by the real etcdctl: on one member without
-// TLS and on three with TLS between all.
+// Runs etcd's `tests/common` suite, which drives a cluster with the real etcdctl. It uses one
+// member without TLS, and three members with client and peer TLS.
 //
-//   node test/interop/common.mjs [--etcd] [--run PATTERN] [--skip PATTERN] [--part I/N] [--keep] [--verbose]
-//
-// --etcd: on the real etcd. --run, --skip: as go test's. --part 2/3: every third test, from the second on.
-// --verbose: also what servers and commands print. --keep: leaves the suite's output. --limit MINUTES, --count N.
+//     node test/interop/common.mjs [--etcd] [--run PATTERN] [--skip PATTERN] [--part I/N]
+//                                  [--keep] [--verbose] [--limit MINUTES] [--count N]
+//       --etcd         test the real etcd instead of Portal
+//       --run, --skip  select tests, as in `go test`
+//       --part 2/3     run every third test, starting with the second
+//       --keep         keep the suite's output
+//       --verbose      also print the output of servers and commands
 import { runSuiteCommand } from "./support/etcd-suite-command.mjs";
 
 await runSuiteCommand("common", { env: { E2E_TEST_MINIMAL: "true" }, limitMinutes: 22 });

@@ -1,6 +1,6 @@
-// Connect's conformance suite against our server and our client.
+// Runs Connect's conformance suite against Portal's gRPC server and client.
 //
-//   node test/interop/conformance.mjs [server|client]
+//     node test/interop/conformance.mjs [server|client]
 
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";

@@ -1,5 +1,6 @@
-// Portal and etcd compare their data with each other, whoever leads, while both are written to and compacted: they
-// find no difference, and no check is left out.
+// Runs the periodic corruption checks in a mixed cluster during writes and compactions, once with a
+// Portal leader and once with an etcd leader. The checks must cover every member and find no
+// mismatch.
 import { createChecks } from "../support/checks.mjs";
 import { startCluster } from "../support/cluster.mjs";
 import { binary } from "./binaries.mjs";

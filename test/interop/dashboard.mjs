@@ -1,6 +1,6 @@
-// The dashboard in a real Chromium, on a real etcd cluster of three: the server's tests and the page's.
-// `npm run test:all` runs the same on Portal.
-// Installs Debian's Chromium when there is none and this is root. Prints "N passed, N failed".
+// Runs the dashboard's server tests and browser tests against a real three-member etcd cluster.
+// `npm run test:all` runs the same tests against Portal. When run as root, the script installs
+// Debian's Chromium if it is missing. Prints "N passed, N failed".
 import { startCluster } from "../support/cluster.mjs";
 import { binary } from "./binaries.mjs";
 import { ensurePackages } from "./packages.mjs";
@@ -24,7 +24,9 @@ try {
 }
 finish(counts);
 
-/** These turn authentication on: each gets an etcd of its own. */
+/**
+ * Runs the sign-in tests of one file against a separate etcd, because they enable authentication.
+ */
 async function runSignIn(path) {
   const server = await startEtcd();
   try {

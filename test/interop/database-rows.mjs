@@ -1,6 +1,6 @@
-// Portal's reading and writing of etcd's database files, row by row: what a real etcd saved goes into a database of
-// Portal's and out again, and every row of every bucket is the same, as is the hash of all history. Prints
-// "N passed, N failed".
+// Checks that etcd's database files survive a round trip through Portal. A snapshot from a real
+// etcd is imported into a Portal database and exported again. Every row of every bucket, and the
+// history hash, must be unchanged. Prints "N passed, N failed".
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -48,7 +48,10 @@ try {
 }
 checks.finish();
 
-/** Few keys, so that they are overwritten, deleted, and come back; compactions and leases among them. */
+/**
+ * Sends random writes, lease grants and compactions. The key space is small, so keys are
+ * overwritten, deleted and recreated.
+ */
 async function randomCommands(client, random) {
   const key = () => Buffer.from(`k${random.below(12)}`);
   const leases = [0n, 0n, 0n];
@@ -73,7 +76,8 @@ async function randomCommands(client, random) {
           return { request: { $case: "requestPut", value } };
         }).slice(random.below(3)),
       ];
-      // A key that is deleted and put in one transaction is refused; then nothing happens.
+      // etcd rejects a transaction that deletes and puts the same key. That leaves the store
+      // unchanged.
       await client.call("txn", { compare: [], success, failure: [] }).catch(() => {});
     } else {
       const { header } = await client.call("range", { key: Buffer.from("k") });

@@ -1,11 +1,15 @@
-// etcd's own black-box suite: whole clusters, their flags, pages, logs and files, from outside.
+// Runs etcd's end-to-end suite, which tests whole clusters through their flags, HTTP endpoints,
+// logs and files. By default it runs the tests that e2e-list.json marks for CI.
 //
-//   node test/interop/e2e.mjs [--all] [--record] [--etcd] [--run PATTERN] [--skip PATTERN] [--part I/N] [--keep] [--verbose]
-//
-// Without --run and --all: what e2e-list.json marks for CI. --all: all that apply to Portal. --record: notes the
-// results in e2e-list.json and docs/etcd-e2e.md. --etcd: on the real etcd. --run, --skip: as go test's. --part 2/3: every
-// third test, from the second on. --verbose: also what servers and commands print. --keep: leaves the suite's
-// output. --limit MINUTES, --count N.
+//     node test/interop/e2e.mjs [--all] [--record] [--etcd] [--run PATTERN] [--skip PATTERN]
+//                               [--part I/N] [--keep] [--verbose] [--limit MINUTES] [--count N]
+//       --all          run all tests that apply to Portal
+//       --record       write the results to e2e-list.json and docs/etcd-e2e.md
+//       --etcd         test the real etcd instead of Portal
+//       --run, --skip  select tests, as in `go test`
+//       --part 2/3     run every third test, starting with the second
+//       --keep         keep the suite's output
+//       --verbose      also print the output of servers and commands
 import { applicableTests, ciTests, readList, recordResults } from "./support/e2e-list.mjs";
 import { runSuiteCommand } from "./support/etcd-suite-command.mjs";
 

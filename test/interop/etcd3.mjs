@@ -1,5 +1,5 @@
-// The npm client etcd3 against Portal: what a Node program that was written for etcd does with it. etcd3 has
-// a range of its own habits (its own retries, its own message code), none of which Portal knows.
+// Tests the npm client etcd3 against Portal, as a Node program written for etcd would use it. etcd3
+// has its own retry logic and protobuf code, so it shares nothing with Portal's client.
 import { Etcd3 } from "etcd3";
 import { createChecks } from "../support/checks.mjs";
 import { startPortal } from "../support/servers.mjs";

@@ -1,5 +1,5 @@
-// The real etcdctl against Portal and against the real etcd: the same commands, the same output and exit
-// status, apart from ids, addresses, sizes and times.
+// Runs the same etcdctl commands against Portal and against a real etcd. The output and exit status
+// must be identical, apart from ids, addresses, sizes and times.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createChecks } from "../support/checks.mjs";
@@ -14,7 +14,10 @@ const servers = {
   etcd: await startEtcd({ binary: binary("etcd") }),
 };
 
-/** Name, arguments and, for some, standard input. They run in this order on both servers. */
+/**
+ * Each step has a name, arguments and optional standard input. The steps run in this order on both
+ * servers.
+ */
 const steps = [
   ["version of the client", ["version"]],
   ["put", ["put", "a", "1"]],
@@ -101,7 +104,9 @@ async function compare(act) {
   throw new Error(`the outputs differ\n--- Portal\n${ours}\n--- etcd\n${theirs}`);
 }
 
-/** Runs etcdctl and resolves to its status and output, with what must differ made equal. */
+/**
+ * Runs etcdctl, and resolves to its exit status and output with the server-specific values masked.
+ */
 async function run(server, args, input) {
   const { status, stdout, stderr } = await etcdctlRaw(server, args, input);
   return `status ${status}\n${comparable(stdout, server)}\n${comparable(stderr, server)}`;
@@ -162,13 +167,16 @@ async function leaseWithKeys(server) {
     ["get", "leased"],
     ["lease", "list"],
   ]) {
-    // A granted time of 600 s shows as 599 a moment later.
+    // Mask the remaining TTL, which depends on timing.
     outputs.push((await run(server, args)).replaceAll(/remaining\(\d+s\)/g, "remaining"));
   }
   return outputs.join("\n");
 }
 
-/** What a running watch prints while other commands write. `name` tells its marks from those in the history. */
+/**
+ * Returns the output of a watch while other commands write. `name` distinguishes this run's marker
+ * values from those of earlier runs.
+ */
 async function watched(server, name, args) {
   const child = spawn(etcdctl, ["watch", ...args], {
     env: { ...process.env, ETCDCTL_ENDPOINTS: server.endpoint },
@@ -182,7 +190,7 @@ async function watched(server, name, args) {
   const [begin, end] = [`begin-${name}`, `end-${name}`];
   const closed = once(child, "close");
   try {
-    // Watching begins at the next revision; the first mark that shows up says that it has begun.
+    // The watch starts asynchronously, so put the start marker until the watch prints it.
     await until("the watch has begun", async () => {
       await etcdctlRaw(server, ["put", "w1", begin]);
       return output.includes(printed(begin));
@@ -204,7 +212,7 @@ async function watched(server, name, args) {
     child.kill("SIGTERM");
     await closed;
   }
-  // Before the last mark the two may have tried a different number of times.
+  // The servers may have needed different numbers of start markers, so compare from the last one.
   const text = comparable(output.slice(output.lastIndexOf(printed(begin))), server);
   return text.replace(/(create_|mod_)?revision":\d+|version":\d+/g, "REV");
 }

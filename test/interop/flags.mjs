@@ -1,5 +1,6 @@
-// Whoever runs etcd keeps their flags: every flag that the real etcd's help names, and every key that its
-// configuration file may have, is taken by Portal with the same default, in all three spellings.
+// Checks that Portal accepts etcd's configuration. Every flag in the real etcd's help must have the
+// same default in Portal, and be accepted on the command line and in the environment. Every key of
+// etcd's configuration file must be accepted too.
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -16,12 +17,15 @@ const { formatDuration, parseDuration } = await import("../../dist/src/base/text
 
 const checks = createChecks("flags");
 
-/** Where the help shows something else than the default that is in effect. */
+/**
+ * Flags whose default in etcd's help differs from Portal's default text but means the same. Each
+ * pair is [etcd's help, Portal].
+ */
 const sameDefault = {
   "data-dir": ["${name}.etcd", ""],
   "initial-cluster": ["default=http://localhost:2380", ""],
   "max-concurrent-streams": ["math.MaxUint32", "4294967295"],
-  // 0 stands for these.
+  // For these flags, 0 selects the built-in default.
   "watch-progress-notify-interval": ["10m", "0s"],
   "compaction-batch-limit": ["1000", "0"],
   "backend-batch-interval": ["", "0s"],
@@ -29,7 +33,7 @@ const sameDefault = {
   "downgrade-check-time": [undefined, "5s"],
 };
 
-/** Flags that go with another one only. */
+/** Flags that are valid only together with another flag, and the value to use for that one. */
 const needed = { "listen-client-urls": { "advertise-client-urls": "http://localhost:2379" } };
 
 const helpText = spawnSync(binary("etcd"), ["--help"], { encoding: "utf8" });
@@ -54,14 +58,14 @@ for (const { name, text } of real) {
   });
 }
 
-/** The help leaves out what is false or 0. */
+/** Compares two defaults. etcd's help omits some, mostly those that are false or 0. */
 function same({ kind }, theirs, ours) {
   if (theirs === undefined) return ["", "0", "false", "0s", "true", "5000"].includes(ours);
   if (kind === "duration") return formatDuration(parseDuration(theirs)) === ours;
   return theirs === ours;
 }
 
-/** On the command line, in the environment, in a file: none of them is unknown. */
+/** Checks that the flag is recognized on the command line and in the environment. */
 async function takes(name, { defaultText }) {
   const texts = Object.entries({ [name]: defaultText, ...needed[name] });
   const argv = texts.map(([key, text]) => `--${key}=${text}`);
@@ -77,7 +81,7 @@ async function takes(name, { defaultText }) {
 const server = goModuleFolder("go.etcd.io/etcd/server/v3", "etcd");
 const source = readFileSync(join(server, "embed/config.go"), "utf8");
 
-/** Keys of the fields of one Go struct. */
+/** Returns the JSON keys of a struct in etcd's embed/config.go. */
 function keysOf(struct) {
   const start = source.indexOf(`type ${struct} struct {`);
   const body = source.slice(start, source.indexOf("\n}\n", start));
@@ -86,7 +90,7 @@ function keysOf(struct) {
     .filter((key) => key !== "-");
 }
 
-/** What Go programs alone can set. */
+/** Keys that only a Go program that embeds etcd can set. */
 const notForFiles = new Set(["grpc-additional-server-options"]);
 const fileKeys = [...new Set([...keysOf("Config"), ...keysOf("configJSON")])];
 
@@ -120,7 +124,7 @@ function sampleFor(name) {
   return name.startsWith("allowed-") ? ["a"] : "x";
 }
 
-/** A default as YAML has it: durations are nanoseconds there. */
+/** Returns a flag's default as a YAML value. Durations are in nanoseconds. */
 function typed(key) {
   const { kind, defaultText } = flags[key] ?? {};
   if (kind === "boolean") return defaultText === "true";

@@ -1,6 +1,6 @@
-// The JSON gateway beside etcd's: every case goes to a real etcd and to a Portal, and status, headers and body of the
-// answers must be the same, but for what differs by nature (ids, ports, sizes). Further: a snapshot through the
-// gateway, the field that etcd leaves open for ever, several clients at once.
+// Compares Portal's JSON gateway with etcd's. Each case is sent to both servers. The status,
+// headers and body must be identical, apart from ids, ports and sizes. A last check downloads a
+// snapshot through the gateway.
 import { setTimeout as sleep } from "node:timers/promises";
 import { startEtcd, startPortal } from "../support/servers.mjs";
 import { binary } from "./binaries.mjs";
@@ -24,7 +24,8 @@ for (const [index, [path, body, options = {}]] of cases.entries()) {
       sides.map((side) => askSide(side, path, body, options)),
     );
     if (only !== undefined && name.includes(only)) console.log(`${name}\n${seen}\n`);
-    // etcd keeps a stream open that has no watcher and can get none.
+    // etcd keeps a watch stream open even when it has no watchers and can receive no more requests.
+    // Portal ends it.
     const wanted = options.endsInPortal ? expected.replace("(open)", "(ended)") : expected;
     if (seen !== wanted) throw difference(wanted, seen);
   });

@@ -1,5 +1,5 @@
-// Our gRPC client before grpc-go's interop server, plain and TLS. grpc-go's server does not have the
-// compression cases: they run against our own server in grpc-server.mjs.
+// Runs Portal's gRPC client against grpc-go's interop server, with and without TLS. That server
+// lacks the compression cases, so grpc-server.mjs runs those against Portal's server.
 
 import { join } from "node:path";
 import { freePorts } from "../support/free-ports.mjs";

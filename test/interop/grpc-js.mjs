@@ -1,7 +1,8 @@
-// Programs and libraries that were written for @grpc/grpc-js, unchanged on it and on portal-kv/grpc-js. On both they must
-// print what their comments `// -> ...` say, and end by themselves. Their packages are installed once, into .cache.
+// Runs programs and libraries written for @grpc/grpc-js, unchanged, on that library and on the
+// compatibility layer portal-kv/grpc-js. On both, a program must print the lines in its `// -> ...`
+// comments and then exit without being killed. The packages are installed once, into .cache.
 //
-//   node test/interop/grpc-js.mjs [PART OF A NAME]
+//     node test/interop/grpc-js.mjs [NAME_SUBSTRING]
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import {
@@ -25,7 +26,10 @@ const packages = join(root, "test/interop/.cache/grpc-js");
 const outer = mkdtempSync(join(tmpdir(), "portal-grpc-js-"));
 const project = join(outer, "project");
 const mapped = ["--require", "portal-kv/grpc-js/register"];
-/** Nothing of this machine's settings for clouds, collectors and proxies: the programs talk to their own servers alone. */
+/**
+ * A minimal environment. It omits this machine's cloud, collector and proxy settings, so the
+ * programs contact only their own servers.
+ */
 const env = { PATH: process.env.PATH, HOME: outer, METADATA_SERVER_DETECTION: "none" };
 const suite = new Suite("grpc-js");
 const test = (name, body) => name.includes(process.argv[2] ?? "") && suite.test(name, body);

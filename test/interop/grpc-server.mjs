@@ -1,5 +1,5 @@
-// Our gRPC server before grpc-go's interop client, plain and TLS; and before our own client for the
-// compression cases, which grpc-go's client does not have.
+// Runs grpc-go's interop client against Portal's gRPC server, with and without TLS. That client
+// lacks the compression cases, so Portal's own client runs those.
 
 import { join } from "node:path";
 import { freePorts } from "../support/free-ports.mjs";

@@ -1,6 +1,6 @@
-// h2spec, all 145 cases, against a whole member: over cleartext and over TLS.
+// Runs all 145 h2spec cases against a member, over cleartext and over TLS.
 //
-//   node test/interop/h2spec.mjs
+//     node test/interop/h2spec.mjs
 
 import { spawn } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
@@ -19,7 +19,8 @@ for (const scheme of ["http", "https"]) {
   const data = await mkdtemp(join(tmpdir(), "portal-h2spec-"));
   const [port, peerPort] = await freePorts(2);
   const url = `${scheme}://127.0.0.1:${port}`;
-  // A finite limit: h2spec opens one stream more than that and wants to see it refused.
+  // The stream limit must be finite, because h2spec exceeds it and expects the extra stream to be
+  // refused.
   const flags = [
     "--data-dir",
     data,

@@ -1,7 +1,8 @@
-// JSON web tokens between Portal and the real etcd: with the same key, what one makes the other takes, for each method
-// of signing; and what etcd does not take, Portal does not. Prints "N passed, N failed".
+// Checks that Portal's JSON web tokens interoperate with a real etcd's. With the same key, each
+// server must accept the other's tokens for every signing method, and both must reject altered
+// tokens. Prints "N passed, N failed".
 //
-//   node test/interop/jwt.mjs
+//     node test/interop/jwt.mjs
 import { generateKeyPairSync, randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -90,7 +91,10 @@ function put(client, token) {
   return client.call("put", { key: bytes("a"), value: bytes("1") }, { token });
 }
 
-/** Tokens with one part changed, and with another method named in their header. */
+/**
+ * Checks that the servers reject a token with an altered part or with another signing method in its
+ * header.
+ */
 async function refuseChanged(clients, token) {
   const [header, claims, signature] = token.split(".");
   const other = (part) => `${part.slice(0, -2)}${part.endsWith("AA") ? "BB" : "AA"}`;

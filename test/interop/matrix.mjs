@@ -1,5 +1,6 @@
-// Every client against every server: ours, @grpc/grpc-js and @connectrpc/connect-node, over the four
-// kinds of method, metadata, errors, deadlines and cancellation.
+// Tests every pairing of client and server among Portal, @grpc/grpc-js and
+// @connectrpc/connect-node. The cases cover the four kinds of method, metadata, errors, deadlines
+// and cancellation.
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -68,7 +69,8 @@ const cases = {
     assert.deepEqual([...(seen.trailing ?? [])], [...trailing]);
   },
   async error(client) {
-    // No colon: connect-node escapes it and grpc-js does not undo that.
+    // The message has no colon, because connect-node escapes colons and grpc-js does not unescape
+    // them.
     const message = "not here 100% ☃\t\r\n";
     const responseStatus = { code: codes.notFound, message };
     const error = await failure(client.unary({ responseStatus }));

@@ -1,6 +1,6 @@
-// Changes of members, asked for by the real etcdctl: the same steps on three etcds and then, with the same
-// names, addresses and token, on three Portals. Outputs, exit status, pages between members and the
-// first entries of the logs must be the same.
+// Compares membership changes on Portal and etcd. The real etcdctl runs the same steps on three
+// etcd members and on three Portal members with the same names, addresses and cluster token. The
+// output, exit status, peer HTTP endpoints and first log entries must be identical.
 
 import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -13,11 +13,14 @@ import { mainScript, spawnServer } from "../support/servers.mjs";
 import { binary } from "./binaries.mjs";
 import { confChanges } from "./support/conf-changes.mjs";
 
-/** What the steps are done with. */
+/** The command-line tools that can run the steps. */
 const etcdctlTool = [binary("etcdctl")];
 const portalTool = [process.execPath, mainScript];
 const checks = createChecks("members");
-/** Connections count as healthy after 5 s. */
+/**
+ * Time to wait for the strict reconfiguration check, which requires peers to have been connected
+ * for 5 s.
+ */
 const healthyMs = 5500;
 const names = ["m0", "m1", "m2", "m3", "m4"];
 const ports = await freePorts(2 * names.length);
@@ -32,7 +35,7 @@ const commands = {
   portal: [process.execPath, mainScript, "etcd"],
 };
 
-/** Resolves to what was seen at each step. */
+/** Runs `body` on a new cluster, and resolves to the recorded output of each step. */
 async function runAll(kind, body, options) {
   const world = new World(kind, options);
   try {
@@ -51,7 +54,7 @@ async function runAll(kind, body, options) {
 async function steps(world) {
   const [m0, m1, m2, m3, m4] = seats;
   await world.start([m0, m1, m2], [m0, m1, m2], "new");
-  // First of all: after 5 s they have.
+  // This step must come first, while the connections are less than 5 s old.
   await world.ctl("add before the connections have proved healthy", add(m3));
   await world.ctl("members of a new cluster", ["member", "list"]);
   await world.ctl("members as JSON", ["member", "list", "-w", "json"]);
@@ -91,7 +94,7 @@ async function steps(world) {
   await world.ctl("update nobody", ["member", "update", "77", `--peer-urls=${m4.peer}`]);
   await world.ctl("members after an update", ["member", "list", "-w", "fields"]);
   await sleep(healthyMs);
-  // Asked of another member: a leader that is removed may end before it has answered.
+  // Send this to another member, because a removed leader may exit before it responds.
   await world.ctl("remove the leader", ["member", "remove", world.id(m3)], m0);
   world.see("a removed member ends by itself", `status ${await world.statusOf(m3)}`);
   await world.settle(m0);
@@ -108,7 +111,7 @@ async function steps(world) {
   await world.ctl("members with one that has not started", ["member", "list"]);
   await world.ctl("remove what has not started", ["member", "remove", world.id(m4)]);
   await world.start([m2], [m0, m1, m2], "new", false);
-  // With status 0 or 1: etcd, too, may be told while it still starts.
+  // Exit status 0 and 1 are both valid. Like Portal, etcd may learn of its removal during startup.
   world.see("a member that comes back removed ends", `${(await world.statusOf(m2)) <= 1}`);
   await world.ctl("hashes agree", ["endpoint", "hashkv", "--cluster", "-w", "json"], m0, hashOnly);
   await world.stop(false);
@@ -120,13 +123,13 @@ async function steps(world) {
   await world.ctl("it can grow again", add(m4));
 }
 
-/** What etcdctl prints in each format; `portal` must print the same. */
+/** Runs the member commands in each output format, to compare Portal's CLI with etcdctl. */
 async function printing(world) {
   const [m0, m1, m2, m3, m4] = seats;
   await world.start([m0, m1, m2], [m0, m1, m2], "new");
   await world.ctl("list (fields)", ["member", "list", "-w", "fields"]);
   for (const format of ["simple", "json"]) {
-    // Ids carry the second; one that was removed does not come back.
+    // A member id is derived from the current second, and a removed id cannot be reused.
     await sleep(1100);
     const ctl = (name, words, seat) =>
       world.ctl(`${name} (${format})`, [...words, "-w", format], seat);
@@ -157,7 +160,7 @@ const hashOnly = (text) => {
   return [...new Set(all)].join(", ");
 };
 
-/** One cluster, and what was seen of it. */
+/** Controls one cluster and records the output of each step. */
 class World {
   seen = new Map();
   servers = new Map();
@@ -165,7 +168,7 @@ class World {
   #flags;
   #tool;
   #folder;
-  /** Ids by peer URL; those of members that were added differ from run to run. */
+  /** Member ids by peer URL. The ids of added members differ between runs. */
   #ids = new Map();
   #added = new Map();
   #founders = new Set();
@@ -181,7 +184,7 @@ class World {
     this.seen.set(name, text);
   }
 
-  /** Starts members at once and waits until they are ready. */
+  /** Starts the members in `group` together. With `waits`, it also waits until they are ready. */
   async start(group, cluster, state, waits = true, flags = []) {
     for (const seat of group) {
       this.servers.set(seat.name, this.#spawn(seat, cluster, state, flags));
@@ -212,18 +215,21 @@ class World {
     return spawnServer({ name: `${this.#kind}-${seat.name}`, command, port });
   }
 
-  /** Runs etcdctl at `seat`, or at all that run, and keeps what it says. */
+  /**
+   * Runs the command-line tool against `member`, or against all running members, and records its
+   * output.
+   */
   async ctl(name, words, seat, pick) {
     const endpoints = seat ? [seat.client] : this.#running().map((one) => one.client);
     const { status, stdout, stderr } = await run(words, endpoints, this.#tool);
     await this.#learnIds(endpoints);
     const output = pick && status === 0 ? pick(stdout) : stdout;
-    // What a tool adds to be of help, and what it logs, is its own.
+    // Compare only the error lines, because hints and log lines differ between the tools.
     const said = stderr.split("\n").filter((line) => /^Error: /.test(line));
     this.see(name, this.#comparable(`status ${status}\n${output}${said.join("\n")}`));
   }
 
-  /** Asks a page on the peer address; `anyMember`: only the leader could say more than that it failed. */
+  /** Requests `path` from the first member's peer URL, and records the response. */
   async page(name, path, options = {}) {
     const response = await fetch(`${seats[0].peer}${path}`, options);
     const type = response.headers.get("content-type");
@@ -250,7 +256,7 @@ class World {
     return seats[index];
   }
 
-  /** Waits until those that are left have a leader. */
+  /** Waits until `member` serves a linearizable read, which shows that the cluster has a leader. */
   async settle(seat) {
     for (let i = 0; i < 100; i++) {
       const { status } = await run(["get", "nothing"], [seat.client]);
@@ -260,7 +266,7 @@ class World {
     throw new Error("no leader");
   }
 
-  /** The exit status of one that ends by itself. */
+  /** Waits up to 20 s for a member to exit, and returns its exit status. */
   async statusOf(seat) {
     const server = this.servers.get(seat.name);
     const { status, signal } = await Promise.race([
@@ -284,12 +290,13 @@ class World {
 
   logOf(seat) {
     const lines = confChanges(join(this.#dataDir(seat), "member", "wal")).map((change) => {
-      // Those of the founders are equal to the last byte; others carry the time.
+      // The initial members' entries are byte-identical. Later entries contain ids that depend on
+      // the time.
       return change.index <= 3
         ? `${change.index} ${change.hex}`
         : `${change.fields} ${change.type} ${change.context}`;
     });
-    // Some were refused and so never a member's id.
+    // Mask all ids, because the id in a rejected change never appeared in a member list.
     return this.#comparable(lines.join("\n")).replaceAll(/"id":(\d{17,20}|ADDED\d)/g, '"id":ID');
   }
 
@@ -303,12 +310,13 @@ class World {
 
   async #learnIds(endpoints = this.#running().map((one) => one.client)) {
     const list = ["member", "list", "-w", "json"];
-    // By a quorum, so that what was just added is among them; one that has lost its quorum knows it all.
+    // Prefer a linearizable list, which includes a member that was just added. Without a quorum,
+    // fall back to a serializable one.
     const asked = await run([...list, "--command-timeout=2s"], endpoints);
     const { status, stdout } =
       asked.status === 0 ? asked : await run([...list, "--consistency=s"], endpoints);
     if (status !== 0) return;
-    // Ids have more digits than a number holds.
+    // Quote the ids, which exceed the precision of a JavaScript number.
     const text = stdout.replace(/"(ID|cluster_id|member_id)":(\d+)/g, '"$1":"$2"');
     for (const { ID, peerURLs } of JSON.parse(text).members) {
       for (const url of peerURLs) this.#note(url, BigInt(ID));
@@ -322,7 +330,10 @@ class World {
     this.#added.set(id, `ADDED${this.#added.size}`);
   }
 
-  /** What depends on the time of an addition is made equal: ids, and the order that they give. */
+  /**
+   * Masks the ids of added members, which depend on the time, and sorts the lists that are ordered
+   * by id.
+   */
   #comparable(text) {
     let result = text.replace(/"member_id":\d+|"MemberID" : \d+/g, "ASKED");
     for (const [id, word] of this.#added) {
@@ -369,7 +380,7 @@ const ours = await runAll("portal", printing, { flags: loose, tool: portalTool }
 await compare("portal: ", ours, await runAll("portal", printing, { flags: loose }));
 checks.finish();
 
-/** One check for each step. */
+/** Compares the recorded outputs, with one check per step. */
 async function compare(prefix, ours, theirs) {
   for (const [name, expected] of theirs) {
     await checks.check(prefix + name, async () => {

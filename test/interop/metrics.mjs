@@ -1,13 +1,14 @@
-// /metrics beside etcd: the same things happen to three Portals and three etcds, and every family that Portal
-// shows must be one of etcd's, of the same type, with the same labels and buckets.
+// Compares Portal's /metrics with etcd's after the same workload on a three-member cluster of each.
+// Every metric family that Portal exports must exist in etcd with the same type, labels and
+// buckets.
 import { setTimeout as sleep } from "node:timers/promises";
 import { createChecks } from "../support/checks.mjs";
 import { retry, startCluster } from "../support/cluster.mjs";
 import { binary } from "./binaries.mjs";
 
-/** Of a program in Node: etcd has go_* in their place. */
+/** Node runtime metrics, which replace etcd's go_* families and are not compared. */
 const ours = /^nodejs_/;
-/** What dashboards and alerts for clusters look at. */
+/** Families that cluster dashboards and alerts use. Portal must export all of them. */
 const expected = [
   "etcd_server_has_leader",
   "etcd_server_is_leader",
@@ -42,7 +43,10 @@ const expected = [
   "etcd_disk_backend_commit_duration_seconds",
   "etcd_disk_backend_snapshot_duration_seconds",
 ];
-/** etcd shows these from the first failure on; as rafthttp/metrics.go declares them. */
+/**
+ * Describes a counter that etcd exports only after its first failure. The labels come from
+ * rafthttp/metrics.go.
+ */
 const counterBy = (label) => ({ type: "counter", labels: [`{${label}}`], buckets: [] });
 const beforeAnyFailure = {
   etcd_network_peer_received_failures_total: counterBy("From"),
@@ -83,7 +87,10 @@ function compare(name, family) {
   }
 }
 
-/** Writes, a leader that is lost, a member that falls behind, a learner; then what the pages of all show. */
+/**
+ * Runs writes, a leader failure, a snapshot transfer and a failed learner promotion. Returns the
+ * metric families of all members.
+ */
 async function familiesOfCluster(kind) {
   const kinds = [kind, kind, kind];
   const options = { kinds, etcdBinary: binary("etcd"), args, hasProxies: false };
@@ -130,7 +137,7 @@ async function refusePromotion(cluster) {
   await client.call("memberRemove", { ID });
 }
 
-/** name -> { type, labels, buckets } of all members together. */
+/** Returns a map from family name to { type, labels, buckets }, merged over all members. */
 async function familiesOf(cluster) {
   const families = new Map();
   for (const { endpoint } of cluster.members) {

@@ -1,5 +1,6 @@
-// A live etcd moved to Portal with clients that write, restarts and compactions on the way, and back again: by
-// migration and by snapshot. At the end both sides hold the same, whoever is asked. Prints "N passed, N failed".
+// Tests live migration from etcd to Portal and back, under concurrent writes, restarts and
+// compactions. It also tests the way back by snapshot, and make-mirror. Source and destination must
+// end up with the same data. Prints "N passed, N failed".
 import { strict as assert } from "node:assert";
 import { execFile, spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -40,7 +41,7 @@ try {
 }
 suite.finish();
 
-/** Two servers with a client each, for `use`. */
+/** Starts a source and a destination server, each with a client, and passes them to `use`. */
 async function withPair(from, to, use) {
   const options = () => ({ dataDir: mkdtempSync(join(root, "data-")) });
   const sides = { from: options(), to: options() };
@@ -52,7 +53,7 @@ async function withPair(from, to, use) {
     destination,
     a: open(source),
     b: open(destination),
-    /** SIGKILL, and the same again a moment later. */
+    /** Kills one side with SIGKILL, and restarts it on the same ports and data after `gapMs`. */
     async restart(side, gapMs = 300) {
       const old = pair[side];
       await old.kill();
@@ -82,7 +83,10 @@ async function fill(client, keys) {
   }
 }
 
-/** Writes of every kind until it is told to stop; survives a server that is gone. */
+/**
+ * Starts a mix of puts, deletes and transactions that tolerates server downtime. Returns a function
+ * that stops them.
+ */
 function writeOn(client) {
   let isStopped = false;
   let writes = 0;
@@ -178,7 +182,8 @@ function move(from, to) {
     migration.cutOver();
     await migration.says(/cutting over/);
     await sleep(1_500);
-    assert.equal(migration.child.exitCode, null); // it waits while somebody writes
+    // The cut-over waits while the source is still being written to.
+    assert.equal(migration.child.exitCode, null);
     await stop({ atLeast: 101 });
     assert.ok((await done(migration, pair)) > 3_000);
   });
@@ -212,7 +217,8 @@ function compacted() {
     await pair.a.delete({ prefix: "base/0000" });
     const { revision } = await pair.a.kv.count(allKeys);
     await pair.a.kv.compact(revision, { physical: true });
-    await pair.restart("source"); // else the stream may still hold what was compacted
+    // Restart the source, because the open watch stream may still buffer the compacted events.
+    await pair.restart("source");
     migration.child.kill("SIGCONT");
     await migration.says(/compacted changes that were not copied yet; comparing again/);
     migration.cutOver();
@@ -233,7 +239,7 @@ function withLeases() {
     const ended = await pair.a.lease(60);
     await pair.a.put("ended", "1", { lease: ended });
     await ended.revoke();
-    await sleep(4_000); // longer than any of them lasts without being renewed
+    await sleep(4_000); // Wait until any lease that is not renewed has expired.
     assert.equal((await pair.b.get("kept")).lease, kept.id);
     assert.equal((await pair.b.get("later")).lease, later.id);
     assert.equal(await pair.b.get("short"), undefined);
@@ -241,11 +247,13 @@ function withLeases() {
     await done(migration, pair);
     const ids = (await pair.b.leases.list()).ids;
     assert.deepEqual(ids.toSorted(), [kept.id, later.id].toSorted());
-    const taken = await pair.b.leases.keepAlive(kept.id); // its holder comes over
+    // The holder of `kept` switches to the destination.
+    const taken = await pair.b.leases.keepAlive(kept.id);
     assert.equal(taken.grantedTtlSeconds, 3);
     await sleep(4_500);
     assert.ok(await pair.b.get("kept"));
-    assert.equal(await pair.b.get("later"), undefined); // its holder does not
+    // The holder of `later` did not switch, so its lease has expired.
+    assert.equal(await pair.b.get("later"), undefined);
   });
 }
 
@@ -433,7 +441,8 @@ function mirror() {
     await pair.a.put("base/000004", "after a restart here");
     await eventually("copy/000004", "after a restart here");
     assert.equal(await pair.b.get("other"), undefined);
-    assert.equal(await pair.b.get("base/000299"), undefined); // of another prefix
+    // This key is outside the prefix that `plain` mirrors.
+    assert.equal(await pair.b.get("base/000299"), undefined);
     for (const { child } of [plain, moved, bare]) child.kill("SIGTERM");
     assert.deepEqual(await Promise.all([plain.ended, moved.ended, bare.ended]), [0, 0, 0]);
     assert.match(moved.out(), /^3\d\d\n$/);

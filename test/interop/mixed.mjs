@@ -1,8 +1,10 @@
-// Portal and real etcd 3.7.3 members in one cluster: one Portal and two etcd write, lead, crash, lag and catch up
-// together, and must hold the same at every revision. Then a cluster of etcd turns into one of Portal, a member
-// at a time, without a stop, and back.
+// Tests clusters that mix Portal with real etcd 3.7.3 members. One Portal and two etcd members go
+// through writes, leader changes, crashes and catch-up, and must hold the same data at every
+// revision. Then an etcd cluster is replaced by Portal one member at a time without downtime, and
+// replaced back.
 //
-//   node test/interop/mixed.mjs [--etcd] [--verbose]     --etcd tries the suite with etcd in Portal's place
+//     node test/interop/mixed.mjs [--etcd] [--verbose]
+//       --etcd  use etcd in Portal's place, to validate the suite itself
 import { setTimeout as sleep } from "node:timers/promises";
 import { createChecks } from "../support/checks.mjs";
 import { retry, startCluster } from "../support/cluster.mjs";
@@ -15,7 +17,9 @@ const portal = process.argv.includes("--etcd") ? "etcd" : "portal";
 const checks = createChecks("mixed");
 const bytes = (text) => Buffer.from(text);
 const everything = { key: Buffer.of(0), rangeEnd: Buffer.of(0) };
-/** More entries than the leader keeps for members that are behind. */
+/**
+ * Entries between snapshots. It is far below `entriesToLag`, so a lagging member needs a snapshot.
+ */
 const snapshotEntries = 100;
 const entriesToLag = 600;
 const args = [`--snapshot-count=${snapshotEntries}`, "--snapshot-catchup-entries=50"];
@@ -81,7 +85,10 @@ async function oneOfThree() {
   }
 }
 
-/** A running etcd cluster becomes one of Portal and turns back, under writes. */
+/**
+ * Replaces every member of a running etcd cluster with Portal, and then with etcd again, under
+ * write load.
+ */
 async function migration() {
   const cluster = await startOrReport(["etcd", "etcd", "etcd"]);
   if (!cluster) return;
@@ -184,7 +191,10 @@ async function equalHashes(cluster) {
   for (const hash of hashes) same(hash, hashes[0], "hash");
 }
 
-/** Granted here, kept alive through each member, then left to end: the key is gone everywhere. */
+/**
+ * Grants a lease at `member` and renews it through each member in turn. Then lets it expire, and
+ * checks that its key is deleted everywhere.
+ */
 async function leaseLives(cluster, member) {
   const { ID } = await member.client.call("leaseGrant", { TTL: 4 });
   const key = bytes(`leased-${ID}`);
@@ -212,11 +222,15 @@ async function compact(cluster) {
     await put(member, `compacted-${count % 3}`, `${count}`);
   const { header } = await member.client.call("range", { key: bytes("x") });
   await member.client.call("compact", { revision: Number(header.revision) - 5, physical: true });
-  // The others compact in their own time; a hash meanwhile is of another range.
+  // Retry, because members compact asynchronously and hash different revision ranges until they
+  // finish.
   await retry(() => equalHashes(cluster));
 }
 
-/** `member` is gone while more is written than the log keeps; `leader` leads when it returns. */
+/**
+ * Kills `member`, writes more entries than the log retains, and restarts it while `leader` is the
+ * leader.
+ */
 async function lagAndReturn(cluster, member, leader) {
   await moveLeader(cluster, leader);
   await member.kill();
@@ -248,7 +262,10 @@ async function disastersTogether(cluster) {
   await equalHashes(cluster);
 }
 
-/** Every acknowledged write is in the history that each member keeps, at the revision that was told. */
+/**
+ * Checks that every acknowledged put is in each member's history, at the revision that its response
+ * reported.
+ */
 async function lost(cluster, calls) {
   for (const member of cluster.members) {
     const { changes } = await readChangesSinceCompaction(member);
@@ -274,7 +291,7 @@ async function exchangeAll(cluster, kind) {
   const writing = (async () => {
     while (!isOver) {
       const value = bytes(String(acknowledged + 1));
-      // Whoever is there: members go away meanwhile.
+      // Pick the member on every attempt, because members are removed during the loop.
       await retry(() =>
         cluster.running[0].client.call(
           "put",

@@ -1,5 +1,6 @@
-// Services found by name, across languages: what etcd's Go packages register our channels find, and the other way
-// round, with the names on a real etcd and on Portal. Prints "N passed, N failed".
+// Checks that service discovery interoperates with etcd's Go naming packages. Portal's channels
+// must resolve endpoints that Go registered, and vice versa. The registry is first a real etcd and
+// then Portal. Prints "N passed, N failed".
 import { strict as assert } from "node:assert";
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -80,7 +81,7 @@ async function serveInGo(endpoint) {
   };
 }
 
-/** Who has answered, each once. */
+/** Calls the service from the Go program, and returns the distinct addresses that responded. */
 async function askInGo(endpoint) {
   const seen = new Set();
   for (let attempt = 0; attempt < 10 && seen.size < 2; attempt++) {

@@ -1,5 +1,6 @@
-// The clients in examples/native-cpp and examples/native-java, with the code that protoc makes for them: built as their
-// build files say, run against a Portal, and their output compared.
+// Builds the example clients in examples/native-cpp and examples/native-java with their own build
+// files, including the code that protoc generates. Runs them against Portal and checks their
+// output.
 
 import { join } from "node:path";
 import { stripVTControlCharacters } from "node:util";
@@ -32,7 +33,7 @@ const cpp = build("C++", [
   ["cmake", "-S", join(root, "examples/native-cpp"), "-B", cppBuild],
   ["cmake", "--build", cppBuild],
 ]);
-// Compiles and runs in one go: starting Maven twice takes longer than either.
+// Compile and run in one Maven invocation, because starting Maven takes longer than either step.
 const java = build("Java", [
   [
     "mvn",
@@ -53,7 +54,10 @@ await check("Java", () => java);
 await portal.stop();
 suite.finish();
 
-/** Resolves to what the last command printed. Both builds run at the same time. */
+/**
+ * Runs `commands` in order, and resolves to the last one's output. The caller awaits it later, so
+ * the two builds overlap.
+ */
 function build(name, commands) {
   const built = (async () => {
     let output = "";
@@ -67,7 +71,7 @@ function build(name, commands) {
 async function check(name, output) {
   const text = await output().catch((error) => error.message);
   await suite.test(name, () => {
-    // Maven colours its silence.
+    // Maven prints colour escape codes even in quiet mode.
     const lines = stripVTControlCharacters(text).trimEnd().split("\n");
     if (lines.join("\n") !== expected.join("\n")) throw new Error(`it printed:\n${text}`);
   });

@@ -1,11 +1,16 @@
-// The programs of the system that suites need, and Debian's packages that bring them.
+// Lists the system programs that the suites need, and the Debian packages that provide them.
 //
-//   node test/interop/packages.mjs      installs what is missing (as root), or says what to install
+//     node test/interop/packages.mjs
+//
+// As root, the script installs the missing packages. Otherwise it prints what to install.
 import { fileURLToPath } from "node:url";
 import { needPackages } from "../../tools/debian-packages.mjs";
 import { say } from "../../tools/support.mjs";
 
-/** Suite -> { package: a command or a file of it }. */
+/**
+ * Maps each suite to its packages, and each package to a command or file that shows that it is
+ * installed.
+ */
 const needs = {
   cli: { zsh: "zsh" },
   dashboard: process.env.CHROMIUM ? {} : { chromium: "chromium" },
@@ -20,7 +25,10 @@ const needs = {
   },
 };
 
-/** Sees to what these suites need, in one call of apt. Throws an Error that says what to install. */
+/**
+ * Installs the packages that these suites need, in one apt call. If that is not possible, throws an
+ * error that lists them.
+ */
 export function ensurePackages(suites) {
   needPackages(Object.assign({}, ...suites.map((suite) => needs[suite])));
 }

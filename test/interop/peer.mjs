@@ -1,7 +1,7 @@
-// Portal's peer network as one of three members, the other two real etcds: streams both ways, votes,
-// entries, proposals, reads, probes, snapshots, removal, mutual TLS. The third member has no raft core, only fixed
-// answers (support/scripted-member.mjs), so what is judged here is the network alone.
-// Prints "N passed, M failed".
+// Tests Portal's peer transport in a cluster with two real etcd members. It covers streams in both
+// directions, votes, entries, proposals, reads, probes, snapshots, removal and mutual TLS. Portal's
+// member has scripted responses instead of a Raft core (support/scripted-member.mjs), so only the
+// transport is under test. Prints "N passed, N failed".
 
 import { execFile, execFileSync } from "node:child_process";
 import { mkdtempSync, openSync, readSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -62,7 +62,7 @@ async function tlsCluster() {
   cluster.remove();
 }
 
-// ---- the checks
+// ---- Checks
 
 async function allStreams({ members, scripted }) {
   await eventually("four streams with each", () =>
@@ -90,7 +90,7 @@ async function replicates({ members, scripted, put }) {
 async function staysUp({ members, scripted }) {
   const before = scripted.transport.health();
   const lost = await Promise.all(members.map(disconnects));
-  // A follower sends nothing to another follower: only heartbeats of the link keep that stream.
+  // Followers send each other no Raft messages, so only link heartbeats keep those streams open.
   await sleep(12_000);
   const after = scripted.transport.health();
   same(
@@ -160,7 +160,8 @@ async function otherCluster({ members: [member] }) {
 
 async function posted(cluster) {
   await cluster.scripted.stop();
-  // We do not find the etcds; they find us. So their messages have no stream, and ours have.
+  // Give Portal unreachable peer URLs, so that only etcd can dial. A stream carries messages to the
+  // side that dialled, so etcd must POST its own.
   const scripted = await cluster.startScripted({ othersUrl: "http://127.0.0.1:1" });
   await eventually("the etcds' dials", () =>
     cluster.members.every(({ id }) => scripted.transport.streamsWith(id) === 2),
@@ -176,7 +177,7 @@ async function takesSnapshot(cluster) {
   const { members, put } = cluster;
   await cluster.scripted.stop();
   for (let i = 0; i < 60; i++) await put(members[0], `more-${i}`, "x".repeat(1000));
-  const scripted = await cluster.startScripted(); // it has forgotten everything
+  const scripted = await cluster.startScripted(); // The restarted member has an empty log.
   await eventually("a snapshot", () => scripted.snapshots.length > 0, 20_000);
   const [{ message, path, sizeBytes }] = scripted.snapshots;
   same(statSync(path).size, sizeBytes);
@@ -189,7 +190,7 @@ async function takesSnapshot(cluster) {
 async function givesSnapshot({ members, scripted }) {
   const [{ message, path, sizeBytes }] = scripted.snapshots;
   const follower = members.find(({ id }) => id !== scripted.leader);
-  // Of an old term: etcd keeps the file and does not install it.
+  // The message has an old term, so etcd stores the file without installing it.
   const sent = { ...message, from: scripted.id, to: follower.id, term: message.term - 1 || 1 };
   scripted.transport.sendSnapshot(sent, { path, sizeBytes });
   await eventually("the outcome", () => scripted.snapshotsSent.length > 0);
@@ -245,7 +246,7 @@ async function isRemoved({ members, scripted }) {
   await eventually("the notice", () => scripted.removedNotices > 0, 15_000);
 }
 
-// ---- the cluster
+// ---- Cluster setup
 
 async function startCluster(scheme) {
   const folder = mkdtempSync(join(tmpdir(), "portal-peer-interop-"));
@@ -352,7 +353,7 @@ function peerFlags({ ca, cert, key }) {
   ];
 }
 
-// ---- small things
+// ---- Helpers
 
 function readText(path) {
   const buffer = Buffer.alloc(statSync(path).size);

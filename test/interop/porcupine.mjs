@@ -1,7 +1,9 @@
-// The Go library Porcupine judges what clients of three and five real processes were told while these were
-// killed, paused, parted, slowed and replaced. It is shown spoiled copies too, and must refuse them.
+// Checks client histories for linearizability with the Go library Porcupine. The histories come
+// from clusters of three and five real processes that are killed, paused, partitioned, slowed down
+// and replaced. As a control, Porcupine must reject copies with an injected stale read.
 //
-//   node test/interop/porcupine.mjs [--etcd] [--verbose]     --etcd tries the suite on the real etcd
+//     node test/interop/porcupine.mjs [--etcd] [--verbose]
+//       --etcd  use the real etcd, to validate the suite itself
 import { spawnSync } from "node:child_process";
 import { createChecks } from "../support/checks.mjs";
 import { startCluster } from "../support/cluster.mjs";
@@ -39,7 +41,10 @@ await checks.check("a history with one answer spoiled is refused, each time", ()
 });
 checks.finish();
 
-/** Suffers every disaster once, in an order of chance; resolves to the calls, one register call each. */
+/**
+ * Injects every fault once, in random order, under load. Resolves to the recorded calls as register
+ * operations.
+ */
 async function recordHistory(size, random) {
   const cluster = await startCluster({
     kinds: Array.from({ length: size }, () => kind),
@@ -92,7 +97,10 @@ function toLine({ key, input, output, invokedAt, returnedAt }, client) {
   };
 }
 
-/** A copy in which one read tells of a value that had been replaced before the last write that it must see. */
+/**
+ * Returns a copy of the history in which one read returns a value that was overwritten before the
+ * read started.
+ */
 function spoiled(history, random) {
   const candidates = [];
   for (const [index, call] of history.entries()) {
@@ -103,8 +111,8 @@ function spoiled(history, random) {
         other.output?.kind === "written" &&
         other.returnedAt < call.invokedAt,
     );
-    // An acknowledged write, and another one after it that was over before the read began.
-    // A deletion would not do: another one may have come between.
+    // Find an acknowledged write that a later write replaced before the read started. It must not
+    // be a deletion, because another deletion could make the result legal.
     const older = writes.find(
       (write) =>
         write.input.value !== undefined &&

@@ -1,7 +1,8 @@
-// Random command sequences, sent to Portal and to the real etcd side by side: the same replies, revisions,
-// errors, watch events and hashes. fast-check shrinks what differs to a short sequence.
+// Sends the same random command sequences to Portal and to a real etcd. Responses, revisions,
+// errors, watch events and hashes must be identical. fast-check shrinks a failing sequence to a
+// short one.
 //
-//   node test/interop/property.mjs [--runs N] [--seed N]
+//     node test/interop/property.mjs [--runs N] [--seed N]
 import { inspect, isDeepStrictEqual, parseArgs } from "node:util";
 import fc from "fast-check";
 import { createChecks } from "../support/checks.mjs";
@@ -51,7 +52,9 @@ async function compareSequences(seed) {
   );
 }
 
-/** Both servers run one sequence from an empty store; throws at the first difference. */
+/**
+ * Runs one sequence on both servers, starting from an empty store. Throws at the first difference.
+ */
 async function compareSequence(commands, watches) {
   const bases = { portal: await clear(clients.portal), etcd: await clear(clients.etcd) };
   for (const [index, each] of commands.entries()) {
@@ -62,7 +65,8 @@ async function compareSequence(commands, watches) {
   const last = await clients.etcd.call("range", everything);
   const end = last.header.revision - bases.etcd;
   for (const each of end > 0 ? watches : []) {
-    // A watcher whose start lies ahead never answers a progress request, so none starts there.
+    // A watcher that starts at a future revision never answers a progress request, so cap the start
+    // revision.
     const request = { ...each, startRevision: Math.min(each.startRevision, end) };
     await compare(`watch: ${inspect(request, { depth: 4 })}`, (name) =>
       history(name, request, bases[name], end),
@@ -77,14 +81,17 @@ async function compare(what, act) {
   throw new Error(`${what}\n--- Portal\n${show(ours)}\n--- etcd\n${show(theirs)}`);
 }
 
-/** Removes all keys and leases; resolves to the revision after that. */
+/** Deletes all keys and leases, and resolves to the resulting revision. */
 async function clear(client) {
   for (const ID of leaseIds) await client.call("leaseRevoke", { ID }).catch(() => undefined);
   const { header } = await client.call("deleteRange", everything);
   return header.revision;
 }
 
-/** What a server answers to a command, in a form that two servers can share. */
+/**
+ * Sends a command to one server, and returns the response or error in a form that is comparable
+ * across servers.
+ */
 async function answer(name, { name: method, request }, base) {
   const client = clients[name];
   try {
@@ -99,7 +106,9 @@ async function answer(name, { name: method, request }, base) {
   }
 }
 
-/** A streamed range as one: how it is cut into messages is the server's own choice. */
+/**
+ * Merges the messages of a streamed range, because each server chooses its own chunk boundaries.
+ */
 function joined(messages) {
   const parts = messages.map((message) => message.rangeResponse);
   const last = parts.at(-1);
@@ -111,7 +120,10 @@ function joined(messages) {
   };
 }
 
-/** Takes out what is left to a server: time that has passed, and the order of sets. */
+/**
+ * Removes what may legitimately differ in lease responses: the remaining TTL and the order of
+ * lists.
+ */
 function settled(method, reply) {
   if (method === "leaseTimeToLive")
     return { ...reply, TTL: reply.TTL > 0, keys: reply.keys?.toSorted() };
@@ -121,7 +133,9 @@ function settled(method, reply) {
   return { ...reply, header: reply.header };
 }
 
-/** All events of a watch up to the end of the sequence, or how it was refused. */
+/**
+ * Returns a watch's events up to the end of the sequence, or the response that cancelled the watch.
+ */
 async function history(name, request, base, end) {
   const stream = clients[name].open("watch");
   const events = [];
@@ -129,7 +143,7 @@ async function history(name, request, base, end) {
     stream.send({ requestUnion: { $case: "createRequest", value: withBase(request, base) } });
     const created = await stream.next(5_000);
     if (created.canceled) return normalized(created, base);
-    // The progress answer comes only when the watcher has everything up to its revision.
+    // A progress response shows that the watcher has received all events up to its revision.
     for (let attempt = 0; attempt < 10; attempt += 1) {
       stream.send({ requestUnion: { $case: "progressRequest", value: {} } });
       const done = await readUntilProgress(stream, events, base, end);
@@ -152,7 +166,7 @@ async function readUntilProgress(stream, events, base, end) {
   }
 }
 
-/** Only when both have the same revisions is the hash of the history the same. */
+/** Compares HashKV on two fresh servers, because the hash depends on absolute revisions. */
 async function compareHashes() {
   const fresh = {
     portal: await startPortal({}),

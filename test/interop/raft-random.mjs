@@ -1,8 +1,9 @@
-// Random raft groups, and the same commands to etcd's raft library and to our core: they must say the
-// same, message by message. Every command is one case; a transcript ends at the first that differs.
-// The library is built with the few places changed in which we differ on purpose. Prints "N passed, N failed".
+// Differential test of Portal's Raft core against etcd's raft library. Both receive the same random
+// commands and must produce identical output, message by message. The library is patched in the few
+// places where Portal differs on purpose. Each command counts as one case, and a transcript stops
+// at its first mismatch. Prints "N passed, N failed".
 //
-//   node test/interop/raft-random.mjs [seeds] [first seed] [commands for each]
+//     node test/interop/raft-random.mjs [SEEDS] [FIRST_SEED] [COMMANDS_PER_SEED]
 
 import { execFileSync, spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -11,7 +12,7 @@ import { fileURLToPath } from "node:url";
 import { buildRaftHarness } from "./raft/build.mjs";
 import { goBuild, goModuleFolder, goSources } from "./support/go.mjs";
 
-/** What we do otherwise than the library, and why. */
+/** Portal's intentional differences from the library, as patches to the library's source. */
 const differences = [
   {
     why: "a read request that waits is void when the term changes",
@@ -67,13 +68,13 @@ execFileSync(buildGenerator(), [transcripts, first, seeds, commands], { stdio: "
 const args = [join(harness, "run-random.js"), transcripts];
 process.exitCode = spawnSync(process.execPath, args, { stdio: "inherit" }).status ?? 1;
 
-/** The generator on a copy of the library that has the differences. */
+/** Builds the transcript generator against a patched copy of the library, and returns its path. */
 function buildGenerator() {
   const sources = goSources("raftrandom");
   const library = join(folder, "raft");
   rmSync(library, { recursive: true, force: true });
   cpSync(goModuleFolder("go.etcd.io/raft/v3", "raftrandom"), library, { recursive: true });
-  // Go keeps its modules read-only, folders too.
+  // Files and directories in Go's module cache are read-only, and so is the copy.
   execFileSync("chmod", ["-R", "u+w", library]);
   for (const { why, file, from, to } of differences) {
     const path = join(library, file);

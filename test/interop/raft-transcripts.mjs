@@ -1,7 +1,8 @@
-// etcd's own raft transcripts (data-driven tests) against our raft core. They are read from the Go
-// module that go/etcd is pinned to. Every command is one case. Prints "N passed, N failed".
+// Runs the data-driven test transcripts of etcd's raft library against Portal's Raft core. They
+// come from the version of the library that go/etcd pins. Each command counts as one case. Prints
+// "N passed, N failed".
 //
-//   node test/interop/raft-transcripts.mjs [part of a file's name]
+//     node test/interop/raft-transcripts.mjs [FILE_NAME_SUBSTRING]
 
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";

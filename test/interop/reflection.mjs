@@ -1,7 +1,8 @@
-// grpcurl, which knows nothing of a server but what server reflection tells it. What it says of a message must be what
-// it says when it reads the .proto file itself; and it calls methods of every kind with what it has learnt.
+// Tests server reflection with grpcurl. Its description of each symbol must be the same through
+// reflection as from the .proto file. It then calls methods of every kind using only the reflected
+// schema.
 //
-//   node test/interop/reflection.mjs
+//     node test/interop/reflection.mjs
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
@@ -32,7 +33,7 @@ const services = [
   "library.Books",
   "shop.v1.Orders",
 ];
-/** What is described, by the file that it is in. */
+/** The symbols to describe, by the file that defines them. */
 const symbols = {
   "shop.proto": [
     "shop.v1.Orders",
@@ -77,7 +78,10 @@ const handlers = {
   },
 };
 
-/** Descriptors from the loaded file; and from a file that buf wrote, as for generated code that has none. */
+/**
+ * The suite runs twice: with descriptors from the loaded .proto files, and with a descriptor set
+ * built by buf, as generated code without descriptors would need.
+ */
 const buf = join(here, "../../node_modules/.bin/buf");
 const image = join(tmpdir(), `portal-shop-${process.pid}.binpb`);
 execFileSync(buf, ["build", protoFolder, "-o", image], { stdio: "inherit" });

@@ -1,17 +1,20 @@
-// etcd's own robustness suite, as its authors ship it: clients load clusters of one and three members while it
-// kills, parts, slows and replaces them, or stops them at a failpoint; then it holds every answer against the logs.
+// Runs etcd's robustness suite unmodified. Clients load clusters of one and three members while the
+// suite kills, partitions, slows down and replaces members, or triggers failpoints. It then
+// validates every response against the members' WALs.
 //
-//   node test/interop/robustness.mjs [--etcd] [--run PATTERN] [--count N] [--keep] [--verbose]
+//     node test/interop/robustness.mjs [--etcd] [--run PATTERN] [--count N] [--keep] [--verbose]
+//       --etcd     test the real etcd, and skip the tests that need failpoints
+//       --count N  repeat the tests, which choose their traffic and faults at random
+//       --keep     keep the suite's output and reports
 //
-// --etcd: on the real etcd, without the tests that need failpoints. --count: so many times, since it draws what it
-// does. --keep: leaves the suite's output and what it saved. The suite uses fixed ports from 12381 on; where
-// that is allowed it runs in a network of its own, so that nobody else can have them.
+// The suite uses fixed ports from 12381 upwards. Where permitted, it runs in its own network
+// namespace to avoid port conflicts.
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { binary } from "./binaries.mjs";
 import { leaves, prepareFolder, report, runTests } from "./support/etcd-suite.mjs";
 
-/** So many more histories, at most, when one says nothing either way. */
+/** Maximum number of reruns of a test whose result is inconclusive. */
 const drawnAgainMax = 4;
 const { values: options } = parseArgs({
   options: {
@@ -23,19 +26,24 @@ const { values: options } = parseArgs({
   },
 });
 const endMs = performance.now() + Number(options.count) * 14 * 60_000;
-/** What sets a failpoint by name; the real etcd has none unless it is built for it. */
+/** Matches the tests that set a named failpoint. A normal build of etcd has no failpoints. */
 const needsFailpoints = "Issue(14370|14685|17529|17780|19179|18089)";
 
 /**
- * What the suite counts as a failure although it says nothing either way: its search for an order of all calls was not
- * over in five minutes; the machine was too slow for as many calls as its authors want to see; or for so many that a
- * member cut off falls behind by a snapshot.
+ * Matches failures that are inconclusive:
+ *
+ * - The linearizability check did not finish within five minutes.
+ * - The machine was too slow for the minimum request rate.
+ * - The machine was too slow to make a partitioned member fall behind by a snapshot.
  */
 const undecidedLine =
   /linearization: (Timeout|DeadlineExceeded)|for test results to be reliable|failed triggering failpoint, err: context deadline exceeded/;
-/** Nor does this: for its report it copies the folder of a member that runs, whose files come and go. */
+/**
+ * Matches another inconclusive failure. For its report, the suite copies a running member's
+ * directory, in which tables can be deleted at any time.
+ */
 const copyFailedLine = /main_test\.go:\d+: \w+ member\/tables\/\S+: no such file or directory/;
-/** And what says that an answer was wrong, whatever else there is. */
+/** Matches a real validation failure, which takes precedence over any inconclusive one. */
 const wrongLine =
   /(assumptions|linearization|watch|serializable): Failure|mismatch|nodes should be the same/;
 
@@ -51,7 +59,7 @@ if (options.keep || tests.some(({ verdict }) => verdict === "FAIL")) {
   prepared.remove();
 }
 
-/** When all that failed is undecided, and only then, it draws another history. */
+/** Runs the suite, and reruns the failed tests only if all of their failures are inconclusive. */
 async function runUntilDecided() {
   let { found, undecided } = await runSuite(options.run);
   for (let again = 0; again < drawnAgainMax; again += 1) {
@@ -76,13 +84,19 @@ async function runUntilDecided() {
   return found;
 }
 
-/** Without the last part, which says what is done to the cluster: that is drawn as well. */
+/**
+ * Returns a pattern that reruns a test. It omits the last part of the name, which is the randomly
+ * chosen fault.
+ */
 function patternOf(name) {
   const parts = name.split("/");
   return (parts.length > 2 ? parts.slice(0, -1) : parts).map((part) => `^${part}$`).join("/");
 }
 
-/** Every test and subtest with its verdict, and the names of those that are undecided. */
+/**
+ * Runs the matching tests. Returns every test and subtest with its verdict, and the names of the
+ * inconclusive ones.
+ */
 async function runSuite(pattern) {
   const args = [`-test.count=${options.count}`, `-test.run=${pattern}`];
   if (options.etcd) args.push(`-test.skip=/${needsFailpoints}`);

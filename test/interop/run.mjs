@@ -1,5 +1,6 @@
-// `npm run test:interop`: foreign clients, servers and suites against Portal. Builds and installs the foreign
-// programs, runs the suites side by side, and adds up their counts. Interrupted, it ends them and says what it had found.
+// The runner behind `npm run test:interop`, which tests Portal against third-party clients, servers
+// and test suites. It builds and installs the external programs, runs the suites concurrently and
+// sums their counts. If interrupted, it stops the suites and reports the results so far.
 import { setMaxListeners } from "node:events";
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
@@ -22,7 +23,8 @@ ensureBuilt();
 prepare(() => ensurePackages(suites));
 if (suites.some(needsPrograms)) prepare(buildPrograms);
 const env = { ...process.env, PORTAL_INTEROP_BIN: ensureBinaries() };
-// Reading these costs every start of Node 50 ms, and the suites start it thousands of times, for loopback only.
+// Loading extra CA certificates adds 50 ms to every start of Node. The suites start it thousands of
+// times and use only loopback.
 delete env.NODE_EXTRA_CA_CERTS;
 
 const interruption = new AbortController();
@@ -60,7 +62,10 @@ function readOptions() {
   }
 }
 
-/** For what only one can do at a time. When it fails, so do the suites that need it; the others still judge. */
+/**
+ * Runs a setup step that suites cannot run concurrently. A failure is only logged, so the suites
+ * that do not need the step still run.
+ */
 function prepare(work) {
   try {
     work();
@@ -69,7 +74,10 @@ function prepare(work) {
   }
 }
 
-/** All output of what failed; of the others what was tried again, or skipped by checks of ours. */
+/**
+ * Prints a job's counts. It also prints all output of a failed job, and the skips and retries of a
+ * passing one.
+ */
 function tell({ name, passed, failed, output, cutShort }) {
   const elapsed = formatDuration(performance.now() - started);
   const outcome = cutShort ?? `${passed} passed, ${failed} failed`;

@@ -1,5 +1,5 @@
-// The scheduler with a real etcd as its store: what it expects of a store, and all disasters of test/scheduler, on
-// clusters of three etcd members. Prints "N passed, N failed".
+// Tests the scheduler with a three-member etcd cluster as its store. It runs the store contract and
+// all fault tests in test/scheduler. Prints "N passed, N failed".
 import { startCluster } from "../support/cluster.mjs";
 import { binary } from "./binaries.mjs";
 import { finish, runTests } from "./support/vitest-run.mjs";

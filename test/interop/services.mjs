@@ -1,5 +1,5 @@
-// The service toolkit on a real etcd: what it expects of registries, brokers, events, stores and locks, and the example
-// programs. Prints "N passed, N failed".
+// Tests the service toolkit on a real etcd. It runs the contracts for auth, registries, brokers,
+// events, stores and locks, and the example programs. Prints "N passed, N failed".
 import { startEtcd } from "./support/etcd-process.mjs";
 import { finish, runTests } from "./support/vitest-run.mjs";
 

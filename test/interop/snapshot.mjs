@@ -1,5 +1,6 @@
-// Backups between Portal and the real etcd, by the tools of both: what one saves the other restores and serves, with
-// the same hash of all history. Prints "N passed, N failed".
+// Checks that snapshots are interchangeable between Portal and a real etcd. Each side's tools must
+// restore what the other saved, and the restored server must have the same history hash. Prints "N
+// passed, N failed".
 
 import { execFile } from "node:child_process";
 import {
@@ -27,7 +28,9 @@ const checks = createChecks("snapshot");
 const etcdctl = (...args) => run(binary("etcdctl"), args);
 const etcdutl = (...args) => run(binary("etcdutl"), args);
 const portal = (...args) => run(process.execPath, [join(project, "dist/src/main.js"), ...args]);
-/** The two servers: how each is started, which tools save and restore for it. */
+/**
+ * The functions that start each kind of server, and that save and restore snapshots with its tools.
+ */
 const sides = {
   etcd: {
     start: (options) => startEtcd({ ...options, binary: binary("etcd") }),
@@ -40,7 +43,7 @@ const sides = {
     restore: (file, ...flags) => portal("snapshot", "restore", file, ...flags),
   },
 };
-/** gRPC's status UNAVAILABLE. */
+/** The gRPC status code UNAVAILABLE. */
 const unavailable = 14;
 let files = 0;
 
@@ -53,7 +56,10 @@ try {
 }
 checks.finish();
 
-/** One server's data, saved by both tools, looked at by both, restored by both, served by both. */
+/**
+ * Loads one server with data. Then saves, inspects, restores and serves that data with both sets of
+ * tools.
+ */
 async function restoreEverywhere(from, source) {
   const server = await source.start({});
   try {
@@ -115,7 +121,9 @@ async function onlyPortal(from, file, wanted) {
   );
 }
 
-/** A copy of a database that no server has open: no hash follows it. */
+/**
+ * Restores from a copy of a stopped etcd's database file, which lacks a snapshot's trailing hash.
+ */
 async function copiedFile(server, wanted) {
   await checks.check("Portal restores a copy of etcd's own file", async () => {
     await server.terminate();
@@ -130,7 +138,10 @@ async function copiedFile(server, wanted) {
   });
 }
 
-/** etcd, Portal, etcd: nothing is lost on the way, users included. */
+/**
+ * Moves data from etcd to Portal and back by snapshot, and checks that keys, leases and users are
+ * unchanged.
+ */
 async function roundTrip() {
   await checks.check("etcd's data come back from Portal as they were", async () => {
     const [first, second] = [newPath("db"), newPath("db")];
@@ -197,7 +208,7 @@ async function refusals() {
   });
 }
 
-/** Puts data on a server; users where they can be. */
+/** Writes the test data to a server. On etcd, it also adds users. */
 async function load(endpoint, from, options = {}) {
   const client = connect(endpoint);
   try {
@@ -208,7 +219,7 @@ async function load(endpoint, from, options = {}) {
   if (from === "etcd") putUsers(binary("etcdctl"), endpoint);
 }
 
-/** All that both must agree on. */
+/** Returns the state that must be equal on both servers: hash, revisions, key count and leases. */
 async function factsOf(endpoint) {
   const client = connect(endpoint);
   try {
@@ -228,7 +239,7 @@ async function factsOf(endpoint) {
   }
 }
 
-/** As soon as the members of a young cluster have settled on a leader. */
+/** Like `stateOf`, but retries until a newly started cluster has elected a leader. */
 async function settledFacts(endpoint) {
   for (let attempt = 1; ; attempt++) {
     try {
@@ -247,7 +258,7 @@ async function usersOf(endpoint) {
   return said.join("");
 }
 
-/** Both tools read the same out of the file. */
+/** Checks that both tools print the same `snapshot status` for the file. */
 async function sameStatus(file, revision) {
   const wanted = await etcdutl("snapshot", "status", file, "-w", "json");
   same(JSON.parse(await portal("snapshot", "status", file, "-w", "json")), JSON.parse(wanted));
@@ -272,7 +283,7 @@ async function refusesCompacted(endpoint, { compactRevision }) {
   }
 }
 
-/** A write gets the next revision, and a revoked lease takes its key along. */
+/** Checks that a put gets the next revision, and that revoking a restored lease deletes its key. */
 async function writesOn(endpoint, { revision }) {
   const client = connect(endpoint);
   try {
@@ -287,7 +298,7 @@ async function writesOn(endpoint, { revision }) {
   }
 }
 
-/** After another start: what was written is there, and what was deleted is not. */
+/** Checks that the changes made by `checkWrites` survived a restart. */
 async function goneOn(endpoint, { count }) {
   const facts = await factsOf(endpoint);
   same(facts.count, count);
@@ -304,7 +315,7 @@ async function onServer(start, dataDir, use) {
   }
 }
 
-/** Every member is restored from the same file, and they found a cluster together. */
+/** Restores three members from the same file, and checks that they form a cluster with its data. */
 async function onCluster(file, wanted) {
   const ports = await freePorts(6);
   const members = [0, 1, 2].map((i) => ({
@@ -342,7 +353,7 @@ function newPath(ending) {
   return join(root, `${files}.${ending}`);
 }
 
-/** Resolves to standard output; rejects with what was said on standard error. */
+/** Runs a program and resolves to its stdout. If it fails, rejects with its stderr. */
 function run(program, args) {
   return new Promise((resolve, reject) => {
     execFile(program, args, { maxBuffer: 1 << 26 }, (error, out, err) => {

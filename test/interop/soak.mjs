@@ -1,4 +1,4 @@
-// The soak of `npm run soak`, for two minutes unless --minutes says otherwise: finds what leaks fast.
+// Runs `npm run soak` for two minutes, or for --minutes, which is enough to find fast leaks.
 import { run } from "../../tools/support.mjs";
 
 const { status } = await run(process.execPath, [

@@ -1,6 +1,6 @@
-// Portal on the data directory of a real etcd, as somebody has it who changes the binary and nothing else: after
-// a stop, after kill -9, a log with a part that the database lacks, what etcdutl has restored.
-// Prints "N passed, N failed".
+// Starts Portal on a real etcd's data directory, as an operator does who replaces only the binary.
+// The cases cover a clean stop, kill -9, a WAL that is ahead of the database, and a directory that
+// etcdutl restored. Prints "N passed, N failed".
 
 import { execFileSync, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -87,7 +87,7 @@ async function restored({ hasServed }) {
     await second.terminate();
     await second.stop();
   }
-  // A cluster of its own, with another member.
+  // A restore creates a new cluster with a new member, so ignore the member list.
   const data = ({ members, ...rest }) => rest;
   await onPortal(next, async (endpoint) => same(data(await factsOf(endpoint)), data(wanted)));
 }

@@ -1,5 +1,6 @@
-// Traces of Portal, beside those of etcd, in a collector made of OpenTelemetry's own Go messages: the same calls under
-// the same trace give spans of the same names and attributes, below the same parent.
+// Compares Portal's traces with etcd's, using a collector built on OpenTelemetry's Go protobuf
+// types. The same traced calls must produce spans with the same names, trace id and attributes.
+// Portal's spans must also have the caller's span as their parent.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
@@ -42,7 +43,7 @@ for (const kind of ["etcd", "portal"]) {
       check("kind", spanKind, "SPAN_KIND_SERVER");
       check("service", resource["service.name"], "kv");
       check("instance", resource["service.instance.id"], "one");
-      // Newer conventions put the service into the method's attribute.
+      // Newer semantic conventions include the service name in rpc.method.
       const method = [attributes["rpc.service"], attributes["rpc.method"]].filter(Boolean);
       check("method", method.join("/"), span.name);
       check("unknown bytes", span.unknown, 0);
@@ -65,7 +66,7 @@ async function startCollector() {
   lines.on("line", (line) => seen.push(JSON.parse(line)));
   return {
     address,
-    /** The spans of these names, when each has come. */
+    /** Waits for a span with each of these names, and returns them. */
     async spans(names) {
       for (let attempt = 0; attempt < 300; attempt++) {
         const found = names.map((name) => seen.find((span) => span.name === name));

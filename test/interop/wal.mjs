@@ -1,4 +1,5 @@
-// etcd's own log library judges our log, and ours reads what etcd's wrote. Prints "N passed, N failed".
+// Checks that etcd's WAL library reads Portal's WAL, and that Portal reads etcd's. Prints "N
+// passed, N failed".
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

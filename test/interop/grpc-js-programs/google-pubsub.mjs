@@ -1,5 +1,6 @@
-// Google's client for Pub/Sub, on google-gax, against a server in this process: a call that gax tries again, pages, an
-// error, and a stream with acknowledgements. It is given address, project and credentials, and looks for none.
+// Runs Google's Pub/Sub client, which is built on google-gax, against an in-process server. It
+// covers a retried call, pagination, an error, and a stream with acknowledgements. The address,
+// project and credentials are explicit, so the client does not try to discover them.
 import { EventEmitter, once } from "node:events";
 import { PubSub } from "@google-cloud/pubsub";
 import grpc from "@grpc/grpc-js";

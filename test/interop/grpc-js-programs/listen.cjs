@@ -1,4 +1,5 @@
-// What the programs share: a server on a free port of this machine, and their .proto file.
+// Helpers that the programs share: one binds a server to a free loopback port, and one loads
+// counter.proto.
 const { promisify } = require("node:util");
 const grpc = require("@grpc/grpc-js");
 

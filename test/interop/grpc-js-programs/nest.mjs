@@ -1,4 +1,5 @@
-// A gRPC microservice of NestJS and its client. The decorators are applied by hand, which spares a compiler.
+// Runs a NestJS gRPC microservice and its client. The decorators are called as functions, so the
+// file needs no compiler.
 import "reflect-metadata";
 import { Metadata, status } from "@grpc/grpc-js";
 import { Controller, Module } from "@nestjs/common";

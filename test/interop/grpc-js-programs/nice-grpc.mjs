@@ -1,4 +1,5 @@
-// nice-grpc on both ends: promises, async iterators, middleware, and cancelling by a signal.
+// Runs a nice-grpc server and client with promises, async iterators, middleware and cancellation by
+// an abort signal.
 import { once } from "node:events";
 import {
   createChannel,

@@ -1,5 +1,6 @@
-// OpenTelemetry's instrumentation traces a call on both ends, and its exporter sends the spans to a collector in this
-// process. No detectors of resources are set up, and the exporter knows that collector's address alone.
+// Traces a call on the client and the server with OpenTelemetry's instrumentation, and exports the
+// spans to an in-process collector. No resource detectors are configured, so that collector is the
+// only address contacted.
 const { GrpcInstrumentation } = require("@opentelemetry/instrumentation-grpc");
 
 const instrumentation = new GrpcInstrumentation({ ignoreGrpcMethods: ["Export"] });

@@ -1,4 +1,4 @@
-// @grpc/proto-loader with the health and reflection packages of grpc-js, from an ES module.
+// Uses @grpc/proto-loader with the health and reflection packages of grpc-js, from an ES module.
 import { once } from "node:events";
 import { promisify } from "node:util";
 import grpc, { Server } from "@grpc/grpc-js";
@@ -38,5 +38,5 @@ const [answer] = await new ServerReflection(...target)
   .toArray();
 console.log(answer.listServicesResponse.service); // -> [ { name: 'demo.Counter' } ]
 
-// No client is closed: idle ones do not hold the process.
+// The clients stay open on purpose: idle clients must not keep the process alive.
 server.tryShutdown(() => console.log("down")); // -> down

@@ -1,4 +1,5 @@
-// Loaded before each program: says at its end who has carried the calls. Only grpc-js uses Node's HTTP/2.
+// Preloaded into each program. At exit, it prints which library carried the calls. Only grpc-js
+// uses Node's http2 module.
 const http2 = require("node:http2");
 
 let library = "the layer";

@@ -1,6 +1,7 @@
-// Builds the TypeScript programs of this folder into ../.cache/build: generates the codecs that only
-// they need (grpc.testing from ../proto, Connect's conformance messages from its Go module), then runs
-// tsc. The runner does it once for all suites, and tells them so in PORTAL_INTEROP_BUILT.
+// Builds this directory's TypeScript programs into ../.cache/build. It first generates the codecs
+// that only they need: grpc.testing from ../proto, and Connect's conformance messages from its Go
+// module. The runner builds once for all suites, and sets PORTAL_INTEROP_BUILT so that they skip
+// the build.
 
 import { execFileSync } from "node:child_process";
 import { mkdirSync, rmSync } from "node:fs";
@@ -14,13 +15,16 @@ import { goModuleFolder } from "../support/go.mjs";
 const here = dirname(fileURLToPath(import.meta.url));
 const cache = join(here, "../.cache");
 
-/** Builds a program; returns the path of its JavaScript. Throws when any of them does not compile. */
+/**
+ * Builds the programs if necessary, and returns the path of one's JavaScript file. Throws if any
+ * program fails to compile.
+ */
 export function buildProgram(name) {
   if (!process.env.PORTAL_INTEROP_BUILT) buildPrograms();
   return join(cache, `build/test/interop/programs/${name}.js`);
 }
 
-/** Builds all, for this process and those that it starts. */
+/** Builds all programs, and marks them as built for this process and its children. */
 export function buildPrograms() {
   ensureBuilt();
   generate("testing", join(here, "../proto"));

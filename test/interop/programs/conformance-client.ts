@@ -1,4 +1,5 @@
-// Connect's conformance client: makes the calls that come on stdin and reports each on stdout.
+// The client under test for Connect's conformance suite. It reads call descriptions from stdin,
+// makes the calls and writes each result to stdout.
 
 import { Channel } from "../../../src/rpc/grpc/client/channel.ts";
 import { createClient } from "../../../src/rpc/grpc/client/client.ts";
@@ -59,7 +60,7 @@ function channelFor(request: ClientCompatRequest): Channel {
   return channel;
 }
 
-/** One call on its way to a result. */
+/** Makes one call and collects its result. */
 class Invocation {
   readonly request: ClientCompatRequest;
   readonly client: ConformanceClient;
@@ -170,7 +171,7 @@ class Invocation {
     while (await this.#readOne(replies));
   }
 
-  /** False at the end of the replies. */
+  /** Reads one response into the result. Returns false at the end of the stream. */
   async #readOne(replies: Replies): Promise<boolean> {
     const reply = await replies.next();
     if (reply.done) return false;

@@ -1,5 +1,5 @@
-// Connect's conformance service on our server: one message on stdin says how to serve, one on stdout
-// where.
+// The server under test for Connect's conformance suite. It reads its configuration from stdin and
+// writes its address to stdout.
 
 import { GrpcServer } from "../../../src/rpc/grpc/server/server.ts";
 import type { CallContext, MessageType } from "../../../src/rpc/grpc/types.ts";
@@ -73,7 +73,7 @@ async function answerOnce(
   return { data, requestInfo: info };
 }
 
-/** The responses from `first` on; only the first of all tells about the request. */
+/** Yields the responses from index `first` onwards. Only response 0 includes the request info. */
 async function* answerRest(
   definition: StreamResponseDefinition,
   context: CallContext,

@@ -1,6 +1,6 @@
-// What both conformance programs share: messages on stdin and stdout behind a 4-byte length, headers
-// as messages, and errors with their details. The suite's Error message has the same fields as
-// google.rpc.Status, so that one codec serves for both.
+// Helpers that both conformance programs share: length-prefixed messages on stdin and stdout, and
+// conversions of headers and errors. The suite's Error message has the same fields as
+// google.rpc.Status, so one codec handles both.
 
 import type { StatusCode } from "../../../src/base/status.ts";
 import { Metadata } from "../../../src/rpc/grpc/metadata.ts";
@@ -12,7 +12,7 @@ import {
 
 const detailsKey = "grpc-status-details-bin";
 
-/** The messages on stdin, until its end. */
+/** Yields the messages on stdin, each of which has a 4-byte length prefix. */
 export async function* readMessages(): AsyncGenerator<Buffer> {
   let pending: Buffer = Buffer.alloc(0);
   for await (const chunk of process.stdin) {

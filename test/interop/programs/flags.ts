@@ -1,4 +1,4 @@
-// Flags of the form --name=value.
+// Parses command-line flags of the form --name=value.
 
 export function readFlags(): Readonly<Record<string, string>> {
   const flags: Record<string, string> = {};

@@ -1,7 +1,8 @@
-// The interop client: runs one case of grpc.testing against a server and exits with 0 when it passes.
+// The gRPC interop client. It runs one grpc.testing case against a server, and exits with status 0
+// if the case passes.
 //
-//   --server_host=H --server_port=N --test_case=C
-//   [--use_tls=true --ca_file=F --server_host_override=NAME]
+//     --server_host=H --server_port=N --test_case=C
+//     [--use_tls=true --ca_file=F --server_host_override=NAME]
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -24,7 +25,7 @@ const requestBytes = [27_182, 8, 1_828, 45_904];
 const responseBytes = [31_415, 9, 2_653, 58_979];
 const initialKey = "x-grpc-test-echo-initial";
 const trailingKey = "x-grpc-test-echo-trailing-bin";
-/** How each response message came, in order. */
+/** Whether each response message arrived compressed, in order of arrival. */
 const arrivedCompressed: boolean[] = [];
 
 const watchCompression: ClientInterceptor = (next) => (method, options, listener) =>

@@ -1,4 +1,6 @@
-// The interop server: --port=N [--use_tls=true --tls_cert_file=F --tls_key_file=F]. Says "listening on N".
+// The gRPC interop server. It prints "listening on PORT" when it is ready.
+//
+//     --port=N [--use_tls=true --tls_cert_file=F --tls_key_file=F]
 
 import { readFileSync } from "node:fs";
 import { GrpcServer } from "../../../src/rpc/grpc/server/server.ts";

@@ -1,4 +1,5 @@
-// What the suites share: running foreign programs and counting.
+// Helpers that the gRPC and HTTP/2 suites share, for running external programs and counting
+// results.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -18,7 +19,10 @@ export async function waitForPort(port) {
   throw new Error(`nothing listens on ${port}`);
 }
 
-/** Runs a program to its end; never rejects. */
+/**
+ * Runs a program and resolves to its exit code and output, even if the code is not 0. Kills it
+ * after `timeoutMs`.
+ */
 export async function runProgram(command, args, timeoutMs = 30_000) {
   const child = spawn(command, args, { stdio: ["ignore", "pipe", "pipe"] });
   let output = "";
@@ -34,7 +38,7 @@ export async function runProgram(command, args, timeoutMs = 30_000) {
   return { code, output };
 }
 
-/** Starts a server; resolves with its process once `isReady` is satisfied. */
+/** Starts a server, and resolves to its process once `port` accepts connections. */
 export async function startServer(command, args, port) {
   const child = spawn(command, args, { stdio: ["ignore", "ignore", "inherit"] });
   await waitForPort(port);

@@ -1,7 +1,10 @@
-// The TestService and a client for it in three implementations, behind one shape each:
-//   startServer() -> { port, cancelled: () => number, close() }
-//   openClient(port) -> { unary, clientStream, serverStream, bidi, close }
-// A call takes plain messages and { metadata, trailing, timeoutMs, signal }; it fails with { code, message }.
+// Implements the TestService and a client for it with three libraries, behind one interface:
+//
+//     startServer() -> { port, cancelled: () => number, close() }
+//     openClient(port) -> { unary, clientStream, serverStream, bidi, close }
+//
+// A call takes plain messages and the options { initial, trailing, timeoutMs, signal }. It fails
+// with { code, message }.
 
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
@@ -25,7 +28,7 @@ const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 const payload = (size) => ({ body: new Uint8Array(size) });
 const sizeOf = (message) => message.payload?.body.length ?? 0;
 
-// ---- ours ----
+// ---- Portal ----
 
 export async function ours(build) {
   const load = (file) => import(join(build, file));

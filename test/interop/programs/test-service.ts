@@ -1,4 +1,4 @@
-// grpc.testing.TestService on our server: what the interop cases call.
+// Implements grpc.testing.TestService, which the interop cases call, on Portal's gRPC server.
 
 import { Status, type StatusCode, StatusError } from "../../../src/base/status.ts";
 import { Metadata } from "../../../src/rpc/grpc/metadata.ts";
@@ -63,7 +63,10 @@ async function* outputs(request: StreamingOutputCallRequest, context: CallContex
   }
 }
 
-/** On bytes, because whether each single message came compressed is to be checked. */
+/**
+ * Handles StreamingInputCall as a raw stream, because the case checks the compression of each
+ * message.
+ */
 function sumPayloads(call: RawStreamCall) {
   let bytes = 0;
   return {

@@ -1,4 +1,4 @@
-// Builds the raft harness of this folder, and with it the raft core, into ../.cache/raft.
+// Builds this directory's transcript harness and the Raft core into ../.cache/raft.
 
 import { execFileSync, spawnSync } from "node:child_process";
 import { dirname, join } from "node:path";
@@ -7,7 +7,10 @@ import { fileURLToPath } from "node:url";
 const here = dirname(fileURLToPath(import.meta.url));
 const root = join(here, "../../..");
 
-/** The folder of the built programs. Ends the process with a failure when they do not compile. */
+/**
+ * Builds the harness and returns the directory of its programs. Reports a failure and exits if they
+ * do not compile.
+ */
 export function buildRaftHarness() {
   execFileSync(process.execPath, [join(root, "tools/codegen.mjs")], { stdio: "inherit" });
   const tsc = join(root, "node_modules/typescript/bin/tsc");

@@ -1,5 +1,5 @@
-// Runs the confchange transcripts: `simple`, `enter-joint` and `leave-joint` one after the other on one
-// configuration, printing it and everybody's progress after each step.
+// Runs the confchange transcripts. It applies `simple`, `enter-joint` and `leave-joint` commands to
+// one configuration, and prints the configuration and each member's progress after every command.
 
 import {
   type ConfigResult,
@@ -14,7 +14,7 @@ import type { Command } from "./transcript.ts";
 
 export class ConfChangeHarness {
   readonly #tracker = new Tracker({ maxInflightMessages: 10, maxInflightBytes: 0 });
-  /** Grows with every command, so that `next` tells when a member came. */
+  /** Increases with every command, so a member's `next` index shows when it was added. */
   #lastIndex = 0;
 
   run(command: Command): string {
@@ -47,7 +47,7 @@ export class ConfChangeHarness {
 
 const kinds = { v: "addVoter", l: "addLearner", r: "remove", u: "update" } as const;
 
-/** `v1 l2 r3 u4`: make voter, make learner, remove, update. */
+/** Parses changes such as `v1 l2 r3 u4`, which mean add voter, add learner, remove and update. */
 export function parseChanges(text: string): MemberChange[] {
   const words = text.trim() === "" ? [] : text.trim().split(" ");
   return words.map((word) => {

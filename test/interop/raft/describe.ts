@@ -1,4 +1,5 @@
-// What the transcripts print of messages, entries, states and configurations, in their format.
+// Formats messages, entries, states and configurations as they appear in the transcripts of etcd's
+// raft library.
 
 import { decodeMembershipChange } from "../../../src/store/raft/confchange/conf-change.ts";
 import {
@@ -81,7 +82,10 @@ function describeChange(type: number, data: Uint8Array): string {
   return changes.map(({ kind, id }) => `${changeLetters[kind]}${id}`).join(" ");
 }
 
-/** `voters=(1 2)&&(1) learners=(3) learners_next=(4) autoleave` */
+/**
+ * Formats a configuration, for example as `voters=(1 2)&&(1) learners=(3) learners_next=(4)
+ * autoleave`.
+ */
 export function describeConfig(config: ConfState): string {
   let text = `voters=${idList(config.voters)}`;
   if (config.votersOutgoing.length > 0) text += `&&${idList(config.votersOutgoing)}`;
@@ -130,7 +134,7 @@ export function messageTypeNamed(name: string): MessageType {
   return type;
 }
 
-/** Index 0 is how "none" looks. */
+/** Returns whether a snapshot is present. As in etcd, a snapshot with index 0 counts as empty. */
 export function isSnapshot(snapshot: Snapshot | undefined): snapshot is Snapshot {
   return snapshot !== undefined && snapshot.metadata.index !== 0;
 }

@@ -1,16 +1,19 @@
-// The arguments of interaction commands: what a member is made with, and what is proposed.
+// Converts the arguments of interaction commands to member options and proposals.
 
 import { EntryType, type Proposal } from "../../../src/store/raft/types.ts";
 import { parseChanges } from "./conf-change-harness.ts";
 import type { MemberOptions } from "./member.ts";
 import type { Argument, Command } from "./transcript.ts";
 
-/** The value of `key=value`. */
+/** Returns the value of the argument `key=value`, if there is one. */
 export function argument(args: readonly Argument[], key: string): string | undefined {
   return args.find((arg) => arg.key === key)?.values[0];
 }
 
-/** `add-nodes`: as etcd's harness has them, with what the command says, and a few limits more. */
+/**
+ * Returns the member options for `add-nodes`. The defaults match etcd's harness, and a few extra
+ * arguments set limits.
+ */
 export function optionsOf(args: readonly Argument[], applied: number): MemberOptions {
   const isOn = (key: string) => argument(args, key) === "true";
   const maxCommitted = argument(args, "max-committed-size-per-ready");
@@ -38,8 +41,9 @@ const changeTypes = { addVoter: 0, remove: 1, update: 2, addLearner: 3 } as cons
 const transitions = { auto: 0, implicit: 1, explicit: 2 } as const;
 
 /**
- * `propose-conf-change`, in the first form with `v1=true`. The bytes are as Go writes them, zeros too,
- * since their number counts against limits. Ids are small.
+ * Encodes the proposal of `propose-conf-change`: a ConfChange with `v1=true`, and otherwise a
+ * ConfChangeV2. The bytes match Go's encoding, including zero fields, because their length counts
+ * against size limits. Ids must be below 128.
  */
 export function confChangeOf({ args, input }: Command): Proposal {
   const changes = parseChanges(input).map(

@@ -1,6 +1,6 @@
-// Runs the interaction transcripts: members that are driven one step at a time, and messages that lie
-// between them until a command delivers or drops them. Everything that happens is printed, except while
-// the log level is "none".
+// Runs the interaction transcripts. Commands drive the members one step at a time, and messages
+// stay in flight until a command delivers or drops them. Every action is printed unless the log
+// level is "none".
 
 import {
   localAppendThread,
@@ -36,7 +36,7 @@ export class InteractionHarness {
   #output = "";
   #isQuiet = false;
 
-  /** Runs a command and returns what it prints, "ok" if that is nothing. */
+  /** Runs a command and returns its output, or "ok" if it has none. */
   run(command: Command): string {
     this.#output = "";
     const error = this.#handle(command);
@@ -80,7 +80,7 @@ export class InteractionHarness {
     }
   }
 
-  /** Commands to one member. */
+  /** Handles the commands that address a single member. */
   #handleAtMember(command: Command, member: Member, numbers: number[]): string | undefined {
     const { raft } = member;
     switch (command.name) {
@@ -219,7 +219,7 @@ export class InteractionHarness {
     if (handled === 0) this.#write("no messages\n");
   }
 
-  /** Delivers or drops what lies there for a member; returns how many messages that were. */
+  /** Delivers or drops the in-flight messages to a member, and returns their number. */
   #deliver(to: bigint, type: MessageType | undefined, isDrop: boolean): number {
     const isMeant = (message: Message) =>
       message.to === to &&
@@ -291,7 +291,10 @@ export class InteractionHarness {
     return error;
   }
 
-  /** Every member does what it can; false when there was nothing to do. */
+  /**
+   * Lets each member process its Ready, incoming messages and storage work once. Returns false if
+   * no member had any work.
+   */
   #stabilizeOnce(members: readonly Member[]): boolean {
     let isDone = true;
     const step = (member: Member, what: string, body: () => void): void => {
@@ -324,7 +327,10 @@ export class InteractionHarness {
     return !isDone;
   }
 
-  /** One member's output stands alone; that of several is indented under a line for each. */
+  /**
+   * Runs `body` for each member. With several members, each one's output is indented under a
+   * heading.
+   */
   #each(ids: readonly number[], what: string, body: (member: Member) => void): undefined {
     for (const id of ids) {
       const member = this.#member(id);
@@ -356,7 +362,10 @@ export class InteractionHarness {
   }
 }
 
-/** Messages between a member and its own threads, which are never lost. */
+/**
+ * Returns whether a message is addressed to its sender or involves a storage thread. Such messages
+ * are never dropped.
+ */
 function isLocal({ from, to }: Message): boolean {
   return (
     from === to || [from, to].some((id) => id === localAppendThread || id === localApplyThread)

@@ -1,6 +1,6 @@
-// One member of an interaction transcript: a RawNode on a log in memory, the work that its append and
-// apply threads have before them, and a state machine that appends every entry's bytes to its state and
-// remembers each state as a snapshot.
+// One member in an interaction transcript. It has a RawNode with an in-memory log, and work queues
+// for the append and apply threads. Its state machine appends each entry's bytes to its state and
+// keeps every state as a snapshot.
 
 import { Random } from "../../../src/base/random.ts";
 import { LogStorage } from "../../../src/store/raft/log-storage.ts";
@@ -29,7 +29,7 @@ export class Member {
   readonly raft: RawNode;
   appendWork: Message[] = [];
   applyWork: Message[] = [];
-  /** A snapshot for every entry that was applied; a follower that needs one gets the last. */
+  /** One snapshot per applied entry. A follower that needs a snapshot receives the latest. */
   readonly #history: Snapshot[];
 
   constructor(id: bigint, options: MemberOptions, start: Snapshot) {
@@ -45,7 +45,9 @@ export class Member {
     return this.#history.at(-1) as Snapshot;
   }
 
-  /** What a disk does with a Ready, or with the message to the append thread. */
+  /**
+   * Writes the contents of a Ready, or of a message to the append thread, to the in-memory storage.
+   */
   persist(
     hardState: HardState | undefined,
     entries: readonly Entry[],

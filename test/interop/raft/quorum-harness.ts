@@ -1,5 +1,6 @@
-// Runs the quorum transcripts: `committed` and `vote` on a majority (cfg) or a joint (cfg, cfgj)
-// configuration. Beside the answer it computes what must give the same one, and prints any difference.
+// Runs the quorum transcripts, which apply `committed` and `vote` to a majority (cfg) or joint
+// (cfg, cfgj) configuration. The harness also computes each result in equivalent ways and prints
+// any difference.
 
 import {
   jointIndex,
@@ -66,7 +67,10 @@ function vote(
   return (mirrored === result ? "" : `${names[mirrored]} <-- via symmetry\n`) + names[result];
 }
 
-/** What is below the committed index can go lower without changing it. */
+/**
+ * Checks that lowering an index that is below the committed index leaves the result unchanged.
+ * Returns any mismatches.
+ */
 function overlays(ids: readonly bigint[], indexes: Indexes, index: number): string {
   let found = "";
   for (const id of ids) {
@@ -80,14 +84,19 @@ function overlays(ids: readonly bigint[], indexes: Indexes, index: number): stri
   return found;
 }
 
-/** The plain definition: sorted, the entry that a majority is at or above. */
+/**
+ * Reference implementation that sorts the indexes and picks the highest one that a majority has
+ * reached.
+ */
 function bySorting(ids: readonly bigint[], indexes: Indexes): number {
   if (ids.length === 0) return Number.POSITIVE_INFINITY;
   const sorted = ids.map((id) => indexes.get(id) ?? 0).sort((a, b) => b - a);
   return sorted[Math.floor(ids.length / 2)] as number;
 }
 
-/** One line for each voter, with a bar as long as the number of voters that it is ahead of. */
+/**
+ * Formats one line per voter. The length of its bar is the number of voters that it is ahead of.
+ */
 function describeIndexes(voters: readonly bigint[], indexes: Indexes): string {
   if (voters.length === 0) return "<empty majority quorum>";
   const count = voters.length;

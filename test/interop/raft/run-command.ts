@@ -1,13 +1,13 @@
-// Runs one command of a transcript and compares what it prints with what it should.
+// Runs one command of a transcript and compares its output with the expected output.
 
 import type { Command } from "./transcript.ts";
 
 export interface Harness {
-  /** Carries a command out and returns what it prints. */
+  /** Runs a command and returns its output. */
   run(command: Command): string;
 }
 
-/** Whether it printed what it should; if not, says what it did. */
+/** Returns whether the command's output matches the transcript. Prints both if they differ. */
 export function runCommand(file: string, command: Command, harness: Harness): boolean {
   const found = withoutLogLines(outputOf(harness, command));
   const expected = withoutLogLines(command.expected);
@@ -25,7 +25,10 @@ function outputOf(harness: Harness, command: Command): string {
   }
 }
 
-/** What the Go library logs is not a part of what it does. A command that only logged counts as "ok". */
+/**
+ * Removes the Go library's log lines, which Portal does not reproduce. Output that has only log
+ * lines becomes "ok".
+ */
 function withoutLogLines(text: string): string {
   const lines = text.trimEnd().split("\n");
   const kept = lines.filter((line) => !/^ *(DEBUG|INFO|WARN|ERROR) /.test(line));

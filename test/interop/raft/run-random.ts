@@ -1,7 +1,8 @@
-// Runs transcripts that were made at random, and counts each command as one case. Behind a command that
-// differs everything would, so its transcript ends there; the first few are shown.
+// Runs randomly generated transcripts, and counts each command as one case. A transcript stops at
+// its first mismatch, because all later output would differ too. The run stops after a few failing
+// transcripts.
 //
-//   node run-random.js <folder of transcripts>
+//     node run-random.js TRANSCRIPT_DIRECTORY
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,6 +1,6 @@
-// Runs every transcript of a copy of etcd's raft module, and counts each command as one case.
+// Runs every transcript in a copy of etcd's raft module, and counts each command as one case.
 //
-//   node run.js <module folder> [part of a file's name]
+//     node run.js MODULE_DIRECTORY [FILE_NAME_SUBSTRING]
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,14 +1,15 @@
-// Reads data-driven transcripts: a command line, its input, `----`, and what it must print. A blank line
-// ends the expected text, unless `----` stands twice before it; then it ends with two more of them.
+// Parses data-driven test transcripts. Each case has a command line, its input, a `----` line and
+// the expected output. A blank line ends the expected output. If the output starts after two `----`
+// lines, it may contain blank lines and ends with two more.
 
 export interface Argument {
   readonly key: string;
-  /** Of `key=value` and `key=(value, value)`; empty for a bare key. */
+  /** The values of `key=value` or `key=(value, value)`. The list is empty for a bare key. */
   readonly values: readonly string[];
 }
 
 export interface Command {
-  /** Of the command line, from 1. */
+  /** Line number of the command, starting at 1. */
   readonly line: number;
   readonly name: string;
   readonly args: readonly Argument[];
@@ -48,7 +49,7 @@ function readExpected(reader: LineReader): string {
   return lines.join("\n");
 }
 
-/** `name key key=value key=(value, value)`. Values may hold parentheses of their own. */
+/** Parses `name key key=value key=(value, value)`. Values may contain nested parentheses. */
 function parseCommandLine(line: string): { name: string; args: Argument[] } {
   const [name = ""] = line.split(" ", 1);
   const args: Argument[] = [];
@@ -73,7 +74,10 @@ function parseCommandLine(line: string): { name: string; args: Argument[] } {
   return { name, args };
 }
 
-/** The values up to the parenthesis that closes the list, and how much text they took. */
+/**
+ * Parses a list up to its closing parenthesis. Returns the values and the number of characters
+ * consumed.
+ */
 function parseList(text: string): { values: string[]; length: number } {
   const values: string[] = [];
   let value = "";
@@ -95,7 +99,7 @@ function parseList(text: string): { values: string[]; length: number } {
 
 class LineReader {
   readonly #lines: readonly string[];
-  /** Lines read so far, which is the number of the last one. */
+  /** Number of lines read so far, which is also the line number of the last one. */
   position = 0;
 
   constructor(text: string) {
@@ -112,7 +116,7 @@ class LineReader {
     return this.#lines[this.position];
   }
 
-  /** The lines before the first that ends them; that one is read too. */
+  /** Returns the lines before the first one that satisfies `isEnd`, and consumes that one too. */
   until(isEnd: (line: string) => boolean): string[] {
     const lines: string[] = [];
     for (let line = this.next(); line !== undefined && !isEnd(line); line = this.next()) {
@@ -121,7 +125,7 @@ class LineReader {
     return lines;
   }
 
-  /** A line that ends in a backslash goes on in the next one. */
+  /** Joins `first` with the following lines for as long as it ends in a backslash. */
   continued(first: string): string {
     let line = first;
     while (line.endsWith("\\")) line = `${line.slice(0, -1)} ${(this.next() ?? "").trim()}`;

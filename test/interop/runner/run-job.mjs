@@ -1,5 +1,6 @@
-// Runs a suite, or a part of one, in a process group of its own, of which nothing is left afterwards. Tells what it
-// counted, printed and cost. Its output goes to a file in ../.cache/logs, where it can be followed.
+// Runs a suite, or one part of it, in its own process group, and kills that group afterwards.
+// Reports the counts, output and CPU time. The output goes to a file in ../.cache/logs, which can
+// be followed during the run.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { closeSync, mkdirSync, openSync, readFileSync } from "node:fs";
@@ -8,12 +9,20 @@ import { text } from "node:stream/consumers";
 import { root } from "../../../tools/support.mjs";
 
 const logFolder = join(root, "test/interop/.cache/logs");
-/** For a suite that is told to end, to end the groups that it has started itself. */
+/**
+ * Time between SIGTERM and SIGKILL, in which a suite can stop the process groups that it started.
+ */
 const graceMs = 3_000;
-/** Node does not tell the processor time of its children; a shell does. The trap lets it outlast a SIGTERM. */
+/**
+ * A shell wrapper that reports the job's CPU time, which Node does not expose for children. The
+ * trap lets the shell survive SIGTERM.
+ */
 const timed = 'trap : TERM; "$0" "$@" 3>&-; status=$?; times >&3; exit $status';
 
-/** A job that prints no counts, ends badly with none failed, or is ended by `signal` or `limitMs` counts one failure. */
+/**
+ * Runs a job and resolves to its result. A job that reports no failure still counts as one if
+ * nothing passed, if its exit status is not 0, or if `signal` or `limitMs` stopped it.
+ */
 export async function runJob({ name, script, args }, { env, signal, limitMs }) {
   const started = performance.now();
   mkdirSync(logFolder, { recursive: true });
@@ -56,7 +65,7 @@ function countsOf(output, hasEndedWell) {
   return { passed, failed: failed || (hasEndedWell && passed > 0 ? 0 : 1), skipped };
 }
 
-/** The sum of "0m1.50s 0m0.25s ...". */
+/** Returns the total seconds in the output of `times`, such as "0m1.50s 0m0.25s ...". */
 function secondsOf(times) {
   const all = [...times.matchAll(/(\d+)m([\d.]+)s/g)];
   return all.reduce((sum, [, minutes, seconds]) => sum + 60 * Number(minutes) + Number(seconds), 0);
@@ -66,6 +75,6 @@ function signalGroup(child, name) {
   try {
     process.kill(-child.pid, name);
   } catch {
-    // Nothing is left of it.
+    // The process group has already exited.
   }
 }

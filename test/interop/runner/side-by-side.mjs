@@ -1,10 +1,10 @@
-// Decides which jobs run at the same time. Most suites wait for elections, leases and timeouts, so that many fit on
-// one core; a machine that is full would make their judges see timeouts that are nobody's fault.
+// Decides which jobs run concurrently. Most suites spend their time waiting for elections, leases
+// and timeouts, so several fit on one core. An overloaded machine would cause spurious timeouts.
 
 /**
- * Calls `run` for each job, in their order as far as they fit, and resolves when all have ended. The `cores` of the
- * jobs under way add up to `cores` at most, unless one is alone; of those that `hold` the same thing one runs at a
- * time. None begins after `signal`.
+ * Calls `run` for each job that fits, in order, and resolves when all have finished. The `cores` of
+ * the running jobs sum to at most `cores`, unless a job runs alone. Jobs with the same `holds`
+ * value never overlap. No job starts after `signal` is aborted.
  */
 export async function runSideBySide(jobs, { cores, signal }, run) {
   const waiting = new Set(jobs);

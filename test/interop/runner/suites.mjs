@@ -1,5 +1,5 @@
-// Which suites there are, and what each takes of a machine. Every script of the folder above is a suite, whether it
-// has a row here or not; what suites share lies in folders.
+// Lists the suites and their resource needs. Every script in test/interop is a suite, even without
+// an entry here, apart from those in `notSuites`. Shared code belongs in subdirectories.
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../../tools/support.mjs";
@@ -8,19 +8,28 @@ import { hasOwnNetwork } from "../support/own-network.mjs";
 const folder = join(root, "test/interop");
 const notSuites = ["run", "binaries", "packages"];
 
-/** etcd's test programs have fixed ports, which matters unless each can have a network of its own. */
+/**
+ * etcd's test programs use fixed ports, so they exclude each other unless each gets its own network
+ * namespace.
+ */
 const fixedPorts = hasOwnNetwork() ? undefined : "the ports of etcd's tests";
 
 /**
- * In the order in which they begin: the longest first. `cores`: how many it keeps busy on average, as the runner's
- * report tells. `parts`: it is run as so many jobs, each with these cores. `holds`: what it cannot share. `long`: its
- * arguments with --long. `hasPrograms`: see needsPrograms. `alone`: its tests that need the machine to themselves.
+ * Settings by suite, in start order with the longest first:
+ *
+ * - `cores`: the average number of busy cores, taken from the runner's report.
+ * - `parts`: the number of jobs that the suite is split into. Each uses `cores`.
+ * - `holds`: a resource that the suite needs exclusively.
+ * - `long`: the suite's arguments under --long.
+ * - `hasPrograms`: whether the suite runs programs from ../programs.
+ * - `alone`: a pattern for the tests that need an otherwise idle machine.
  */
 const known = {
-  // Alone: it wants 100 answers in a cluster's first second, each within 200 ms, or its history says nothing.
+  // This suite runs alone. Its result is inconclusive unless a cluster answers 100 requests in its
+  // first second, each within 200 ms.
   robustness: { cores: Number.POSITIVE_INFINITY, long: ["--count=3"] },
   common: { cores: 0.5, parts: 2, holds: fixedPorts },
-  // These two give etcdctl 100 ms to start and take its place in a queue.
+  // The two tests in `alone` allow etcdctl only 100 ms to start and join a queue.
   e2e: { cores: 0.5, holds: fixedPorts, long: ["--all"], alone: "^TestCtlV3(Elect|Lock)$" },
   mixed: { cores: 0.3 },
   cli: { cores: 0.7 },
@@ -47,7 +56,7 @@ const known = {
   "raft-transcripts": { holds: ".cache/raft" },
 };
 
-/** The names of all, in the order in which they begin. */
+/** Returns the names of all suites, in start order. */
 export function listSuites() {
   const scripts = readdirSync(folder)
     .filter((file) => file.endsWith(".mjs"))
@@ -56,12 +65,12 @@ export function listSuites() {
   return [...new Set([...Object.keys(known), ...scripts])];
 }
 
-/** Whether it runs programs of ../programs, which have to be built. */
+/** Returns whether a suite needs the programs in ../programs to be built. */
 export function needsPrograms(suite) {
   return known[suite]?.hasPrograms === true;
 }
 
-/** The jobs that a suite is run as. */
+/** Splits a suite into the jobs that run it. */
 export function jobsOf(suite, { isLong }) {
   const { cores = 0.5, parts = 1, holds, long = [], alone } = known[suite] ?? {};
   const job = {

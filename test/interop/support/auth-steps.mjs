@@ -1,6 +1,6 @@
-// Random calls around authentication, from a seed: users, roles and permissions come and go, and keys, transactions
-// and leases are touched by who may and who may not. What stands and who has which token is kept on one side only,
-// as far as it helps to draw calls that have a chance.
+// Generates seeded random calls that exercise authentication. The calls add and remove users, roles
+// and permissions, and access keys, transactions and leases with and without permission. The
+// generator does not model the server. It tracks only passwords, so that enough calls succeed.
 
 const users = ["root", "ada", "bob", "\u{1f511}", ""];
 const roles = ["root", "r1", "r2", "\uffee", ""];
@@ -12,14 +12,17 @@ const bytes = (text) => Buffer.from(text);
 
 export class AuthSteps {
   #random;
-  /** By user; passwords that were given at some time, the last one last. */
+  /** The password that was last set for each user, as a one-element list. */
   #passwords = new Map();
 
   constructor(random) {
     this.#random = random;
   }
 
-  /** What makes authentication possible to turn on, and most calls after it interesting. */
+  /**
+   * Returns the setup calls. They create users and roles with a mix of permissions, and enable
+   * authentication.
+   */
   beginning() {
     const permit = (name, permType, key, rangeEnd = "") => [
       "roleGrantPermission",
@@ -44,7 +47,7 @@ export class AuthSteps {
     return this.#passwords.get(name)?.at(-1) ?? "p";
   }
 
-  /** The next call, as [name of the method, request]. */
+  /** Returns the next call as [method name, request]. */
   next() {
     const random = this.#random;
     const dice = random.next();
@@ -137,7 +140,10 @@ export class AuthSteps {
     ]);
   }
 
-  /** What operators call; what would change the cluster is refused for other reasons when it is permitted. */
+  /**
+   * Returns a maintenance, membership or streaming call. Calls that would change the cluster have
+   * invalid arguments, so they fail even when authorized.
+   */
   #operation() {
     const random = this.#random;
     const nobody = 12_345n;
@@ -220,7 +226,7 @@ export class AuthSteps {
   }
 }
 
-/** Whose replies tell of one server alone. */
+/** Methods whose responses are specific to one server and are not compared. */
 const ownReplies = new Set([
   "memberList",
   "authenticate",
@@ -230,7 +236,9 @@ const ownReplies = new Set([
   "defragment",
 ]);
 
-/** What a call came to, as text in which two servers that do the same say the same. */
+/**
+ * Makes a call and returns its outcome as text, which is identical for servers that behave alike.
+ */
 export async function outcomeOf(client, [name, request], token) {
   try {
     const isStream = name === "watch" || name === "leaseKeepAlive";
@@ -245,7 +253,7 @@ export async function outcomeOf(client, [name, request], token) {
   }
 }
 
-/** What a stream answers to its first request. */
+/** Opens a stream, sends one request and returns the first response. */
 async function firstReply(client, name, request, token) {
   const stream = client.open(name, { token });
   try {
@@ -257,7 +265,10 @@ async function firstReply(client, name, request, token) {
   }
 }
 
-/** Headers inside transactions name the server too. */
+/**
+ * Serializes a response without server-specific fields, which also occur in the nested headers of a
+ * transaction.
+ */
 function textOf(value) {
   return JSON.stringify(value, (key, one) => {
     if (typeof one === "bigint") return `${one}n`;
@@ -265,7 +276,7 @@ function textOf(value) {
     if (one?.type === "Buffer") return Buffer.from(one.data).toString("latin1");
     if (key === "clusterId" || key === "memberId" || key === "raftTerm") return undefined;
     if (key === "TTL") return "some";
-    // In no order.
+    // The keys of a lease are unordered.
     if (key === "keys") return one.map((each) => Buffer.from(each).toString("latin1")).sort();
     return one;
   });

@@ -1,5 +1,6 @@
-// Random etcd commands for the property test, as fast-check arbitraries: mostly sensible, now and then wrong.
-// Revisions are offsets from the beginning of a sequence (`since`), since both servers have a past.
+// fast-check arbitraries that generate etcd commands for the property test. Most commands are valid
+// and a few are not. Revisions are offsets from the start of a sequence (see `since`), because the
+// servers keep the history of earlier sequences.
 import fc from "fast-check";
 
 const keyNames = ["a", "ab", "b", "c", "ca", "\u00ff", "\u0000z"];
@@ -17,7 +18,7 @@ const lease = fc.constantFrom(0n, 0n, 0n, 0n, 0n, 501n, 502n, 999n);
 const rarely = (arbitrary, usual) =>
   fc.oneof({ weight: 6, arbitrary: fc.constant(usual) }, { weight: 1, arbitrary });
 const flag = fc.boolean();
-/** 0: none; otherwise an offset from the sequence's first revision. */
+/** Generates an offset from the sequence's base revision, or undefined for no revision. */
 const since = (weightOfNone) =>
   fc.oneof(
     { weight: weightOfNone, arbitrary: fc.constant(undefined) },
@@ -54,7 +55,7 @@ const put = fc
   .map((request) => ({
     ...request,
     key: bytes(request.key),
-    // With ignore_value a value is an error; usually there is none then.
+    // A value together with ignore_value is an error, so generate that combination only rarely.
     value: bytes(request.ignoreValue && request.value !== "1" ? "" : request.value),
   }));
 
@@ -104,7 +105,11 @@ function txn(depth) {
   });
 }
 
-/** etcd lets a put pass that an endless delete covers, or a nested delete behind it; Portal refuses them as duplicates. */
+/**
+ * Returns whether a transaction has an overlapping put and delete that etcd fails to detect. etcd
+ * misses a put that an open-ended delete covers, and a nested put that a later nested delete
+ * covers. Portal rejects both as duplicate keys.
+ */
 export function hasOverlookedOverlap({ success, failure }) {
   const inner = ({ request }) =>
     request.$case === "requestTxn"
@@ -183,7 +188,9 @@ const revisionFields = new Set([
   "startRevision",
 ]);
 
-/** The request with its offsets made into revisions after `base`. */
+/**
+ * Returns the request with its revision offsets converted to absolute revisions by adding `base`.
+ */
 export function withBase(request, base) {
   if (Buffer.isBuffer(request) || typeof request !== "object" || request === null) return request;
   if (Array.isArray(request)) return request.map((each) => withBase(each, base));
@@ -199,7 +206,10 @@ export function withBase(request, base) {
 
 const answerRevisionFields = new Set(["revision", "createRevision", "modRevision", "hashRevision"]);
 
-/** An answer with revisions as offsets from `base`, and without what must differ between two servers. */
+/**
+ * Returns the response with revisions as offsets from `base`, and without the cluster id, member id
+ * and term.
+ */
 export function normalized(answer, base) {
   if (answer instanceof Uint8Array) return Buffer.from(answer).toString("latin1");
   if (typeof answer !== "object" || answer === null) return answer;

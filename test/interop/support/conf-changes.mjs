@@ -1,12 +1,12 @@
-// Reads from a log folder, as etcd and Portal write it, the entries that change members. Knows the frames
-// and the few fields it needs; checks nothing.
+// Reads the configuration change entries from a WAL directory that etcd or Portal wrote. It decodes
+// only the framing and the fields that it needs, and verifies no checksums.
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 const entryRecord = 2;
 const confChangeEntry = 1;
 
-/** In the order of the log: { index, hex, fields, type, context } of each ConfChange. */
+/** Returns { index, hex, fields, type, context } for each ConfChange entry, in log order. */
 export function confChanges(folder) {
   const changes = [];
   const files = readdirSync(folder).filter((name) => name.endsWith(".wal"));
@@ -43,7 +43,7 @@ function* records(file) {
   }
 }
 
-/** Field number -> value: bigint, or bytes. */
+/** Decodes a protobuf message into an object that maps field numbers to bigints or bytes. */
 function fieldsOf(bytes) {
   const fields = {};
   let at = 0;

@@ -1,5 +1,5 @@
-// What is known of each test of etcd's e2e suite: e2e-list.json, kept by `e2e.mjs --record`, and the page for people
-// that is made of it.
+// Reads and updates e2e-list.json, which records the status of each test in etcd's e2e suite, and
+// generates docs/etcd-e2e.md from it. `e2e.mjs --record` writes both files.
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
@@ -8,22 +8,28 @@ export const pageFile = fileURLToPath(
   new URL("../../../docs/internals/etcd-e2e.md", import.meta.url),
 );
 
-/** Name -> { verdict: "pass" | "skipped" | "n/a" | "open", seconds?, ci?: true, reason? }. */
+/**
+ * Returns an object that maps test names to { verdict: "pass" | "skipped" | "n/a" | "open",
+ * seconds?, ci?: true, reason? }.
+ */
 export function readList() {
   return JSON.parse(readFileSync(listFile, "utf8"));
 }
 
-/** Those that CI runs: it has no time for all. */
+/** Returns the tests that CI runs. The full suite would take too long. */
 export function ciTests(list) {
   return Object.keys(list).filter((name) => list[name].ci === true);
 }
 
-/** Those that Portal can be judged by. */
+/** Returns the tests that apply to Portal. */
 export function applicableTests(list) {
   return Object.keys(list).filter((name) => list[name].verdict !== "n/a");
 }
 
-/** Notes what a run has shown. What failed stays as it was: that is for people to look at. */
+/**
+ * Records the results of a run. A failed test keeps its entry, so that a regression is investigated
+ * instead of recorded.
+ */
 export function recordResults(list, tests) {
   const next = { ...list };
   for (const { verdict, name, seconds } of tests) {
@@ -39,7 +45,7 @@ export function recordResults(list, tests) {
   writeFileSync(pageFile, pageOf(next));
 }
 
-/** The page, with its counts. */
+/** Returns the text of docs/etcd-e2e.md. */
 export function pageOf(list) {
   const entries = Object.entries(list);
   const of = (wanted) => entries.filter(([, { verdict }]) => verdict === wanted);

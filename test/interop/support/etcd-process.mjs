@@ -1,4 +1,5 @@
-// A real etcd on free loopback ports that can be killed and started again, with its data in a folder that goes away with it.
+// Starts a real etcd on free loopback ports, which a test can kill and restart. Stopping it removes
+// its data directory.
 import { startEtcd as startServer } from "../../support/servers.mjs";
 import { binary } from "../binaries.mjs";
 
@@ -14,7 +15,7 @@ export async function startEtcd() {
     },
     async stop() {
       await server.kill();
-      // The folder is the first one's.
+      // The first server created the data directory, and removes it.
       await first.stop();
     },
   };

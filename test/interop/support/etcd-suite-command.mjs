@@ -1,4 +1,4 @@
-// The command line that common.mjs and e2e.mjs share.
+// Implements the command line that common.mjs and e2e.mjs share.
 import { parseArgs } from "node:util";
 import { binary } from "../binaries.mjs";
 import {
@@ -22,12 +22,16 @@ const flags = {
   verbose: { type: "boolean", default: false },
 };
 
-/** Some of etcd's wait without end for what does not come. TestAuthority starts etcdctl 2,000 times and needs minutes. */
+/**
+ * Time limit per test, because some of etcd's tests hang instead of failing. TestAuthority starts
+ * etcdctl 2,000 times and needs minutes.
+ */
 const testLimitMinutes = 8;
 
 /**
- * Reads the command line and runs the suite accordingly; resolves to its top-level tests. `choose(names, options)`
- * narrows what runs when --run does not say it; `moreFlags` are those that only this suite has.
+ * Parses the command line and runs the suite. Resolves to the top-level tests and the options.
+ * Without --run, `choose(names, options)` selects the tests. `moreFlags` defines flags specific to
+ * the suite.
  */
 export async function runSuiteCommand(suite, { env = {}, limitMinutes, choose, moreFlags = {} }) {
   const { values: options } = parseArgs({ options: { ...flags, ...moreFlags } });
@@ -65,15 +69,16 @@ export async function runSuiteCommand(suite, { env = {}, limitMinutes, choose, m
 }
 
 /**
- * What a failed test leaves behind makes others fail or be skipped: they are run by another program. A test that has
- * failed is run once more by itself in the end, since many of etcd's measure time on a machine that others use, too.
+ * Runs the named tests. After a failure, the remaining tests run in a new process, because a failed
+ * test's leftovers can make others fail or skip. Each failed test is retried alone at the end,
+ * because many of etcd's tests are sensitive to machine load.
  */
 async function runEach(names, run) {
   const tests = [];
   for (let left = names; left.length > 0; ) {
     const found = topLevel(await run(patternOf(left)));
     tests.push(...found);
-    // At once, and also if the second try passes.
+    // Print a failure immediately, so that it is visible even if the retry passes.
     for (const { verdict, name, lines } of found) {
       if (verdict === "FAIL")
         console.log([`${name} failed at the first try:`, ...lines].join("\n    "));

@@ -1,6 +1,7 @@
-// Runs a test program that etcd's authors ship (common, e2e, robustness) on bin/etcd or on the real etcd, and reads
-// its verdicts. The programs use fixed ports and start servers in sessions of their own; where that is allowed they
-// get a network and a table of processes of their own, so that nobody else can have the ports and nothing is left.
+// Runs one of etcd's test programs (common, e2e, robustness) against bin/etcd or the real etcd, and
+// parses its verdicts. The programs use fixed ports and start servers in separate sessions. Where
+// permitted, they run in their own network and PID namespaces, which prevents port conflicts and
+// leaked processes.
 import { execFileSync } from "node:child_process";
 import { createWriteStream, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -12,15 +13,16 @@ import { goModuleFolder } from "./go.mjs";
 import { workingNetwork } from "./own-network.mjs";
 
 const interop = dirname(dirname(fileURLToPath(import.meta.url)));
-/** So much of a failed test's last lines is kept, without what the suite says of its own work. */
+/** Number of output lines kept for a failed test. The suite's routine log lines are excluded. */
 const lastLines = 40;
 const lineLength = 600;
 const leftover = /Found leaked goroutine/;
 const routine = /logger\.go:\d+: \S+\s+(INFO|DEBUG)\s|Changing working directory to|^=== NAME/;
 
 /**
- * A folder for one run: programs/ with the three commands, and work/, an empty place beside the suite's fixtures in which
- * a test program runs, since some tests leave files there and Go's own copy is not to be written to.
+ * Creates the temporary directory for one run. `programs` holds links to etcd, etcdctl and etcdutl.
+ * `work` is an empty working directory next to the suite's fixtures, because some tests create
+ * files and Go's module cache is read-only.
  */
 export function prepareFolder(suite, server) {
   const folder = mkdtempSync(join(tmpdir(), `portal-${suite}-`));
@@ -34,7 +36,7 @@ export function prepareFolder(suite, server) {
     join(goModuleFolder("go.etcd.io/etcd/tests/v3", "etcd-tests"), "fixtures"),
     join(folder, "tests/fixtures"),
   );
-  // The one file that a test wants from outside the module, where it lies in etcd's repository.
+  // One test reads this file from the root of etcd's repository, outside the tests module.
   const sample = "etcd.conf.yml.sample";
   symlinkSync(
     join(goModuleFolder("go.etcd.io/etcd/v3", "benchmark"), sample),
@@ -44,7 +46,7 @@ export function prepareFolder(suite, server) {
   return { folder, programs, work, log: join(folder, "output.log"), remove };
 }
 
-/** The names of the top-level tests that match, in the order in which they run. */
+/** Returns the names of the matching top-level tests, in run order. */
 export function listTests(program, { work }, pattern = ".", skipped = undefined) {
   const output = execFileSync(binary(program), [`-test.list=${pattern}`], {
     cwd: work,
@@ -54,23 +56,29 @@ export function listTests(program, { work }, pattern = ".", skipped = undefined)
   return skipped === undefined ? names : names.filter((name) => !new RegExp(skipped).test(name));
 }
 
-/** Those that are the `part`, "2/3" say, of all: every third, so that the parts take about as long. */
+/**
+ * Returns the tests of one part, such as "2/3". Tests are dealt round-robin, so that the parts take
+ * similar time.
+ */
 export function partOf(names, part) {
   const [index, count] = part.split("/").map(Number);
   if (!(index >= 1 && index <= count)) throw new Error(`--part takes I/N, not ${part}`);
   return names.filter((_, position) => position % count === index - 1);
 }
 
-/** A pattern for exactly these top-level tests. */
+/** Returns a pattern that matches exactly these top-level tests. */
 export function patternOf(names) {
   return `^(${names.join("|")})$`;
 }
 
 /**
- * Runs a test program to its end. Resolves to every test and subtest in the order in which they ended: { verdict:
- * PASS | FAIL | SKIP, name, seconds, lines: what a failed top-level test said last }. What cannot be a verdict of a
- * test (a crash, no time left) is one of a test of that name. `limitMs` is for all; a single top-level test may take
- * `testLimitMs`, which has failed then, as has the program. `endsOnFailure`: stops when a top-level test has failed.
+ * Runs a test program, and resolves to every test and subtest in order of completion. Each is {
+ * verdict, name, seconds, lines }, where `verdict` is PASS, FAIL or SKIP and `lines` is the last
+ * output of a failed top-level test. A crash or an overall timeout is reported as a failed test
+ * whose name describes it.
+ *
+ * `limitMs` limits the whole run. A top-level test that exceeds `testLimitMs` fails and stops the
+ * program. With `endsOnFailure`, the program also stops after the first failed top-level test.
  */
 export async function runTests(program, args, options) {
   const { prepared, env = {}, limitMs, testLimitMs = limitMs, endsOnFailure, onLine } = options;
@@ -126,10 +134,10 @@ export async function runTests(program, args, options) {
   return verdicts.found;
 }
 
-/** Reads the output of a test program, line by line. */
+/** Parses the output of a Go test program line by line, and collects the verdicts. */
 class Verdicts {
   found = [];
-  /** The top-level test under way. */
+  /** Name of the top-level test that is running. */
   running = undefined;
   runningSince = 0;
   hasFailed = false;
@@ -148,7 +156,7 @@ class Verdicts {
     if (match) {
       const [, verdict, name, seconds] = match;
       const lines = verdict === "FAIL" && !name.includes("/") ? [...this.#current] : [];
-      // What another test has left behind says nothing of this one.
+      // A skip caused by another test's leaked goroutines is not a result for this test.
       const isUntold = verdict === "SKIP" && this.#current.some((one) => leftover.test(one));
       this.found.push({ verdict, name, seconds: Number(seconds), lines, isUntold });
       if (name !== this.running) return;
@@ -166,7 +174,7 @@ class Verdicts {
   }
 }
 
-/** Those of the tests that are not there only because of a subtest. */
+/** Returns the tests that have no subtests. */
 export function leaves(tests) {
   return tests.filter(({ name }) => !tests.some((other) => other.name.startsWith(`${name}/`)));
 }
@@ -175,7 +183,10 @@ export function topLevel(tests) {
   return tests.filter(({ name }) => !name.includes("/") || name.includes(" "));
 }
 
-/** Prints what did not pass and the counts, and sets the exit status. `showPassed`: prints all. */
+/**
+ * Prints the counts and the tests that did not pass, and sets the exit status. With `showPassed`,
+ * it prints all tests.
+ */
 export function report(tests, { showPassed = false } = {}) {
   const count = (verdict) => tests.filter((test) => test.verdict === verdict).length;
   for (const { verdict, name, seconds, lines, note } of tests) {

@@ -1,10 +1,15 @@
-// What the gateway is asked: every call, the odd spellings that clients in the field use, and what must be refused.
-// Each case is sent to both servers in this order; a body may be made of an earlier answer.
+// The requests that gateway.mjs sends to both servers, in order. They cover every method, the
+// alternative JSON spellings that clients use, and invalid input. A body may be a function of
+// values kept from earlier responses.
 
 const b64 = (text) => Buffer.from(text).toString("base64");
 const big = (length) => Buffer.alloc(length, 0x61).toString("base64");
 
-/** path, body, options: lines, headers, method, also (names to mask), anyText (of messages), name. */
+/**
+ * Each case is [path, body, options]. The options include `name`, `method`, `headers`, `lines`
+ * (response lines to wait for), `also` (extra fields to mask) and `anyText` (ignore error
+ * messages).
+ */
 const kv = [
   ["/v3/kv/put", { key: b64("foo"), value: b64("bar") }],
   ["/v3/kv/put", { key: b64("foo"), value: b64("bar2"), prev_kv: true }],
@@ -484,7 +489,10 @@ const http = [
   ["/", "", { method: "GET" }],
 ];
 
-/** Last: it fills the member. */
+/**
+ * All cases, in the order in which they run. Later cases depend on the state that earlier ones
+ * leave.
+ */
 export const cases = [
   ...kv,
   ...watches,

@@ -1,10 +1,14 @@
-// Asks a JSON gateway over plain node:http, so that headers and bodies go out exactly as a case says, and makes
-// two servers' answers comparable: what differs by nature (ids, ports, terms, sizes) is masked.
+// A JSON gateway client on plain node:http, which sends headers and bodies exactly as a case
+// specifies. It also makes two servers' responses comparable by masking ids, ports, terms and
+// sizes.
 import { request as httpRequest } from "node:http";
 
 const replyMs = 5000;
 
-/** Resolves to { status, headers, text, ended }; with `lines`, as soon as so many have come. */
+/**
+ * Sends a request and resolves to { status, headers, text, ended }. With `lines`, it resolves as
+ * soon as that many lines have arrived.
+ */
 export function ask(endpoint, { method = "POST", path, headers = {}, body = "", lines }) {
   const [host, port] = endpoint.split(":");
   return new Promise((resolve, reject) => {
@@ -58,7 +62,7 @@ const maskedNames = new Set(
   ),
 );
 
-/** What is compared, as text. `also`: further names whose values are masked. */
+/** Formats a response as the text to compare. `also` lists extra fields whose values are masked. */
 export function comparable(
   { status, headers, text, ended },
   { also = [], anyText = false, anyOrder = false } = {},
@@ -84,7 +88,7 @@ function parse(text) {
   }
 }
 
-/** Keys in order: the order of a JSON object's names says nothing. */
+/** Masks the fields in `names`, and sorts object keys because their order is not significant. */
 function mask(value, names, anyText) {
   if (typeof value === "string") return maskText(value);
   if (Array.isArray(value)) return value.map((one) => mask(one, names, anyText));

@@ -1,37 +1,49 @@
-// Calls Go for the modules in ../go. Every build has the same settings, so that a package that several programs
-// import, the standard library above all, is compiled once.
+// Runs the Go toolchain for the modules in ../go. All builds use the same settings, so that shared
+// packages such as the standard library are compiled only once.
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { fail } from "../../../tools/support.mjs";
 
-/** Nobody debugs these programs: what a debugger wants is neither made nor linked. The code is the same. */
+/** The flags omit debug information to save build time. The generated code is unaffected. */
 const buildFlags = ["-mod=readonly", "-trimpath", "-gcflags=all=-dwarf=false", "-ldflags=-s -w"];
-/** The compiler's processes are short: collecting their garbage seldom costs little memory. */
+/**
+ * Compiler processes are short-lived, so infrequent garbage collection saves time and costs little
+ * memory.
+ */
 const settings = { CGO_ENABLED: "0", GOWORK: "off", GOGC: "800", GOMEMLIMIT: "1500MiB" };
 
-/** The folder of one of our modules. */
+/** Returns the directory of a module in ../go. */
 export function goSources(module) {
   return fileURLToPath(new URL(`../go/${module}`, import.meta.url));
 }
 
-/** Builds the package `target` in one of our modules; its tests, if `output` ends in ".test". */
+/**
+ * Builds the package `target` in a module of ../go. If `output` ends in ".test", it builds the
+ * package's tests.
+ */
 export function goBuild(module, target, output, flags = []) {
-  // etcd's `common` comes in several forms; with this tag it is the one that starts servers.
+  // The e2e tag selects the variant of etcd's `common` suite that starts server processes.
   const verb = output.endsWith(".test") ? ["test", "-c", "-vet=off", "-tags=e2e"] : ["build"];
   go(module, [...verb, ...buildFlags, ...flags, "-o", output, target]);
 }
 
-/** Fetches what one of our modules requires. Go makes as many requests at a time as it thinks there are cores. */
+/**
+ * Downloads a module's dependencies. GOMAXPROCS is raised because it limits Go's concurrent
+ * downloads.
+ */
 export function goDownload(module) {
   go(module, ["mod", "download"], { GOMAXPROCS: "16" });
 }
 
-/** The sources of a foreign module, in the version that one of ours pins; fetched when they are not there. */
+/**
+ * Returns the source directory of a third-party module, at the version that `pinnedIn` requires.
+ * Downloads it if necessary.
+ */
 export function goModuleFolder(foreign, pinnedIn) {
   return JSON.parse(go(pinnedIn, ["mod", "download", "-json", foreign])).Dir;
 }
 
-/** Returns what Go prints. Ends the process when it fails. */
+/** Runs Go in a module's directory and returns its stdout. Exits if Go fails. */
 function go(module, args, env = {}) {
   const { error, status, stdout } = spawnSync("go", args, {
     cwd: goSources(module),

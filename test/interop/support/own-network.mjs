@@ -1,10 +1,10 @@
-// A network and a table of processes of its own for a program with fixed ports, where the system allows that: nobody
-// else can have the ports, and nothing is left when it ends.
+// Runs a program with fixed ports in its own network and PID namespaces, where the system permits
+// it. Its ports then cannot conflict, and its child processes die with it.
 import { spawnSync } from "node:child_process";
 
 /**
- * A network of its own: a loopback and, since some tests want an address that is none, a cable with nothing at its
- * end. Then the words that follow are run.
+ * A command prefix that sets up the new namespace's interfaces. Besides loopback, it adds a veth
+ * pair that leads nowhere, because some tests need a non-loopback address.
  */
 const insideNetwork = [
   "sh",
@@ -19,12 +19,18 @@ const ownNetwork = [
   ["unshare", "--net", ...insideNetwork],
 ];
 
-/** Whether several test programs can run at a time. */
+/**
+ * Returns whether network namespaces are available, so that several test programs can run
+ * concurrently.
+ */
 export function hasOwnNetwork() {
   return workingNetwork().length > 0;
 }
 
-/** What has to stand before a command so that it runs in a network of its own; nothing where that is not allowed. */
+/**
+ * Returns the command prefix that runs a program in its own network namespace, or an empty list if
+ * that is not permitted.
+ */
 export function workingNetwork() {
   const works = ([command, ...words]) =>
     spawnSync(command, [...words, "true"], { stdio: "ignore" }).status === 0;

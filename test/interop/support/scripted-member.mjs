@@ -1,5 +1,6 @@
-// A member of an etcd cluster that has Portal's peer network and, instead of a raft core, a few fixed
-// answers: it votes for whoever asks, keeps the entries it gets and says so. It never leads.
+// A cluster member that has Portal's peer transport but scripted responses instead of a Raft core.
+// It votes for any candidate whose log is at least as long as its own, and stores and acknowledges
+// entries. It never campaigns.
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -17,11 +18,11 @@ export class ScriptedMember {
   transport;
   term = 0;
   leader = 0n;
-  /** index -> entry */
+  /** Entries by index. */
   log = new Map();
   lastIndex = 0;
   commit = 0;
-  /** Everything that came, newest last, bounded. */
+  /** The most recently received messages, oldest first. The list is limited to 10,000. */
   received = [];
   unreachable = 0;
   removedNotices = 0;
@@ -31,7 +32,7 @@ export class ScriptedMember {
   #listener;
   #folder = mkdtempSync(join(tmpdir(), "portal-peer-"));
 
-  /** Listens on the port of its URL and reaches the others: [{ id, url }]. */
+  /** Listens on the port of `url`, and connects to `others`, a list of { id, url }. */
   static async start({ id, clusterId, url, others, tls, verbose = false }) {
     const member = new ScriptedMember();
     member.id = id;
@@ -122,7 +123,7 @@ export class ScriptedMember {
     this.send({ type: MessageType.appResp, to: message.from, index: this.lastIndex });
   }
 
-  // ---- the fixed answers
+  // ---- Scripted responses
 
   #answer(message) {
     const { type, from: to, term } = message;

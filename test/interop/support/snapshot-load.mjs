@@ -1,14 +1,16 @@
-// What a snapshot has to carry, put on a server by etcdctl and etcd's client: many keys, large values, old
-// versions, deleted keys, a compaction, leases with keys, users and roles.
+// Writes the test data that snapshots must preserve: many keys, large values, old versions, deleted
+// keys, a compaction, leases with keys, users and roles.
 import { execFileSync } from "node:child_process";
 
-/** Runs etcdctl against a server that has no users yet. */
+/** Runs etcdctl without credentials and returns its output. */
 export function ctl(etcdctl, endpoint, ...args) {
   const options = { encoding: "utf8", maxBuffer: 1 << 26, stdio: ["ignore", "pipe", "pipe"] };
   return execFileSync(etcdctl, [`--endpoints=${endpoint}`, ...args], options);
 }
 
-/** Puts all but the users. `client` is of ../../support/etcd-client.mjs. */
+/**
+ * Writes all test data except users and roles. `client` comes from ../../support/etcd-client.mjs.
+ */
 export async function putLoad(
   client,
   { keys = 3_000, largeBytes = 900_000, firstLease = 501n } = {},
@@ -39,7 +41,10 @@ export async function putLoad(
   }
 }
 
-/** A root user and another with a role; passwords are the names. Authentication stays off. */
+/**
+ * Adds root and a user with a read-only role. Each password is the user's name. Authentication
+ * stays disabled.
+ */
 export function putUsers(etcdctl, endpoint) {
   const run = (...args) => ctl(etcdctl, endpoint, ...args);
   run("role", "add", "reader");

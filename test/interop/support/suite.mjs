@@ -1,6 +1,7 @@
-// Counts what passes and what fails, and says so in the form that the interop runner reads.
+// Counts passed and failed tests, and prints the counts in the format that the interop runner
+// parses.
 
-/** What goes on for so long hangs: no test takes nearly that long, also on a busy machine. */
+/** A test that takes this long is considered hung. No test comes close, even on a busy machine. */
 const limitMs = 120_000;
 
 export class Suite {
@@ -32,7 +33,7 @@ export class Suite {
     }
   }
 
-  /** Prints the counts and ends the process. */
+  /** Prints the counts and exits. */
   finish() {
     console.log(`${this.#passed} passed, ${this.#failed} failed`);
     process.exit(this.#failed > 0 ? 1 : 0);

@@ -1,9 +1,13 @@
-// Waiting for what is to happen instead of for a time: suites run side by side, and any step of one may be late.
+// Polls for a condition. Suites run concurrently and any step may be delayed, so fixed sleeps would
+// be unreliable.
 import { setTimeout as sleep } from "node:timers/promises";
 
 const patienceMs = 30_000;
 
-/** Resolves once `holds()` is or resolves to something true. Rejects, and names `what`, when that does not come. */
+/**
+ * Resolves once `condition()` returns or resolves to a truthy value. After 30 s, rejects with an
+ * error that includes `what`.
+ */
 export async function until(what, holds) {
   const deadline = performance.now() + patienceMs;
   while (!(await holds())) {

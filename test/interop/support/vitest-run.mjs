@@ -1,11 +1,15 @@
-// Tests of `npm test` once more, with something foreign in place of a part: the environment says what.
+// Reruns tests of `npm test` with a third-party component, such as a real etcd, in place of
+// Portal's. Environment variables select the component.
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ensureBuilt } from "../../../tools/build.mjs";
 import { root, run } from "../../../tools/support.mjs";
 
-/** Shows what vitest prints. Resolves to the counts; a run that ends badly without a failed test counts as one. */
+/**
+ * Runs vitest with its output visible, and resolves to the counts. A non-zero exit status without a
+ * failed test counts as one failure.
+ */
 export async function runTests(name, paths, env) {
   ensureBuilt();
   const folder = mkdtempSync(join(tmpdir(), "interop-tests-"));
@@ -13,7 +17,8 @@ export async function runTests(name, paths, env) {
   try {
     const vitest = join(root, "node_modules/vitest/vitest.mjs");
     const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${file}`];
-    // One file at a time: they share the foreign server, and other suites the machine.
+    // Run one file at a time, because the files share one server and other suites share the
+    // machine.
     const args = [vitest, "run", "--mode=compiled", "--maxWorkers=1", ...reporters, ...paths];
     const { status } = await run(process.execPath, args, { env: { ...process.env, ...env } });
     const { numPassedTests: passed, numFailedTests } = JSON.parse(readFileSync(file, "utf8"));
@@ -25,7 +30,7 @@ export async function runTests(name, paths, env) {
   }
 }
 
-/** Prints the sum as the interop suites do, and ends the process. */
+/** Prints the total counts in the interop suites' format, and exits. */
 export function finish(counts) {
   const sum = (name) => counts.reduce((total, one) => total + one[name], 0);
   console.log(`${sum("passed")} passed, ${sum("failed")} failed`);
