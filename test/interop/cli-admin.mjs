@@ -191,7 +191,7 @@ async function untilInLine(endpoint, name, wanted) {
 
 async function locks(server, endpoint) {
   const test = (name, body) => suite.test(`${server}: ${name}`, body);
-  await test("a lock is handed on between etcdctl and us", async () => {
+  await test("a lock passes between etcdctl and Portal's CLI in order", async () => {
     const first = start(binary("etcdctl"), ["lock", "shared"], endpoint);
     await first.says(/^shared\//);
     const second = start(portalPath, ["lock", "shared"], endpoint);
@@ -211,7 +211,7 @@ async function locks(server, endpoint) {
     await fourth.says(/^mine\n$/);
     assert.equal(await fourth.ended, 0);
   });
-  await test("who waits for a lock can leave", async () => {
+  await test("an interrupted waiter leaves the lock's queue", async () => {
     const holder = start(portalPath, ["lock", "held"], endpoint);
     await holder.says(/^held\//);
     const waiting = start(portalPath, ["lock", "held"], endpoint);

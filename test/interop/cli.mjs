@@ -239,7 +239,7 @@ async function ownHabits(server, endpoint) {
   const portal = (args, options) => runTool(portalPath, endpoint, args, options);
   const test = (name, body) => suite.test(`${server}: ${name}`, body);
 
-  await test("variables stand for flags, PORTAL_X before ETCDCTL_X", () => {
+  await test("reads flags from the environment, preferring PORTAL_X to ETCDCTL_X", () => {
     portal(["put", "v", "1"]);
     const run = (env) =>
       spawnSync(portalPath, ["get", "v"], { env: { ...plainEnv, ...env }, timeout: 10_000 });
@@ -252,7 +252,7 @@ async function ownHabits(server, endpoint) {
     assert.equal(run(env).stdout.toString(), "\\x76\n\\x31\n");
   });
 
-  await test("the cluster as a whole", () => {
+  await test("reports cluster status and health", () => {
     const { status, stdout } = portal(["cluster", "status", "-w", "json"]);
     const report = JSON.parse(stdout);
     assert.equal(status, 0);
@@ -268,7 +268,7 @@ async function ownHabits(server, endpoint) {
     assert.equal(nobody.status, 1);
   });
 
-  await test("tables for everything", () => {
+  await test("prints tables with -w table", () => {
     portal(["put", "t", "0"]);
     for (const args of [
       ["get", "--prefix", ""],
@@ -288,7 +288,7 @@ async function ownHabits(server, endpoint) {
     }
   });
 
-  await test("a large range comes whole, in order, through pages", () => {
+  await test("returns all keys of a range that spans several pages", () => {
     for (let start = 0; start < 2_000; start += 100) {
       const puts = Array.from(
         { length: 100 },
@@ -306,7 +306,7 @@ async function ownHabits(server, endpoint) {
     assert.equal(portal(["del", "--prefix", "big/"]).stdout, "2000\n");
   });
 
-  await test("a reader that leaves early is no error", () => {
+  await test("exits quietly when its output pipe is closed early", () => {
     const command = `"${portalPath}" get --prefix '' --endpoints=${endpoint} | head -1`;
     const { stderr, status } = spawnSync("sh", ["-c", command], { env: plainEnv });
     assert.deepEqual([stderr.toString(), status], ["", 0]);
@@ -332,7 +332,7 @@ async function ownHabits(server, endpoint) {
     );
   });
 
-  await test("watch from a line of standard input, and progress", async () => {
+  await test("watch -i reads watch and progress commands from stdin", async () => {
     const child = spawn(portalPath, ["watch", "-i", `--endpoints=${endpoint}`], { env: plainEnv });
     let output = "";
     child.stdout.on("data", (chunk) => {
@@ -355,7 +355,7 @@ async function ownHabits(server, endpoint) {
     assert.equal(code, 3);
   });
 
-  await test("keep-alive goes on until the lease ends", async () => {
+  await test("keep-alive renews a lease until it is revoked", async () => {
     const granted = portal(["lease", "grant", "5"]).stdout;
     const id = /lease (\w+) granted/.exec(granted)[1];
     const child = spawn(portalPath, ["lease", "keep-alive", id, `--endpoints=${endpoint}`], {
@@ -375,7 +375,7 @@ async function ownHabits(server, endpoint) {
     assert.equal(code, 0);
   });
 
-  await test("hints say what to do next", () => {
+  await test("errors include a hint about the next step", () => {
     const nobody = spawnSync(portalPath, ["get", "a", "--endpoints=127.0.0.1:1"], {
       env: plainEnv,
     });

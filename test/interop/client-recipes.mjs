@@ -38,7 +38,7 @@ suite.finish();
 async function locks(test, open, server) {
   const [a, b] = [open(), open()];
 
-  await test("a lock has one holder at a time, in the order of asking", async () => {
+  await test("grants a lock to one holder at a time, in request order", async () => {
     const order = [];
     let inside = 0;
     const work = async (client, i) => {
@@ -60,7 +60,7 @@ async function locks(test, open, server) {
     assert.equal((await a.getAll(prefix("l/"))).count, 0);
   });
 
-  await test("an unlocked lease of one's own ends; a given one stays", async () => {
+  await test("unlocking revokes the lock's own lease but keeps a lease that the caller passed", async () => {
     const before = (await a.leases.list()).ids.length;
     const lease = await a.lease(10);
     const first = await a.lock("own", { lease });
@@ -82,7 +82,7 @@ async function locks(test, open, server) {
     assert.equal((await write()).succeeded, false);
   });
 
-  await test("who stops waiting leaves the line", async () => {
+  await test("an aborted waiter leaves the lock's queue", async () => {
     const lock = await a.lock("left");
     const abort = new AbortController();
     const waiting = b.lock("left", { signal: abort.signal });
@@ -93,7 +93,7 @@ async function locks(test, open, server) {
     await lock.unlock();
   });
 
-  await test("a lease that is lost ends the lock, and the next one has it", async () => {
+  await test("a lock passes to the next waiter when its lease is lost", async () => {
     const lock = await a.lock("lost", { ttlSeconds: 10 });
     const next = b.lock("lost", { ttlSeconds: 10 });
     await untilInLine(a, "lost", 2);
@@ -105,7 +105,7 @@ async function locks(test, open, server) {
     await second.unlock();
   });
 
-  await test("etcd's client and ours wait in one line", async () => {
+  await test("etcd's client and Portal's share one lock queue", async () => {
     const lock = await a.lock("shared", { ttlSeconds: 10 });
     const flag = `--endpoints=${server.endpoint}`;
     const theirs = spawn(binary("etcdctl"), ["lock", "shared", flag], { stdio: "pipe" });
@@ -132,7 +132,7 @@ function untilInLine(client, name, wanted) {
 
 async function elections(test, open) {
   const [a, b, c] = [open(), open(), open()];
-  await test("one leads, says things, and is followed", async () => {
+  await test("an observer sees a leader's proclamations and its successor", async () => {
     const seen = [];
     const watching = (async () => {
       for await (const leader of c.election("e").observe()) {
@@ -159,7 +159,7 @@ async function elections(test, open) {
     await second.resign();
   });
 
-  await test("a leader whose lease is lost is followed", async () => {
+  await test("the next candidate is elected when the leader's lease is lost", async () => {
     const first = await a.election("f").campaign("a", { ttlSeconds: 10 });
     const waiting = b.election("f").campaign("b", { ttlSeconds: 10 });
     await untilInLine(a, "f", 2);
@@ -174,7 +174,7 @@ async function elections(test, open) {
 
 async function users(test, open) {
   const admin = open({ auth: { name: "root", password: "rp" } });
-  await test("users, roles and permissions; credentials before there is authentication", async () => {
+  await test("manages users and roles, and accepts credentials before authentication is enabled", async () => {
     const { auth } = open();
     await auth.userAdd("root", { password: "rp" });
     await auth.roleAdd("root");
@@ -204,7 +204,7 @@ async function users(test, open) {
 
   try {
     const ann = open({ auth: { name: "ann", password: "ap" } });
-    await test("each may what its roles allow", async () => {
+    await test("a user can do only what its roles permit", async () => {
       await ann.put("app/x", "1");
       await assert.rejects(ann.put("config", "1"), (error) => hasReason(error, "permissionDenied"));
       await assert.rejects(ann.auth.roleAdd("mine"), (error) =>
@@ -215,7 +215,7 @@ async function users(test, open) {
       await assert.rejects(wrong.get("app/x"), (error) => hasReason(error, "authFailed"));
     });
 
-    await test("a call as somebody else, by a token", async () => {
+    await test("a per-call token makes the call as another user", async () => {
       const token = await admin.auth.authenticate("ann", "ap");
       assert.equal((await admin.get("app/x", { token }))?.text, "1");
       await assert.rejects(admin.get("y", { token }), (error) =>
@@ -247,7 +247,7 @@ async function users(test, open) {
       watcher.cancel();
     });
 
-    await test("a password that is changed: the old client is told at its next token", async () => {
+    await test("a client with the old password fails to authenticate after a password change", async () => {
       await admin.auth.userChangePassword("ann", "new");
       await assert.rejects(ann.get("app/x"), (error) => hasReason(error, "authFailed"));
       const again = open({ auth: { name: "ann", password: "new" } });
@@ -256,7 +256,7 @@ async function users(test, open) {
   } finally {
     await admin.auth.disable();
   }
-  await test("authentication off again: everybody goes on", async () => {
+  await test("clients with and without credentials work after authentication is disabled", async () => {
     assert.equal((await open().get("app/x"))?.text, "1");
     assert.equal((await admin.get("app/x"))?.text, "1");
   });

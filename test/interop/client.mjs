@@ -49,7 +49,7 @@ async function againstAnyServer(server, endpoint) {
   const test = (name, body) => suite.test(`${server}: ${name}`, () => body(client));
   await client.delete(allKeys);
 
-  await test("put, get, delete with what was there before", async () => {
+  await test("puts, gets and deletes a key, and returns previous values", async () => {
     assert.equal(await client.get("a"), undefined);
     const first = await client.put("a", "1");
     const second = await client.put("a", Buffer.from("2"), { prevKv: true });
@@ -66,7 +66,7 @@ async function againstAnyServer(server, endpoint) {
     assert.deepEqual([gone.deleted, gone.previous[0]?.text], [1, "2"]);
   });
 
-  await test("keys and values are any bytes", async () => {
+  await test("accepts arbitrary bytes as keys and values", async () => {
     const key = Uint8Array.of(0xff, 0x00, 0xfe);
     await client.put(key, Uint8Array.of(0, 1, 255));
     assert.deepEqual([...((await client.get(key))?.value ?? [])], [0, 1, 255]);
@@ -75,7 +75,7 @@ async function againstAnyServer(server, endpoint) {
     await client.delete(allKeys);
   });
 
-  await test("ranges, limits, sorting, counts, bounds", async () => {
+  await test("reads ranges with limits, sorting, counts and revision bounds", async () => {
     for (const [key, value] of [
       ["r/a", "3"],
       ["r/b", "1"],
@@ -100,7 +100,7 @@ async function againstAnyServer(server, endpoint) {
     await client.delete(allKeys);
   });
 
-  await test("large ranges in pages and in a stream", async () => {
+  await test("reads a large range in pages and as a stream", async () => {
     const count = 2_000;
     for (let start = 0; start < count; start += 100) {
       const puts = Array.from({ length: 100 }, (_, index) =>
@@ -123,7 +123,7 @@ async function againstAnyServer(server, endpoint) {
     await client.delete(allKeys);
   });
 
-  await test("transactions, nested, with typed results", async () => {
+  await test("runs nested transactions and returns typed results", async () => {
     const attempt = () =>
       client
         .txn()
@@ -152,7 +152,7 @@ async function againstAnyServer(server, endpoint) {
     );
   });
 
-  await test("errors have reasons", async () => {
+  await test("reports a reason with each error", async () => {
     const now = (await client.put("e", "1")).revision;
     await assert.rejects(client.get("e", { revision: now + 100 }), (error) =>
       hasReason(error, "futureRevision"),
@@ -168,7 +168,7 @@ async function againstAnyServer(server, endpoint) {
     assert.ok(failure instanceof CompactedError && failure instanceof PortalError);
   });
 
-  await test("a watch sees past and present, with what was before", async () => {
+  await test("a watch delivers past and new events with previous values", async () => {
     const { revision } = await client.put("w/a", "1");
     await client.put("w/a", "2");
     const watcher = client.watch(prefix("w/"), { startRevision: revision, prevKv: true });
@@ -185,7 +185,7 @@ async function againstAnyServer(server, endpoint) {
     assert.deepEqual([(await next())[1], (await next())[1]], ["w/b", "w/c"]);
   });
 
-  await test("a hundred watches on one connection, each with its own events", async () => {
+  await test("100 watches on one connection each receive their own events", async () => {
     const watchers = Array.from({ length: 100 }, (_, index) => client.watch(`m/${index}`));
     await Promise.all(watchers.map((watcher) => watcher.ready));
     const firsts = watchers.map(async (watcher) => {
@@ -198,7 +198,7 @@ async function againstAnyServer(server, endpoint) {
     );
   });
 
-  await test("a watch in compacted history fails with where it may start", async () => {
+  await test("a watch from a compacted revision fails with the compaction revision", async () => {
     const { revision } = await client.put("c", "1");
     await client.put("c", "2");
     await client.kv.compact(revision + 1);
@@ -211,7 +211,7 @@ async function againstAnyServer(server, endpoint) {
     assert.equal(failure.compactRevision, revision + 1);
   });
 
-  await test("a slow reader loses nothing", async () => {
+  await test("a slow watch consumer receives every event", async () => {
     const watcher = client.watch("slow", { bufferedEventsMax: 20 });
     await watcher.ready;
     for (let index = 0; index < 300; index++) await client.put("slow", String(index));
@@ -223,7 +223,7 @@ async function againstAnyServer(server, endpoint) {
     }
   });
 
-  await test("progress on request", async () => {
+  await test("a watch reports progress on request", async () => {
     const watcher = client.watch("quiet", { progressNotify: true });
     await watcher.ready;
     const { revision } = await client.put("elsewhere", "1");
@@ -234,7 +234,7 @@ async function againstAnyServer(server, endpoint) {
     assert.ok(value.progress && value.revision >= revision - 1);
   });
 
-  await test("filters and namespaces", async () => {
+  await test("applies watch filters and namespaces", async () => {
     const app = client.namespace("app/");
     const watcher = app.watch(allKeys, { ignore: "puts" });
     await watcher.ready;
@@ -251,7 +251,7 @@ async function againstAnyServer(server, endpoint) {
     assert.equal((await client.get("other"))?.text, "1");
   });
 
-  await test("a lease lives while it is held, and takes its keys along", async () => {
+  await test("keeps a lease alive, and deletes its keys when it is revoked", async () => {
     const lease = await client.lease(1);
     await client.put("l", "1", { lease });
     await sleep(lease.grantedTtlSeconds * 1000 + 1_500);
@@ -264,14 +264,14 @@ async function againstAnyServer(server, endpoint) {
     assert.equal((await client.leases.timeToLive(lease.id)).ttlSeconds, -1);
   });
 
-  await test("a lease that someone else revokes is lost", async () => {
+  await test("reports a lease as lost when it is revoked externally", async () => {
     const lease = await client.lease(2);
     await client.leases.revoke(lease.id);
     const error = await Promise.race([lease.lost, sleep(5_000)]);
     assert.ok(hasReason(error, "leaseLost") && lease.signal.aborted && !lease.held);
   });
 
-  await test("deadlines and signals", async () => {
+  await test("honours deadlines and abort signals", async () => {
     const silent = createServer();
     await new Promise((resolve) => silent.listen(0, "127.0.0.1", resolve));
     const nobody = open({ endpoints: [`127.0.0.1:${silent.address().port}`] });
@@ -284,7 +284,7 @@ async function againstAnyServer(server, endpoint) {
     );
   });
 
-  await test("status, hashes, alarms, members", async () => {
+  await test("reads status, hashes, alarms and members", async () => {
     const status = await client.maintenance.status();
     assert.match(status.version, /^3\.\d+\.\d+$/);
     assert.equal(status.leader, status.header.memberId);

@@ -47,18 +47,18 @@ for (const name of [
   "google-pubsub.mjs",
 ]) {
   await test(`${name} on grpc-js`, () => check(name, [], "grpc-js"));
-  await test(`${name} on the layer`, () => check(name, mapped, "the layer"));
+  await test(`${name} on portal-kv/grpc-js`, () => check(name, mapped, "the layer"));
 }
-await test("ts-proto on both", async () => {
+await test("ts-proto code runs on both libraries", async () => {
   await compile("@grpc/grpc-js");
   await check("ts-proto.mjs", [], "grpc-js");
   await check("ts-proto.mjs", mapped, "the layer");
 });
-await test("ts-proto with the import changed", async () => {
+await test("ts-proto code compiles and runs with portal-kv/grpc-js as its import", async () => {
   await compile("portal-kv/grpc-js");
   await check("ts-proto.mjs", [], "the layer");
 });
-await test("the suite of etcd3 on the layer", async () => {
+await test("the etcd3 suite passes on portal-kv/grpc-js", async () => {
   assert.match(
     await node(...mapped, join(root, "test/interop/etcd3.mjs")),
     / 0 failed\nby the layer\n$/,

@@ -121,7 +121,7 @@ async function testServer(name, address) {
     return JSON.parse(`[${output.trim().replaceAll(/^}\n{$/gm, "},{")}]`);
   };
 
-  await test("list", async () => {
+  await test("lists the services", async () => {
     assert.deepEqual((await grpcurl(address, "list")).trim().split("\n"), services);
   });
   for (const [file, names] of Object.entries(symbols)) {
@@ -155,14 +155,14 @@ async function testServer(name, address) {
     weights: [0.5, 2],
     book: { title: "A", marks: [1, 2], cover: { colour: "red" }, notes: { a: [1, "b"] } },
   };
-  await test("a unary call with every kind of field", async () => {
+  await test("makes a unary call with every kind of field", async () => {
     assert.deepEqual(await call("shop.v1.Orders/Get", order), [order]);
   });
-  await test("a unary call with the fields of an edition", async () => {
+  await test("makes a unary call with a message defined in an editions file", async () => {
     const note = { text: "a", rank: 0, marks: [1, 2], files: { b: "AQI=" }, mood: "MOOD_GOOD" };
     assert.deepEqual(await call("editions.Notes/Get", note), [note]);
   });
-  await test("streams", async () => {
+  await test("makes streaming calls of each kind", async () => {
     const [one, two] = [{ serial: "1" }, { serial: "2" }];
     const ranked = await call("shop.v1.Orders/Watch", { orderId: "a" });
     assert.deepEqual(
@@ -172,7 +172,7 @@ async function testServer(name, address) {
     assert.deepEqual(await call("shop.v1.Orders/Put", one, two), [{ serial: "3" }]);
     assert.deepEqual(await call("shop.v1.Orders/Trade", one, two), [one, two]);
   });
-  await test("health and channelz", async () => {
+  await test("calls the health and channelz services", async () => {
     assert.deepEqual(await call("grpc.health.v1.Health/Check", {}), [{ status: "SERVING" }]);
     const ask = async (method, message = {}) =>
       (await call(`grpc.channelz.v1.Channelz/${method}`, message))[0];
