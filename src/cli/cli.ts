@@ -65,7 +65,7 @@ async function runIn(cli: Cli): Promise<number> {
  * Suggestions for commands known from etcd v2, Redis or Consul. Matching by edit distance would
  * suggest `get` for `set`.
  */
-const commandsByHabit: ReadonlyMap<string, string> = new Map([
+const commandSuggestions: ReadonlyMap<string, string> = new Map([
   ["set", "put"],
   ["rm", "del"],
   ["delete", "del"],
@@ -77,13 +77,13 @@ const commandsByHabit: ReadonlyMap<string, string> = new Map([
 
 function report(cli: Cli, error: unknown): number {
   const { red, dim } = cli.colors(cli.io.stderr);
-  const say = (message: string, hint?: string) => {
+  const printError = (message: string, hint?: string) => {
     // An empty message means that the command has already printed the failure.
     if (message !== "") cli.note(`${red("Error:")} ${spellQuotedCommands(message, cli.name)}`);
     if (hint) cli.note(`${dim("Hint:")} ${cli.spell(hint)}`);
   };
   if (error instanceof CommandError) {
-    say(error.message, error.hint);
+    printError(error.message, error.hint);
     return error.exitCode;
   }
   if (error instanceof CommanderError) {
@@ -92,17 +92,17 @@ function report(cli: Cli, error: unknown): number {
     const [message = "", ...suggestion] = error.message.replace(/^error: /, "").split("\n");
     const dashed = /^unknown option '(-.*)'$/.exec(message);
     const [first = ""] = cli.argv;
-    const meant = message === `unknown command '${first}'` && commandsByHabit.get(first);
+    const meant = message === `unknown command '${first}'` && commandSuggestions.get(first);
     const hint = meant ? `Did you mean ${meant}?` : suggestion.join(" ").replace(/^\(|\)$/g, "");
     const aboutDash = "put '--' before a key or value that starts with '-'";
     const aboutCommand = dashed && hintForCommand(cli.argv, dashed[1] as string);
-    say(
+    printError(
       message,
       aboutCommand || hint || (dashed ? aboutDash : "`portal --help` lists all commands"),
     );
     return ExitCode.error;
   }
-  say(error instanceof Error ? (error.stack ?? error.message) : String(error));
+  printError(error instanceof Error ? (error.stack ?? error.message) : String(error));
   return ExitCode.error;
 }
 

@@ -12,14 +12,14 @@ import { type FlagNames, type GlobalOptions, globalFlagNames } from "./commands/
 import { CommandError, ExitCode } from "./exit-code.ts";
 import { fullDiskHint, noSpaceHint } from "./explain-no-space.ts";
 
-type Finding = "refused" | "silent" | "unknown-host" | "speaks-tls" | "reachable";
+type ProbeResult = "refused" | "silent" | "unknown-host" | "speaks-tls" | "reachable";
 
 const probeMs = 1000;
 /**
  * Matches a connection that the server closed immediately. A Node server rejects a client
  * certificate this way, without a TLS alert.
  */
-const closedAtOnce = /closed before the server's settings|ECONNRESET|EPIPE/;
+const closedImmediately = /closed before the server's settings|ECONNRESET|EPIPE/;
 
 /**
  * Returns the error to show to the user. Anything other than a PortalError is returned unchanged.
@@ -55,15 +55,15 @@ export async function explainFailure(
     }),
   );
   // If any endpoint is reachable, the unreachable ones did not cause the failure.
-  const isAnswered = found.includes(undefined);
-  const first = isAnswered ? undefined : found[0];
-  const mayBeRefused = globals.certFile && closedAtOnce.test(error.message);
+  const isAnyReachable = found.includes(undefined);
+  const first = isAnyReachable ? undefined : found[0];
+  const mayBeRefused = globals.certFile && closedImmediately.test(error.message);
   const hint = mayBeRefused ? aboutTls : hintFor(error, flags);
   return first ?? new CommandError(ExitCode.error, error.message, hint);
 }
 
 function describe(
-  finding: Finding,
+  finding: ProbeResult,
   where: string,
   error: PortalError,
   aboutTls: string,
@@ -95,7 +95,7 @@ function describe(
         `use ${flags.endpoints}${flags.endpoints.startsWith("--") ? "=" : " "}https://${where} ${flags.tls[0]}=<file>`,
       );
     case "reachable":
-      return isTlsTrouble(error)
+      return isTlsError(error)
         ? new CommandError(ExitCode.error, `TLS with ${where} failed: ${error.message}`, aboutTls)
         : undefined;
   }
@@ -155,7 +155,7 @@ function hintFor(error: PortalError, flags: FlagNames): string | undefined {
   }
 }
 
-function isTlsTrouble(error: PortalError): boolean {
+function isTlsError(error: PortalError): boolean {
   return /certificate|self.signed|tls|ssl|altname|handshake|wrong version|packet length/i.test(
     error.message,
   );
@@ -182,7 +182,7 @@ async function tlsHint(
     if (!caFile) return advice;
     return `${caFile} is not this server's CA: it ${await contents(client?.tls?.ca)}; ${advice}`;
   }
-  if (certFile && (/alert/i.test(error.message) || closedAtOnce.test(error.message))) {
+  if (certFile && (/alert/i.test(error.message) || closedImmediately.test(error.message))) {
     return `the server may not accept ${certFile}, which ${await contents(client?.tls?.cert)}: see its log`;
   }
   return `check ${caFlag}, ${certFlag} and ${keyFlag}; https:// in ${flags.endpoints} enables TLS`;
@@ -192,9 +192,9 @@ async function tlsHint(
  * Opens a connection to `endpoint`. If that succeeds and `mayBeTls` is set, it also tries a TLS
  * handshake.
  */
-async function probe(endpoint: Endpoint, mayBeTls: boolean): Promise<Finding> {
+async function probe(endpoint: Endpoint, mayBeTls: boolean): Promise<ProbeResult> {
   const target = endpoint.kind === "unix" ? { path: endpoint.path } : hostAndPort(endpoint);
-  const knock = async (tls?: ConnectionOptions): Promise<Finding> => {
+  const connect = async (tls?: ConnectionOptions): Promise<ProbeResult> => {
     try {
       const signal = AbortSignal.timeout(probeMs);
       (await systemNetwork.connect({ ...target, tls, signal })).destroy();
@@ -205,9 +205,9 @@ async function probe(endpoint: Endpoint, mayBeTls: boolean): Promise<Finding> {
       return code === "ENOTFOUND" || code === "EAI_AGAIN" ? "unknown-host" : "silent";
     }
   };
-  const found = await knock();
+  const found = await connect();
   if (found !== "reachable" || !mayBeTls) return found;
-  const secure = await knock({ rejectUnauthorized: false, ALPNProtocols: ["h2"] });
+  const secure = await connect({ rejectUnauthorized: false, ALPNProtocols: ["h2"] });
   return secure === "reachable" ? "speaks-tls" : "reachable";
 }
 

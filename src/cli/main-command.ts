@@ -2,7 +2,7 @@
 
 import { Command } from "commander";
 import type { Cli } from "./commands/command-run.ts";
-import { addGlobalFlags, commandWordOf } from "./commands/global-options.ts";
+import { addGlobalFlags, commandNameOf } from "./commands/global-options.ts";
 import { servingCommand, servingCommands } from "./serving-commands.ts";
 
 interface Entry {
@@ -11,7 +11,7 @@ interface Entry {
 }
 
 /** All commands, in the order in which the help lists them. */
-const COMMANDS: readonly Entry[] = [
+const commands: readonly Entry[] = [
   ...servingCommands.map((name) => ({
     names: [name],
     register: async (_: Cli, program: Command) => servingCommand(program, name),
@@ -221,8 +221,8 @@ export async function mainCommand(cli: Cli): Promise<Command> {
       },
     });
   // Subcommands inherit the settings above when they are created, so register them afterwards.
-  const wanted = COMMANDS.find(({ names }) => names.includes(commandWordOf(cli.argv)));
-  for (const { register } of wanted ? [wanted] : COMMANDS) {
+  const wanted = commands.find(({ names }) => names.includes(commandNameOf(cli.argv)));
+  for (const { register } of wanted ? [wanted] : commands) {
     await register(cli, program);
   }
   addGlobalFlags(program, { hidden: false });

@@ -5,8 +5,8 @@ import type { Cli } from "./commands/command-run.ts";
 
 const showAfterMs = 1_000;
 const redrawMs = 100;
-const BAR_WIDTH = 24;
-const SPINNER = ["⠋", "⠙", "⠹", "⠸", "⠼", "⠴", "⠦", "⠧", "⠇", "⠏"];
+const barWidth = 24;
+const spinnerFrames = ["⠋", "⠙", "⠹", "⠸", "⠼", "⠴", "⠦", "⠧", "⠇", "⠏"];
 
 export class ProgressBar implements Disposable {
   readonly #cli: Cli;
@@ -68,15 +68,15 @@ export class ProgressBar implements Disposable {
 
   #bar(colors: ReturnType<Cli["colors"]>): string {
     const share = Math.min(1, this.#done / this.#total);
-    const filled = Math.round(share * BAR_WIDTH);
-    const bar = colors.green("█".repeat(filled)) + colors.dim("░".repeat(BAR_WIDTH - filled));
+    const filled = Math.round(share * barWidth);
+    const bar = colors.green("█".repeat(filled)) + colors.dim("░".repeat(barWidth - filled));
     const counts = `${this.#format(this.#done)}/${this.#format(this.#total)}`;
     return `${bar} ${String(Math.floor(share * 100)).padStart(3)}% ${counts}`;
   }
 
   #spin(colors: ReturnType<Cli["colors"]>): string {
-    this.#frame = (this.#frame + 1) % SPINNER.length;
-    return colors.green(SPINNER[this.#frame] as string);
+    this.#frame = (this.#frame + 1) % spinnerFrames.length;
+    return colors.green(spinnerFrames[this.#frame] as string);
   }
 }
 

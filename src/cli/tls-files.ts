@@ -17,14 +17,14 @@ export async function loadTls(
   const isSecure = endpoints.some((endpoint) => /^(https|unixs):/i.test(endpoint));
   if (!isSecure && !caFile && !certFile && !keyFile && !skipVerify) return undefined;
   const tls = await loadTlsFiles({ caFile, certFile, keyFile, skipVerify }, globals.flagNames?.tls);
-  return caFile || skipVerify ? tls : { ...tls, ...(await machineAuthorities()) };
+  return caFile || skipVerify ? tls : { ...tls, ...(await systemAuthorities()) };
 }
 
 /**
  * Adds the system's CA certificates to Node's bundled ones. etcdctl trusts a private CA that is
  * installed on the machine, but Node ignores it by default.
  */
-async function machineAuthorities(): Promise<Pick<TlsOptions, "ca">> {
+async function systemAuthorities(): Promise<Pick<TlsOptions, "ca">> {
   // Respect an explicit trust configuration for Node.
   const { NODE_EXTRA_CA_CERTS, NODE_OPTIONS = "" } = process.env;
   if (NODE_EXTRA_CA_CERTS || /--use-\w+-ca/.test(NODE_OPTIONS)) return {};

@@ -20,13 +20,13 @@ const maxShimBytes = 16 * 1024;
  */
 export function toolName({ path, environment, folder = "." }: Invocation): string {
   if (environment.PORTAL_TOOL) return environment.PORTAL_TOOL;
-  const found = lastingPath(environment).find((one) => realPathOf(join(one, "portal")));
-  if (found !== undefined && leadsTo(join(found, "portal"), path)) return "portal";
+  const found = permanentPathEntries(environment).find((one) => realPathOf(join(one, "portal")));
+  if (found !== undefined && runsExecutable(join(found, "portal"), path)) return "portal";
   // Package managers change to the project directory and put the user's directory in INIT_CWD.
   const here = realPathOf(environment.INIT_CWD ?? folder);
   if (here === undefined) return shellWord(path);
   const installed = join(projectCommands, "portal");
-  if (leadsTo(resolve(here, installed), path)) {
+  if (runsExecutable(resolve(here, installed), path)) {
     // Suggest npx only inside the project. Elsewhere it would download an unrelated package named
     // "portal".
     return environment.npm_command === "exec" ? "npx portal" : installed;
@@ -54,7 +54,7 @@ export function shellWord(word: string): string {
  * Returns the PATH entries without those that a package manager adds for one run, which a new shell
  * will not have.
  */
-function lastingPath({ PATH = "" }: Invocation["environment"]): string[] {
+function permanentPathEntries({ PATH = "" }: Invocation["environment"]): string[] {
   return PATH.split(delimiter).filter((one) => one !== "" && !one.endsWith(projectCommands));
 }
 
@@ -62,7 +62,7 @@ function lastingPath({ PATH = "" }: Invocation["environment"]): string[] {
  * Reports whether `file` runs the executable at `path`, through a symbolic link to it or its .cjs
  * variant, or through a shim script such as pnpm's.
  */
-function leadsTo(file: string, path: string): boolean {
+function runsExecutable(file: string, path: string): boolean {
   try {
     if (realpathSync(file).replace(/\.cjs$/, "") === realpathSync(path)) return true;
     const isShort = statSync(file).size <= maxShimBytes;

@@ -3,6 +3,6 @@
 import { installation } from "../io/installation.ts";
 
 /** The version of the etcd API that Portal implements. */
-export const API_VERSION = "3.7";
+export const apiVersion = "3.7";
 
 export const PORTAL_VERSION: string = JSON.parse(String(installation.read("package.json"))).version;

@@ -19,12 +19,17 @@ import { parseDurationMs } from "../text/duration.ts";
 import { humanBytes } from "../text/human-bytes.ts";
 import { type Chain, chainsOf, endRevision, latestChain, readBackups } from "./chain.ts";
 import { type FullBackup, lastChanges, readFullBackup } from "./full-backup.ts";
-import { BackupError, HistoryGoneError, isIncrement, readIncrement } from "./increment-reader.ts";
+import {
+  BackupError,
+  HistoryCompactedError,
+  isIncrement,
+  readIncrement,
+} from "./increment-reader.ts";
 import {
   fullName,
   type IncrementRequest,
-  type IncrementTaken,
   incrementName,
+  type TakenIncrement,
   takeIncrement,
 } from "./take-increment.ts";
 
@@ -34,42 +39,42 @@ export interface BackupFlags {
 }
 
 /** The backup or revision that an increment continues from. */
-type From = Pick<IncrementRequest, "since" | "previous" | "clusterId" | "samples">;
+type IncrementBase = Pick<IncrementRequest, "since" | "previous" | "clusterId" | "samples">;
 
 interface RoundOptions {
   readonly quiet?: boolean;
   /** The base of the next increment, if the previous round determined it. */
-  readonly from?: From;
+  readonly from?: IncrementBase;
 }
 
 export async function backUp(
   run: CommandRun,
-  words: readonly string[],
+  args: readonly string[],
   flags: BackupFlags,
 ): Promise<void> {
-  const [target] = words;
-  if (target === undefined || words.length > 1) {
+  const [target] = args;
+  if (target === undefined || args.length > 1) {
     throw badArguments(
       "backup needs a directory, or --since and a file",
       "e.g. portal backup ./backups",
     );
   }
-  oneEndpoint(run);
+  requireOneEndpoint(run);
   if (flags.since === undefined) return backUpFolder(run, target, flags);
   if (flags.every !== undefined)
     throw badArguments("--every requires a directory and cannot be combined with --since");
-  const from = await tellBackupErrors(() => predecessor(flags.since as string));
+  const from = await withBackupErrors(() => resolveSince(flags.since as string));
   const folder = await isFolderLike(target);
   const path = (last: number) => (folder ? incrementName(target, from.since, last) : target);
   await increment(run, { ...from, path });
 }
 
-export async function backUpFully(run: CommandRun, words: readonly string[]): Promise<void> {
-  const [target] = words;
-  if (target === undefined || words.length > 1) {
+export async function backUpFull(run: CommandRun, args: readonly string[]): Promise<void> {
+  const [target] = args;
+  if (target === undefined || args.length > 1) {
     throw badArguments("backup full needs an output file or directory");
   }
-  oneEndpoint(run);
+  requireOneEndpoint(run);
   await full(run, target);
 }
 
@@ -92,7 +97,7 @@ async function backUpFolder(run: CommandRun, folder: string, flags: BackupFlags)
   }
   using interruption = onInterrupt();
   const { signal } = interruption;
-  let from: From | undefined;
+  let from: IncrementBase | undefined;
   for (let rounds = 0; !signal.aborted; rounds++) {
     try {
       // Passing the previous round's result avoids rereading the backups.
@@ -115,7 +120,7 @@ async function bringUpToDate(
   run: CommandRun,
   folder: string,
   options: RoundOptions = {},
-): Promise<From | undefined> {
+): Promise<IncrementBase | undefined> {
   const lock = await lockDirectory(folder).catch((error) => {
     if (!(error instanceof StatusError)) throw error;
     throw new CommandError(ExitCode.error, `another backup to ${folder} is in progress`);
@@ -135,8 +140,8 @@ async function addToFolder(
   run: CommandRun,
   folder: string,
   { quiet = false, from: known }: RoundOptions,
-): Promise<From | undefined> {
-  const from = (await stillThere(folder, known)) ?? (await endOfFolder(run, folder));
+): Promise<IncrementBase | undefined> {
+  const from = (await ifStillExists(folder, known)) ?? (await latestBaseIn(run, folder));
   if (from === undefined) {
     await full(run, folder);
     return undefined;
@@ -144,10 +149,10 @@ async function addToFolder(
   const path = (last: number) => incrementName(folder, from.since, last);
   try {
     const taken = await increment(run, { ...from, path }, quiet);
-    return taken === undefined ? from : afterIncrement(taken);
+    return taken === undefined ? from : baseOfIncrement(taken);
   } catch (error) {
     const { cause } = error as Error;
-    if (!(cause instanceof HistoryGoneError)) throw error;
+    if (!(cause instanceof HistoryCompactedError)) throw error;
     run.cli.note(`${cause.message}; starting a new chain with a full backup`);
     await full(run, folder);
     return undefined;
@@ -158,20 +163,23 @@ async function addToFolder(
  * Returns `from` if its file still exists. The directory may have been cleared since the previous
  * round.
  */
-async function stillThere(folder: string, from: From | undefined): Promise<From | undefined> {
+async function ifStillExists(
+  folder: string,
+  from: IncrementBase | undefined,
+): Promise<IncrementBase | undefined> {
   const file = from?.previous?.file;
-  const isThere = file !== undefined && (await systemDisk.exists(join(folder, file)));
-  return isThere ? from : undefined;
+  const exists = file !== undefined && (await systemDisk.exists(join(folder, file)));
+  return exists ? from : undefined;
 }
 
-async function endOfFolder(run: CommandRun, folder: string): Promise<From | undefined> {
+async function latestBaseIn(run: CommandRun, folder: string): Promise<IncrementBase | undefined> {
   const backups = await readBackups(systemDisk, [folder], { verify: false });
   for (const { error } of backups.damaged) run.cli.note(`warning: ${error.message}`);
   const chain = latestChain(chainsOf(backups));
-  return chain && tellBackupErrors(() => endOf(chain));
+  return chain && withBackupErrors(() => baseOfChain(chain));
 }
 
-function afterIncrement({ path, sha256, end, clusterId }: IncrementTaken): From {
+function baseOfIncrement({ path, sha256, end, clusterId }: TakenIncrement): IncrementBase {
   return {
     since: end.revision,
     clusterId,
@@ -185,10 +193,10 @@ async function full(run: CommandRun, target: string): Promise<void> {
   const path = folder ? fullName(target, 0) : target;
   const made = await run
     .withClient((client) => fetchSnapshot(run, client, path))
-    .then(() => tellBackupErrors(() => readFullBackup(systemDisk, path, { verify: false })));
+    .then(() => withBackupErrors(() => readFullBackup(systemDisk, path, { verify: false })));
   const named = folder ? fullName(target, made.revision) : path;
   if (named !== path) await systemDisk.rename(path, named);
-  await sayFull(run, { ...made, path: named });
+  await printFull(run, { ...made, path: named });
 }
 
 /** Takes an increment and prints the result. Resolves to undefined if nothing has changed. */
@@ -196,9 +204,9 @@ async function increment(
   run: CommandRun,
   request: IncrementRequest,
   quiet = false,
-): Promise<IncrementTaken | undefined> {
+): Promise<TakenIncrement | undefined> {
   const taken = await run.withClient((client: Client) =>
-    tellBackupErrors(async () => {
+    withBackupErrors(async () => {
       using bar = new ProgressBar(run.cli, "changes", { sharesTerminal: false });
       return takeIncrement(client, {
         ...request,
@@ -206,12 +214,12 @@ async function increment(
       });
     }),
   );
-  if (taken !== undefined) await sayIncrement(run, taken);
-  else if (!quiet) await sayNothing(run, request.since);
+  if (taken !== undefined) await printIncrement(run, taken);
+  else if (!quiet) await printUnchanged(run, request.since);
   return taken;
 }
 
-async function sayNothing(run: CommandRun, since: number): Promise<void> {
+async function printUnchanged(run: CommandRun, since: number): Promise<void> {
   if (run.globals.writeOut === "json") {
     return run.cli.print(`${goJson({ kind: "none", revision: since })}\n`);
   }
@@ -219,10 +227,10 @@ async function sayNothing(run: CommandRun, since: number): Promise<void> {
 }
 
 /** Resolves the value of --since, which is a backup file or a revision. */
-async function predecessor(text: string): Promise<From> {
-  const isThere = await systemDisk.exists(text);
-  if (!isThere && /^\d+$/.test(text)) return { since: Number(text) };
-  if (!isThere) {
+async function resolveSince(text: string): Promise<IncrementBase> {
+  const exists = await systemDisk.exists(text);
+  if (!exists && /^\d+$/.test(text)) return { since: Number(text) };
+  if (!exists) {
     throw badArguments(`--since: ${text} is neither a backup file nor a revision`);
   }
   if (await isIncrement(systemDisk, text)) {
@@ -235,10 +243,10 @@ async function predecessor(text: string): Promise<From> {
     };
   }
   const full = await readFullBackup(systemDisk, text, { verify: true });
-  return endOf({ full, increments: [] });
+  return baseOfChain({ full, increments: [] });
 }
 
-async function endOf({ full, increments }: Chain): Promise<From> {
+async function baseOfChain({ full, increments }: Chain): Promise<IncrementBase> {
   const last = increments.at(-1);
   const since = endRevision({ full, increments });
   if (last !== undefined) {
@@ -257,7 +265,7 @@ async function endOf({ full, increments }: Chain): Promise<From> {
   };
 }
 
-async function sayFull(run: CommandRun, { path, revision, sizeBytes, sha256 }: FullBackup) {
+async function printFull(run: CommandRun, { path, revision, sizeBytes, sha256 }: FullBackup) {
   if (run.globals.writeOut === "json") {
     return run.cli.print(`${goJson({ kind: "full", file: path, revision, sizeBytes, sha256 })}\n`);
   }
@@ -266,7 +274,7 @@ async function sayFull(run: CommandRun, { path, revision, sizeBytes, sha256 }: F
   );
 }
 
-async function sayIncrement(run: CommandRun, taken: IncrementTaken): Promise<void> {
+async function printIncrement(run: CommandRun, taken: TakenIncrement): Promise<void> {
   const { path, since, sha256, end, sizeBytes } = taken;
   if (run.globals.writeOut === "json") {
     const { revision, changes } = end;
@@ -280,7 +288,7 @@ async function sayIncrement(run: CommandRun, taken: IncrementTaken): Promise<voi
   );
 }
 
-function oneEndpoint(run: CommandRun): void {
+function requireOneEndpoint(run: CommandRun): void {
   const { endpoints } = run.globals;
   if (endpoints.length === 1) return;
   throw badArguments(
@@ -297,17 +305,17 @@ async function isFolderLike(path: string): Promise<boolean> {
 }
 
 /** Runs `act`, and converts a BackupError or a system error into a CommandError. */
-export async function tellBackupErrors<Result>(act: () => Promise<Result>): Promise<Result> {
+export async function withBackupErrors<Result>(act: () => Promise<Result>): Promise<Result> {
   try {
     return await act();
   } catch (error) {
     if (error instanceof BackupError) {
-      const told = new CommandError(ExitCode.error, error.message, error.hint);
-      told.cause = error;
-      throw told;
+      const commandError = new CommandError(ExitCode.error, error.message, error.hint);
+      commandError.cause = error;
+      throw commandError;
     }
-    const isOurs = error instanceof CommandError || error instanceof StatusError;
-    if (!isOurs && error instanceof Error && "code" in error) {
+    const isExpected = error instanceof CommandError || error instanceof StatusError;
+    if (!isExpected && error instanceof Error && "code" in error) {
       throw new CommandError(ExitCode.error, `cannot write the backup: ${error.message}`);
     }
     throw error;

@@ -3,10 +3,10 @@ import { Random } from "../../base/random.ts";
 import { KeyValue } from "../../client/kv/key-value.ts";
 import type { WatchBatch, WatchEvent } from "../../client/watch/watch-event.ts";
 import { MemoryDisk } from "../../io/testing/memory-disk.ts";
-import { type Backups, chainFor, chainsOf, endRevision, knownMoments } from "./chain.ts";
+import { type Backups, chainFor, chainsOf, endRevision, restorePoints } from "./chain.ts";
 import type { FullBackup } from "./full-backup.ts";
 import { decodeRowKey, encodeRowKey } from "./increment-format.ts";
-import { BackupError, type IncrementFacts, readIncrement } from "./increment-reader.ts";
+import { BackupError, type IncrementInfo, readIncrement } from "./increment-reader.ts";
 import { IncrementWriter, MissingHistoryError } from "./increment-writer.ts";
 
 function event(revision: number, key: string, value?: string): WatchEvent {
@@ -139,7 +139,7 @@ describe("chains", () => {
     previous: string | undefined,
     since: number,
     revision: number,
-  ): IncrementFacts => ({
+  ): IncrementInfo => ({
     path: `${sha256}.inc`,
     header: {
       format: 1,
@@ -154,7 +154,7 @@ describe("chains", () => {
     sha256,
     sizeBytes: 1,
   });
-  const backups = (...all: (FullBackup | IncrementFacts)[]): Backups => ({
+  const backups = (...all: (FullBackup | IncrementInfo)[]): Backups => ({
     fulls: all.filter((each) => "compactRevision" in each),
     increments: all.filter((each) => "header" in each),
     damaged: [],
@@ -203,7 +203,7 @@ describe("chains", () => {
 
   test("list the time and revision of each backup", () => {
     const [chain] = chainsOf(backups(full("f", 10), increment("a", "f", 10, 20)));
-    expect(knownMoments(chain as never)).toEqual([
+    expect(restorePoints(chain as never)).toEqual([
       { time: "2026-01-01T00:00:00Z", revision: 10 },
       { time: "2026-01-01T00:01:20Z", revision: 20 },
     ]);

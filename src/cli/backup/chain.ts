@@ -6,29 +6,24 @@ import { join } from "node:path";
 import { isDirectory } from "../../io/disk/directory-access.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { type FullBackup, readFullBackup } from "./full-backup.ts";
-import {
-  BackupError,
-  type IncrementFacts,
-  isIncrement,
-  readIncrement,
-} from "./increment-reader.ts";
+import { BackupError, type IncrementInfo, isIncrement, readIncrement } from "./increment-reader.ts";
 
-export const FULL_SUFFIX = ".db";
-export const INCREMENT_SUFFIX = ".inc";
+export const fullSuffix = ".db";
+export const incrementSuffix = ".inc";
 
 export interface Backups {
   readonly fulls: readonly FullBackup[];
-  readonly increments: readonly IncrementFacts[];
+  readonly increments: readonly IncrementInfo[];
   readonly damaged: readonly { readonly path: string; readonly error: BackupError }[];
 }
 
 export interface Chain {
   readonly full: FullBackup;
-  readonly increments: readonly IncrementFacts[];
+  readonly increments: readonly IncrementInfo[];
 }
 
 /** A point in time at which the store's revision is known. */
-export interface KnownMoment {
+export interface RestorePoint {
   readonly time: string;
   readonly revision: number;
 }
@@ -44,7 +39,7 @@ export async function readBackups(
   options: { readonly verify: boolean },
 ): Promise<Backups> {
   const fulls: FullBackup[] = [];
-  const increments: IncrementFacts[] = [];
+  const increments: IncrementInfo[] = [];
   const damaged: { path: string; error: BackupError }[] = [];
   for (const path of await filesOf(disk, paths)) {
     try {
@@ -66,7 +61,7 @@ async function filesOf(disk: Disk, paths: readonly string[]): Promise<string[]> 
       continue;
     }
     const names = (await disk.list(path)).filter(
-      (name) => name.endsWith(FULL_SUFFIX) || name.endsWith(INCREMENT_SUFFIX),
+      (name) => name.endsWith(fullSuffix) || name.endsWith(incrementSuffix),
     );
     files.push(...names.map((name) => join(path, name)));
   }
@@ -80,37 +75,37 @@ async function filesOf(disk: Disk, paths: readonly string[]): Promise<string[]> 
 export function chainsOf(backups: Backups): Chain[] {
   return backups.fulls.map((full) => ({
     full,
-    increments: longest(full.sha256, full.revision, backups.increments),
+    increments: longestBranch(full.sha256, full.revision, backups.increments),
   }));
 }
 
-function longest(
+function longestBranch(
   sha256: string,
   revision: number,
-  all: readonly IncrementFacts[],
-): readonly IncrementFacts[] {
-  let best: readonly IncrementFacts[] = [];
+  all: readonly IncrementInfo[],
+): readonly IncrementInfo[] {
+  let best: readonly IncrementInfo[] = [];
   for (const next of all) {
     const { since, previous } = next.header;
     const follows = previous ? previous.sha256 === sha256 : since === revision;
     // The recursion terminates because every accepted increment advances the revision.
     if (!follows || since !== revision || next.end.revision <= since) continue;
-    const rest = [next, ...longest(next.sha256, next.end.revision, all)];
-    if (lastOf(rest) > lastOf(best)) best = rest;
+    const rest = [next, ...longestBranch(next.sha256, next.end.revision, all)];
+    if (lastRevisionOf(rest) > lastRevisionOf(best)) best = rest;
   }
   return best;
 }
 
-function lastOf(increments: readonly IncrementFacts[]): number {
+function lastRevisionOf(increments: readonly IncrementInfo[]): number {
   return increments.at(-1)?.end.revision ?? 0;
 }
 
 export function endRevision({ full, increments }: Chain): number {
-  return Math.max(full.revision, lastOf(increments));
+  return Math.max(full.revision, lastRevisionOf(increments));
 }
 
 /** Returns the time and revision of each backup in the chain, earliest first. */
-export function knownMoments({ full, increments }: Chain): KnownMoment[] {
+export function restorePoints({ full, increments }: Chain): RestorePoint[] {
   const fullTime = increments[0]?.header.previous?.time ?? full.time;
   return [
     { time: fullTime, revision: full.revision },
@@ -130,13 +125,13 @@ export function latestChain(chains: readonly Chain[]): Chain | undefined {
 /** Returns a chain that can restore `revision`, with as few increments as possible. */
 export function chainFor(chains: readonly Chain[], revision: number): Chain | undefined {
   // The first revision of a store is 1.
-  const able = chains.filter(
+  const candidates = chains.filter(
     (chain) =>
       Math.max(1, chain.full.compactRevision) <= revision && endRevision(chain) >= revision,
   );
-  const before = able.filter(({ full }) => full.revision <= revision);
+  const before = candidates.filter(({ full }) => full.revision <= revision);
   const byRevision = (a: Chain, b: Chain) => b.full.revision - a.full.revision;
-  const [chosen] = before.length > 0 ? before.sort(byRevision) : able;
+  const [chosen] = before.length > 0 ? before.sort(byRevision) : candidates;
   if (chosen === undefined) return undefined;
   const increments = chosen.increments.filter(({ header }) => header.since < revision);
   return { full: chosen.full, increments };

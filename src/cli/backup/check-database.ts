@@ -9,7 +9,7 @@ import type { BboltFile, Entries } from "../../store/storage/bbolt/bbolt-file.ts
 import { Permission, Role, User } from "../../wire/generated/auth.ts";
 import { Lease } from "../../wire/generated/lease.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
-import { onDatabase } from "./full-backup.ts";
+import { withDatabase } from "./full-backup.ts";
 import { decodeRowKey } from "./increment-format.ts";
 import { BackupError } from "./increment-reader.ts";
 
@@ -49,7 +49,7 @@ interface KeyState {
 const keyMaps = 256;
 
 export function checkDatabase(disk: Disk, path: string): Promise<DatabaseReport> {
-  return onDatabase(disk, path, (file) => new DatabaseCheck(path, file).run());
+  return withDatabase(disk, path, (file) => new DatabaseCheck(path, file).run());
 }
 
 class DatabaseCheck {
@@ -69,9 +69,9 @@ class DatabaseCheck {
 
   async run(): Promise<DatabaseReport> {
     const { pages, freePages, records } = await this.#file.check();
-    this.#compactRevision = await this.#compaction();
-    for await (const batch of this.#file.scan(Bucket.key)) this.#history(batch);
-    const leases = await this.#leases();
+    this.#compactRevision = await this.#readCompactRevision();
+    for await (const batch of this.#file.scan(Bucket.key)) this.#checkHistory(batch);
+    const leases = await this.#readLeaseIds();
     const users = await this.#decodeAll(Bucket.authUsers, (bytes) => User.decode(bytes));
     const roles = await this.#decodeAll(Bucket.authRoles, (bytes) => {
       for (const permission of Role.decode(bytes).keyPermission) Permission.encode(permission);
@@ -100,7 +100,7 @@ class DatabaseCheck {
     };
   }
 
-  async #compaction(): Promise<number> {
+  async #readCompactRevision(): Promise<number> {
     let revision = 0;
     for (const name of [MetaRow.scheduledCompaction, MetaRow.finishedCompaction]) {
       const row = await this.#file.get(Bucket.meta, Buffer.from(name));
@@ -109,7 +109,7 @@ class DatabaseCheck {
     return revision;
   }
 
-  #history({ bytes, bounds, count }: Entries): void {
+  #checkHistory({ bytes, bounds, count }: Entries): void {
     for (let i = 0; i < 3 * count; i += 3) {
       const [start, keyEnd, end] = [bounds[i], bounds[i + 1], bounds[i + 2]] as [
         number,
@@ -129,11 +129,17 @@ class DatabaseCheck {
       this.#sub = at.sub;
       this.#changes += 1;
       if (keyEnd === end) continue; // An empty row marks a bumped revision.
-      this.#change(bytes, keyEnd, end, at.isTombstone, where);
+      this.#checkChange(bytes, keyEnd, end, at.isTombstone, where);
     }
   }
 
-  #change(bytes: Buffer, start: number, end: number, isTombstone: boolean, where: string): void {
+  #checkChange(
+    bytes: Buffer,
+    start: number,
+    end: number,
+    isTombstone: boolean,
+    where: string,
+  ): void {
     const kv = this.#read(bytes, start, end, where);
     if (kv.keyEnd === kv.keyStart) throw this.#damaged(`${where} has no key`);
     const name = bytes.latin1Slice(kv.keyStart, kv.keyEnd);
@@ -168,7 +174,7 @@ class DatabaseCheck {
     }
   }
 
-  async #leases(): Promise<Set<bigint>> {
+  async #readLeaseIds(): Promise<Set<bigint>> {
     const ids = new Set<bigint>();
     await this.#eachRow(Bucket.lease, (key, value) => {
       if (key.length !== 8) throw new StatusError(15, "the lease row's key is not 8 bytes long");
@@ -189,12 +195,12 @@ class DatabaseCheck {
     return rows;
   }
 
-  async #eachRow(bucket: string, take: (key: Buffer, value: Buffer) => void): Promise<void> {
+  async #eachRow(bucket: string, visit: (key: Buffer, value: Buffer) => void): Promise<void> {
     for await (const batch of this.#file.scan(bucket)) {
       for (let i = 0; i < batch.count; i++) {
         const key = Buffer.from(batch.key(i));
         try {
-          take(key, Buffer.from(batch.value(i)));
+          visit(key, Buffer.from(batch.value(i)));
         } catch {
           throw this.#damaged(
             `cannot decode row ${key.toString("hex").slice(0, 40)} in bucket "${bucket}"`,

@@ -42,7 +42,7 @@ export interface Sample {
   readonly value: Buffer | undefined;
 }
 
-const SAMPLE_REVISIONS = 100;
+const sampleRevisions = 100;
 const maxSamples = 8;
 
 /**
@@ -64,12 +64,16 @@ export async function readFullBackup(
     );
   }
   const sha256 = await storedHash(disk, path);
-  return onDatabase(disk, path, async (file) => {
+  return withDatabase(disk, path, async (file) => {
     if (options.verify) await verifyFileHash(disk, path, false);
     const rows = revisionOfKey(await file.lastKey(Bucket.key));
     checkStartRevision(rows);
-    const scheduled = await mark(file, MetaRow.scheduledCompaction);
-    const compactRevision = Math.max(scheduled, await mark(file, MetaRow.finishedCompaction), 0);
+    const scheduled = await readRevisionRow(file, MetaRow.scheduledCompaction);
+    const compactRevision = Math.max(
+      scheduled,
+      await readRevisionRow(file, MetaRow.finishedCompaction),
+      0,
+    );
     const authRevision = await file.get(Bucket.auth, Buffer.from("authRevision"));
     const { mtime, size } = await stat(path);
     return {
@@ -89,10 +93,10 @@ export async function readFullBackup(
  * identify a server poorly because an unrelated server lacks the key too.
  */
 export async function lastChanges(disk: Disk, path: string, revision: number): Promise<Sample[]> {
-  return onDatabase(disk, path, async (file) => {
-    const places = await lastPlaces(file, Math.max(0, revision - SAMPLE_REVISIONS + 1));
-    const written = places.filter(({ at }) => !at.isTombstone);
-    const chosen = (written.length > 0 ? written : places).slice(-maxSamples);
+  return withDatabase(disk, path, async (file) => {
+    const rowKeys = await lastRowKeys(file, Math.max(0, revision - sampleRevisions + 1));
+    const written = rowKeys.filter(({ at }) => !at.isTombstone);
+    const chosen = (written.length > 0 ? written : rowKeys).slice(-maxSamples);
     const samples: Sample[] = [];
     for (const { key, at } of chosen) {
       const row = at.isTombstone ? undefined : await file.get(Bucket.key, encodeRowKey(at));
@@ -104,11 +108,11 @@ export async function lastChanges(disk: Disk, path: string, revision: number): P
 }
 
 /** Returns the last row key of each key that changed at or after `revision`, in revision order. */
-async function lastPlaces(
+async function lastRowKeys(
   file: BboltFile,
   revision: number,
 ): Promise<{ readonly key: Buffer; readonly at: RowKey }[]> {
-  const places = new Map<string, RowKey>();
+  const rowKeys = new Map<string, RowKey>();
   const view = new KeyValueView();
   for await (const { bytes, bounds, count } of file.scan(Bucket.key, encodeRevision(revision))) {
     for (let i = 0; i < 3 * count; i += 3) {
@@ -118,11 +122,11 @@ async function lastPlaces(
       // A row without a key marks a bumped revision.
       if (at === undefined || kv.keyEnd === kv.keyStart) continue;
       const key = bytes.latin1Slice(kv.keyStart, kv.keyEnd);
-      places.delete(key);
-      places.set(key, at);
+      rowKeys.delete(key);
+      rowKeys.set(key, at);
     }
   }
-  return Array.from(places, ([key, at]) => ({ key: Buffer.from(key, "latin1"), at }));
+  return Array.from(rowKeys, ([key, at]) => ({ key: Buffer.from(key, "latin1"), at }));
 }
 
 function storedValue(row: Buffer): Buffer {
@@ -131,7 +135,7 @@ function storedValue(row: Buffer): Buffer {
 }
 
 /** Opens the database, calls `use` and closes it. A StatusError is rethrown as a BackupError. */
-export async function onDatabase<Result>(
+export async function withDatabase<Result>(
   disk: Disk,
   path: string,
   use: (file: BboltFile) => Promise<Result>,
@@ -148,7 +152,7 @@ export async function onDatabase<Result>(
   }
 }
 
-async function mark(file: BboltFile, name: string): Promise<number> {
+async function readRevisionRow(file: BboltFile, name: string): Promise<number> {
   const row = await file.get(Bucket.meta, Buffer.from(name));
   return row === undefined ? -1 : decodeRevision(row, name);
 }

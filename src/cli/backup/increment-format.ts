@@ -23,7 +23,7 @@ import { updateCrc32c } from "../../base/encoding/crc32c.ts";
 import type { WatchEvent } from "../../client/watch/watch-event.ts";
 import { KeyValue as WireKeyValue } from "../../wire/generated/kv.ts";
 
-export const MAGIC = Buffer.from("PTLINC1\n");
+export const incrementMagic = Buffer.from("PTLINC1\n");
 export const blockHeaderBytes = 9;
 export const sha256Bytes = 32;
 /**
@@ -35,8 +35,8 @@ export const maxBlockBytes = 64 * 1024 * 1024;
 export const BlockKind = { header: 1, rows: 2, leases: 3, end: 4 } as const;
 
 const rowKeyBytes = 17;
-const UNDERSCORE = 0x5f;
-const TOMBSTONE_MARK = 0x74;
+const underscore = 0x5f;
+const tombstoneMark = 0x74;
 
 /** The backup that an increment continues from. */
 export interface Predecessor {
@@ -81,9 +81,9 @@ export interface RowKey {
 }
 
 export function encodeRowKey({ main, sub, isTombstone }: RowKey): Buffer {
-  const key = Buffer.alloc(rowKeyBytes + (isTombstone ? 1 : 0), TOMBSTONE_MARK);
+  const key = Buffer.alloc(rowKeyBytes + (isTombstone ? 1 : 0), tombstoneMark);
   writeUint64(key, 0, main);
-  key[8] = UNDERSCORE;
+  key[8] = underscore;
   writeUint64(key, 9, sub);
   return key;
 }
@@ -93,8 +93,8 @@ export function decodeRowKey(bytes: Buffer, start: number, end: number): RowKey 
   const length = end - start;
   const isTombstone = length === rowKeyBytes + 1;
   if (length !== rowKeyBytes && !isTombstone) return undefined;
-  if (bytes[start + 8] !== UNDERSCORE) return undefined;
-  if (isTombstone && bytes[end - 1] !== TOMBSTONE_MARK) return undefined;
+  if (bytes[start + 8] !== underscore) return undefined;
+  if (isTombstone && bytes[end - 1] !== tombstoneMark) return undefined;
   const main = readUint64(bytes, start);
   const sub = readUint64(bytes, start + 9);
   if (!Number.isSafeInteger(main) || !Number.isSafeInteger(sub)) return undefined;

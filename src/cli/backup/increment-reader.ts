@@ -13,7 +13,7 @@ import {
   decodeRowKey,
   type IncrementEnd,
   type IncrementHeader,
-  MAGIC,
+  incrementMagic,
   maxBlockBytes,
   type RowKey,
   sha256Bytes,
@@ -33,7 +33,7 @@ export class BackupError extends Error {
 /**
  * The server has compacted history that no backup contains, so the next backup must be a full one.
  */
-export class HistoryGoneError extends BackupError {
+export class HistoryCompactedError extends BackupError {
   override readonly name = "HistoryGoneError";
 }
 
@@ -47,7 +47,7 @@ export interface IncrementRow {
   readonly valueEnd: number;
 }
 
-export interface IncrementFacts {
+export interface IncrementInfo {
   readonly path: string;
   readonly header: IncrementHeader;
   readonly leases: readonly BackupLease[];
@@ -63,9 +63,9 @@ export interface IncrementFacts {
 export async function isIncrement(disk: Disk, path: string): Promise<boolean> {
   const file = await openBackup(disk, path);
   try {
-    const head = Buffer.alloc(MAGIC.length);
+    const head = Buffer.alloc(incrementMagic.length);
     const count = await file.read(head, 0);
-    return count === MAGIC.length && head.equals(MAGIC);
+    return count === incrementMagic.length && head.equals(incrementMagic);
   } finally {
     await file.close();
   }
@@ -79,7 +79,7 @@ export async function readIncrement(
   disk: Disk,
   path: string,
   onRow: (row: IncrementRow) => void | Promise<void> = () => {},
-): Promise<IncrementFacts> {
+): Promise<IncrementInfo> {
   const file = await openBackup(disk, path);
   try {
     return await new IncrementReader(path, file, onRow).read();
@@ -115,12 +115,12 @@ class IncrementReader {
     this.#onRow = onRow;
   }
 
-  async read(): Promise<IncrementFacts> {
+  async read(): Promise<IncrementInfo> {
     const sizeBytes = await this.#file.size();
-    const magic = await this.#bytes(0, MAGIC.length);
-    if (!magic.equals(MAGIC))
+    const magic = await this.#bytes(0, incrementMagic.length);
+    if (!magic.equals(incrementMagic))
       throw this.#damaged(0, "the file does not start with an increment's magic bytes");
-    let position = MAGIC.length;
+    let position = incrementMagic.length;
     const blocksEnd = sizeBytes - sha256Bytes;
     while (this.#end === undefined) {
       if (position + blockHeaderBytes > blocksEnd)
@@ -137,10 +137,10 @@ class IncrementReader {
     const { revision, changes } = this.#end;
     const last = this.#changes === 0 ? header.since : this.#main;
     if (last !== revision || changes !== this.#changes) {
-      const said = `the end block records revision ${revision} and ${changes} changes`;
+      const recorded = `the end block records revision ${revision} and ${changes} changes`;
       throw this.#damaged(
         position,
-        `${said}, but the file has ${this.#changes} changes up to revision ${last}`,
+        `${recorded}, but the file has ${this.#changes} changes up to revision ${last}`,
       );
     }
     return {
@@ -167,11 +167,11 @@ class IncrementReader {
     if (blockCrc(covered, 0, covered.length) !== head.readUInt32LE(4)) {
       throw this.#damaged(position, "a block's checksum does not match");
     }
-    await this.#take(kind, payload, position);
+    await this.#parseBlock(kind, payload, position);
     return start + length;
   }
 
-  async #take(kind: number, payload: Buffer, position: number): Promise<void> {
+  async #parseBlock(kind: number, payload: Buffer, position: number): Promise<void> {
     if ((this.#header === undefined) !== (kind === BlockKind.header)) {
       throw this.#damaged(position, "the header block is missing or repeated");
     }
@@ -184,7 +184,7 @@ class IncrementReader {
         return;
       }
       case BlockKind.rows:
-        return this.#takeRows(payload, position);
+        return this.#parseRows(payload, position);
       case BlockKind.leases:
         this.#leases = this.#json<BackupLease[]>(payload, position);
         return;
@@ -196,7 +196,7 @@ class IncrementReader {
     }
   }
 
-  async #takeRows(bytes: Buffer, position: number): Promise<void> {
+  async #parseRows(bytes: Buffer, position: number): Promise<void> {
     for (let at = 0; at < bytes.length; ) {
       const keyStart = at + 1;
       const keyEnd = keyStart + (bytes[at] as number);
@@ -230,8 +230,8 @@ class IncrementReader {
 
   #checkValue(key: RowKey, bytes: Buffer, start: number, end: number, position: number): void {
     const kv = this.#view.read(bytes, start, end);
-    const isSound = kv.keyEnd > kv.keyStart && (key.isTombstone || kv.modRevision === key.main);
-    if (!isSound)
+    const isValid = kv.keyEnd > kv.keyStart && (key.isTombstone || kv.modRevision === key.main);
+    if (!isValid)
       throw this.#damaged(
         position,
         `the row for revision ${key.main} has no key or a different revision`,

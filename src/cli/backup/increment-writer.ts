@@ -15,7 +15,7 @@ import {
   encodeEvent,
   type IncrementEnd,
   type IncrementHeader,
-  MAGIC,
+  incrementMagic,
 } from "./increment-format.ts";
 
 export class IncrementWriter {
@@ -43,7 +43,7 @@ export class IncrementWriter {
     await disk.remove(partOf(path));
     const file = await disk.open(partOf(path), "create-exclusive");
     const writer = new IncrementWriter(disk, path, file, header.since);
-    await writer.#write(MAGIC);
+    await writer.#write(incrementMagic);
     await writer.#block(BlockKind.header, Buffer.from(JSON.stringify(header)));
     return writer;
   }

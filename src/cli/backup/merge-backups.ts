@@ -12,7 +12,7 @@ import { type BboltBucket, BboltWriter } from "../../store/storage/bbolt/bbolt-w
 import { Lease } from "../../wire/generated/lease.ts";
 import { KeyValueView } from "../../wire/key-value.ts";
 import type { Chain } from "./chain.ts";
-import { onDatabase } from "./full-backup.ts";
+import { withDatabase } from "./full-backup.ts";
 import { decodeRowKey } from "./increment-format.ts";
 import { BackupError, readIncrement } from "./increment-reader.ts";
 
@@ -51,7 +51,7 @@ export interface MergeRequest {
  */
 export async function mergeBackups(disk: Disk, request: MergeRequest): Promise<MergedBackup> {
   const { chain, path } = request;
-  return onDatabase(disk, chain.full.path, async (file) => {
+  return withDatabase(disk, chain.full.path, async (file) => {
     // Verify the input first, because the new hash of the result would hide any corruption in it.
     await verifyFileHash(disk, chain.full.path, false);
     await disk.remove(path);
@@ -117,7 +117,7 @@ class Merge {
         const at = decodeRowKey(bytes, start, keyEnd);
         if (at === undefined) throw new BackupError(`${this.#request.chain.full.path} is damaged`);
         if (at.main > revision) return;
-        this.#noteLease(bytes, keyEnd, end, at.isTombstone);
+        this.#trackLease(bytes, keyEnd, end, at.isTombstone);
         this.#changes += 1;
         if (!bucket.addRange(bytes, start, keyEnd, bytes, keyEnd, end))
           await this.#writer.drained();
@@ -131,7 +131,7 @@ class Merge {
     return readIncrement(this.#disk, path, async (row) => {
       const { at, bytes, keyStart, keyEnd, valueStart, valueEnd } = row;
       if (at.main > revision) return;
-      this.#noteLease(bytes, valueStart, valueEnd, at.isTombstone);
+      this.#trackLease(bytes, valueStart, valueEnd, at.isTombstone);
       this.#changes += 1;
       onProgress?.(this.#changes);
       if (!bucket.addRange(bytes, keyStart, keyEnd, bytes, valueStart, valueEnd)) {
@@ -140,7 +140,7 @@ class Merge {
     });
   }
 
-  #noteLease(bytes: Buffer, start: number, end: number, isTombstone: boolean): void {
+  #trackLease(bytes: Buffer, start: number, end: number, isTombstone: boolean): void {
     const { keyStart, keyEnd, lease } = this.#view.read(bytes, start, end);
     if (lease === 0n && this.#leaseOfKey.size === 0) return;
     const key = bytes.latin1Slice(keyStart, keyEnd);
@@ -151,23 +151,25 @@ class Merge {
   /** Writes the lease bucket. Returns the number of leases that no backup recorded. */
   async #writeLeases(): Promise<number> {
     const { increments } = this.#request.chain;
-    const ofFull = new Map<bigint, Buffer>();
+    const fullBackupLeases = new Map<bigint, Buffer>();
     for await (const batch of this.#file.scan(Bucket.lease)) {
       for (let i = 0; i < batch.count; i++) {
-        ofFull.set(batch.key(i).readBigInt64BE(0), Buffer.from(batch.value(i)));
+        fullBackupLeases.set(batch.key(i).readBigInt64BE(0), Buffer.from(batch.value(i)));
       }
     }
-    const noted = increments.map(
+    const recorded = increments.map(
       ({ leases }) =>
         new Map(
           leases.map(({ id, ttlSeconds }) => [signed(id), encodeLease(signed(id), ttlSeconds)]),
         ),
     );
-    const rows = new Map(noted.at(-1) ?? ofFull);
+    const rows = new Map(recorded.at(-1) ?? fullBackupLeases);
     let unknown = 0;
     for (const id of new Set(this.#leaseOfKey.values())) {
       if (rows.has(id)) continue;
-      const earlier = [...noted.map((list) => list.get(id)), ofFull.get(id)].find((row) => row);
+      const earlier = [...recorded.map((list) => list.get(id)), fullBackupLeases.get(id)].find(
+        (row) => row,
+      );
       if (earlier === undefined) unknown += 1;
       rows.set(id, earlier ?? encodeLease(id, unknownLeaseTtlSeconds));
     }

@@ -12,16 +12,16 @@ import {
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { goJson } from "../output/go-json.ts";
 import { ProgressBar } from "../progress-bar.ts";
-import { tellBackupErrors } from "./backup-run.ts";
+import { withBackupErrors } from "./backup-run.ts";
 import {
   type Backups,
   type Chain,
   chainFor,
   chainsOf,
   endRevision,
-  knownMoments,
   latestChain,
   readBackups,
+  restorePoints,
 } from "./chain.ts";
 import { type MergedBackup, mergeBackups, unknownLeaseTtlSeconds } from "./merge-backups.ts";
 
@@ -30,7 +30,7 @@ export interface ChainRestoreFlags extends RestoreFlags {
   readonly snapshot?: string;
 }
 
-interface Goal {
+interface RestoreTarget {
   readonly chain: Chain;
   readonly revision: number;
   /** The time of the selected backup. It is set only if --to was a time. */
@@ -39,10 +39,10 @@ interface Goal {
 
 export async function restoreBackups(
   run: CommandRun,
-  words: readonly string[],
+  args: readonly string[],
   flags: ChainRestoreFlags,
 ): Promise<void> {
-  if (words.length === 0) {
+  if (args.length === 0) {
     throw badArguments(
       "restore needs a backup directory or backup files",
       "e.g. portal restore ./backups --data-dir ./restored",
@@ -57,33 +57,33 @@ export async function restoreBackups(
       "pass them when you restore that snapshot",
     );
   }
-  const goal = await tellBackupErrors(async () => {
-    const backups = await readBackups(systemDisk, words, { verify: false });
+  const target = await withBackupErrors(async () => {
+    const backups = await readBackups(systemDisk, args, { verify: false });
     for (const { error } of backups.damaged) run.cli.note(`warning: ${error.message}`);
-    if (flags.to === undefined) refuseLess(backups);
-    return chooseGoal(backups, flags.to);
+    if (flags.to === undefined) requireCompleteChain(backups);
+    return chooseTarget(backups, flags.to);
   });
   const { snapshot } = flags;
   if (snapshot !== undefined) {
     if (await systemDisk.exists(snapshot)) throw badArguments(`${snapshot} already exists`);
-    const merged = await merge(run, goal, snapshot);
-    return say(run, goal, merged, { snapshot });
+    const merged = await merge(run, target, snapshot);
+    return printResult(run, target, merged, { snapshot });
   }
   const options = restoreOptions(flags);
   let merged: MergedBackup | undefined;
   const member = await restoreFile(run, options, async (scratchFolder) => {
     const path = join(scratchFolder, "snapshot");
-    merged = await tellBackupErrors(() => mergeBackups(systemDisk, { ...goal, path }));
+    merged = await withBackupErrors(() => mergeBackups(systemDisk, { ...target, path }));
     return path;
   });
-  await say(run, goal, merged as MergedBackup, { dataDir: options.dataDir, ...member });
+  await printResult(run, target, merged as MergedBackup, { dataDir: options.dataDir, ...member });
 }
 
 /**
  * Throws if a backup is damaged or orphaned. Without --to the user expects the latest state, so the
  * restore must not silently stop earlier.
  */
-function refuseLess(backups: Backups): void {
+function requireCompleteChain(backups: Backups): void {
   const chains = chainsOf(backups);
   const used = new Set(chains.flatMap(({ increments }) => increments));
   const lost = backups.increments.filter((increment) => !used.has(increment)).length;
@@ -97,7 +97,7 @@ function refuseLess(backups: Backups): void {
   );
 }
 
-function chooseGoal(backups: Backups, to: string | undefined): Goal {
+function chooseTarget(backups: Backups, to: string | undefined): RestoreTarget {
   const chains = chainsOf(backups);
   const latest = latestChain(chains);
   if (latest === undefined) {
@@ -107,8 +107,8 @@ function chooseGoal(backups: Backups, to: string | undefined): Goal {
       "increments need the full backup that starts their chain; for a stopped member's data directory, use `portal snapshot restore`",
     );
   }
-  if (to === undefined) return goalAt(chains, endRevision(latest));
-  if (/^\d+$/.test(to)) return goalAt(chains, Number(to));
+  if (to === undefined) return targetAt(chains, endRevision(latest));
+  if (/^\d+$/.test(to)) return targetAt(chains, Number(to));
   const wanted = Date.parse(to);
   if (Number.isNaN(wanted)) {
     throw badArguments(
@@ -116,10 +116,10 @@ function chooseGoal(backups: Backups, to: string | undefined): Goal {
       "write a time like 2026-11-21T10:30:00Z",
     );
   }
-  return goalAtTime(chains, wanted);
+  return targetAtTime(chains, wanted);
 }
 
-function goalAt(chains: readonly Chain[], revision: number): Goal {
+function targetAt(chains: readonly Chain[], revision: number): RestoreTarget {
   const chain = chainFor(chains, revision);
   if (chain !== undefined) return { chain, revision };
   const ranges = chains.map(
@@ -133,22 +133,22 @@ function goalAt(chains: readonly Chain[], revision: number): Goal {
 }
 
 /** Selects the latest backup that was taken at or before `timeMs`. */
-function goalAtTime(chains: readonly Chain[], timeMs: number): Goal {
-  const moments = chains.flatMap((chain) => knownMoments(chain));
-  moments.sort((a, b) => Date.parse(a.time) - Date.parse(b.time));
-  const moment = moments.filter(({ time }) => Date.parse(time) <= timeMs).at(-1);
-  if (moment !== undefined) return { ...goalAt(chains, moment.revision), time: moment.time };
+function targetAtTime(chains: readonly Chain[], timeMs: number): RestoreTarget {
+  const points = chains.flatMap((chain) => restorePoints(chain));
+  points.sort((a, b) => Date.parse(a.time) - Date.parse(b.time));
+  const point = points.filter(({ time }) => Date.parse(time) <= timeMs).at(-1);
+  if (point !== undefined) return { ...targetAt(chains, point.revision), time: point.time };
   throw new CommandError(
     ExitCode.error,
     `the backups begin after ${new Date(timeMs).toISOString()}`,
-    `the earliest backup was taken at ${moments[0]?.time}`,
+    `the earliest backup was taken at ${points[0]?.time}`,
   );
 }
 
-async function merge(run: CommandRun, goal: Goal, path: string): Promise<MergedBackup> {
-  return tellBackupErrors(async () => {
+async function merge(run: CommandRun, target: RestoreTarget, path: string): Promise<MergedBackup> {
+  return withBackupErrors(async () => {
     using bar = new ProgressBar(run.cli, "changes", { sharesTerminal: false });
-    const { chain, revision } = goal;
+    const { chain, revision } = target;
     return mergeBackups(systemDisk, {
       chain,
       revision,
@@ -158,15 +158,15 @@ async function merge(run: CommandRun, goal: Goal, path: string): Promise<MergedB
   });
 }
 
-type Made =
+type RestoreOutput =
   | { readonly snapshot: string }
   | { readonly dataDir: string; readonly memberId: bigint; readonly clusterId: bigint };
 
-async function say(
+async function printResult(
   run: CommandRun,
-  { chain, revision, time }: Goal,
+  { chain, revision, time }: RestoreTarget,
   merged: MergedBackup,
-  made: Made,
+  output: RestoreOutput,
 ): Promise<void> {
   const { unknownLeases, authIsOlder, changes } = merged;
   if (authIsOlder) {
@@ -181,13 +181,13 @@ async function say(
   }
   if (run.globals.writeOut === "json") {
     const ids =
-      "dataDir" in made
+      "dataDir" in output
         ? {
-            dataDir: made.dataDir,
-            memberId: made.memberId.toString(16),
-            clusterId: made.clusterId.toString(16),
+            dataDir: output.dataDir,
+            memberId: output.memberId.toString(16),
+            clusterId: output.clusterId.toString(16),
           }
-        : made;
+        : output;
     return run.cli.print(
       `${goJson({ revision, ...(time !== undefined && { time }), changes, unknownLeases, authIsOlder, ...ids })}\n`,
     );
@@ -198,11 +198,11 @@ async function say(
   const from = `${chain.full.path}${increments}`;
   const asOf = time === undefined ? "" : ` (as of ${time})`;
   const lines = [`The store at revision ${revision}${asOf}, from ${from}`];
-  if ("snapshot" in made) lines.push(`Snapshot saved at ${made.snapshot}`);
+  if ("snapshot" in output) lines.push(`Snapshot saved at ${output.snapshot}`);
   else {
     lines.push(
-      `Restored to ${made.dataDir}`,
-      `Member ${made.memberId.toString(16)} of cluster ${made.clusterId.toString(16)}`,
+      `Restored to ${output.dataDir}`,
+      `Member ${output.memberId.toString(16)} of cluster ${output.clusterId.toString(16)}`,
     );
   }
   await run.cli.print(lines.map((line) => `${line}\n`).join(""));

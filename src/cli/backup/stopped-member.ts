@@ -93,8 +93,8 @@ export async function snapshotStoppedMember(
         throw new StatusError(Status.NOT_FOUND, `Cannot read ${source}: it holds no data.`);
       }
       const snapshot = store.snapshot();
-      const parts = { snapshot, disk: diskWithoutSync(disk), path, clock };
-      await snapshotWriters[format](parts).finally(() => snapshot.close());
+      const dependencies = { snapshot, disk: diskWithoutSync(disk), path, clock };
+      await snapshotWriters[format](dependencies).finally(() => snapshot.close());
       await appendHash(disk, path);
       return { path, uncommittedEntries };
     } finally {

@@ -9,7 +9,7 @@ import { allKeys } from "../../client/kv/key-range.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import type { Sample } from "./full-backup.ts";
 import type { BackupLease, IncrementEnd, Predecessor } from "./increment-format.ts";
-import { BackupError, HistoryGoneError } from "./increment-reader.ts";
+import { BackupError, HistoryCompactedError } from "./increment-reader.ts";
 import { IncrementWriter, MissingHistoryError } from "./increment-writer.ts";
 
 export interface IncrementRequest {
@@ -24,7 +24,7 @@ export interface IncrementRequest {
   readonly onProgress?: (revision: number, lastRevision: number) => void;
 }
 
-export interface IncrementTaken {
+export interface TakenIncrement {
   readonly path: string;
   readonly since: number;
   readonly clusterId: string;
@@ -33,9 +33,9 @@ export interface IncrementTaken {
   readonly sizeBytes: number;
 }
 
-const LEASES_AT_ONCE = 32;
-const patienceMs = 15_000;
-const FULL_HINT = "start a new chain with a full backup: portal backup full <file>";
+const leaseLookupConcurrency = 32;
+const reconnectTimeoutMs = 15_000;
+const fullBackupHint = "start a new chain with a full backup: portal backup full <file>";
 
 /**
  * Takes an increment, or resolves to undefined if nothing has changed. Rejects with a BackupError
@@ -45,7 +45,7 @@ export async function takeIncrement(
   client: Client,
   request: IncrementRequest,
   disk: Disk = systemDisk,
-): Promise<IncrementTaken | undefined> {
+): Promise<TakenIncrement | undefined> {
   const { since } = request;
   // A linearizable read returns the cluster's current revision.
   const { header } = await client.kv.count(allKeys);
@@ -55,7 +55,7 @@ export async function takeIncrement(
   await checkSameStore(client, request, last, clusterId);
   if (last === since) return undefined;
   const { authRevision } = await client.auth.status();
-  const leases = await livingLeases(client);
+  const leases = await activeLeases(client);
   const path = request.path(last);
   const { previous } = request;
   await disk.makeFolder(dirname(path));
@@ -71,7 +71,7 @@ export async function takeIncrement(
     return { path, since, clusterId, sha256, end, sizeBytes: writer.sizeBytes };
   } catch (error) {
     await writer.abort();
-    throw explained(error, since);
+    throw toBackupError(error, since);
   }
 }
 
@@ -81,24 +81,24 @@ async function copyChanges(
   { since, onProgress }: IncrementRequest,
   last: number,
 ): Promise<void> {
-  const patience = new Patience();
+  const reconnect = new ReconnectTimeout();
   const watcher = client.watch(allKeys, {
     startRevision: since + 1,
-    signal: patience.signal,
-    onInterrupted: (error) => patience.start(error),
+    signal: reconnect.signal,
+    onInterrupted: (error) => reconnect.start(error),
   });
   try {
     for await (const batch of watcher.batches()) {
-      patience.end();
+      reconnect.end();
       await writer.add(batch, last);
       onProgress?.(writer.revision - since, last - since);
       if (batch.revision >= last) break;
     }
   } catch (error) {
     // If the reconnect timed out, report the connection error instead of the abort.
-    throw patience.reason ?? error;
+    throw reconnect.reason ?? error;
   } finally {
-    patience.end();
+    reconnect.end();
   }
   if (writer.revision !== last) throw new MissingHistoryError(writer.revision + 1, last);
 }
@@ -107,7 +107,7 @@ async function copyChanges(
  * Aborts the watch if it stays disconnected for too long. Otherwise the client would try to
  * reconnect forever.
  */
-class Patience {
+class ReconnectTimeout {
   readonly #abort = new AbortController();
   #timer: NodeJS.Timeout | undefined;
 
@@ -120,7 +120,7 @@ class Patience {
   }
 
   start(error: unknown): void {
-    this.#timer ??= setTimeout(() => this.#abort.abort(error), patienceMs);
+    this.#timer ??= setTimeout(() => this.#abort.abort(error), reconnectTimeoutMs);
   }
 
   end(): void {
@@ -139,26 +139,26 @@ async function checkSameStore(
   if (clusterId !== undefined && clusterId !== foundClusterId) {
     throw new BackupError(
       `the server does not match ${before}: its cluster ID is ${foundClusterId}, not ${clusterId}`,
-      `check --endpoints, or ${FULL_HINT}`,
+      `check --endpoints, or ${fullBackupHint}`,
     );
   }
   if (last < since) {
     throw new BackupError(
       `the server is at revision ${last}, but ${before} ends at revision ${since}: it is a different server or was restored`,
-      `check --endpoints, or ${FULL_HINT}`,
+      `check --endpoints, or ${fullBackupHint}`,
     );
   }
   for (const sample of samples ?? []) {
-    if (!(await isThere(client, sample, since))) {
+    if (!(await matchesSample(client, sample, since))) {
       throw new BackupError(
         `the server does not match ${before}: key ${JSON.stringify(sample.key.toString())} differs at revision ${since}`,
-        `check --endpoints, or ${FULL_HINT}`,
+        `check --endpoints, or ${fullBackupHint}`,
       );
     }
   }
 }
 
-async function isThere(client: Client, sample: Sample, since: number): Promise<boolean> {
+async function matchesSample(client: Client, sample: Sample, since: number): Promise<boolean> {
   try {
     const found = await client.get(sample.key, { revision: since });
     if (sample.value === undefined) return found === undefined;
@@ -170,11 +170,11 @@ async function isThere(client: Client, sample: Sample, since: number): Promise<b
   }
 }
 
-async function livingLeases(client: Client): Promise<BackupLease[]> {
+async function activeLeases(client: Client): Promise<BackupLease[]> {
   const { ids } = await client.leases.list();
   const leases: BackupLease[] = [];
-  for (let at = 0; at < ids.length; at += LEASES_AT_ONCE) {
-    const some = ids.slice(at, at + LEASES_AT_ONCE);
+  for (let at = 0; at < ids.length; at += leaseLookupConcurrency) {
+    const some = ids.slice(at, at + leaseLookupConcurrency);
     const found = await Promise.all(some.map((id) => client.leases.timeToLive(id)));
     for (const { id, ttlMs, grantedTtlMs } of found) {
       if (ttlMs < 0) continue; // The lease ended after it was listed.
@@ -184,17 +184,17 @@ async function livingLeases(client: Client): Promise<BackupLease[]> {
   return leases;
 }
 
-function explained(error: unknown, since: number): unknown {
+function toBackupError(error: unknown, since: number): unknown {
   if (error instanceof CompactedError) {
     const from = error.compactRevision;
     const gone = from > 0 ? `revisions ${since + 1} to ${from - 1}` : `changes after ${since}`;
-    return new HistoryGoneError(
+    return new HistoryCompactedError(
       `the server has compacted ${gone}, which no backup contains`,
-      `${FULL_HINT}; then take increments more often than the server compacts`,
+      `${fullBackupHint}; then take increments more often than the server compacts`,
     );
   }
   if (error instanceof MissingHistoryError) {
-    return new BackupError(`the server's history has a gap: ${error.message}`, FULL_HINT);
+    return new BackupError(`the server's history has a gap: ${error.message}`, fullBackupHint);
   }
   return error;
 }

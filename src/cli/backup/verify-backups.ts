@@ -13,18 +13,18 @@ import { checkDatabase } from "./check-database.ts";
 import type { FullBackup } from "./full-backup.ts";
 import { BackupError } from "./increment-reader.ts";
 
-export async function verifyBackups(run: CommandRun, words: readonly string[]): Promise<void> {
-  if (words.length === 0) {
+export async function verifyBackups(run: CommandRun, args: readonly string[]): Promise<void> {
+  if (args.length === 0) {
     throw badArguments("backup verify needs a backup directory or backup files");
   }
-  const backups = await withSpinner(run.cli, "reading", readAndCheck(words));
+  const backups = await withSpinner(run.cli, "reading", readAndCheck(args));
   const chains = chainsOf(backups);
   const inChains = new Set(chains.flatMap(({ increments }) => increments));
   const strays = backups.increments.filter((increment) => !inChains.has(increment));
   if (run.globals.writeOut === "json") {
     await run.cli.print(`${goJson(asJson(chains, strays, backups))}\n`);
   } else {
-    for (const chain of chains) await sayChain(run, chain);
+    for (const chain of chains) await printChain(run, chain);
     for (const { path, header } of strays) {
       const after = header.previous?.file ?? `revision ${header.since}`;
       await run.cli.print(`${path}  unusable: its predecessor, ${after}, is missing\n`);
@@ -59,7 +59,7 @@ async function readAndCheck(paths: readonly string[]): Promise<Backups> {
   return { ...backups, fulls, damaged };
 }
 
-async function sayChain(run: CommandRun, chain: Chain): Promise<void> {
+async function printChain(run: CommandRun, chain: Chain): Promise<void> {
   const { full, increments } = chain;
   const { green } = run.cli.colors(run.cli.io.stdout);
   const lines = [

@@ -11,12 +11,12 @@ import { goJson } from "../output/go-json.ts";
 import { ProgressBar } from "../progress-bar.ts";
 import { loadTls } from "../tls-files.ts";
 import {
-  CallTimes,
+  CallStats,
   type CheckFlags,
   cleanUp,
   type LoadSize,
   loadSize,
-  refuseUsedPrefix,
+  requireEmptyPrefix,
   withConnections,
 } from "./check-load.ts";
 
@@ -25,7 +25,7 @@ interface Load {
   readonly clients: number;
 }
 
-const LOADS: Readonly<Record<LoadSize, Load>> = {
+const loads: Readonly<Record<LoadSize, Load>> = {
   s: { pairs: 10_000, clients: 50 },
   m: { pairs: 100_000, clients: 200 },
   l: { pairs: 1_000_000, clients: 500 },
@@ -33,19 +33,19 @@ const LOADS: Readonly<Record<LoadSize, Load>> = {
 };
 
 const pairBytes = 1_024;
-const METRIC = "process_resident_memory_bytes";
+const memoryMetric = "process_resident_memory_bytes";
 
 export async function checkDatascale(
   run: CommandRun,
-  words: readonly string[],
+  args: readonly string[],
   flags: CheckFlags,
 ): Promise<void> {
-  if (words.length > 0) throw badArguments("check datascale takes no arguments");
-  const load = LOADS[loadSize(flags.load)];
+  if (args.length > 0) throw badArguments("check datascale takes no arguments");
+  const load = loads[loadSize(flags.load)];
   const isJson = run.globals.writeOut === "json";
   const { times, before, after } = await withConnections(run, load.clients, async (connections) => {
     const [client] = connections as [Client];
-    await refuseUsedPrefix(run, client, flags.prefix);
+    await requireEmptyPrefix(run, client, flags.prefix);
     const before = await memoryOf(run, "before the put operations");
     const { pairs, clients } = load;
     if (!isJson) {
@@ -65,8 +65,8 @@ export async function checkDatascale(
   const usedMb = ((after - before) / (1024 * 1024)).toFixed(2);
   const passed = times.errors.size === 0;
   if (isJson) {
-    const facts = { passed, pairs: times.count, memoryMb: Number(usedMb) };
-    await run.cli.print(`${goJson(facts)}\n`);
+    const summary = { passed, pairs: times.count, memoryMb: Number(usedMb) };
+    await run.cli.print(`${goJson(summary)}\n`);
   } else if (passed) {
     await run.cli.print(`PASS: Approximate system memory used : ${usedMb} MB.\n`);
   } else {
@@ -81,12 +81,12 @@ async function writeAll(
   { pairs, clients }: Load,
   prefix: string,
   signal: AbortSignal,
-): Promise<CallTimes> {
+): Promise<CallStats> {
   using bar = new ProgressBar(run.cli, "pairs", { sharesTerminal: false });
   const start = Buffer.from(prefix);
   const rest = Buffer.alloc(pairBytes / 2 - 8);
   const value = Buffer.alloc(pairBytes / 2);
-  const times = new CallTimes();
+  const times = new CallStats();
   let started = 0;
   const worker = async (client: Client) => {
     while (started < pairs && !signal.aborted) {
@@ -110,12 +110,12 @@ async function writeAll(
 async function memoryOf(run: CommandRun, when: string): Promise<number> {
   const [endpoint = ""] = run.globals.endpoints;
   const text = await metricsOf(run, endpoint).catch(() => "");
-  const line = text.split("\n").find((each) => each.startsWith(`${METRIC} `));
-  const bytes = Number(line?.slice(METRIC.length + 1));
+  const line = text.split("\n").find((each) => each.startsWith(`${memoryMetric} `));
+  const bytes = Number(line?.slice(memoryMetric.length + 1));
   if (bytes > 0) return bytes;
   throw new CommandError(
     ExitCode.error,
-    `FAIL: Could not read ${METRIC} ${when}.`,
+    `FAIL: Could not read ${memoryMetric} ${when}.`,
     `${endpoint} must serve /metrics; see the server's --listen-metrics-urls`,
   );
 }

@@ -15,7 +15,7 @@ export interface CheckFlags {
 
 export type LoadSize = "s" | "m" | "l" | "xl";
 
-const SIZES: Readonly<Record<string, LoadSize>> = {
+const loadSizes: Readonly<Record<string, LoadSize>> = {
   s: "s",
   small: "s",
   m: "m",
@@ -32,7 +32,7 @@ const SIZES: Readonly<Record<string, LoadSize>> = {
 const maxConnections = 50;
 
 export function loadSize(name: string): LoadSize {
-  const size = SIZES[name];
+  const size = loadSizes[name];
   if (size !== undefined) return size;
   throw new CommandError(ExitCode.badFeature, `unknown load option ${name}`, "use s, m, l or xl");
 }
@@ -49,7 +49,7 @@ export async function withConnections<Result>(
   return open([]);
 }
 
-export async function refuseUsedPrefix(run: CommandRun, client: Client, prefix: string) {
+export async function requireEmptyPrefix(run: CommandRun, client: Client, prefix: string) {
   const { count } = await client.kv.count({ prefix }, run.callOptions);
   if (count === 0) return;
   throw new CommandError(
@@ -83,7 +83,7 @@ export async function cleanUp(run: CommandRun, client: Client, flags: CheckFlags
 }
 
 /** Collects the latencies and errors of calls. */
-export class CallTimes {
+export class CallStats {
   readonly errors = new Map<string, number>();
   #count = 0;
   #sum = 0;

@@ -11,12 +11,12 @@ import { goJson } from "../output/go-json.ts";
 import { ProgressBar } from "../progress-bar.ts";
 import { parseDurationMs } from "../text/duration.ts";
 import {
-  CallTimes,
+  CallStats,
   type CheckFlags,
   cleanUp,
   type LoadSize,
   loadSize,
-  refuseUsedPrefix,
+  requireEmptyPrefix,
   withConnections,
 } from "./check-load.ts";
 
@@ -25,7 +25,7 @@ interface Load {
   readonly clients: number;
 }
 
-const LOADS: Readonly<Record<LoadSize, Load>> = {
+const loads: Readonly<Record<LoadSize, Load>> = {
   s: { writesPerSecond: 150, clients: 50 },
   m: { writesPerSecond: 1_000, clients: 200 },
   l: { writesPerSecond: 8_000, clients: 500 },
@@ -34,31 +34,31 @@ const LOADS: Readonly<Record<LoadSize, Load>> = {
 
 const keyBytes = 256;
 const valueBytes = 1_024;
-const SLOWEST_SECONDS = 0.5;
-const deviationSeconds = 0.1;
+const maxLatencySeconds = 0.5;
+const maxDeviationSeconds = 0.1;
 const tickMs = 5;
 
 export async function checkPerf(
   run: CommandRun,
-  words: readonly string[],
+  args: readonly string[],
   flags: CheckFlags,
 ): Promise<void> {
-  if (words.length > 0) throw badArguments("check perf takes no arguments");
-  const load = LOADS[loadSize(flags.load)];
+  if (args.length > 0) throw badArguments("check perf takes no arguments");
+  const load = loads[loadSize(flags.load)];
   const durationMs = parseDurationMs(flags.duration ?? "60s");
   if (durationMs === undefined || durationMs < 1_000) {
     throw badArguments(`--duration: "${flags.duration}" is not a duration of at least 1s`);
   }
   const verdict = await withConnections(run, load.clients, async (connections) => {
     const [client] = connections as [Client];
-    await refuseUsedPrefix(run, client, flags.prefix);
+    await requireEmptyPrefix(run, client, flags.prefix);
     using interruption = onInterrupt();
     const { signal } = interruption;
     const times = await writeSteadily(run, connections, load, { durationMs, signal, flags });
     await cleanUp(run, client, flags);
     if (signal.aborted)
       throw new CommandError(ExitCode.error, "interrupted before the check finished");
-    return judge(times, load);
+    return evaluate(times, load);
   });
   if (run.globals.writeOut === "json") await run.cli.print(`${goJson(verdict.facts)}\n`);
   else await run.cli.print(verdict.lines.map((line) => `${line}\n`).join(""));
@@ -75,7 +75,7 @@ async function writeSteadily(
     readonly signal: AbortSignal;
     readonly flags: CheckFlags;
   },
-): Promise<CallTimes> {
+): Promise<CallStats> {
   const { durationMs, signal, flags } = options;
   using bar = new ProgressBar(run.cli, "writing", {
     sharesTerminal: false,
@@ -83,8 +83,8 @@ async function writeSteadily(
   });
   const prefix = Buffer.from(flags.prefix);
   const value = Buffer.alloc(valueBytes);
-  const times = new CallTimes();
-  const underWay = new Set<Promise<void>>();
+  const times = new CallStats();
+  const inFlight = new Set<Promise<void>>();
   const startedMs = performance.now();
   let started = 0;
   for (;;) {
@@ -92,32 +92,32 @@ async function writeSteadily(
     bar.update(Math.min(elapsedMs, durationMs), durationMs);
     if (elapsedMs >= durationMs || signal.aborted) break;
     const due = Math.floor((elapsedMs / 1_000) * load.writesPerSecond);
-    while (started < due && underWay.size < load.clients) {
+    while (started < due && inFlight.size < load.clients) {
       const client = connections[started % connections.length] as Client;
       const key = Buffer.concat([prefix, randomBytes(8), Buffer.alloc(keyBytes - 8)]);
       started += 1;
       const call: Promise<void> = times
         .measure(() => client.put(key, value))
-        .finally(() => underWay.delete(call));
-      underWay.add(call);
+        .finally(() => inFlight.delete(call));
+      inFlight.add(call);
     }
     // Drop the backlog that builds up while all clients are busy. The measured rate then misses the
     // target.
     started = Math.max(started, due - load.clients);
     await delay(systemClock, tickMs);
   }
-  await Promise.all(underWay);
+  await Promise.all(inFlight);
   return times;
 }
 
-function judge(times: CallTimes, load: Load) {
+function evaluate(times: CallStats, load: Load) {
   const { slowestSeconds, standardDeviationSeconds: deviation, perSecond } = times;
   const lines = [...times.errorLines];
   const checks = [
     times.errors.size === 0,
     perSecond / load.writesPerSecond > 0.9,
-    slowestSeconds <= SLOWEST_SECONDS,
-    deviation <= deviationSeconds,
+    slowestSeconds <= maxLatencySeconds,
+    deviation <= maxDeviationSeconds,
   ];
   const rate = `${Math.floor(perSecond) + 1} writes/s`;
   lines.push(checks[1] ? `PASS: Throughput is ${rate}` : `FAIL: Throughput too low: ${rate}`);
@@ -131,7 +131,7 @@ function judge(times: CallTimes, load: Load) {
   );
   const passed = checks.every((check) => check);
   lines.push(passed ? "PASS" : "FAIL");
-  const facts = {
+  const summary = {
     passed,
     writes: times.count,
     writesPerSecond: Math.round(perSecond),
@@ -139,5 +139,5 @@ function judge(times: CallTimes, load: Load) {
     standardDeviationSeconds: Number(deviation.toFixed(6)),
     errors: [...times.errors].map(([error, count]) => ({ error, count })),
   };
-  return { passed, lines, facts };
+  return { passed, lines, facts: summary };
 }

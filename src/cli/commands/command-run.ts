@@ -78,7 +78,7 @@ export class CommandRun {
   /**
    * Returns a copy of this context for another cluster, with its own credentials and certificates.
    */
-  towards(endpoints: readonly string[], access: Access): CommandRun {
+  forCluster(endpoints: readonly string[], access: Access): CommandRun {
     return new CommandRun(this.cli, { ...this.globals, ...access, endpoints });
   }
 
@@ -89,7 +89,7 @@ export class CommandRun {
 
   /** Options for a call that may take long. It has a timeout only if the user set one. */
   get longCallOptions(): { readonly timeoutMs: number } {
-    return { timeoutMs: this.globals.commandTimeoutGiven ? this.globals.commandTimeoutMs : 0 };
+    return { timeoutMs: this.globals.hasCommandTimeout ? this.globals.commandTimeoutMs : 0 };
   }
 
   async printer(): Promise<Printer> {
@@ -191,8 +191,8 @@ export function clientCommand<Options>(
   if (spec.aliases) command.aliases(spec.aliases);
   addGlobalFlags(command, { hidden: true });
   command.configureHelp({ ...command.configureHelp(), visibleArguments: () => [] });
-  command.action((given: string[], options: Options) =>
-    action(CommandRun.of(cli, command), given, options),
+  command.action((args: string[], options: Options) =>
+    action(CommandRun.of(cli, command), args, options),
   );
   return command;
 }

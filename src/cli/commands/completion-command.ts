@@ -8,7 +8,7 @@ import { zshScript } from "../completion/completion-zsh.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import type { Cli } from "./command-run.ts";
 
-const SHELLS = ["bash", "zsh"];
+const shells = ["bash", "zsh"];
 
 export function completionCommand(cli: Cli, program: Command): Command {
   const command = program
@@ -28,16 +28,16 @@ export function completionCommand(cli: Cli, program: Command): Command {
         '  $ portal completion zsh > "$' + '{fpath[1]}/_portal"',
       ].join("\n"),
     )
-    .action(async (words: string[]) => {
-      const [shell] = words;
-      if (shell === undefined || words.length > 1) {
-        throw badArguments("completion needs the name of a shell", SHELLS.join(" or "));
+    .action(async (args: string[]) => {
+      const [shell] = args;
+      if (shell === undefined || args.length > 1) {
+        throw badArguments("completion needs the name of a shell", shells.join(" or "));
       }
       const tree = describeTree(program);
       if (shell === "bash") await cli.print(bashScript(tree));
       else if (shell === "zsh") await cli.print(zshScript(tree));
       else {
-        const hint = `the supported shells are ${SHELLS.join(" and ")}`;
+        const hint = `the supported shells are ${shells.join(" and ")}`;
         throw new CommandError(ExitCode.badArguments, `no completion for "${shell}"`, hint);
       }
     });

@@ -5,8 +5,8 @@ import { type Command, Option } from "commander";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { parseDurationMs } from "../text/duration.ts";
 
-export const OUTPUT_FORMATS = ["simple", "json", "fields", "table"] as const;
-export type OutputFormat = (typeof OUTPUT_FORMATS)[number];
+export const outputFormats = ["simple", "json", "fields", "table"] as const;
+export type OutputFormat = (typeof outputFormats)[number];
 
 export interface GlobalOptions {
   readonly endpoints: readonly string[];
@@ -18,7 +18,7 @@ export interface GlobalOptions {
   /**
    * True if a flag or variable set the timeout. Long-running commands have no timeout otherwise.
    */
-  readonly commandTimeoutGiven: boolean;
+  readonly hasCommandTimeout: boolean;
   readonly caFile: string | undefined;
   readonly certFile: string | undefined;
   readonly keyFile: string | undefined;
@@ -54,7 +54,7 @@ interface GlobalFlag {
   readonly default?: string;
 }
 
-export const GLOBAL_FLAGS: readonly GlobalFlag[] = [
+export const globalFlags: readonly GlobalFlag[] = [
   {
     flags: "--endpoints <list>",
     name: "endpoints",
@@ -111,7 +111,7 @@ export const GLOBAL_FLAGS: readonly GlobalFlag[] = [
  * them.
  */
 export function addGlobalFlags(command: Command, options: { readonly hidden: boolean }): Command {
-  for (const flag of GLOBAL_FLAGS) {
+  for (const flag of globalFlags) {
     const text = flag.default ? `${flag.help} (default: ${flag.default})` : flag.help;
     const option = new Option(flag.flags, text).hideHelp(options.hidden);
     if (flag.name === "endpoints") {
@@ -130,17 +130,17 @@ export function resolveGlobalOptions(
   levels: readonly Readonly<Record<string, unknown>>[],
   env: Readonly<Record<string, string | undefined>>,
 ): GlobalOptions {
-  const given: Record<string, unknown> = Object.assign({}, ...levels);
+  const parsed: Record<string, unknown> = Object.assign({}, ...levels);
   const text = (name: string): string | undefined => {
-    const flag = given[camelCase(name)];
+    const flag = parsed[camelCase(name)];
     if (typeof flag === "string") return flag;
     const variable = name.toUpperCase().replaceAll("-", "_");
     // An environment file with Windows line endings leaves a carriage return on each value.
     const read = (prefix: string) => nonEmpty(env[prefix + variable]?.replace(/\r$/, ""));
     return read("PORTAL_") ?? read("ETCDCTL_");
   };
-  const flag = (name: string) => given[camelCase(name)] === true || isTrue(name, text(name));
-  const list = given.endpoints as string[] | undefined;
+  const flag = (name: string) => parsed[camelCase(name)] === true || isTrue(name, text(name));
+  const list = parsed.endpoints as string[] | undefined;
   const [user, password] = splitUser(text("user"), text("password"));
   return {
     endpoints: endpointList(list ?? text("endpoints")?.split(",") ?? ["127.0.0.1:2379"]),
@@ -149,7 +149,7 @@ export function resolveGlobalOptions(
     debug: flag("debug"),
     dialTimeoutMs: duration("dial-timeout", text("dial-timeout") ?? "2s"),
     commandTimeoutMs: duration("command-timeout", text("command-timeout") ?? "5s"),
-    commandTimeoutGiven: text("command-timeout") !== undefined,
+    hasCommandTimeout: text("command-timeout") !== undefined,
     caFile: file("cacert", text("cacert")),
     certFile: file("cert", text("cert")),
     keyFile: file("key", text("key")),
@@ -172,12 +172,12 @@ function endpointList(list: readonly string[]): string[] {
 }
 
 function outputFormat(text: string): OutputFormat {
-  const found = OUTPUT_FORMATS.find((format) => format === text);
+  const found = outputFormats.find((format) => format === text);
   if (found) return found;
   throw new CommandError(
     ExitCode.badFeature,
     "unsupported output format",
-    `"${text}" is not one of ${OUTPUT_FORMATS.join(", ")}`,
+    `"${text}" is not one of ${outputFormats.join(", ")}`,
   );
 }
 
@@ -223,11 +223,11 @@ function camelCase(name: string): string {
  * Returns the command name, which is the first argument that is neither a global flag nor its
  * value.
  */
-export function commandWordOf(argv: readonly string[]): string {
+export function commandNameOf(argv: readonly string[]): string {
   for (let at = 0; at < argv.length; at += 1) {
     const word = argv[at] as string;
     const [name = "", value] = word.split("=");
-    const flag = GLOBAL_FLAGS.find(({ flags }) => flags.split(/,? /).includes(name));
+    const flag = globalFlags.find(({ flags }) => flags.split(/,? /).includes(name));
     if (flag === undefined) return word;
     if (flag.flags.endsWith(">") && value === undefined) at += 1;
   }

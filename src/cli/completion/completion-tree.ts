@@ -26,7 +26,7 @@ export interface CompletionNode {
   readonly takesFiles: boolean;
 }
 
-const VALUES: Readonly<Record<string, readonly string[]>> = {
+const flagValues: Readonly<Record<string, readonly string[]>> = {
   "--write-out": ["simple", "json", "fields", "table"],
   "--order": ["ASCEND", "DESCEND"],
   "--sort-by": ["CREATE", "KEY", "MODIFY", "VALUE", "VERSION"],
@@ -34,7 +34,7 @@ const VALUES: Readonly<Record<string, readonly string[]>> = {
   "--load": ["s", "m", "l", "xl"],
 };
 
-const FILES = new Set([
+const pathFlags = new Set([
   "--cacert",
   "--cert",
   "--key",
@@ -58,14 +58,14 @@ export function describeTree(command: Command, parentPath = ""): CompletionNode 
     path,
     name: command.name(),
     help: command.summary(),
-    flags: [...command.options.map(describeFlag), HELP],
+    flags: [...command.options.map(describeFlag), helpFlag],
     children,
     takesFiles: /<(?:file|dir)\b/.test(command.usage()),
     words: isRoot ? ["help"] : command.name() === "completion" ? ["bash", "zsh"] : [],
   };
 }
 
-const HELP: CompletionFlag = {
+const helpFlag: CompletionFlag = {
   names: ["--help", "-h"],
   help: "show help",
   takesValue: false,
@@ -79,8 +79,8 @@ function describeFlag(option: Command["options"][number]): CompletionFlag {
     names: [option.long, option.short].filter((name) => typeof name === "string"),
     help: option.description.replace(/ \(default: .*\)$/, ""),
     takesValue: !option.isBoolean(),
-    values: option.argChoices ?? VALUES[long] ?? [],
-    isFile: FILES.has(long),
+    values: option.argChoices ?? flagValues[long] ?? [],
+    isFile: pathFlags.has(long),
   };
 }
 

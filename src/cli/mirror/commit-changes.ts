@@ -5,7 +5,7 @@ import type { Client } from "../../client/client.ts";
 import { hasReason } from "../../client/errors.ts";
 import { op } from "../../client/kv/operation.ts";
 import type { Change } from "./change-batch.ts";
-import { at, SideError } from "./persist.ts";
+import { onSide, SideError } from "./persist.ts";
 
 /**
  * Commits the changes. `leaseFor` maps a source lease to the destination's lease, or to undefined
@@ -18,7 +18,7 @@ export async function commitChanges(
 ): Promise<void> {
   const [only] = changes;
   try {
-    await at("destination", () =>
+    await onSide("destination", () =>
       // Send a single change without a transaction, whose overhead could push a maximum-size value
       // over the request limit.
       changes.length === 1 && only

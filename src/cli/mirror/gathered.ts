@@ -7,7 +7,7 @@ import { Wakeup } from "../../base/async/wakeup.ts";
  * Yields batches, reading at most `max` items ahead. The end or error of `items` is passed on after
  * all earlier items.
  */
-export async function* gathered<Item>(
+export async function* readInBatches<Item>(
   items: AsyncIterable<Item>,
   max: number,
 ): AsyncGenerator<Item[], void> {
@@ -15,7 +15,7 @@ export async function* gathered<Item>(
   const reader = new Wakeup();
   const writer = new Wakeup();
   let end: { readonly error?: unknown } | undefined;
-  let isLeft = false;
+  let isClosed = false;
   const reading = (async () => {
     try {
       for await (const item of items) {
@@ -24,7 +24,7 @@ export async function* gathered<Item>(
         if (queue.length >= max) {
           await writer.wait();
         }
-        if (isLeft) break;
+        if (isClosed) break;
       }
       end = {};
     } catch (error) {
@@ -47,7 +47,7 @@ export async function* gathered<Item>(
       }
     }
   } finally {
-    isLeft = true;
+    isClosed = true;
     writer.wake();
     void reading;
   }

@@ -8,9 +8,9 @@
 import type { Client } from "../../client/client.ts";
 import { hasReason } from "../../client/errors.ts";
 import type { Lease } from "../../client/lease/lease.ts";
-import { at } from "./persist.ts";
+import { onSide } from "./persist.ts";
 
-const AT_ONCE = 32;
+const concurrency = 32;
 
 export class LeaseMirror {
   readonly #source: Client;
@@ -37,16 +37,16 @@ export class LeaseMirror {
    * has.
    */
   async synchronise(): Promise<void> {
-    const { ids } = await at("source", () => this.#source.leases.list());
-    const there = new Set(ids);
+    const { ids } = await onSide("source", () => this.#source.leases.list());
+    const sourceIds = new Set(ids);
     const fresh = ids.filter((id) => !this.#held.has(id));
-    for (let first = 0; first < fresh.length; first += AT_ONCE) {
-      await Promise.all(fresh.slice(first, first + AT_ONCE).map((id) => this.ensure(id)));
+    for (let first = 0; first < fresh.length; first += concurrency) {
+      await Promise.all(fresh.slice(first, first + concurrency).map((id) => this.ensure(id)));
     }
     for (const [id, lease] of this.#held) {
-      if (there.has(id)) continue;
+      if (sourceIds.has(id)) continue;
       this.#held.delete(id);
-      await at("destination", () => lease.revoke());
+      await onSide("destination", () => lease.revoke());
     }
   }
 
@@ -56,9 +56,11 @@ export class LeaseMirror {
    */
   async ensure(id: bigint): Promise<boolean> {
     if (this.#held.get(id)?.held) return true;
-    const { ttlMs, grantedTtlMs } = await at("source", () => this.#source.leases.timeToLive(id));
+    const { ttlMs, grantedTtlMs } = await onSide("source", () =>
+      this.#source.leases.timeToLive(id),
+    );
     if (ttlMs <= 0) return false;
-    const lease = await at("destination", () => this.#take(id, grantedTtlMs));
+    const lease = await onSide("destination", () => this.#grantOrAdopt(id, grantedTtlMs));
     this.#held.set(id, lease);
     lease.onLost(() => {
       if (this.#held.get(id) !== lease) return;
@@ -75,17 +77,17 @@ export class LeaseMirror {
   async handOver(): Promise<void> {
     const leases = [...this.#held.values()];
     this.#held.clear();
-    for (let first = 0; first < leases.length; first += AT_ONCE) {
+    for (let first = 0; first < leases.length; first += concurrency) {
       await Promise.all(
-        leases.slice(first, first + AT_ONCE).map(async (lease) => {
-          await at("destination", () => lease.renew());
+        leases.slice(first, first + concurrency).map(async (lease) => {
+          await onSide("destination", () => lease.renew());
           lease.release();
         }),
       );
     }
   }
 
-  async #take(id: bigint, ttlMs: number): Promise<Lease> {
+  async #grantOrAdopt(id: bigint, ttlMs: number): Promise<Lease> {
     try {
       return await this.#destination.leases.grant({ ttlMs, id });
     } catch (error) {

@@ -7,13 +7,13 @@ import { delay } from "../../io/time/delay.ts";
 import { readLines } from "../cli-io.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { globalFlagNames } from "../commands/global-options.ts";
-import { towardsSecond } from "../commands/migration/second-cluster.ts";
+import { secondClusterRun } from "../commands/migration/second-cluster.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { differences, digestOf, pairsOf } from "./compare-stores.ts";
 import { Migration } from "./migration.ts";
 import { MigrationView } from "./migration-view.ts";
-import { at, SideError } from "./persist.ts";
+import { onSide, SideError } from "./persist.ts";
 
 export interface MigrateFlags {
   readonly from?: string;
@@ -25,22 +25,22 @@ export interface MigrateFlags {
 /** How long the source must be free of writes before the two sides are compared. */
 const quietMs = 1_000;
 const pollMs = 500;
-const SHOWN_DIFFERENCES = 5;
+const maxShownDifferences = 5;
 
 export async function migrate(
   run: CommandRun,
-  words: readonly string[],
+  args: readonly string[],
   flags: MigrateFlags,
 ): Promise<void> {
-  if (flags.from === undefined || words.length > 0) {
+  if (flags.from === undefined || args.length > 0) {
     throw badArguments(
       "migrate needs --from, the endpoints of the cluster to copy",
       "e.g. portal migrate --from http://10.0.0.1:2379 --to http://10.0.0.9:2379",
     );
   }
-  const from = towardsSecond(run, flags.from, "from", { ...flags });
+  const from = secondClusterRun(run, flags.from, "from", { ...flags });
   const flagNames = { ...globalFlagNames, endpoints: "--to" };
-  const to = run.towards(flags.to?.split(",") ?? run.globals.endpoints, {
+  const to = run.forCluster(flags.to?.split(",") ?? run.globals.endpoints, {
     ...run.globals,
     flagNames,
   });
@@ -53,11 +53,11 @@ export async function migrate(
       const signal = AbortSignal.any([interruption.signal, stop.signal]);
       const migration = new Migration(source, destination, view, signal);
       view.start(migration);
-      const wish = wishes(run, flags);
+      const request = watchCutoverRequest(run, flags);
       try {
         const running = migration.run();
         running.catch(() => {}); // The race below reports the error.
-        const cutOver = follow({ migration, source, destination, view, wish, signal });
+        const cutOver = follow({ migration, source, destination, view, request, signal });
         await Promise.race([cutOver, running.then(() => cutOver)]);
       } catch (error) {
         if (error instanceof SideError)
@@ -88,7 +88,7 @@ async function checkBoth(
   flags: MigrateFlags,
   view: MigrationView,
 ): Promise<void> {
-  const facts = (run: CommandRun) =>
+  const inspect = (run: CommandRun) =>
     run.withClient(async (client) => {
       const { header, count } = await client.kv.count(allKeys, run.callOptions);
       const users = await client.auth.userList(run.callOptions).then(
@@ -97,8 +97,8 @@ async function checkBoth(
       );
       return { clusterId: header.clusterId, memberId: header.memberId, count, users };
     });
-  const source = await facts(from);
-  const destination = await facts(to);
+  const source = await inspect(from);
+  const destination = await inspect(to);
   const isSame =
     source.clusterId === destination.clusterId && source.memberId === destination.memberId;
   // Two single-member clusters can have the same IDs, so compare the addresses too.
@@ -123,31 +123,31 @@ async function checkBoth(
  * Returns an object whose `cutOver` becomes true when the user requests the cutover, with
  * --cut-over or by entering "c".
  */
-function wishes(run: CommandRun, flags: MigrateFlags): { readonly cutOver: boolean } {
-  const wish = { cutOver: flags.cutOver ?? false };
-  if (wish.cutOver) return wish;
+function watchCutoverRequest(run: CommandRun, flags: MigrateFlags): { readonly cutOver: boolean } {
+  const request = { cutOver: flags.cutOver ?? false };
+  if (request.cutOver) return request;
   void (async () => {
     for await (const line of readLines(run.cli.io.stdin)) {
-      if (/^c(ut-?over)?$/i.test(line.trim())) wish.cutOver = true;
+      if (/^c(ut-?over)?$/i.test(line.trim())) request.cutOver = true;
     }
   })();
-  return wish;
+  return request;
 }
 
-interface Dependencies {
+interface CutoverDependencies {
   readonly migration: Migration;
   readonly source: Client;
   readonly destination: Client;
   readonly view: MigrationView;
-  readonly wish: { readonly cutOver: boolean };
+  readonly request: { readonly cutOver: boolean };
   readonly signal: AbortSignal;
 }
 
 /**
  * Polls the lag and performs the cutover. Resolves after the cutover, or when the signal aborts.
  */
-async function follow(parts: Dependencies): Promise<void> {
-  const { migration, view, wish, signal } = parts;
+async function follow(dependencies: CutoverDependencies): Promise<void> {
+  const { migration, view, request, signal } = dependencies;
   let quietSinceMs = 0;
   let quietRevision = -1;
   while (!signal.aborted) {
@@ -155,14 +155,14 @@ async function follow(parts: Dependencies): Promise<void> {
     if (signal.aborted || !migration.isFollowing) continue;
     const sourceRevision = await migration.sourceRevision();
     const lag = Math.max(0, sourceRevision - migration.revision);
-    view.onLag(sourceRevision, lag, wish.cutOver);
+    view.onLag(sourceRevision, lag, request.cutOver);
     if (sourceRevision !== quietRevision || lag > 0) {
       quietRevision = sourceRevision;
       quietSinceMs = performance.now();
       continue;
     }
-    if (!wish.cutOver || performance.now() - quietSinceMs < quietMs) continue;
-    if (await verified(parts, sourceRevision)) return;
+    if (!request.cutOver || performance.now() - quietSinceMs < quietMs) continue;
+    if (await verifyAndFinish(dependencies, sourceRevision)) return;
     quietSinceMs = performance.now();
   }
 }
@@ -171,15 +171,18 @@ async function follow(parts: Dependencies): Promise<void> {
  * Compares both sides and completes the cutover if they match. Returns false if the source changed
  * during the comparison.
  */
-async function verified(parts: Dependencies, revision: number): Promise<boolean> {
-  const { migration, source, destination, view } = parts;
+async function verifyAndFinish(
+  dependencies: CutoverDependencies,
+  revision: number,
+): Promise<boolean> {
+  const { migration, source, destination, view } = dependencies;
   view.onVerifying();
   const [ours, theirs] = await Promise.all([
-    at("source", () => digestOf(source)),
-    at("destination", () => digestOf(destination)),
+    onSide("source", () => digestOf(source)),
+    onSide("destination", () => digestOf(destination)),
   ]);
-  const isStill = (await migration.sourceRevision()) === revision && ours.revision === revision;
-  if (!isStill) {
+  const isUnchanged = (await migration.sourceRevision()) === revision && ours.revision === revision;
+  if (!isUnchanged) {
     view.note(
       "the source changed during the comparison; stop the clients that write to it (the migration continues)",
     );
@@ -202,7 +205,7 @@ async function someDifferences(source: Client, destination: Client): Promise<str
   const found: string[] = [];
   for await (const { kind, key } of differences(pairsOf(source), pairsOf(destination))) {
     found.push(`${kind}: ${JSON.stringify(Buffer.from(key).toString())}`);
-    if (found.length === SHOWN_DIFFERENCES) return [...found, "..."];
+    if (found.length === maxShownDifferences) return [...found, "..."];
   }
   return found;
 }

@@ -10,7 +10,7 @@ import type { Side } from "./persist.ts";
 const redrawMs = 200;
 /** Interval between progress reports when there is no terminal. */
 const reportMs = 10_000;
-const BAR_WIDTH = 24;
+const barWidth = 24;
 
 export class MigrationView implements MigrationEvents {
   readonly #cli: Cli;
@@ -21,10 +21,10 @@ export class MigrationView implements MigrationEvents {
   #timer: NodeJS.Timeout | undefined;
   #base: { keys: number; total: number } | undefined;
   #lag: number | undefined;
-  #isWanted = false;
+  #isCutoverRequested = false;
   #isVerifying = false;
-  #wasLevel = false;
-  #trouble: Side | undefined;
+  #hasCaughtUp = false;
+  #unavailableSide: Side | undefined;
   #lastChanges = 0;
   #rate = 0;
   #lastRateMs = performance.now();
@@ -56,7 +56,7 @@ export class MigrationView implements MigrationEvents {
 
   onBaseStarted(revision: number, keys: number, why: string | undefined): void {
     this.#base = { keys: 0, total: keys };
-    this.#wasLevel = false;
+    this.#hasCaughtUp = false;
     if (this.#isJson) return this.#event("base", { revision, keys, ...(why && { why }) });
     const again = why === undefined ? "copying" : `${why}; comparing again:`;
     this.note(`${again} ${count(keys, "key")} as of revision ${revision}`);
@@ -74,31 +74,33 @@ export class MigrationView implements MigrationEvents {
     );
   }
 
-  onTrouble(side: Side, error: Error): void {
-    if (this.#trouble === side) return;
-    this.#trouble = side;
+  onUnavailable(side: Side, error: Error): void {
+    if (this.#unavailableSide === side) return;
+    this.#unavailableSide = side;
     if (this.#isJson) return this.#event("trouble", { side, error: error.message });
     this.note(`${side}: ${error.message}; retrying`);
   }
 
   onRecovered(side: Side): void {
-    if (this.#trouble !== side) return;
-    this.#trouble = undefined;
+    if (this.#unavailableSide !== side) return;
+    this.#unavailableSide = undefined;
     if (this.#isJson) return this.#event("recovered", { side });
     this.note(`${side}: reachable again`);
   }
 
-  onLag(sourceRevision: number, lag: number, isWanted: boolean): void {
+  onLag(sourceRevision: number, lag: number, isCutoverRequested: boolean): void {
     this.onRecovered("source");
     this.#isVerifying = false;
-    const isNews = isWanted && !this.#isWanted;
+    const isNewRequest = isCutoverRequested && !this.#isCutoverRequested;
     this.#lag = lag;
-    this.#isWanted = isWanted;
-    if (isNews) this.note("cutting over: stop the clients that write to the source");
-    if (lag > 0 || this.#wasLevel) return;
-    this.#wasLevel = true;
+    this.#isCutoverRequested = isCutoverRequested;
+    if (isNewRequest) this.note("cutting over: stop the clients that write to the source");
+    if (lag > 0 || this.#hasCaughtUp) return;
+    this.#hasCaughtUp = true;
     if (this.#isJson) return this.#event("level", { revision: sourceRevision });
-    const next = isWanted ? "" : "; to cut over, stop the writers, then type c and press Enter";
+    const next = isCutoverRequested
+      ? ""
+      : "; to cut over, stop the writers, then type c and press Enter";
     this.note(`caught up with the source at revision ${sourceRevision}${next}`);
   }
 
@@ -145,19 +147,20 @@ export class MigrationView implements MigrationEvents {
   }
 
   #line(): string {
-    if (this.#trouble !== undefined) return `waiting: the ${this.#trouble} is not responding`;
+    if (this.#unavailableSide !== undefined)
+      return `waiting: the ${this.#unavailableSide} is not responding`;
     if (this.#isVerifying) return "comparing both sides ...";
     if (this.#base) {
       const { keys, total } = this.#base;
       const share = total === 0 ? 1 : Math.min(1, keys / total);
-      const filled = Math.round(share * BAR_WIDTH);
-      const bar = "█".repeat(filled) + "░".repeat(BAR_WIDTH - filled);
+      const filled = Math.round(share * barWidth);
+      const bar = "█".repeat(filled) + "░".repeat(barWidth - filled);
       return `copying ${bar} ${Math.floor(share * 100)}% ${keys.toLocaleString("en")}/${count(total, "key")}`;
     }
     const lag = this.#lag === undefined ? "" : `lag ${count(this.#lag, "revision")}, `;
     const leases = this.#migration?.leases ?? 0;
     const kept = leases > 0 ? `, ${count(leases, "lease")} kept alive` : "";
-    const key = this.#isWanted ? "cutting over" : "type c and Enter to cut over";
+    const key = this.#isCutoverRequested ? "cutting over" : "type c and Enter to cut over";
     return `following: ${lag}${this.#changesPerSecond()} changes/s${kept} (${key})`;
   }
 

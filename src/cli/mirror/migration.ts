@@ -14,16 +14,16 @@ import { delay } from "../../io/time/delay.ts";
 import { type Change, ChangeBatch, changeOf } from "./change-batch.ts";
 import { commitChanges } from "./commit-changes.ts";
 import { differences, type Pair, pairsOf } from "./compare-stores.ts";
-import { gathered } from "./gathered.ts";
+import { readInBatches } from "./gathered.ts";
 import { LeaseMirror } from "./lease-mirror.ts";
-import { at, eachAt, persist, type Side, SideError } from "./persist.ts";
+import { iterateOnSide, onSide, retryTransient, type Side, SideError } from "./persist.ts";
 
 /** Progress callbacks. They are called frequently and must not throw. */
 export interface MigrationEvents {
   onBaseStarted(revision: number, keys: number, why: string | undefined): void;
   onBaseProgress(keys: number, changed: number): void;
   onBaseDone(revision: number, changed: number): void;
-  onTrouble(side: Side, error: Error): void;
+  onUnavailable(side: Side, error: Error): void;
   onRecovered(side: Side): void;
 }
 
@@ -103,12 +103,12 @@ export class Migration {
 
   /** Finishes the migration by renewing every lease for its full TTL. */
   handOver(): Promise<void> {
-    return this.#persist(() => this.#leases.handOver());
+    return this.#retry(() => this.#leases.handOver());
   }
 
   /** Returns the source's current revision. */
   async sourceRevision(): Promise<number> {
-    const { header } = await this.#persist(() => at("source", () => this.#source.kv.count("\0")));
+    const { header } = await this.#retry(() => onSide("source", () => this.#source.kv.count("\0")));
     return header.revision;
   }
 
@@ -118,7 +118,7 @@ export class Migration {
   }
 
   async #copyBase(why: string | undefined): Promise<number> {
-    return this.#persist(async () => {
+    return this.#retry(async () => {
       await this.#synchroniseLeases();
       let revision = 0;
       let keys = 0;
@@ -136,8 +136,8 @@ export class Migration {
         events.onBaseStarted(at, count, why);
       });
       const batch = new ChangeBatch();
-      const theirs = eachAt("destination", pairsOf(this.#destination));
-      for await (const { change } of differences(seen(eachAt("source", ours)), theirs)) {
+      const theirs = iterateOnSide("destination", pairsOf(this.#destination));
+      for await (const { change } of differences(seen(iterateOnSide("source", ours)), theirs)) {
         if (this.#signal.aborted) throw this.#signal.reason;
         changed += 1;
         await this.#add(batch, change);
@@ -156,11 +156,11 @@ export class Migration {
       startRevision: baseRevision + 1,
       progressNotify: true,
       signal,
-      onInterrupted: (error) => this.#events.onTrouble("source", error as Error),
+      onInterrupted: (error) => this.#events.onUnavailable("source", error as Error),
     });
     try {
-      const batches = eachAt("source", watcher.batches());
-      for await (const some of gathered(batches, maxBatchesAhead)) await this.#apply(some);
+      const batches = iterateOnSide("source", watcher.batches());
+      for await (const some of readInBatches(batches, maxBatchesAhead)) await this.#apply(some);
     } catch (error) {
       if (!signal.aborted) throw error;
     }
@@ -186,10 +186,10 @@ export class Migration {
     if (batch.size === 0) return;
     const changes = batch.changes;
     batch.clear();
-    await this.#persist(async () => {
+    await this.#retry(async () => {
       // A lease can end on either side between the check and the transaction. If so, check again.
       for (let tries = 0; ; tries++) {
-        const alive = await this.#livingLeases(changes);
+        const alive = await this.#activeLeases(changes);
         try {
           await commitChanges(this.#destination, changes, (lease) =>
             alive.has(lease) ? lease : undefined,
@@ -204,7 +204,7 @@ export class Migration {
   }
 
   /** Mirrors the leases that the changes use, and returns those that are still alive. */
-  async #livingLeases(changes: readonly Change[]): Promise<ReadonlySet<bigint>> {
+  async #activeLeases(changes: readonly Change[]): Promise<ReadonlySet<bigint>> {
     const alive = new Set<bigint>();
     const asked = new Set([0n]);
     for (const change of changes) {
@@ -223,13 +223,13 @@ export class Migration {
   }
 
   #synchroniseLeases(): Promise<void> {
-    return this.#persist(() => this.#leases.synchronise());
+    return this.#retry(() => this.#leases.synchronise());
   }
 
-  #persist<Result>(act: () => Promise<Result>): Promise<Result> {
-    return persist(act, {
+  #retry<Result>(act: () => Promise<Result>): Promise<Result> {
+    return retryTransient(act, {
       signal: this.#signal,
-      onTrouble: (side, error) => this.#events.onTrouble(side, error),
+      onUnavailable: (side, error) => this.#events.onUnavailable(side, error),
       onRecovered: (side) => this.#events.onRecovered(side),
     });
   }

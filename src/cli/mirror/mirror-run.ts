@@ -5,13 +5,19 @@ import { concatBytes } from "../../client/bytes.ts";
 import type { Client } from "../../client/client.ts";
 import type { KeyRange } from "../../client/kv/key-range.ts";
 import type { CommandRun } from "../commands/command-run.ts";
-import { towardsSecond } from "../commands/migration/second-cluster.ts";
+import { secondClusterRun } from "../commands/migration/second-cluster.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { type Change, ChangeBatch, changeOf, defaultLimits } from "./change-batch.ts";
 import { commitChanges } from "./commit-changes.ts";
-import { gathered } from "./gathered.ts";
-import { eachAt, type PersistOptions, persist, type Side, SideError } from "./persist.ts";
+import { readInBatches } from "./gathered.ts";
+import {
+  iterateOnSide,
+  type RetryOptions,
+  retryTransient,
+  type Side,
+  SideError,
+} from "./persist.ts";
 
 export interface MirrorFlags {
   readonly prefix: string;
@@ -26,25 +32,26 @@ const maxBatchesAhead = 1_000;
 
 export async function makeMirror(
   run: CommandRun,
-  words: readonly string[],
+  args: readonly string[],
   flags: MirrorFlags,
 ): Promise<void> {
-  const [destination] = words;
-  if (destination === undefined || words.length > 1) {
+  const [destination] = args;
+  if (destination === undefined || args.length > 1) {
     throw badArguments(
       "make-mirror takes one destination argument",
       "e.g. portal make-mirror 10.0.0.9:2379",
     );
   }
   const { argv } = run.cli;
-  const given = (flag: string) => argv.some((word) => word === flag || word.startsWith(`${flag}=`));
-  if (given("--dest-prefix") && given("--no-dest-prefix")) {
+  const hasFlag = (flag: string) =>
+    argv.some((word) => word === flag || word.startsWith(`${flag}=`));
+  if (hasFlag("--dest-prefix") && hasFlag("--no-dest-prefix")) {
     throw badArguments(
       "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one",
     );
   }
   if (flags.maxTxnOps < 1) throw badArguments("--max-txn-ops must be at least 1");
-  const second = towardsSecond(run, destination, "dest", { ...flags });
+  const second = secondClusterRun(run, destination, "dest", { ...flags });
   // Probe the destination on its own first, so that a connection error names the right cluster.
   await second.withClient((client) => client.get("\0", run.callOptions));
   await run.withClient((source) =>
@@ -61,7 +68,7 @@ class Mirror {
   readonly #source: Client;
   readonly #target: Client;
   readonly #signal: AbortSignal;
-  readonly #patience: PersistOptions;
+  readonly #retryOptions: RetryOptions;
   readonly #prefix: Buffer;
   readonly #batch: ChangeBatch;
   #total = 0;
@@ -70,18 +77,22 @@ class Mirror {
   constructor(
     run: CommandRun,
     flags: MirrorFlags,
-    parts: { readonly source: Client; readonly target: Client; readonly signal: AbortSignal },
+    dependencies: {
+      readonly source: Client;
+      readonly target: Client;
+      readonly signal: AbortSignal;
+    },
   ) {
     this.#run = run;
     this.#flags = flags;
-    this.#source = parts.source;
-    this.#target = parts.target;
-    this.#signal = parts.signal;
+    this.#source = dependencies.source;
+    this.#target = dependencies.target;
+    this.#signal = dependencies.signal;
     this.#prefix = Buffer.from(flags.prefix);
     this.#batch = new ChangeBatch({ ...defaultLimits, operations: flags.maxTxnOps });
-    this.#patience = {
-      signal: parts.signal,
-      onTrouble: (side, error) => this.#trouble(side, error),
+    this.#retryOptions = {
+      signal: dependencies.signal,
+      onUnavailable: (side, error) => this.#reportUnavailable(side, error),
       onRecovered: (side) => run.cli.note(`${side}: reachable again`),
     };
   }
@@ -90,10 +101,10 @@ class Mirror {
     const timer = setInterval(() => void this.#run.cli.print(`${this.#total}\n`), reportMs);
     try {
       const { rev } = this.#flags;
-      const from = rev > 1 ? rev : await persist(() => this.#copyAll(), this.#patience);
+      const from = rev > 1 ? rev : await retryTransient(() => this.#copyAll(), this.#retryOptions);
       await this.#follow(from);
     } catch (error) {
-      if (!this.#signal.aborted) throw explained(error);
+      if (!this.#signal.aborted) throw toCommandError(error);
     } finally {
       clearInterval(timer);
     }
@@ -103,10 +114,15 @@ class Mirror {
   /** Copies the existing keys, and resolves to the first revision to watch. */
   async #copyAll(): Promise<number> {
     let revision = 0;
-    for await (const page of eachAt("source", this.#source.kv.pages(this.#keys))) {
+    for await (const page of iterateOnSide("source", this.#source.kv.pages(this.#keys))) {
       revision ||= page.revision;
       for (const kv of page.kvs) {
-        await this.#add({ kind: "put", key: this.#keyThere(kv.key), value: kv.value, lease: 0n });
+        await this.#add({
+          kind: "put",
+          key: this.#destinationKey(kv.key),
+          value: kv.value,
+          lease: 0n,
+        });
       }
       if (this.#signal.aborted) throw this.#signal.reason;
     }
@@ -119,14 +135,14 @@ class Mirror {
       startRevision,
       signal: this.#signal,
       onInterrupted: (error) => {
-        if (!this.#isInterrupted) this.#trouble("source", error as Error);
+        if (!this.#isInterrupted) this.#reportUnavailable("source", error as Error);
         this.#isInterrupted = true;
       },
     });
-    const batches = eachAt("source", watcher.batches());
-    for await (const some of gathered(batches, maxBatchesAhead)) {
+    const batches = iterateOnSide("source", watcher.batches());
+    for await (const some of readInBatches(batches, maxBatchesAhead)) {
       for (const event of some.flatMap(({ events }) => events)) {
-        await this.#add(changeOf(event, this.#keyThere(event.kv.key)));
+        await this.#add(changeOf(event, this.#destinationKey(event.kv.key)));
       }
       await this.#send();
       this.#isInterrupted = false;
@@ -145,7 +161,7 @@ class Mirror {
     if (changes.length === 0) return;
     this.#batch.clear();
     const withoutLeases = () => commitChanges(this.#target, changes);
-    await persist(withoutLeases, this.#patience);
+    await retryTransient(withoutLeases, this.#retryOptions);
     this.#total += changes.length;
   }
 
@@ -153,19 +169,19 @@ class Mirror {
     return { prefix: this.#prefix };
   }
 
-  #keyThere(key: Uint8Array): Uint8Array {
+  #destinationKey(key: Uint8Array): Uint8Array {
     const { destPrefix } = this.#flags;
     if (destPrefix === undefined || destPrefix === true) return key;
     const rest = key.subarray(this.#prefix.length);
     return destPrefix === false ? rest : concatBytes(Buffer.from(destPrefix), rest);
   }
 
-  #trouble(side: Side, error: Error): void {
+  #reportUnavailable(side: Side, error: Error): void {
     this.#run.cli.note(`${side}: ${error.message}; retrying`);
   }
 }
 
-function explained(error: unknown): unknown {
+function toCommandError(error: unknown): unknown {
   if (!(error instanceof SideError)) return error;
   const hint = error.isCompacted
     ? "the source compacted changes that were not copied yet; restart without --rev"

@@ -4,8 +4,8 @@ import { Status } from "../../base/status.ts";
 import { PortalError } from "../../client/errors.ts";
 import { type Change, ChangeBatch } from "./change-batch.ts";
 import { differences, type Pair } from "./compare-stores.ts";
-import { gathered } from "./gathered.ts";
-import { at, persist } from "./persist.ts";
+import { readInBatches } from "./gathered.ts";
+import { onSide, retryTransient } from "./persist.ts";
 
 const put = (key: string, value = "", lease = 0n): Change & { kind: "put" } => ({
   kind: "put",
@@ -74,7 +74,7 @@ describe("readInBatches", () => {
     }
     const seen: number[] = [];
     let largest = 0;
-    for await (const some of gathered(numbers(), 10)) {
+    for await (const some of readInBatches(numbers(), 10)) {
       largest = Math.max(largest, some.length);
       seen.push(...some);
       await new Promise((resolve) => setTimeout(resolve, 1));
@@ -91,7 +91,7 @@ describe("readInBatches", () => {
     }
     const seen: number[] = [];
     const reading = (async () => {
-      for await (const some of gathered(broken(), 10)) seen.push(...some);
+      for await (const some of readInBatches(broken(), 10)) seen.push(...some);
     })();
     await expect(reading).rejects.toThrow("broken");
     expect(seen).toEqual([1]);
@@ -102,7 +102,7 @@ describe("retryTransient", () => {
   const failing = (times: number, error: Error) => {
     let calls = 0;
     return () =>
-      at("destination", async () => {
+      onSide("destination", async () => {
         calls += 1;
         if (calls <= times) throw error;
         return calls;
@@ -110,24 +110,24 @@ describe("retryTransient", () => {
   };
 
   test("retries until success, and reports the outage and the recovery once", async () => {
-    const told: string[] = [];
-    const result = await persist(failing(2, new PortalError(Status.UNAVAILABLE, "away")), {
-      onTrouble: (side, error) => told.push(`${side}: ${error.message}`),
-      onRecovered: (side) => told.push(`${side} again`),
+    const reports: string[] = [];
+    const result = await retryTransient(failing(2, new PortalError(Status.UNAVAILABLE, "away")), {
+      onUnavailable: (side, error) => reports.push(`${side}: ${error.message}`),
+      onRecovered: (side) => reports.push(`${side} again`),
     });
     expect(result).toBe(3);
-    expect(told).toEqual(["destination: away", "destination again"]);
+    expect(reports).toEqual(["destination: away", "destination again"]);
   });
 
   test("does not retry after a permanent error or an abort", async () => {
-    const options = { onTrouble: () => {}, onRecovered: () => {} };
+    const options = { onUnavailable: () => {}, onRecovered: () => {} };
     const denied = new PortalError(Status.PERMISSION_DENIED, "no");
-    await expect(persist(failing(1, denied), options)).rejects.toMatchObject({
+    await expect(retryTransient(failing(1, denied), options)).rejects.toMatchObject({
       side: "destination",
       message: "destination: no",
     });
     const { signal } = { signal: AbortSignal.abort() };
     const away = new PortalError(Status.UNAVAILABLE, "away");
-    await expect(persist(failing(9, away), { ...options, signal })).rejects.toThrow("away");
+    await expect(retryTransient(failing(9, away), { ...options, signal })).rejects.toThrow("away");
   });
 });

@@ -22,7 +22,7 @@ export class SideError extends Error {
   }
 
   /** True if a retry may succeed. */
-  get isPassing(): boolean {
+  get isTransient(): boolean {
     const { code, reason } = this.cause;
     return (
       code === Status.UNAVAILABLE ||
@@ -36,15 +36,15 @@ export class SideError extends Error {
   }
 }
 
-export interface PersistOptions {
+export interface RetryOptions {
   readonly signal?: AbortSignal;
   /** Called on the first failure. `onRecovered` is called when a retry succeeds. */
-  readonly onTrouble: (side: Side, error: Error) => void;
+  readonly onUnavailable: (side: Side, error: Error) => void;
   readonly onRecovered: (side: Side) => void;
 }
 
 /** Runs `act`, and wraps a PortalError in a SideError. */
-export async function at<Result>(side: Side, act: () => Promise<Result>): Promise<Result> {
+export async function onSide<Result>(side: Side, act: () => Promise<Result>): Promise<Result> {
   try {
     return await act();
   } catch (error) {
@@ -53,7 +53,7 @@ export async function at<Result>(side: Side, act: () => Promise<Result>): Promis
 }
 
 /** Yields `items`, and wraps a PortalError in a SideError. */
-export async function* eachAt<Item>(
+export async function* iterateOnSide<Item>(
   side: Side,
   items: AsyncIterable<Item>,
 ): AsyncGenerator<Item, void> {
@@ -68,22 +68,22 @@ export async function* eachAt<Item>(
  * Retries the idempotent `act` with backoff. Rejects on a permanent error, or on any error after
  * the signal aborts.
  */
-export async function persist<Result>(
+export async function retryTransient<Result>(
   act: () => Promise<Result>,
-  options: PersistOptions,
+  options: RetryOptions,
 ): Promise<Result> {
   const backoff = new Backoff({ initialMs: 200, maxMs: 3_000 });
-  let trouble: Side | undefined;
+  let unavailableSide: Side | undefined;
   for (;;) {
     try {
       const result = await act();
-      if (trouble !== undefined) options.onRecovered(trouble);
+      if (unavailableSide !== undefined) options.onRecovered(unavailableSide);
       return result;
     } catch (error) {
-      const mayPass = error instanceof SideError && error.isPassing;
-      if (!mayPass || options.signal?.aborted) throw error;
-      if (trouble === undefined) options.onTrouble(error.side, error.cause);
-      trouble = error.side;
+      const isRetryable = error instanceof SideError && error.isTransient;
+      if (!isRetryable || options.signal?.aborted) throw error;
+      if (unavailableSide === undefined) options.onUnavailable(error.side, error.cause);
+      unavailableSide = error.side;
       await delay(systemClock, backoff.nextDelayMs(), options.signal);
     }
   }

@@ -6,7 +6,7 @@ export class ByteLines {
   /** Appends the parts, followed by a newline. */
   line(...parts: (string | Uint8Array)[]): this {
     for (const part of parts) this.#parts.push(typeof part === "string" ? Buffer.from(part) : part);
-    this.#parts.push(NEWLINE);
+    this.#parts.push(newline);
     return this;
   }
 
@@ -21,4 +21,4 @@ export class ByteLines {
   }
 }
 
-const NEWLINE = Buffer.from("\n");
+const newline = Buffer.from("\n");

@@ -11,7 +11,7 @@ import { humanBytes } from "../text/human-bytes.ts";
 import type { Colors } from "./colors.ts";
 import type { GoJson } from "./go-json.ts";
 
-export const CLUSTER_COLUMNS = [
+export const clusterColumns = [
   "NAME",
   "ROLE",
   "ENDPOINT",
@@ -22,7 +22,7 @@ export const CLUSTER_COLUMNS = [
 ] as const;
 
 /** Index of the first numeric column. Numeric columns are right-aligned. */
-export const CLUSTER_FIRST_NUMBER = 3;
+export const clusterFirstNumericColumn = 3;
 
 export function clusterRows(report: ClusterReport): string[][] {
   return report.members.map((entry) => {
@@ -72,14 +72,14 @@ export function clusterProblems(report: ClusterReport): string[] {
 }
 
 export function clusterStatusText(report: ClusterReport, colors: Colors): string {
-  const rows = [[...CLUSTER_COLUMNS], ...clusterRows(report)];
-  const widths = CLUSTER_COLUMNS.map((_, column) =>
+  const rows = [[...clusterColumns], ...clusterRows(report)];
+  const widths = clusterColumns.map((_, column) =>
     Math.max(...rows.map((row) => (row[column] ?? "").length)),
   );
   const lines = rows.map((row, line) => {
     const cells = row.map((cell, column) => {
       const width = widths[column] ?? 0;
-      const padded = column < CLUSTER_FIRST_NUMBER ? cell.padEnd(width) : cell.padStart(width);
+      const padded = column < clusterFirstNumericColumn ? cell.padEnd(width) : cell.padStart(width);
       if (line === 0) return colors.bold(padded);
       return column === 1 ? paintRole(padded, colors) : padded;
     });

@@ -15,7 +15,7 @@ import type { LeaseList } from "../../client/lease/leases.ts";
 import type { WatchBatch } from "../../client/watch/watch-event.ts";
 import type { ClusterReport, HealthCheck } from "../commands/cluster/cluster-report.ts";
 import { goQuote } from "../text/go-quote.ts";
-import { CLUSTER_COLUMNS, clusterRows } from "./cluster-rows.ts";
+import { clusterColumns, clusterRows } from "./cluster-rows.ts";
 import type { PrinterOptions } from "./printer.ts";
 import {
   type AlarmReport,
@@ -204,7 +204,7 @@ export class FieldsPrinter implements Printer {
   clusterStatus(report: ClusterReport): Output {
     return clusterRows(report)
       .map((row) =>
-        [...row.map((cell, at) => field(CLUSTER_COLUMNS[at] ?? "", cell)), "\n"].join(""),
+        [...row.map((cell, at) => field(clusterColumns[at] ?? "", cell)), "\n"].join(""),
       )
       .join("");
   }

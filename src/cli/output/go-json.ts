@@ -50,7 +50,7 @@ export function nonEmpty<Value extends GoJson>(value: Value): Value | undefined 
   return value;
 }
 
-const ESCAPES: Readonly<Record<string, string>> = {
+const escapes: Readonly<Record<string, string>> = {
   "<": "\\u003c",
   ">": "\\u003e",
   "&": "\\u0026",
@@ -59,5 +59,5 @@ const ESCAPES: Readonly<Record<string, string>> = {
 };
 
 function quote(text: string): string {
-  return JSON.stringify(text).replace(/[<>&\u2028\u2029]/g, (char) => ESCAPES[char] as string);
+  return JSON.stringify(text).replace(/[<>&\u2028\u2029]/g, (char) => escapes[char] as string);
 }

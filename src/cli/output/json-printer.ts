@@ -38,12 +38,12 @@ import type {
 type Fields = { readonly [field: string]: GoJson };
 
 /** The numeric values of etcd's enums, which etcdctl's JSON uses instead of names. */
-const PERMISSION_NUMBERS: Readonly<Record<PermissionType, number>> = {
+const permissionNumbers: Readonly<Record<PermissionType, number>> = {
   read: 0,
   write: 1,
   readwrite: 2,
 };
-const ALARM_NUMBERS: Readonly<Record<AlarmName, number>> = {
+const alarmNumbers: Readonly<Record<AlarmName, number>> = {
   none: 0,
   nospace: 1,
   corrupt: 2,
@@ -217,7 +217,7 @@ export class JsonPrinter implements Printer {
 
   rolePermissions(_name: string, result: RolePermissions): Output {
     const perm = result.permissions.map(({ type, key, rangeEnd }) => ({
-      permType: nonEmpty(PERMISSION_NUMBERS[type]),
+      permType: nonEmpty(permissionNumbers[type]),
       key: nonEmpty(key),
       range_end: nonEmpty(rangeEnd),
     }));
@@ -227,7 +227,7 @@ export class JsonPrinter implements Printer {
   alarms(report: AlarmReport): Output {
     const alarms = report.alarms.map(({ memberId, alarm }) => ({
       memberID: nonEmpty(memberId),
-      alarm: nonEmpty(ALARM_NUMBERS[alarm]),
+      alarm: nonEmpty(alarmNumbers[alarm]),
     }));
     return document({
       header: report.header && header(report.header),

@@ -127,7 +127,7 @@ export interface RangePrintOptions {
   readonly countOnly: boolean;
 }
 
-export const PLAIN_RANGE: RangePrintOptions = { valueOnly: false, countOnly: false };
+export const plainRange: RangePrintOptions = { valueOnly: false, countOnly: false };
 
 /** Formats a lease ID as 16 hexadecimal digits. */
 export function leaseHex(id: bigint): string {

@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import { KeyValue } from "../../client/kv/key-value.ts";
 import { createPrinter } from "./create-printer.ts";
 import { goJson } from "./go-json.ts";
-import { PLAIN_RANGE } from "./printer.ts";
+import { plainRange } from "./printer.ts";
 
 const header = {
   clusterId: 10144879847569953045n,
@@ -34,8 +34,8 @@ const printed = async (
 
 describe("the simple format", () => {
   test("prints a range as text, as hex or as values only", async () => {
-    expect(await printed("simple", (p) => p.range(range, PLAIN_RANGE))).toBe("a\n<1>\n");
-    expect(await printed("simple", (p) => p.range(range, PLAIN_RANGE), true)).toBe(
+    expect(await printed("simple", (p) => p.range(range, plainRange))).toBe("a\n<1>\n");
+    expect(await printed("simple", (p) => p.range(range, plainRange), true)).toBe(
       "\\x61\n\\x3c\\x31\\x3e\n",
     );
     const valueOnly = { valueOnly: true, countOnly: false };
@@ -45,7 +45,7 @@ describe("the simple format", () => {
   test("prints arbitrary bytes unchanged", async () => {
     const printer = await createPrinter("simple", { hex: false, colors });
     const raw = new KeyValue({ ...kv, value: Uint8Array.of(0xff, 0x00) } as never);
-    const output = printer.range({ ...range, kvs: [raw] }, PLAIN_RANGE);
+    const output = printer.range({ ...range, kvs: [raw] }, plainRange);
     expect([...(output as Uint8Array)]).toEqual([0x61, 10, 0xff, 0x00, 10]);
   });
 
@@ -91,7 +91,7 @@ describe("the simple format", () => {
 });
 
 test("the json format matches Go's encoder", async () => {
-  expect(await printed("json", (p) => p.range(range, PLAIN_RANGE))).toBe(
+  expect(await printed("json", (p) => p.range(range, plainRange))).toBe(
     '{"header":{"cluster_id":10144879847569953045,"member_id":12428976124636271536,"revision":9,' +
       '"raft_term":2},"kvs":[{"key":"YQ==","create_revision":8,"mod_revision":9,"version":2,' +
       '"value":"PDE+"}],"count":1}\n',
@@ -102,7 +102,7 @@ test("the json format matches Go's encoder", async () => {
 });
 
 test("the fields format prints one field per line", async () => {
-  expect(await printed("fields", (p) => p.range(range, PLAIN_RANGE))).toBe(
+  expect(await printed("fields", (p) => p.range(range, plainRange))).toBe(
     [
       '"ClusterID" : 10144879847569953045',
       '"MemberID" : 12428976124636271536',
@@ -122,11 +122,11 @@ test("the fields format prints one field per line", async () => {
 });
 
 test("the table format prints key-value pairs and escapes control characters", async () => {
-  const output = await printed("table", (p) => p.range(range, PLAIN_RANGE));
+  const output = await printed("table", (p) => p.range(range, plainRange));
   expect(output).toContain("│ KEY │ VALUE │ CREATED │ MODIFIED │ VERSION │ LEASE │");
   expect(output).toContain("│ a   │ <1>   │       8 │        9 │       2 │       │");
   const nasty = new KeyValue({ ...kv, value: Buffer.from("\x1b[31m") } as never);
-  const tamed = await printed("table", (p) => p.range({ ...range, kvs: [nasty] }, PLAIN_RANGE));
+  const tamed = await printed("table", (p) => p.range({ ...range, kvs: [nasty] }, plainRange));
   expect(tamed).toContain("\\x1b[31m");
 });
 

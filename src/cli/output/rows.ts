@@ -11,7 +11,7 @@ import {
   type SnapshotStatus,
 } from "./printer.ts";
 
-export const MEMBER_COLUMNS = [
+export const memberColumns = [
   "ID",
   "STATUS",
   "NAME",
@@ -31,13 +31,13 @@ export function memberRow(member: Member): string[] {
   ];
 }
 
-export const HEALTH_COLUMNS = ["ENDPOINT", "HEALTH", "TOOK", "ERROR"] as const;
+export const healthColumns = ["ENDPOINT", "HEALTH", "TOOK", "ERROR"] as const;
 
 export function healthRow(entry: EndpointHealth): string[] {
   return [entry.endpoint, String(entry.healthy), formatDuration(entry.tookMs), entry.error];
 }
 
-export const STATUS_COLUMNS = [
+export const statusColumns = [
   "ENDPOINT",
   "ID",
   "VERSION",
@@ -79,19 +79,13 @@ export function statusRow({ endpoint, status }: EndpointStatus): string[] {
   ];
 }
 
-export const HASH_COLUMNS = ["ENDPOINT", "HASH", "HASH REVISION"] as const;
+export const hashColumns = ["ENDPOINT", "HASH", "HASH REVISION"] as const;
 
 export function hashRow({ endpoint, hash }: EndpointHash): string[] {
   return [endpoint, String(hash.hash), String(hash.hashRevision)];
 }
 
-export const SNAPSHOT_COLUMNS = [
-  "HASH",
-  "REVISION",
-  "TOTAL KEYS",
-  "TOTAL SIZE",
-  "VERSION",
-] as const;
+export const snapshotColumns = ["HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE", "VERSION"] as const;
 
 export function snapshotRow(status: SnapshotStatus): string[] {
   return [

@@ -31,8 +31,8 @@ import {
   type MemberChange,
   type NameList,
   type Output,
-  PLAIN_RANGE,
   type Printer,
+  plainRange,
   type RangePrintOptions,
   type SnapshotStatus,
   type TxnReport,
@@ -50,7 +50,7 @@ export class SimplePrinter implements Printer {
 
   put(result: PutResult): Output {
     const lines = new ByteLines().line("OK");
-    if (result.previous) this.#pair(lines, result.previous, PLAIN_RANGE);
+    if (result.previous) this.#pair(lines, result.previous, plainRange);
     return lines.toBytes();
   }
 
@@ -63,7 +63,7 @@ export class SimplePrinter implements Printer {
 
   delete(result: DeleteResult): Output {
     const lines = new ByteLines().line(String(result.deleted));
-    for (const kv of result.previous) this.#pair(lines, kv, PLAIN_RANGE);
+    for (const kv of result.previous) this.#pair(lines, kv, plainRange);
     return lines.toBytes();
   }
 
@@ -81,8 +81,8 @@ export class SimplePrinter implements Printer {
     if (batch.progress) lines.line(`progress notify: ${batch.revision}`);
     for (const event of batch.events) {
       lines.line(event.type === "put" ? colors.green("PUT") : colors.red("DELETE"));
-      if (event.previous) this.#pair(lines, event.previous, PLAIN_RANGE);
-      this.#pair(lines, event.kv, PLAIN_RANGE);
+      if (event.previous) this.#pair(lines, event.previous, plainRange);
+      this.#pair(lines, event.kv, plainRange);
     }
     return lines.toBytes();
   }
@@ -213,7 +213,7 @@ export class SimplePrinter implements Printer {
       case "put":
         return this.put(step.result);
       case "range":
-        return this.range(step.result, PLAIN_RANGE);
+        return this.range(step.result, plainRange);
       case "delete":
         return this.delete(step.result);
     }

@@ -16,8 +16,8 @@ import type { LeaseList } from "../../client/lease/leases.ts";
 import type { WatchBatch } from "../../client/watch/watch-event.ts";
 import type { ClusterReport, HealthCheck } from "../commands/cluster/cluster-report.ts";
 import {
-  CLUSTER_COLUMNS,
-  CLUSTER_FIRST_NUMBER,
+  clusterColumns,
+  clusterFirstNumericColumn,
   clusterProblems,
   clusterRows,
   clusterTitle,
@@ -37,28 +37,28 @@ import {
   type MemberChange,
   type NameList,
   type Output,
-  PLAIN_RANGE,
   type Printer,
+  plainRange,
   type RangePrintOptions,
   type SnapshotStatus,
   type TxnReport,
   type TxnStep,
 } from "./printer.ts";
 import {
-  HASH_COLUMNS,
-  HEALTH_COLUMNS,
+  hashColumns,
   hashRow,
+  healthColumns,
   healthRow,
-  MEMBER_COLUMNS,
+  memberColumns,
   memberRow,
-  SNAPSHOT_COLUMNS,
-  STATUS_COLUMNS,
+  snapshotColumns,
   snapshotRow,
+  statusColumns,
   statusRow,
 } from "./rows.ts";
 
-const PAIR_COLUMNS = ["KEY", "VALUE", "CREATED", "MODIFIED", "VERSION", "LEASE"] as const;
-const FIRST_PAIR_NUMBER = 2;
+const pairColumns = ["KEY", "VALUE", "CREATED", "MODIFIED", "VERSION", "LEASE"] as const;
+const pairFirstNumericColumn = 2;
 
 export class TablePrinter implements Printer {
   readonly format = "table";
@@ -69,8 +69,8 @@ export class TablePrinter implements Printer {
   }
 
   put(result: PutResult): Output {
-    const said = `OK, revision ${result.revision}\n`;
-    return result.previous ? `${said}previous:\n${this.#pairs([result.previous])}` : said;
+    const summary = `OK, revision ${result.revision}\n`;
+    return result.previous ? `${summary}previous:\n${this.#pairs([result.previous])}` : summary;
   }
 
   range(result: RangeResult, options: RangePrintOptions): Output {
@@ -81,14 +81,14 @@ export class TablePrinter implements Printer {
   }
 
   delete(result: DeleteResult): Output {
-    const said = `${result.deleted} deleted, revision ${result.revision}\n`;
-    return result.previous.length > 0 ? said + this.#pairs(result.previous) : said;
+    const summary = `${result.deleted} deleted, revision ${result.revision}\n`;
+    return result.previous.length > 0 ? summary + this.#pairs(result.previous) : summary;
   }
 
   txn(report: TxnReport): Output {
     const { colors } = this.#options;
-    const said = report.succeeded ? colors.green("SUCCESS") : colors.yellow("FAILURE");
-    return `${said}\n${report.steps.map((step) => this.#step(step)).join("")}`;
+    const summary = report.succeeded ? colors.green("SUCCESS") : colors.yellow("FAILURE");
+    return `${summary}\n${report.steps.map((step) => this.#step(step)).join("")}`;
   }
 
   watch(batch: WatchBatch): Output {
@@ -133,7 +133,7 @@ export class TablePrinter implements Printer {
   }
 
   memberList(list: MemberList): Output {
-    return this.#table(MEMBER_COLUMNS, list.members.map(memberRow));
+    return this.#table(memberColumns, list.members.map(memberRow));
   }
 
   memberChanged(change: MemberChange): Output {
@@ -146,12 +146,12 @@ export class TablePrinter implements Printer {
       const [endpoint = "", health = "", ...rest] = healthRow(entry);
       return [endpoint, entry.healthy ? colors.green(health) : colors.red(health), ...rest];
     });
-    return this.#table(HEALTH_COLUMNS, rows);
+    return this.#table(healthColumns, rows);
   }
 
   endpointStatus(list: readonly EndpointStatus[]): Output {
     // Transpose the table, because one row with all the fields would be wider than a terminal.
-    const [endpoints, ...lines] = STATUS_COLUMNS.map((column, index) => [
+    const [endpoints, ...lines] = statusColumns.map((column, index) => [
       column,
       ...list.map((entry) => statusRow(entry)[index] ?? ""),
     ]);
@@ -159,11 +159,11 @@ export class TablePrinter implements Printer {
   }
 
   endpointHash(list: readonly EndpointHash[]): Output {
-    return this.#table(HASH_COLUMNS, list.map(hashRow), 1);
+    return this.#table(hashColumns, list.map(hashRow), 1);
   }
 
   snapshotStatus(status: SnapshotStatus): Output {
-    return this.#table(SNAPSHOT_COLUMNS, [snapshotRow(status)], 0);
+    return this.#table(snapshotColumns, [snapshotRow(status)], 0);
   }
 
   done(_header: ResponseHeader, sentence: string): Output {
@@ -233,7 +233,7 @@ export class TablePrinter implements Printer {
       ...rest,
     ]);
     const problems = clusterProblems(report).map((problem) => `${colors.red(problem)}\n`);
-    const table = this.#table(CLUSTER_COLUMNS, rows, CLUSTER_FIRST_NUMBER);
+    const table = this.#table(clusterColumns, rows, clusterFirstNumericColumn);
     return `${clusterTitle(report)}\n${table}${problems.join("")}`;
   }
 
@@ -255,7 +255,7 @@ export class TablePrinter implements Printer {
       case "put":
         return this.put(step.result);
       case "range":
-        return this.range(step.result, PLAIN_RANGE);
+        return this.range(step.result, plainRange);
       case "delete":
         return this.delete(step.result);
     }
@@ -270,7 +270,7 @@ export class TablePrinter implements Printer {
       String(kv.version),
       kv.lease === 0n ? "" : leaseHex(kv.lease),
     ]);
-    return this.#table(PAIR_COLUMNS, rows, FIRST_PAIR_NUMBER);
+    return this.#table(pairColumns, rows, pairFirstNumericColumn);
   }
 
   #bytes(bytes: Uint8Array): string {

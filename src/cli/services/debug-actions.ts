@@ -15,7 +15,7 @@ import { CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { plainTable } from "../output/plain-table.ts";
 import { humanBytes } from "../text/human-bytes.ts";
-import { parseHeaders, screenOf, withRegistry } from "./service-actions.ts";
+import { parseHeaders, tableOptions, withRegistry } from "./service-actions.ts";
 
 export interface DebugFlags {
   readonly header?: readonly string[];
@@ -41,8 +41,8 @@ interface Instance {
   };
 }
 
-export async function stats(run: CommandRun, words: string[], flags: DebugFlags): Promise<void> {
-  const found = await askEach(run, words, flags, ({ debug, options }) =>
+export async function stats(run: CommandRun, args: string[], flags: DebugFlags): Promise<void> {
+  const found = await queryService(run, args, flags, ({ debug, options }) =>
     debug.stats(undefined, { ...run.callOptions, ...options }),
   );
   if (run.globals.writeOut === "json") {
@@ -62,12 +62,12 @@ export async function stats(run: CommandRun, words: string[], flags: DebugFlags)
     String(answer.errors),
     String(answer.running),
   ]);
-  await run.cli.print(plainTable(columns, rows, screenOf(run)));
+  await run.cli.print(plainTable(columns, rows, tableOptions(run)));
 }
 
-export async function trace(run: CommandRun, words: string[], flags: TraceFlags): Promise<void> {
+export async function trace(run: CommandRun, args: string[], flags: TraceFlags): Promise<void> {
   const { calls: count = 100 } = flags;
-  const found = await askEach(run, words, flags, ({ debug, options }) =>
+  const found = await queryService(run, args, flags, ({ debug, options }) =>
     debug.trace({ count }, { ...run.callOptions, ...options }),
   );
   const spans = found
@@ -86,19 +86,19 @@ export async function trace(run: CommandRun, words: string[], flags: TraceFlags)
     span.account ?? (span.peer || "-"),
     span.traceId ?? "-",
   ];
-  await run.cli.print(plainTable(columns, spans.map(row), screenOf(run)));
+  await run.cli.print(plainTable(columns, spans.map(row), tableOptions(run)));
 }
 
 /**
  * Prints the instances' logs. With several instances, each line is prefixed with the instance ID.
  * The logs are printed one after another, or interleaved with --follow.
  */
-export async function logs(run: CommandRun, words: string[], flags: LogFlags): Promise<void> {
+export async function logs(run: CommandRun, args: string[], flags: LogFlags): Promise<void> {
   const { follow = false, lines: count = 100, since } = flags;
   const request = { count, follow, ...(since !== undefined && { sinceMs: since }) };
   using interruption = onInterrupt();
   const { signal } = interruption;
-  await withInstances(run, words, flags, async (instances) => {
+  await withInstances(run, args, flags, async (instances) => {
     const width = Math.max(...instances.map(({ id }) => id.length));
     const printLog = async ({ id, debug, options }: Instance) => {
       const name = instances.length > 1 ? `${id.padEnd(width)} | ` : "";
@@ -107,7 +107,7 @@ export async function logs(run: CommandRun, words: string[], flags: LogFlags): P
       }
     };
     let before: Promise<unknown> = Promise.resolve();
-    await fromEach(run, instances, (instance) => {
+    await queryInstances(run, instances, (instance) => {
       const printed = follow ? printLog(instance) : before.then(() => printLog(instance));
       before = printed.catch(() => undefined);
       return printed.catch((error: unknown) => {
@@ -117,42 +117,42 @@ export async function logs(run: CommandRun, words: string[], flags: LogFlags): P
   });
 }
 
-async function askEach<Answer>(
+async function queryService<Answer>(
   run: CommandRun,
-  words: string[],
+  args: string[],
   flags: DebugFlags,
-  ask: (instance: Instance) => Promise<Answer>,
-): Promise<readonly Answered<Answer>[]> {
-  let answers: readonly Answered<Answer>[] = [];
-  await withInstances(run, words, flags, async (instances) => {
-    answers = await fromEach(run, instances, ask);
+  query: (instance: Instance) => Promise<Answer>,
+): Promise<readonly InstanceReply<Answer>[]> {
+  let answers: readonly InstanceReply<Answer>[] = [];
+  await withInstances(run, args, flags, async (instances) => {
+    answers = await queryInstances(run, instances, query);
   });
   return answers;
 }
 
-interface Answered<Answer> {
+interface InstanceReply<Answer> {
   readonly id: string;
   readonly answer: Answer;
 }
 
 /** Queries all instances concurrently and prints the failures. Throws if no instance responds. */
-async function fromEach<Answer>(
+async function queryInstances<Answer>(
   run: CommandRun,
   instances: readonly Instance[],
-  ask: (instance: Instance) => Promise<Answer>,
-): Promise<readonly Answered<Answer>[]> {
-  const answers: Answered<Answer>[] = [];
+  query: (instance: Instance) => Promise<Answer>,
+): Promise<readonly InstanceReply<Answer>[]> {
+  const answers: InstanceReply<Answer>[] = [];
   const failures: CommandError[] = [];
-  const asking = instances.map(async (instance) => {
+  const queries = instances.map(async (instance) => {
     const { id } = instance;
     try {
-      answers.push({ id, answer: await ask(instance) });
+      answers.push({ id, answer: await query(instance) });
     } catch (error) {
       if (!(error instanceof StatusError)) throw error;
       failures.push(failureOf(id, error));
     }
   });
-  await Promise.all(asking);
+  await Promise.all(queries);
   const [first] = failures;
   if (first !== undefined && answers.length === 0) throw first;
   for (const { message } of failures) run.cli.note(message);

@@ -18,8 +18,8 @@ export interface CallFlags {
   readonly header?: readonly string[];
 }
 
-export async function list(run: CommandRun, words: string[]): Promise<void> {
-  const [service] = words;
+export async function list(run: CommandRun, args: string[]): Promise<void> {
+  const [service] = args;
   await withRegistry(run, async (registry) => {
     const names = service === undefined ? await registry.listServices() : [service];
     const found = await Promise.all(names.map((name) => registry.getService(name)));
@@ -36,8 +36,8 @@ export async function list(run: CommandRun, words: string[]): Promise<void> {
   });
 }
 
-export async function call(run: CommandRun, words: string[], flags: CallFlags): Promise<void> {
-  const [service, endpoint, ...texts] = words;
+export async function call(run: CommandRun, args: string[], flags: CallFlags): Promise<void> {
+  const [service, endpoint, ...texts] = args;
   if (service === undefined || endpoint === undefined) {
     const example = `e.g. portal services call greeter hello '{"name": "Ann"}'`;
     throw badArguments("call takes a service and an endpoint", example);
@@ -48,8 +48,8 @@ export async function call(run: CommandRun, words: string[], flags: CallFlags): 
   );
 }
 
-export async function watch(run: CommandRun, words: string[]): Promise<void> {
-  const [service] = words;
+export async function watch(run: CommandRun, args: string[]): Promise<void> {
+  const [service] = args;
   await withRegistry(run, async (registry) => {
     // Read first to detect an unreachable store, because a watch would wait for it silently.
     await (service === undefined ? registry.listServices() : registry.getService(service));
@@ -91,7 +91,7 @@ export async function repl(run: CommandRun): Promise<void> {
   });
 }
 
-interface Wanted {
+interface CallRequest {
   readonly service: string;
   readonly endpoint: string;
   readonly messages: readonly unknown[];
@@ -101,7 +101,7 @@ interface Wanted {
 async function callOnce(
   run: CommandRun,
   { registry, client }: { readonly registry: Registry; readonly client: NetworkClient },
-  { service, endpoint: name, messages, flags }: Wanted,
+  { service, endpoint: name, messages, flags }: CallRequest,
 ): Promise<void> {
   const endpoint = await findEndpoint(registry, service, name);
   const takesMany = requestsAreStreamed(endpoint.kind);
@@ -136,7 +136,7 @@ export async function withRegistry(
     try {
       await use(registry, client);
     } catch (error) {
-      throw forPeople(error);
+      throw toDisplayError(error);
     } finally {
       await client.close();
       await registry.close();
@@ -148,19 +148,19 @@ export async function withRegistry(
  * Converts an error for display. A store error is unwrapped so that it gets the usual hint. Any
  * other StatusError becomes a CommandError, which prints without a stack trace.
  */
-function forPeople(error: unknown): unknown {
+function toDisplayError(error: unknown): unknown {
   if (!(error instanceof StatusError) || error instanceof PortalError) return error;
   if (error.cause instanceof PortalError) return error.cause;
   return new CommandError(ExitCode.error, error.message);
 }
 
-export function screenOf(run: CommandRun) {
+export function tableOptions(run: CommandRun) {
   const { stdout } = run.cli.io;
   return { colors: run.cli.colors(stdout), width: stdout.columns };
 }
 
 function tableOf(run: CommandRun, records: readonly ServiceRecord[], isDetailed: boolean): string {
-  const options = screenOf(run);
+  const options = tableOptions(run);
   if (!isDetailed) {
     const rows = records.map(({ name, version, nodes, endpoints }) => {
       const names = endpoints.map((endpoint) => endpoint.name).join(", ");

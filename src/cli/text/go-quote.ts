@@ -1,6 +1,6 @@
 // Go string literals, which etcdctl prints with %q and parses in transactions.
 
-const SHORT: Readonly<Record<number, string>> = {
+const shortEscapes: Readonly<Record<number, string>> = {
   7: "\\a",
   8: "\\b",
   9: "\\t",
@@ -65,13 +65,13 @@ function unescapeToken(match: RegExpExecArray): Uint8Array | undefined {
 }
 
 function letterByte(letter: string): number {
-  const found = Object.entries(SHORT).find(([, text]) => text === `\\${letter}`);
+  const found = Object.entries(shortEscapes).find(([, text]) => text === `\\${letter}`);
   return found ? Number(found[0]) : letter.charCodeAt(0);
 }
 
 function escapeRune(rune: string): string {
   const point = rune.codePointAt(0) as number;
-  const short = SHORT[point];
+  const short = shortEscapes[point];
   if (short !== undefined) return short;
   if (rune === " " || printable.test(rune)) return rune;
   if (point < 0x20 || point === 0x7f) return hexByte(point);

@@ -3,7 +3,7 @@
 
 import { goUnquote } from "./go-quote.ts";
 
-const WORD = /"(?:[^"\\]|\\.)*"|'[^']*'|[^'"\s]\S*[^'"\s]?/g;
+const wordPattern = /"(?:[^"\\]|\\.)*"|'[^']*'|[^'"\s]\S*[^'"\s]?/g;
 
 /**
  * Returns the words as bytes, because escapes can produce any byte. Returns undefined if a quoted
@@ -11,7 +11,7 @@ const WORD = /"(?:[^"\\]|\\.)*"|'[^']*'|[^'"\s]\S*[^'"\s]?/g;
  */
 export function splitWords(line: string): Uint8Array[] | undefined {
   const words: Uint8Array[] = [];
-  for (const [word] of line.matchAll(WORD)) {
+  for (const [word] of line.matchAll(wordPattern)) {
     if (word.startsWith('"')) {
       const bytes = goUnquote(word);
       if (!bytes) return undefined;

@@ -6,7 +6,7 @@ import { isDeadlineExceeded, isUnavailable } from "../../../client/errors.ts";
 import type { ResponseHeader } from "../../../client/kv/results.ts";
 import { readLines } from "../../cli-io.ts";
 import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
-import type { Withdrawal } from "../cluster/who-is-cut-off.ts";
+import type { Revocation } from "../cluster/who-is-cut-off.ts";
 import type { CommandRun } from "../command-run.ts";
 
 export interface YesFlags {
@@ -34,21 +34,21 @@ export async function changeAuth(
  * Makes a change that may lock clients out. It first warns about the affected clients and, on a
  * terminal, asks for confirmation. Scripts are not prompted, as with etcdctl.
  */
-export function withdraw(
+export function revokeAccess(
   run: CommandRun,
-  what: Withdrawal & YesFlags,
+  revocation: Revocation & YesFlags,
   call: (auth: Auth) => Promise<ResponseHeader>,
   sentence: string,
 ): Promise<void> {
   const change = async (auth: Auth, client: Client) => {
-    const { whoIsCutOff } = await import("../cluster/who-is-cut-off.ts");
-    const lines = await whoIsCutOff(client, what).catch((error) => {
+    const { lockoutWarnings: whoIsCutOff } = await import("../cluster/who-is-cut-off.ts");
+    const lines = await whoIsCutOff(client, revocation).catch((error) => {
       if (isUnavailable(error) || isDeadlineExceeded(error)) throw error;
       // The warning is best effort. If the user lacks permission, the change itself reports that.
       return [];
     });
     for (const line of lines) run.cli.note(line);
-    if (lines.length > 0 && !what.yes) await confirm(run);
+    if (lines.length > 0 && !revocation.yes) await confirm(run);
     return call(auth);
   };
   return changeAuth(run, change, sentence);
@@ -70,9 +70,9 @@ async function confirm({ cli }: CommandRun): Promise<void> {
 }
 
 /** Returns the single name argument of a command such as `portal role delete`. */
-export function oneName(kind: "role" | "user", command: string, words: readonly string[]): string {
-  const [name] = words;
-  if (name !== undefined && words.length === 1) return name;
+export function oneName(kind: "role" | "user", command: string, args: readonly string[]): string {
+  const [name] = args;
+  if (name !== undefined && args.length === 1) return name;
   throw badArguments(
     `${kind} ${command} command requires ${kind} name as its argument`,
     `\`portal ${kind} list\` shows the existing ${kind}s`,

@@ -7,7 +7,7 @@ import { hasReason } from "../../../client/errors.ts";
 import type { ResponseHeader } from "../../../client/kv/results.ts";
 import { badArguments } from "../../exit-code.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
-import { changeAuth, withdraw, type YesFlags, yesOption } from "./auth-change.ts";
+import { changeAuth, revokeAccess, type YesFlags, yesOption } from "./auth-change.ts";
 
 export function authCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
@@ -51,9 +51,9 @@ export function authCommand(cli: Cli, program: Command): Command {
   return group;
 }
 
-async function enable(run: CommandRun, words: string[], flags: YesFlags): Promise<void> {
-  noWords("enable", words);
-  await withdraw(
+async function enable(run: CommandRun, args: string[], flags: YesFlags): Promise<void> {
+  requireNoArguments("enable", args);
+  await revokeAccess(
     run,
     { kind: "anybody", yes: flags.yes },
     (auth) => enableWithRoot(auth, run.callOptions),
@@ -76,19 +76,19 @@ async function enableWithRoot(auth: Auth, options: CallOptions): Promise<Respons
   return auth.enable(options);
 }
 
-async function disable(run: CommandRun, words: string[]): Promise<void> {
-  noWords("disable", words);
+async function disable(run: CommandRun, args: string[]): Promise<void> {
+  requireNoArguments("disable", args);
   await changeAuth(run, (auth) => auth.disable(run.callOptions), "Authentication Disabled");
 }
 
-async function status(run: CommandRun, words: string[]): Promise<void> {
-  noWords("status", words);
+async function status(run: CommandRun, args: string[]): Promise<void> {
+  requireNoArguments("status", args);
   const printer = await run.printer();
   const result = await run.withClient(({ auth }) => auth.status(run.callOptions));
   await run.cli.print(printer.authStatus(result));
 }
 
-function noWords(name: string, words: readonly string[]): void {
-  if (words.length === 0) return;
+function requireNoArguments(name: string, args: readonly string[]): void {
+  if (args.length === 0) return;
   throw badArguments(`auth ${name} command does not accept any arguments`);
 }

@@ -5,16 +5,16 @@ import type { PermissionType } from "../../../client/auth.ts";
 import { isOpenEnded, prefixEnd, type WireRange } from "../../../client/kv/key-range.ts";
 import { badArguments } from "../../exit-code.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
-import { changeAuth, oneName, withdraw, type YesFlags, yesOption } from "./auth-change.ts";
+import { changeAuth, oneName, revokeAccess, type YesFlags, yesOption } from "./auth-change.ts";
 
 interface RangeFlags extends YesFlags {
   readonly prefix?: boolean;
   readonly fromKey?: boolean;
 }
 
-const TYPES: readonly PermissionType[] = ["read", "write", "readwrite"];
-const ZERO = Buffer.of(0);
-const NOTHING = Buffer.alloc(0);
+const permissionTypes: readonly PermissionType[] = ["read", "write", "readwrite"];
+const zeroByte = Buffer.of(0);
+const noBytes = Buffer.alloc(0);
 
 export function roleCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
@@ -30,20 +30,20 @@ export function roleCommand(cli: Cli, program: Command): Command {
     usage: string,
     summary: string,
     examples: readonly string[],
-    action: (run: CommandRun, words: string[], flags: Flags) => Promise<void>,
+    action: (run: CommandRun, args: string[], flags: Flags) => Promise<void>,
     aliases: readonly string[] = [],
   ) => clientCommand<Flags>(cli, group, { usage, summary, examples, aliases }, action);
-  add("add <role>", "Add a role", ["portal role add reports"], (run, words) => {
-    const name = oneName("role", "add", words);
+  add("add <role>", "Add a role", ["portal role add reports"], (run, args) => {
+    const name = oneName("role", "add", args);
     return changeAuth(run, (auth) => auth.roleAdd(name, run.callOptions), `Role ${name} created`);
   });
   add(
     "delete <role>",
     "Delete a role",
     ["portal role delete reports"],
-    (run, words, flags: YesFlags) => {
-      const name = oneName("role", "delete", words);
-      return withdraw(
+    (run, args, flags: YesFlags) => {
+      const name = oneName("role", "delete", args);
+      return revokeAccess(
         run,
         { kind: "role", role: name, yes: flags.yes },
         (auth) => auth.roleDelete(name, run.callOptions),
@@ -80,30 +80,30 @@ export function roleCommand(cli: Cli, program: Command): Command {
   return group;
 }
 
-async function getRole(run: CommandRun, words: string[]): Promise<void> {
-  const name = oneName("role", "get", words);
+async function getRole(run: CommandRun, args: string[]): Promise<void> {
+  const name = oneName("role", "get", args);
   const printer = await run.printer();
   const result = await run.withClient(({ auth }) => auth.roleGet(name, run.callOptions));
   await run.cli.print(printer.rolePermissions(name, result));
 }
 
-async function listRoles(run: CommandRun, words: string[]): Promise<void> {
-  if (words.length > 0) throw badArguments("role list command requires no arguments");
+async function listRoles(run: CommandRun, args: string[]): Promise<void> {
+  if (args.length > 0) throw badArguments("role list command requires no arguments");
   const printer = await run.printer();
   const { header, roles } = await run.withClient(({ auth }) => auth.roleList(run.callOptions));
   await run.cli.print(printer.nameList({ header, kind: "roles", names: roles }));
 }
 
-async function grant(run: CommandRun, words: string[], flags: RangeFlags): Promise<void> {
-  const [role, text, ...keys] = words;
+async function grant(run: CommandRun, args: string[], flags: RangeFlags): Promise<void> {
+  const [role, text, ...keys] = args;
   if (role === undefined || text === undefined || keys.length === 0) {
     throw badArguments(
       "role grant command requires role name, permission type, and key [endkey] as its argument",
       "e.g. portal role grant-permission reports readwrite reports/ --prefix",
     );
   }
-  const type = TYPES.find((name) => name === text.toLowerCase());
-  if (type === undefined) throw badArguments("invalid permission type", TYPES.join(", "));
+  const type = permissionTypes.find((name) => name === text.toLowerCase());
+  if (type === undefined) throw badArguments("invalid permission type", permissionTypes.join(", "));
   const range = permissionRange(keys, flags);
   await changeAuth(
     run,
@@ -112,8 +112,8 @@ async function grant(run: CommandRun, words: string[], flags: RangeFlags): Promi
   );
 }
 
-async function revoke(run: CommandRun, words: string[], flags: RangeFlags): Promise<void> {
-  const [role, ...keys] = words;
+async function revoke(run: CommandRun, args: string[], flags: RangeFlags): Promise<void> {
+  const [role, ...keys] = args;
   const [key] = keys;
   if (role === undefined || key === undefined) {
     throw badArguments(
@@ -127,7 +127,7 @@ async function revoke(run: CommandRun, words: string[], flags: RangeFlags): Prom
     end === ""
       ? `key ${key}`
       : `range [${key}, ${isOpenEnded(range.rangeEnd) ? "<open ended>" : `${end})`}`;
-  await withdraw(
+  await revokeAccess(
     run,
     { kind: "role", role, range, yes: flags.yes },
     (auth) => auth.roleRevokePermission(role, range, run.callOptions),
@@ -139,19 +139,19 @@ async function revoke(run: CommandRun, words: string[], flags: RangeFlags): Prom
  * Builds the key range as etcdctl does. An empty key means the lowest key, or all keys with
  * --prefix or --from-key.
  */
-function permissionRange(words: readonly string[], flags: RangeFlags): WireRange {
-  const [word = "", end, ...rest] = words;
+function permissionRange(args: readonly string[], flags: RangeFlags): WireRange {
+  const [word = "", end, ...rest] = args;
   if (rest.length > 0)
     throw badArguments("too many arguments: expected a key and an optional endkey");
   if (flags.prefix && flags.fromKey) {
     throw badArguments("--from-key and --prefix flags are mutually exclusive");
   }
   if (word === "") {
-    return { key: ZERO, rangeEnd: flags.prefix || flags.fromKey ? ZERO : NOTHING };
+    return { key: zeroByte, rangeEnd: flags.prefix || flags.fromKey ? zeroByte : noBytes };
   }
   const key = Buffer.from(word);
   if (end === undefined) {
-    return { key, rangeEnd: flags.prefix ? prefixEnd(key) : flags.fromKey ? ZERO : NOTHING };
+    return { key, rangeEnd: flags.prefix ? prefixEnd(key) : flags.fromKey ? zeroByte : noBytes };
   }
   if (flags.prefix) throw badArguments("unexpected endkey argument with --prefix flag");
   if (flags.fromKey) throw badArguments("unexpected endkey argument with --from-key flag");

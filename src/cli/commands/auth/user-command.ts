@@ -6,7 +6,7 @@ import { askNewPassword } from "../../ask-password.ts";
 import { readLines } from "../../cli-io.ts";
 import { badArguments } from "../../exit-code.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
-import { changeAuth, oneName, withdraw, type YesFlags, yesOption } from "./auth-change.ts";
+import { changeAuth, oneName, revokeAccess, type YesFlags, yesOption } from "./auth-change.ts";
 
 interface PasswordFlags extends YesFlags {
   readonly interactive: boolean;
@@ -21,7 +21,7 @@ interface AddFlags extends PasswordFlags {
   readonly password?: string | boolean;
 }
 
-const INTERACTIVE = "read the password from standard input (same as --interactive=false)";
+const noInteractiveHelp = "read the password from standard input (same as --interactive=false)";
 
 export function userCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
@@ -33,7 +33,7 @@ export function userCommand(cli: Cli, program: Command): Command {
     usage: string,
     summary: string,
     examples: readonly string[],
-    action: (run: CommandRun, words: string[], flags: Flags) => Promise<void>,
+    action: (run: CommandRun, args: string[], flags: Flags) => Promise<void>,
     aliases: readonly string[] = [],
     details?: string,
   ) =>
@@ -52,16 +52,16 @@ export function userCommand(cli: Cli, program: Command): Command {
     "Prompts for the password twice. A password passed on the command line is visible to other users of the machine.",
   )
     .option("--interactive", "prompt for the password on the terminal", true)
-    .option("--no-interactive", INTERACTIVE)
+    .option("--no-interactive", noInteractiveHelp)
     .option("--new-user-password <password>", "the new user's password")
     .option("--no-password", "create a user that can authenticate only with a client certificate");
   add(
     "delete <name>",
     "Delete a user",
     ["portal user delete ann"],
-    (run, words, flags: YesFlags) => {
-      const name = oneName("user", "delete", words);
-      return withdraw(
+    (run, args, flags: YesFlags) => {
+      const name = oneName("user", "delete", args);
+      return revokeAccess(
         run,
         { kind: "user", user: name, yes: flags.yes },
         (auth) => auth.userDelete(name, run.callOptions),
@@ -84,13 +84,13 @@ export function userCommand(cli: Cli, program: Command): Command {
   )
     .option(...yesOption)
     .option("--interactive", "prompt for the password on the terminal", true)
-    .option("--no-interactive", INTERACTIVE);
+    .option("--no-interactive", noInteractiveHelp);
   add(
     "grant-role <user> <role>",
     "Grant a role to a user",
     ["portal user grant-role ann reports"],
-    (run, words) => {
-      const [user, role] = userAndRole("grant", words);
+    (run, args) => {
+      const [user, role] = userAndRole("grant", args);
       return changeAuth(
         run,
         (auth) => auth.userGrantRole(user, role, run.callOptions),
@@ -102,9 +102,9 @@ export function userCommand(cli: Cli, program: Command): Command {
     "revoke-role <user> <role>",
     "Revoke a role from a user",
     ["portal user revoke-role ann reports"],
-    (run, words, flags: YesFlags) => {
-      const [user, role] = userAndRole("revoke-role", words);
-      return withdraw(
+    (run, args, flags: YesFlags) => {
+      const [user, role] = userAndRole("revoke-role", args);
+      return revokeAccess(
         run,
         { kind: "role", role, user, yes: flags.yes },
         (auth) => auth.userRevokeRole(user, role, run.callOptions),
@@ -115,9 +115,9 @@ export function userCommand(cli: Cli, program: Command): Command {
   return group;
 }
 
-async function addUser(run: CommandRun, words: string[], flags: AddFlags): Promise<void> {
-  const [word] = words;
-  if (word === undefined || words.length > 1) {
+async function addUser(run: CommandRun, args: string[], flags: AddFlags): Promise<void> {
+  const [word] = args;
+  if (word === undefined || args.length > 1) {
     throw badArguments("user add command requires user name as its argument");
   }
   const [name, user] = await newUser(run, word, flags);
@@ -152,10 +152,10 @@ async function newPassword(run: CommandRun, name: string, flags: PasswordFlags):
 
 async function getUser(
   run: CommandRun,
-  words: string[],
+  args: string[],
   flags: { readonly detail?: boolean },
 ): Promise<void> {
-  const name = oneName("user", "get", words);
+  const name = oneName("user", "get", args);
   const printer = await run.printer();
   await run.withClient(async ({ auth }) => {
     const user = await auth.userGet(name, run.callOptions);
@@ -169,8 +169,8 @@ async function getUser(
   });
 }
 
-async function listUsers(run: CommandRun, words: string[]): Promise<void> {
-  if (words.length > 0) throw badArguments("user list command requires no arguments");
+async function listUsers(run: CommandRun, args: string[]): Promise<void> {
+  if (args.length > 0) throw badArguments("user list command requires no arguments");
   const printer = await run.printer();
   const { header, users } = await run.withClient(({ auth }) => auth.userList(run.callOptions));
   await run.cli.print(printer.nameList({ header, kind: "users", names: users }));
@@ -178,12 +178,12 @@ async function listUsers(run: CommandRun, words: string[]): Promise<void> {
 
 async function changePassword(
   run: CommandRun,
-  words: string[],
+  args: string[],
   flags: PasswordFlags,
 ): Promise<void> {
-  const name = oneName("user", "passwd", words);
+  const name = oneName("user", "passwd", args);
   const password = await newPassword(run, name, flags);
-  await withdraw(
+  await revokeAccess(
     run,
     { kind: "password", user: name, yes: flags.yes },
     (auth) => auth.userChangePassword(name, password, run.callOptions),
@@ -191,9 +191,9 @@ async function changePassword(
   );
 }
 
-function userAndRole(command: string, words: readonly string[]): [user: string, role: string] {
-  const [user, role] = words;
-  if (user !== undefined && role !== undefined && words.length === 2) return [user, role];
+function userAndRole(command: string, args: readonly string[]): [user: string, role: string] {
+  const [user, role] = args;
+  if (user !== undefined && role !== undefined && args.length === 2) return [user, role];
   throw badArguments(
     `user ${command} command requires user name and role name as its argument`,
     "`portal user list` and `portal role list` show the existing names",

@@ -41,16 +41,16 @@ export function alarmCommand(cli: Cli, program: Command): Command {
   return group;
 }
 
-async function list(run: CommandRun, words: string[]): Promise<void> {
-  if (words.length > 0) throw badArguments("alarm list command accepts no arguments");
+async function list(run: CommandRun, args: string[]): Promise<void> {
+  if (args.length > 0) throw badArguments("alarm list command accepts no arguments");
   const printer = await run.printer();
   await run.withClient(async ({ maintenance }) => {
     await run.cli.print(printer.alarms(await maintenance.alarms(run.callOptions)));
   });
 }
 
-async function disarm(run: CommandRun, words: string[]): Promise<void> {
-  if (words.length > 0) throw badArguments("alarm disarm command accepts no arguments");
+async function disarm(run: CommandRun, args: string[]): Promise<void> {
+  if (args.length > 0) throw badArguments("alarm disarm command accepts no arguments");
   const printer = await run.printer();
   await run.withClient(async ({ maintenance }) => {
     const ended: Alarm[] = [];

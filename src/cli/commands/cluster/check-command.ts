@@ -22,8 +22,8 @@ export function checkCommand(cli: Cli, program: Command): Command {
         "Writes 1 KiB key-value pairs. --load s writes 10,000 pairs from 50 clients, m 100,000 from 200, l 1,000,000 from 500, and xl 3,000,000 from 1,000.",
       examples: ["portal check datascale", "portal check datascale --load m"],
     },
-    async (run, words, flags) =>
-      (await import("../../check/check-datascale.ts")).checkDatascale(run, words, flags),
+    async (run, args, flags) =>
+      (await import("../../check/check-datascale.ts")).checkDatascale(run, args, flags),
   );
   withLoadFlags(datascale, "/etcdctl-check-datascale/");
   return group;
@@ -44,8 +44,8 @@ export function perfCommand(cli: Cli, parent: Command, name: string): Command {
       ].join(" "),
       examples: [name, `${name} --load m --auto-compact`],
     },
-    async (run, words, flags) =>
-      (await import("../../check/check-perf.ts")).checkPerf(run, words, flags),
+    async (run, args, flags) =>
+      (await import("../../check/check-perf.ts")).checkPerf(run, args, flags),
   );
   return withLoadFlags(perf, "/etcdctl-check-perf/").option(
     "--duration <duration>",

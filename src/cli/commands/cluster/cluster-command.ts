@@ -5,10 +5,10 @@ import type { Client } from "../../../client/client.ts";
 import { CommandError, ExitCode } from "../../exit-code.ts";
 import { type Cli, type CommandRun, clientCommand, commandGroup } from "../command-run.ts";
 import {
-  type AskEndpoint,
   type ClusterReport,
   checkHealth,
   gatherReport,
+  type QueryEndpoint,
 } from "./cluster-report.ts";
 
 export function clusterCommand(cli: Cli, program: Command): Command {
@@ -49,7 +49,7 @@ export function clusterCommand(cli: Cli, program: Command): Command {
 
 async function status(run: CommandRun): Promise<void> {
   const printer = await run.printer();
-  const report = await run.withClient((client) => gatherReport(client, askVia(run)));
+  const report = await run.withClient((client) => gatherReport(client, endpointQuerier(run)));
   await run.cli.print(printer.clusterStatus(report));
   if (report.members.every(({ status: answer }) => answer === undefined)) {
     throw new CommandError(ExitCode.error, "no member responded");
@@ -58,12 +58,12 @@ async function status(run: CommandRun): Promise<void> {
 
 async function health(run: CommandRun): Promise<void> {
   const printer = await run.printer();
-  const { report, canCommit } = await run.withClient(async (client) => ({
-    report: await gatherReport(client, askVia(run)),
+  const { report, canCommit: readResult } = await run.withClient(async (client) => ({
+    report: await gatherReport(client, endpointQuerier(run)),
     canCommit: await tryRead(client, run),
   }));
-  const stuck = canCommit === true ? await findStuck(report, run) : [];
-  const checks = checkHealth(report, canCommit, stuck);
+  const stuck = readResult === true ? await findStuck(report, run) : [];
+  const checks = checkHealth(report, readResult, stuck);
   await run.cli.print(printer.clusterHealth(checks));
   if (checks.some(({ verdict }) => verdict === "failed")) {
     throw new CommandError(ExitCode.error, "unhealthy cluster");
@@ -78,13 +78,13 @@ async function findStuck({ members }: ClusterReport, run: CommandRun): Promise<s
   const voters = members.filter(({ role }) => role === "leader" || role === "follower");
   const reads = await Promise.all(
     voters.map(({ endpoint }) =>
-      askVia(run)(endpoint, (client) => tryRead(client, run)).catch(() => false),
+      endpointQuerier(run)(endpoint, (client) => tryRead(client, run)).catch(() => false),
     ),
   );
   return voters.filter((_, at) => reads[at] !== true).map(({ member }) => member.name);
 }
 
-function askVia(run: CommandRun): AskEndpoint {
+function endpointQuerier(run: CommandRun): QueryEndpoint {
   return (endpoint, use) => run.withClient(use, [endpoint]);
 }
 

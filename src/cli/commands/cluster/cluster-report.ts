@@ -29,7 +29,7 @@ export interface ClusterReport {
 }
 
 /** Calls `use` with a client for one endpoint, and closes it. */
-export type AskEndpoint = <Result>(
+export type QueryEndpoint = <Result>(
   endpoint: string,
   use: (client: Client) => Promise<Result>,
 ) => Promise<Result>;
@@ -40,27 +40,27 @@ const roundTripSamples = 3;
  * Collects the status of all members. Rejects only if the member list is unavailable. An
  * unreachable member is part of the report.
  */
-export async function gatherReport(client: Client, ask: AskEndpoint): Promise<ClusterReport> {
+export async function gatherReport(client: Client, query: QueryEndpoint): Promise<ClusterReport> {
   // A serializable read works even when the cluster has no leader.
   const list = await client.cluster.memberList({ serializable: true });
-  const members = await Promise.all(list.members.map((member) => askMember(member, ask)));
+  const members = await Promise.all(list.members.map((member) => queryMember(member, query)));
   const answered = members.find(({ status }) => status !== undefined);
   const alarms = answered
-    ? await ask(answered.endpoint, (one) => one.maintenance.alarms())
+    ? await query(answered.endpoint, (one) => one.maintenance.alarms())
         .then((result) => result.alarms)
         .catch(() => [])
     : [];
   return { clusterId: list.header.clusterId, members, alarms };
 }
 
-async function askMember(member: Member, ask: AskEndpoint): Promise<MemberReport> {
-  const silent = { member, endpoint: "", status: undefined, roundTripMs: undefined, problem: "" };
-  if (member.clientUrls.length === 0) return { ...silent, role: "unstarted" };
+async function queryMember(member: Member, query: QueryEndpoint): Promise<MemberReport> {
+  const noStatus = { member, endpoint: "", status: undefined, roundTripMs: undefined, problem: "" };
+  if (member.clientUrls.length === 0) return { ...noStatus, role: "unstarted" };
   let problem = "";
   for (const url of member.clientUrls) {
     const endpoint = url.replace(/^http:\/\//, "");
     try {
-      const { status, roundTripMs } = await ask(endpoint, timeStatus);
+      const { status, roundTripMs } = await query(endpoint, timeStatus);
       const role = roleOf(member, status);
       return { member, role, endpoint, status, roundTripMs, problem: "" };
     } catch (error) {
@@ -69,7 +69,7 @@ async function askMember(member: Member, ask: AskEndpoint): Promise<MemberReport
   }
   const [first = ""] = member.clientUrls;
   const endpoint = first.replace(/^http:\/\//, "");
-  return { ...silent, role: "unreachable", endpoint, problem };
+  return { ...noStatus, role: "unreachable", endpoint, problem };
 }
 
 async function timeStatus(client: Client) {
@@ -123,19 +123,19 @@ const lagWarning = 10_000;
 const quotaWarning = 0.8;
 
 /**
- * Runs the health checks on a report. `canCommit` is true if a linearizable read succeeded, and
+ * Runs the health checks on a report. `readResult` is true if a linearizable read succeeded, and
  * otherwise the error message. `stuck` names the members that report their status but cannot serve
  * such a read, for example because they have no space for a snapshot.
  */
 export function checkHealth(
   report: ClusterReport,
-  canCommit: true | string,
+  readResult: true | string,
   stuck: readonly string[] = [],
 ): HealthCheck[] {
   return [
     checkQuorum(report),
     checkLeader(report),
-    checkReads(canCommit, stuck),
+    checkReads(readResult, stuck),
     checkAlarms(report),
     checkLag(report),
     checkSpace(report),
@@ -152,12 +152,15 @@ function checkQuorum({ members }: ClusterReport): HealthCheck {
     [member.name || member.id.toString(16), problem || role].join(": "),
   );
   const counted = `${present.length} of ${voters.length} voting members respond`;
-  const text = spare < 0 ? `${counted}, but a quorum needs ${quorum}` : `${counted}, ${may(spare)}`;
+  const text =
+    spare < 0
+      ? `${counted}, but a quorum needs ${quorum}`
+      : `${counted}, ${describeTolerance(spare)}`;
   const verdict = missing.length > 0 ? "warning" : "ok";
   return { name: "quorum", verdict: spare < 0 ? "failed" : verdict, text, details: names };
 }
 
-function may(spare: number): string {
+function describeTolerance(spare: number): string {
   if (spare === 0) return "no failure is tolerated";
   return spare === 1 ? "1 failure is tolerated" : `${spare} failures are tolerated`;
 }
@@ -167,18 +170,18 @@ function checkLeader(report: ClusterReport): HealthCheck {
   if (leader === undefined)
     return { name: "leader", verdict: "failed", text: "the cluster has no leader" };
   const { id, name } = leader.member;
-  const astray = report.members.filter(({ status }) => status && status.leader !== id);
+  const dissenters = report.members.filter(({ status }) => status && status.leader !== id);
   const text = `${name} is the leader in term ${leader.status?.raftTerm}`;
-  if (astray.length === 0) return { name: "leader", verdict: "ok", text };
-  const names = astray.map(({ member }) => member.name).join(", ");
+  if (dissenters.length === 0) return { name: "leader", verdict: "ok", text };
+  const names = dissenters.map(({ member }) => member.name).join(", ");
   return { name: "leader", verdict: "warning", text: `${text}, but is not recognized by ${names}` };
 }
 
-function checkReads(canCommit: true | string, stuck: readonly string[]): HealthCheck {
+function checkReads(readResult: true | string, stuck: readonly string[]): HealthCheck {
   const name = "reads";
-  if (canCommit !== true) {
+  if (readResult !== true) {
     const text = "a linearizable read failed";
-    return { name, verdict: "failed", text, details: [canCommit] };
+    return { name, verdict: "failed", text, details: [readResult] };
   }
   const text = "a linearizable read succeeded";
   if (stuck.length === 0) return { name, verdict: "ok", text };

@@ -32,8 +32,8 @@ export function defragCommand(cli: Cli, program: Command): Command {
     .addOption(new Option("--data-dir <dir>").hideHelp());
 }
 
-async function defrag(run: CommandRun, words: string[], flags: DefragFlags): Promise<void> {
-  if (words.length > 0)
+async function defrag(run: CommandRun, args: string[], flags: DefragFlags): Promise<void> {
+  if (args.length > 0)
     throw badArguments(
       "defrag takes no arguments",
       "select the members with --endpoints or --cluster",

@@ -13,8 +13,8 @@ export function downgradeCommand(cli: Cli, program: Command): Command {
     examples: ["portal downgrade validate 3.6", "portal downgrade enable 3.6"],
   });
   const add = (action: Action, usage: string, summary: string, examples: string[]) =>
-    clientCommand(cli, group, { usage, summary, examples }, (run, words) =>
-      downgrade(run, words, action),
+    clientCommand(cli, group, { usage, summary, examples }, (run, args) =>
+      downgrade(run, args, action),
     );
   add(
     "validate",
@@ -34,11 +34,11 @@ export function downgradeCommand(cli: Cli, program: Command): Command {
   return group;
 }
 
-async function downgrade(run: CommandRun, words: readonly string[], action: Action): Promise<void> {
-  const [version = ""] = words;
+async function downgrade(run: CommandRun, args: readonly string[], action: Action): Promise<void> {
+  const [version = ""] = args;
   if (action !== "cancel") {
-    if (words.length === 0) throw badArguments("TARGET_VERSION not provided", "e.g. 3.6");
-    if (words.length > 1) throw badArguments("too many arguments");
+    if (args.length === 0) throw badArguments("TARGET_VERSION not provided", "e.g. 3.6");
+    if (args.length > 1) throw badArguments("too many arguments");
     if (version === "") throw badArguments("target version not provided", "e.g. 3.6");
   }
   const target = action === "cancel" ? "" : version;

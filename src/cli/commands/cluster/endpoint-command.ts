@@ -117,7 +117,7 @@ function alarmProblem(alarms: readonly Alarm[]): string {
 
 async function status(run: CommandRun, flags: EndpointFlags): Promise<void> {
   const list: EndpointStatus[] = [];
-  const failures = await askEach(run, flags, "status", async (client, endpoint) => {
+  const failures = await queryEach(run, flags, "status", async (client, endpoint) => {
     list.push({ endpoint, status: await client.maintenance.status(run.callOptions) });
   });
   const printer = await run.printer();
@@ -130,7 +130,7 @@ async function hashKv(
   flags: EndpointFlags & { readonly rev?: number },
 ): Promise<void> {
   const list: EndpointHash[] = [];
-  const failures = await askEach(run, flags, "hash", async (client, endpoint) => {
+  const failures = await queryEach(run, flags, "hash", async (client, endpoint) => {
     const hash = await client.maintenance.hashKv(flags.rev ?? 0, run.callOptions);
     list.push({ endpoint, hash });
   });
@@ -140,22 +140,22 @@ async function hashKv(
 }
 
 /** Queries the endpoints one at a time and prints each failure. Returns the number of failures. */
-async function askEach(
+async function queryEach(
   run: CommandRun,
   flags: EndpointFlags,
   what: string,
-  ask: (client: Client, endpoint: string) => Promise<void>,
+  query: (client: Client, endpoint: string) => Promise<void>,
 ): Promise<number> {
   let failures = 0;
   for (const endpoint of await chosenEndpoints(run, flags)) {
     try {
-      await run.withClient((client) => ask(client, endpoint), [endpoint]);
+      await run.withClient((client) => query(client, endpoint), [endpoint]);
     } catch (error) {
       failures += 1;
       const hint =
         error instanceof CommandError && error.hint ? `: ${run.cli.spell(error.hint)}` : "";
-      const said = `${(error as Error).message}${hint}`;
-      run.cli.note(`Failed to get the ${what} of endpoint ${endpoint} (${said})`);
+      const reason = `${(error as Error).message}${hint}`;
+      run.cli.note(`Failed to get the ${what} of endpoint ${endpoint} (${reason})`);
     }
   }
   return failures;

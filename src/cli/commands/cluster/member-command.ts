@@ -12,7 +12,7 @@ interface UrlFlags {
   readonly learner?: boolean;
 }
 
-const PEER_URLS = ["--peer-urls <urls>", "comma-separated peer URLs of the member"] as const;
+const peerUrlsOption = ["--peer-urls <urls>", "comma-separated peer URLs of the member"] as const;
 
 export function memberCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
@@ -41,7 +41,7 @@ export function memberCommand(cli: Cli, program: Command): Command {
     },
     add,
   )
-    .option(...PEER_URLS)
+    .option(...peerUrlsOption)
     .option("--learner", "add it as a learner, which does not vote until it is promoted");
   clientCommand(
     cli,
@@ -51,8 +51,8 @@ export function memberCommand(cli: Cli, program: Command): Command {
       summary: "Remove a member",
       examples: ["portal member remove ac7c97ef0ec193b0"],
     },
-    (run, words) =>
-      change(run, words, "removed", (client, id) => client.memberRemove(id, run.callOptions)),
+    (run, args) =>
+      change(run, args, "removed", (client, id) => client.memberRemove(id, run.callOptions)),
   );
   clientCommand<UrlFlags>(
     cli,
@@ -62,13 +62,13 @@ export function memberCommand(cli: Cli, program: Command): Command {
       summary: "Change a member's peer URLs",
       examples: ["portal member update ac7c97ef0ec193b0 --peer-urls=http://10.0.0.3:2380"],
     },
-    (run, words, flags) => {
+    (run, args, flags) => {
       const urls = peerUrls(flags);
-      return change(run, words, "updated", (client, id) =>
+      return change(run, args, "updated", (client, id) =>
         client.memberUpdate(id, urls, run.callOptions),
       );
     },
-  ).option(...PEER_URLS);
+  ).option(...peerUrlsOption);
   clientCommand(
     cli,
     group,
@@ -77,8 +77,8 @@ export function memberCommand(cli: Cli, program: Command): Command {
       summary: "Promote a learner to a voting member",
       examples: ["portal member promote ac7c97ef0ec193b0"],
     },
-    (run, words) =>
-      change(run, words, "promoted", (client, id) => client.memberPromote(id, run.callOptions)),
+    (run, args) =>
+      change(run, args, "promoted", (client, id) => client.memberPromote(id, run.callOptions)),
   );
   return group;
 }
@@ -96,8 +96,8 @@ async function list(
   });
 }
 
-async function add(run: CommandRun, words: string[], flags: UrlFlags): Promise<void> {
-  const [name, ...rest] = words;
+async function add(run: CommandRun, args: string[], flags: UrlFlags): Promise<void> {
+  const [name, ...rest] = args;
   if (name === undefined) throw badArguments("member name not provided");
   const url = rest.find((word) => /^http/i.test(word));
   if (rest.length > 0) {
@@ -119,12 +119,12 @@ type MemberListed = import("../../../client/cluster.ts").MemberList;
 
 async function change(
   run: CommandRun,
-  words: readonly string[],
+  args: readonly string[],
   kind: Exclude<MemberChange["kind"], "added">,
   call: (client: ClusterCalls, id: bigint) => Promise<MemberListed>,
 ): Promise<void> {
-  const [text] = words;
-  if (text === undefined || words.length > 1) throw badArguments("member ID is not provided");
+  const [text] = args;
+  if (text === undefined || args.length > 1) throw badArguments("member ID is not provided");
   const id = parseHexId("member ID arg", text);
   const printer = await run.printer();
   await run.withClient(async (client) => {

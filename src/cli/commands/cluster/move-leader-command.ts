@@ -20,9 +20,9 @@ export function moveLeaderCommand(cli: Cli, program: Command): Command {
   );
 }
 
-async function moveLeader(run: CommandRun, words: string[]): Promise<void> {
-  const [text] = words;
-  if (text === undefined || words.length > 1) {
+async function moveLeader(run: CommandRun, args: string[]): Promise<void> {
+  const [text] = args;
+  if (text === undefined || args.length > 1) {
     throw badArguments("move-leader command needs 1 argument", "pass the ID of the new leader");
   }
   const target = parseHexId("member ID arg", text);

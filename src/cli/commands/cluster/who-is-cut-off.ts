@@ -15,7 +15,7 @@ import { recordOf, textOf } from "../../../scheduler/store/record.ts";
  * The access being revoked: anonymous access ("anybody"), a user, a password or a role. A role
  * revocation can be limited to one user or one key range.
  */
-export type Withdrawal =
+export type Revocation =
   | { readonly kind: "anybody" }
   | { readonly kind: "user" | "password"; readonly user: string }
   | {
@@ -35,18 +35,18 @@ interface Caller {
 const maxNames = 20;
 /** Maximum number of leases to inspect. Each one takes an RPC. */
 const maxLeases = 200;
-const REGISTRY = "/micro/registry/";
+const registryPrefix = "/micro/registry/";
 
 /**
  * Returns the lines of a warning about the clients that will lose access, or no lines if none will.
  */
-export async function whoIsCutOff(client: Client, withdrawal: Withdrawal): Promise<string[]> {
-  const isTurnedOn = withdrawal.kind === "anybody";
-  if ((await client.auth.status()).enabled === isTurnedOn) return [];
+export async function lockoutWarnings(client: Client, revocation: Revocation): Promise<string[]> {
+  const isEnablingAuth = revocation.kind === "anybody";
+  if ((await client.auth.status()).enabled === isEnablingAuth) return [];
   const callers = await readCallers(client);
   const refused = new Set<string>();
   for (const access of new Set(callers.map(({ access }) => access))) {
-    if (await isRefused(client.auth, access, withdrawal)) refused.add(access);
+    if (await isRefused(client.auth, access, revocation)) refused.add(access);
   }
   return [
     ...paragraph(
@@ -58,7 +58,7 @@ export async function whoIsCutOff(client: Client, withdrawal: Withdrawal): Promi
     ),
     ...paragraph(
       "Warning: these clients will lose their registration unless they connect as a user:",
-      isTurnedOn ? await readRegistered(client) : [],
+      isEnablingAuth ? await readRegistered(client) : [],
       "All other clients will also need to authenticate.",
     ),
   ];
@@ -87,7 +87,7 @@ async function readCallers(client: Client): Promise<Caller[]> {
     return {
       name: `agent ${name}`,
       access: access ?? "",
-      fate: fateOfWorkers(access, areAllAlike),
+      fate: effectOnWorkers(access, areAllAlike),
     };
   });
   const transfers = under(planners)
@@ -105,27 +105,27 @@ async function readCallers(client: Client): Promise<Caller[]> {
  * Describes what happens to a locked-out agent's workers, following the rules in
  * scheduler/agent/lease-watchdog.ts. An agent that records no identity predates those rules.
  */
-function fateOfWorkers(access: string | undefined, areAllAlike: boolean): string {
+function effectOnWorkers(access: string | undefined, areAllAlike: boolean): string {
   if (access === undefined)
     return "its workers will stop within seconds, because it runs an older version";
   if (access === "" || areAllAlike) return "its workers will keep running, but cannot be changed";
   return "its workers will stop within seconds and move to agents that still have access";
 }
 
-async function isRefused(auth: Auth, access: string, withdrawal: Withdrawal): Promise<boolean> {
+async function isRefused(auth: Auth, access: string, revocation: Revocation): Promise<boolean> {
   const [, by, user] = /^(user|certificate) (.*)$/s.exec(access) ?? [];
   // The user behind a token is unknown, so only anonymous clients can be judged here.
-  if (user === undefined) return access === "" && withdrawal.kind === "anybody";
-  if (withdrawal.kind === "anybody") return user !== "root" && !(await maySchedule(auth, user));
-  if ((withdrawal.user ?? user) !== user) return false;
-  if (withdrawal.kind === "role") return !(await maySchedule(auth, user, withdrawal));
-  return withdrawal.kind === "user" || by === "user";
+  if (user === undefined) return access === "" && revocation.kind === "anybody";
+  if (revocation.kind === "anybody") return user !== "root" && !(await maySchedule(auth, user));
+  if ((revocation.user ?? user) !== user) return false;
+  if (revocation.kind === "role") return !(await maySchedule(auth, user, revocation));
+  return revocation.kind === "user" || by === "user";
 }
 
 async function maySchedule(
   auth: Auth,
   user: string,
-  without?: Extract<Withdrawal, { kind: "role" }>,
+  without?: Extract<Revocation, { kind: "role" }>,
 ): Promise<boolean> {
   const { roles } = await auth.userGet(user).catch((error) => {
     if (hasReason(error, "userNotFound")) return { roles: [] };
@@ -139,7 +139,7 @@ async function maySchedule(
     const { permissions } = await auth.roleGet(role);
     kept.push(...permissions.filter((one) => !taken?.range || !isSameRange(one, taken.range)));
   }
-  const types = kept.filter(hasAgents).map(({ type }) => type);
+  const types = kept.filter(coversAgentKeys).map(({ type }) => type);
   return ["read", "write"].every((needed) => types.some((type) => type.includes(needed)));
 }
 
@@ -147,7 +147,7 @@ function isSameRange(a: WireRange, b: WireRange): boolean {
   return Buffer.compare(a.key, b.key) === 0 && Buffer.compare(a.rangeEnd, b.rangeEnd) === 0;
 }
 
-function hasAgents({ key, rangeEnd }: WireRange): boolean {
+function coversAgentKeys({ key, rangeEnd }: WireRange): boolean {
   const agents = Buffer.from(prefixes.agents);
   return agents.compare(key) >= 0 && (isOpenEnded(rangeEnd) || agents.compare(rangeEnd) < 0);
 }
@@ -158,7 +158,7 @@ function hasAgents({ key, rangeEnd }: WireRange): boolean {
  */
 async function readRegistered(client: Client): Promise<string[]> {
   const [{ entries }, { ids }] = await Promise.all([
-    new ClientKeySource(client).read([REGISTRY]),
+    new ClientKeySource(client).read([registryPrefix]),
     client.leases.list(),
   ]);
   const leases = await Promise.all(
@@ -166,9 +166,11 @@ async function readRegistered(client: Client): Promise<string[]> {
   );
   const servers = leases
     .flatMap(({ keys }) => keys.map((key) => Buffer.from(key).toString()))
-    .filter((key) => !key.startsWith(REGISTRY) && /\/[^/]+:\d{2,5}$/.test(key));
+    .filter((key) => !key.startsWith(registryPrefix) && /\/[^/]+:\d{2,5}$/.test(key));
   return [
-    ...new Set(entries.map(({ key }) => `service ${key.slice(REGISTRY.length).split("/", 1)[0]}`)),
+    ...new Set(
+      entries.map(({ key }) => `service ${key.slice(registryPrefix.length).split("/", 1)[0]}`),
+    ),
     ...servers.map((key) => `proxy or server ${key}`),
   ];
 }

@@ -25,9 +25,9 @@ export function compactCommand(cli: Cli, program: Command): Command {
   ).option("--physical", "wait until the space is free for reuse");
 }
 
-async function compact(run: CommandRun, words: string[], flags: CompactFlags): Promise<void> {
-  const [text] = words;
-  if (text === undefined || words.length > 1) {
+async function compact(run: CommandRun, args: string[], flags: CompactFlags): Promise<void> {
+  const [text] = args;
+  if (text === undefined || args.length > 1) {
     throw badArguments("compaction command needs 1 argument", "pass the oldest revision to keep");
   }
   const revision = parseInteger("revision", text);

@@ -16,7 +16,7 @@ export interface DelFlags {
 }
 
 /** The delay before a range is deleted, which gives the user time to cancel. */
-const secondThoughtsMs = 2_000;
+const rangeDeleteDelayMs = 2_000;
 
 export function addDelFlags(command: Command): Command {
   return command
@@ -41,10 +41,10 @@ export function delCommand(cli: Cli, program: Command): Command {
   return addDelFlags(command);
 }
 
-async function del(run: CommandRun, words: string[], flags: DelFlags): Promise<void> {
-  const selector = keySelector("del", words, flags);
+async function del(run: CommandRun, args: string[], flags: DelFlags): Promise<void> {
+  const selector = keySelector("del", args, flags);
   const printer = await run.printer();
-  if (words.length > 1 && !flags.range) await waitBeforeRange(run.cli, words);
+  if (args.length > 1 && !flags.range) await waitBeforeRange(run.cli, args);
   await run.withClient(async (client) => {
     const options = { prevKv: flags.prevKv ?? false, ...run.callOptions };
     const result = await withSpinner(run.cli, "deleting", client.delete(selector, options));
@@ -58,5 +58,5 @@ async function waitBeforeRange(cli: Cli, [from = "", to = ""]: readonly string[]
       "Please interrupt the command within next 2 seconds to cancel. " +
       "You can provide `--range` flag to avoid the delay.",
   );
-  await delay(systemClock, secondThoughtsMs);
+  await delay(systemClock, rangeDeleteDelayMs);
 }

@@ -4,7 +4,7 @@ import type { Command } from "commander";
 import type { Client } from "../../../client/client.ts";
 import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
 import { aborted, onInterrupt } from "../../interrupt.ts";
-import { PLAIN_RANGE } from "../../output/printer.ts";
+import { plainRange } from "../../output/printer.ts";
 import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 
 interface ElectFlags {
@@ -28,8 +28,8 @@ export function electCommand(cli: Cli, program: Command): Command {
   ).option("-l, --listen", "observe the election without campaigning");
 }
 
-async function elect(run: CommandRun, words: string[], flags: ElectFlags): Promise<void> {
-  const [name, proposal, ...rest] = words;
+async function elect(run: CommandRun, args: string[], flags: ElectFlags): Promise<void> {
+  const [name, proposal, ...rest] = args;
   if (name === undefined || rest.length > 0) {
     throw badArguments("elect takes one election name argument and an optional proposal argument");
   }
@@ -53,7 +53,7 @@ async function observe(run: CommandRun, client: Client, name: string): Promise<v
     for await (const leader of client.election(name).observe({ signal })) {
       const header = { clusterId: 0n, memberId: 0n, revision: leader.modRevision, raftTerm: 0 };
       const result = { header, revision: leader.modRevision, kvs: [leader], count: 0, more: false };
-      await run.cli.print(printer.range(result, PLAIN_RANGE));
+      await run.cli.print(printer.range(result, plainRange));
     }
   } catch (error) {
     if (!signal.aborted) throw error;
@@ -79,7 +79,7 @@ async function campaign(
     });
   try {
     const result = await client.getAll(leadership.key, run.callOptions);
-    await run.cli.print(printer.range(result, PLAIN_RANGE));
+    await run.cli.print(printer.range(result, plainRange));
     await Promise.race([aborted(signal), leadership.lease.lost]);
     if (!leadership.held) {
       throw new CommandError(

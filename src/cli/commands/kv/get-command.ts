@@ -17,7 +17,7 @@ import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 import { addGetFlags, type GetFlags, type RangeCall, rangeCall } from "./range-flags.ts";
 
 /** Maximum number of keys in the first request. The rest of a larger range is streamed. */
-const FIRST_PAGE_KEYS = 512;
+const firstPageKeys = 512;
 
 export function getCommand(cli: Cli, program: Command): Command {
   const command = clientCommand<GetFlags>(
@@ -40,8 +40,8 @@ export function getCommand(cli: Cli, program: Command): Command {
   return addGetFlags(command);
 }
 
-async function get(run: CommandRun, words: string[], flags: GetFlags): Promise<void> {
-  const call = rangeCall(words, flags);
+async function get(run: CommandRun, args: string[], flags: GetFlags): Promise<void> {
+  const call = rangeCall(args, flags);
   const printer = await run.printer();
   if (flags.printValueOnly && printer.format !== "simple") {
     throw badArguments("print-value-only is only for `--write-out=simple`");
@@ -67,15 +67,16 @@ async function* readRange(
   { selector, options }: RangeCall,
   stream: boolean,
 ): AsyncGenerator<RangeResult, void> {
-  const isWhole = options.limit || options.sortBy || options.order || hasRevisionBounds(options);
+  const needsSingleRequest =
+    options.limit || options.sortBy || options.order || hasRevisionBounds(options);
   if (stream) {
     yield* client.kv.stream(selector, { ...options, ...run.longCallOptions });
   } else if (options.countOnly) {
     yield await client.kv.count(selector, { ...options, ...run.callOptions });
-  } else if (isWhole || !isKeyRange(selector)) {
+  } else if (needsSingleRequest || !isKeyRange(selector)) {
     yield await client.getAll(selector, { ...options, ...run.callOptions });
   } else {
-    const limit = FIRST_PAGE_KEYS;
+    const limit = firstPageKeys;
     const first = await client.getAll(selector, { ...options, limit, ...run.callOptions });
     yield first;
     const last = first.kvs.at(-1);

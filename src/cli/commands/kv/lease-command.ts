@@ -70,10 +70,10 @@ export function leaseCommand(cli: Cli, program: Command): Command {
   return group;
 }
 
-async function grant(run: CommandRun, words: string[]): Promise<void> {
+async function grant(run: CommandRun, args: string[]): Promise<void> {
   const ttlSeconds = parseInteger(
     "TTL",
-    only(words, "lease grant command needs TTL argument", "pass the TTL in seconds"),
+    singleArgument(args, "lease grant command needs TTL argument", "pass the TTL in seconds"),
   );
   const printer = await run.printer();
   await run.withClient(async (client) => {
@@ -86,8 +86,8 @@ async function grant(run: CommandRun, words: string[]): Promise<void> {
   });
 }
 
-async function revoke(run: CommandRun, words: string[]): Promise<void> {
-  const id = leaseId(words, "lease revoke command needs 1 argument");
+async function revoke(run: CommandRun, args: string[]): Promise<void> {
+  const id = leaseId(args, "lease revoke command needs 1 argument");
   const printer = await run.printer();
   await run.withClient(async (client) => {
     const header = await client.leases.revoke(id, run.callOptions);
@@ -97,10 +97,10 @@ async function revoke(run: CommandRun, words: string[]): Promise<void> {
 
 async function timeToLive(
   run: CommandRun,
-  words: string[],
+  args: string[],
   flags: { readonly keys?: boolean },
 ): Promise<void> {
-  const id = leaseId(words, "lease timetolive command needs lease ID as argument");
+  const id = leaseId(args, "lease timetolive command needs lease ID as argument");
   const keys = flags.keys ?? false;
   const printer = await run.printer();
   await run.withClient(async (client) => {
@@ -111,10 +111,10 @@ async function timeToLive(
 
 async function keepAlive(
   run: CommandRun,
-  words: string[],
+  args: string[],
   flags: { readonly once?: boolean },
 ): Promise<void> {
-  const id = leaseId(words, "lease keep-alive command needs lease ID as argument");
+  const id = leaseId(args, "lease keep-alive command needs lease ID as argument");
   const printer = await run.printer();
   await run.withClient(async (client) => {
     if (flags.once) {
@@ -127,10 +127,10 @@ async function keepAlive(
         ...run.callOptions,
         onRenewed: (renewal) => void run.cli.print(printer.leaseRenewed(renewal)),
       });
-      await sayLost(run, printer, id, await lease.lost);
+      await printLost(run, printer, id, await lease.lost);
     } catch (error) {
       if (!hasReason(error, "leaseNotFound")) throw error;
-      await sayLost(run, printer, id, new LeaseLostError(id, "it expired or was revoked"));
+      await printLost(run, printer, id, new LeaseLostError(id, "it expired or was revoked"));
     }
   });
 }
@@ -142,7 +142,7 @@ async function list(run: CommandRun): Promise<void> {
   });
 }
 
-async function sayLost(
+async function printLost(
   run: CommandRun,
   printer: Printer,
   id: bigint,
@@ -153,12 +153,12 @@ async function sayLost(
   await run.cli.print(`lease ${leaseHex(id)} expired or revoked.\n`);
 }
 
-function leaseId(words: readonly string[], missing: string): bigint {
-  return parseHexId("lease ID arg", only(words, missing, "see `portal lease list`"));
+function leaseId(args: readonly string[], missing: string): bigint {
+  return parseHexId("lease ID arg", singleArgument(args, missing, "see `portal lease list`"));
 }
 
-function only(words: readonly string[], missing: string, hint: string): string {
-  const [word] = words;
-  if (word === undefined || words.length > 1) throw badArguments(missing, hint);
+function singleArgument(args: readonly string[], missing: string, hint: string): string {
+  const [word] = args;
+  if (word === undefined || args.length > 1) throw badArguments(missing, hint);
   return word;
 }

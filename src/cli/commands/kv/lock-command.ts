@@ -6,7 +6,7 @@ import type { Client } from "../../../client/client.ts";
 import type { Lock } from "../../../client/recipes/lock.ts";
 import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
 import { aborted, onInterrupt } from "../../interrupt.ts";
-import { PLAIN_RANGE } from "../../output/printer.ts";
+import { plainRange } from "../../output/printer.ts";
 import { integerOption } from "../../text/parse-number.ts";
 import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 
@@ -70,7 +70,7 @@ async function holdUntil(
   const printer = await run.printer();
   const result = await client.getAll(held.key, run.callOptions);
   if (result.kvs.length === 0) throw new CommandError(ExitCode.error, "lock lost on init");
-  await run.cli.print(printer.range(result, PLAIN_RANGE));
+  await run.cli.print(printer.range(result, plainRange));
   await Promise.race([aborted(interrupted), held.lease.lost]);
   if (!held.held) {
     throw new CommandError(
@@ -88,10 +88,10 @@ async function holdUntil(
 async function runHolding(
   run: CommandRun,
   held: Lock,
-  [file = "", ...args]: readonly string[],
+  [file = "", ...commandArgs]: readonly string[],
   interrupted: AbortSignal,
 ): Promise<void> {
-  const child = spawn(file, args, {
+  const child = spawn(file, commandArgs, {
     stdio: ["inherit", "inherit", "inherit"],
     env: {
       ...run.cli.io.env,

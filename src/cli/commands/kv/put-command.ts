@@ -15,7 +15,7 @@ export interface PutFlags {
   readonly ignoreLease?: boolean;
 }
 
-const NEEDS = "put command needs 1 argument and input from stdin or 2 arguments";
+const usageMessage = "put command needs 1 argument and input from stdin or 2 arguments";
 
 export function addPutFlags(command: Command): Command {
   return command
@@ -48,16 +48,16 @@ export function putCommand(cli: Cli, program: Command): Command {
   return addPutFlags(command);
 }
 
-async function put(run: CommandRun, words: string[], flags: PutFlags): Promise<void> {
-  const [key, given] = words;
-  if (key === undefined || words.length > 2) {
+async function put(run: CommandRun, args: string[], flags: PutFlags): Promise<void> {
+  const [key, valueArgument] = args;
+  if (key === undefined || args.length > 2) {
     throw badArguments(
-      NEEDS,
+      usageMessage,
       "quote a value that contains spaces: portal put greeting 'hello world'",
     );
   }
-  const options = putOptions(words, flags);
-  const value = flags.ignoreValue ? "" : (given ?? (await valueFromStdin(run)));
+  const options = putOptions(args, flags);
+  const value = flags.ignoreValue ? "" : (valueArgument ?? (await valueFromStdin(run)));
   const printer = await run.printer();
   await run.withClient(async (client) => {
     const result = await client.put(key, value, { ...options, ...run.callOptions });
@@ -65,9 +65,9 @@ async function put(run: CommandRun, words: string[], flags: PutFlags): Promise<v
   });
 }
 
-/** Converts the flags to put options. `words` holds the key and, optionally, the value. */
-export function putOptions(words: readonly Bytes[], flags: PutFlags): PutOptions {
-  if (flags.ignoreValue && words.length > 1) {
+/** Converts the flags to put options. `args` holds the key and, optionally, the value. */
+export function putOptions(args: readonly Bytes[], flags: PutFlags): PutOptions {
+  if (flags.ignoreValue && args.length > 1) {
     throw badArguments("put command needs only 1 argument when 'ignore-value' is set");
   }
   return {
@@ -82,6 +82,7 @@ async function valueFromStdin(run: CommandRun): Promise<Uint8Array> {
   const { stdin } = run.cli.io;
   if (stdin.isTTY) run.cli.note("reading the value from standard input; press Ctrl-D to finish");
   const value = await readAll(stdin);
-  if (value.length === 0) throw badArguments(NEEDS, "to store an empty value: portal put key ''");
+  if (value.length === 0)
+    throw badArguments(usageMessage, "to store an empty value: portal put key ''");
   return value;
 }

@@ -30,9 +30,12 @@ export interface RangeCall {
   readonly options: RangeOptions & { readonly countOnly: boolean };
 }
 
-const ORDERS: Readonly<Record<string, SortOrder>> = { ASCEND: "ascending", DESCEND: "descending" };
+const sortOrders: Readonly<Record<string, SortOrder>> = {
+  ASCEND: "ascending",
+  DESCEND: "descending",
+};
 
-const TARGETS: Readonly<Record<string, SortTarget>> = {
+const sortTargets: Readonly<Record<string, SortTarget>> = {
   CREATE: "createRevision",
   KEY: "key",
   MODIFY: "modRevision",
@@ -61,7 +64,7 @@ export function addGetFlags(command: Command): Command {
     .option("--stream", "have the server stream the range in chunks (RangeStream)");
 }
 
-export function rangeCall(words: readonly Bytes[], flags: GetFlags): RangeCall {
+export function rangeCall(args: readonly Bytes[], flags: GetFlags): RangeCall {
   if (flags.keysOnly && flags.countOnly) {
     throw badArguments(
       "`--keys-only` and `--count-only` cannot be set at the same time, choose one",
@@ -70,7 +73,7 @@ export function rangeCall(words: readonly Bytes[], flags: GetFlags): RangeCall {
   checkBounds("create", flags.minCreateRev, flags.maxCreateRev);
   checkBounds("mod", flags.minModRev, flags.maxModRev);
   return {
-    selector: keySelector("get", words, flags),
+    selector: keySelector("get", args, flags),
     options: {
       serializable: isSerializable(flags.consistency),
       countOnly: flags.countOnly ?? false,
@@ -91,10 +94,10 @@ export function rangeCall(words: readonly Bytes[], flags: GetFlags): RangeCall {
  */
 export function keySelector(
   command: string,
-  words: readonly Bytes[],
+  args: readonly Bytes[],
   flags: { readonly prefix?: boolean; readonly fromKey?: boolean },
 ): KeySelector {
-  const [key, to, ...rest] = words;
+  const [key, to, ...rest] = args;
   if (key === undefined || rest.length > 0) {
     throw badArguments(
       `${command} command needs one argument as key and an optional argument as range_end`,
@@ -125,7 +128,7 @@ export function isSerializable(level: string): boolean {
 }
 
 function sorting(flags: GetFlags): { sortBy?: SortTarget; order?: SortOrder } {
-  const order = flags.order === undefined ? undefined : ORDERS[flags.order.toUpperCase()];
+  const order = flags.order === undefined ? undefined : sortOrders[flags.order.toUpperCase()];
   if (flags.order && !order) {
     throw new CommandError(
       ExitCode.badFeature,
@@ -133,9 +136,9 @@ function sorting(flags: GetFlags): { sortBy?: SortTarget; order?: SortOrder } {
       "use ASCEND or DESCEND",
     );
   }
-  const sortBy = flags.sortBy === undefined ? undefined : TARGETS[flags.sortBy.toUpperCase()];
+  const sortBy = flags.sortBy === undefined ? undefined : sortTargets[flags.sortBy.toUpperCase()];
   if (flags.sortBy && !sortBy) {
-    const known = Object.keys(TARGETS).join(", ");
+    const known = Object.keys(sortTargets).join(", ");
     throw new CommandError(ExitCode.badFeature, `bad sort target ${flags.sortBy}`, known);
   }
   return { ...(sortBy && { sortBy }), ...(order && { order }) };

@@ -34,8 +34,8 @@ export function txnCommand(cli: Cli, program: Command): Command {
   ).option("-i, --interactive", "prompt for each section");
 }
 
-async function txn(run: CommandRun, words: string[], flags: TxnFlags): Promise<void> {
-  if (words.length > 0) throw badArguments("txn command does not accept argument");
+async function txn(run: CommandRun, args: string[], flags: TxnFlags): Promise<void> {
+  if (args.length > 0) throw badArguments("txn command does not accept argument");
   const lines = readLines(run.cli.io.stdin);
   const section = async <Item>(title: string, parse: (line: string) => Item) => {
     if (flags.interactive) await run.cli.print(`${title}\n`);

@@ -25,18 +25,19 @@ export interface ParsedStep {
   readonly operation: Operation<TxnStep["result"]>;
 }
 
-const CONDITION = /^(\w+)\(\s*("(?:[^"\\]|\\.)*"|`[^`]*`)\)\s*(\S+)\s*("(?:[^"\\]|\\.)*"|`[^`]*`)$/;
-const RELATIONS: readonly string[] = ["=", "!=", ">", "<"];
+const conditionPattern =
+  /^(\w+)\(\s*("(?:[^"\\]|\\.)*"|`[^`]*`)\)\s*(\S+)\s*("(?:[^"\\]|\\.)*"|`[^`]*`)$/;
+const relations: readonly string[] = ["=", "!=", ">", "<"];
 
 export function parseCondition(line: string): Comparison {
-  const match = CONDITION.exec(line);
+  const match = conditionPattern.exec(line);
   const [, target = "", quotedKey = "", relation = "", quotedValue = ""] = match ?? [];
   const key = goUnquote(quotedKey);
   const value = goUnquote(quotedValue);
   if (!match || !key || !value) {
     throw invalid(`malformed comparison: ${line}`, 'write a comparison like mod("key") > "0"');
   }
-  if (!RELATIONS.includes(relation)) {
+  if (!relations.includes(relation)) {
     throw invalid(`malformed comparison: ${line} (unknown relation ${relation})`, "= != > or <");
   }
   return condition(line, target, key, relation as Relation, value);
@@ -84,22 +85,22 @@ export function parseStep(line: string): ParsedStep {
   const step = (name: string) => program.command(name).argument("[words...]").helpOption(false);
   // Escapes can produce bytes that are not valid UTF-8, so commander is given placeholders for
   // those arguments.
-  const standIns = words.map((word, index) => standIn(word, index));
-  const bytes = (given: readonly string[]) => given.map((text) => resolve(text, words));
-  addPutFlags(step("put")).action((given: string[], flags: PutFlags) => {
-    parsed = putStep(line, bytes(given), flags);
+  const placeholders = words.map((word, index) => placeholderFor(word, index));
+  const bytes = (args: readonly string[]) => args.map((text) => resolve(text, words));
+  addPutFlags(step("put")).action((args: string[], flags: PutFlags) => {
+    parsed = putStep(line, bytes(args), flags);
   });
-  addGetFlags(step("get")).action((given: string[], flags: GetFlags) => {
-    const call = rangeCall(bytes(given), flags);
+  addGetFlags(step("get")).action((args: string[], flags: GetFlags) => {
+    const call = rangeCall(bytes(args), flags);
     parsed = { kind: "range", operation: op.getAll(call.selector, call.options) };
   });
-  addDelFlags(step("del")).action((given: string[], flags: DelFlags) => {
-    const selector = keySelector("del", bytes(given), flags);
+  addDelFlags(step("del")).action((args: string[], flags: DelFlags) => {
+    const selector = keySelector("del", bytes(args), flags);
     const options = { prevKv: flags.prevKv ?? false };
     parsed = { kind: "delete", operation: op.delete(selector, options) };
   });
   try {
-    program.parse(standIns, { from: "user" });
+    program.parse(placeholders, { from: "user" });
   } catch (error) {
     if (error instanceof CommandError) throw error;
     throw invalid(
@@ -124,7 +125,7 @@ function putStep(line: string, words: readonly Bytes[], flags: PutFlags): Parsed
   return { kind: "put", operation };
 }
 
-function standIn(word: Uint8Array, index: number): string {
+function placeholderFor(word: Uint8Array, index: number): string {
   const text = Buffer.from(word).toString();
   return Buffer.compare(Buffer.from(text), word) === 0 ? text : `\0${index}`;
 }

@@ -24,7 +24,7 @@ export interface WatchCall {
 
 type Env = Readonly<Record<string, string | undefined>>;
 
-const BAD_NUMBER = "bad number of arguments";
+const badArgumentCount = "bad number of arguments";
 
 export function addWatchFlags(command: Command): Command {
   return command
@@ -39,21 +39,22 @@ export function addWatchFlags(command: Command): Command {
 }
 
 export function watchCall(
-  given: { readonly words: readonly string[]; readonly exec: readonly string[] | undefined },
+  input: { readonly words: readonly string[]; readonly exec: readonly string[] | undefined },
   flags: WatchFlags,
   env: Env,
 ): WatchCall {
-  const { exec } = given;
-  if (exec?.length === 0) throw badArguments(`${BAD_NUMBER} (found separator --, but no commands)`);
+  const { exec } = input;
+  if (exec?.length === 0)
+    throw badArguments(`${badArgumentCount} (found separator --, but no commands)`);
   const key = env.PORTAL_WATCH_KEY || env.ETCDCTL_WATCH_KEY;
   const rangeEnd = env.PORTAL_WATCH_RANGE_END || env.ETCDCTL_WATCH_RANGE_END;
   if (!key && rangeEnd) {
     throw badArguments(`ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END="${rangeEnd}"`);
   }
-  if (key && given.words.length > 0) {
-    throw badArguments(`${BAD_NUMBER} (found conflicting environment key)`);
+  if (key && input.words.length > 0) {
+    throw badArguments(`${badArgumentCount} (found conflicting environment key)`);
   }
-  const words = key ? (rangeEnd ? [key, rangeEnd] : [key]) : given.words;
+  const words = key ? (rangeEnd ? [key, rangeEnd] : [key]) : input.words;
   return { selector: selectorOf(words, flags), options: optionsOf(flags), exec };
 }
 
@@ -61,7 +62,7 @@ function selectorOf(words: readonly string[], flags: WatchFlags): KeySelector {
   const [from, to, ...rest] = words;
   if (from === undefined || rest.length > 0) {
     throw badArguments(
-      BAD_NUMBER,
+      badArgumentCount,
       "pass a key, e.g. portal watch greeting, or watch all keys: portal watch --prefix ''",
     );
   }
@@ -98,9 +99,9 @@ export function parseWatchLine(line: string, env: Env): WatchCall | "progress" |
     .exitOverride()
     .configureOutput({ writeErr: () => {}, writeOut: () => {} })
     .helpOption(false)
-    .action((given: string[], flags: WatchFlags) => {
+    .action((input: string[], flags: WatchFlags) => {
       // Enable progress notifications, or the reply to a `progress` request would not be printed.
-      call = watchCall({ words: given, exec }, { ...flags, progressNotify: true }, env);
+      call = watchCall({ words: input, exec }, { ...flags, progressNotify: true }, env);
     });
   try {
     command.parse(separator < 0 ? rest : rest.slice(0, separator), { from: "user" });

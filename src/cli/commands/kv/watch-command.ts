@@ -43,7 +43,7 @@ export function watchCommand(cli: Cli, program: Command): Command {
 
 async function watch(
   run: CommandRun,
-  words: string[],
+  args: string[],
   flags: WatchFlags & { readonly interactive?: boolean },
 ): Promise<void> {
   const printer = await run.printer();
@@ -54,7 +54,7 @@ async function watch(
   const { argv, io } = run.cli;
   const separator = argv.indexOf("--");
   const exec = separator < 0 ? undefined : argv.slice(separator + 1);
-  const own = exec === undefined ? words : words.slice(0, words.length - exec.length);
+  const own = exec === undefined ? args : args.slice(0, args.length - exec.length);
   const call = watchCall({ words: own, exec }, flags, io.env);
   await run.withClient(async (client) => {
     await printEvents(run, printer, open(run, client, call), call);
@@ -93,13 +93,13 @@ async function watchLines(run: CommandRun, printer: Printer, client: Client): Pr
 }
 
 function open(run: CommandRun, client: Client, call: WatchCall): Watcher {
-  let told = false;
+  let isReported = false;
   return client.watch(call.selector, {
     ...call.options,
     onInterrupted: (error) => {
       // Report only the first interruption. The client keeps reconnecting indefinitely.
-      if (!told) run.cli.note(`connection lost, reconnecting: ${(error as Error).message}`);
-      told = true;
+      if (!isReported) run.cli.note(`connection lost, reconnecting: ${(error as Error).message}`);
+      isReported = true;
     },
   });
 }

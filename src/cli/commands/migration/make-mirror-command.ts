@@ -23,8 +23,8 @@ export function makeMirrorCommand(cli: Cli, program: Command): Command {
         "portal make-mirror https://10.0.0.9:2379 --dest-cacert ca.pem --dest-user mirror",
       ],
     },
-    async (run, words, flags) =>
-      (await import("../../mirror/mirror-run.ts")).makeMirror(run, words, flags),
+    async (run, args, flags) =>
+      (await import("../../mirror/mirror-run.ts")).makeMirror(run, args, flags),
   )
     .option("--prefix <prefix>", "copy only keys with this prefix", "")
     .option("--dest-prefix <prefix>", "replace --prefix with this prefix at the destination")

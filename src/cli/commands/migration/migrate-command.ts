@@ -24,8 +24,8 @@ export function migrateCommand(cli: Cli, program: Command): Command {
         "portal migrate --from 10.0.0.1:2379 --to 10.0.0.9:2379 --cut-over",
       ],
     },
-    async (run, words, flags) =>
-      (await import("../../mirror/migrate-run.ts")).migrate(run, words, flags),
+    async (run, args, flags) =>
+      (await import("../../mirror/migrate-run.ts")).migrate(run, args, flags),
   )
     .option("--from <list>", "comma-separated endpoints of the source cluster")
     .option(

@@ -24,7 +24,7 @@ export function addAccessFlags(command: Command, prefix: string, what: string): 
 /**
  * Returns a command context for the second cluster, configured by the flags from `addAccessFlags`.
  */
-export function towardsSecond(
+export function secondClusterRun(
   run: CommandRun,
   endpoint: string,
   prefix: string,
@@ -41,7 +41,7 @@ export function towardsSecond(
     );
   const variable = run.cli.io.env[variableOf(prefix)];
   const [user, password] = splitUser(text("User"), text("Password") ?? (variable || undefined));
-  return run.towards(endpoints, {
+  return run.forCluster(endpoints, {
     user,
     password,
     token: undefined,

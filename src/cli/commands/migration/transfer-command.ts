@@ -23,8 +23,8 @@ export function transferCommand(cli: Cli, program: Command): Command {
         "curl http://127.0.0.1:2377/manage/workers",
       ],
     },
-    async (run, words, flags) =>
-      (await import("../../server/transfer-run.ts")).runTransfer(run, words, flags),
+    async (run, args, flags) =>
+      (await import("../../server/transfer-run.ts")).runTransfer(run, args, flags),
   )
     .option(
       "--listen <host:port>",

@@ -30,7 +30,7 @@ interface AgentFlags {
   readonly logFormat: "short" | "json";
 }
 
-const LEASE_TTL = { leastMs: 3_000, mostMs: 3_600_000 } as const;
+const leaseTtlRange = { minMs: 3_000, maxMs: 3_600_000 } as const;
 
 export function agentCommand(cli: Cli, program: Command): Command {
   const command = clientCommand<AgentFlags>(
@@ -88,8 +88,8 @@ function options(): Option[] {
   ];
 }
 
-async function runAgent(run: CommandRun, words: string[], flags: AgentFlags): Promise<void> {
-  if (words.length > 0) throw badArguments(`agent takes no arguments: ${words.join(" ")}`);
+async function runAgent(run: CommandRun, args: string[], flags: AgentFlags): Promise<void> {
+  if (args.length > 0) throw badArguments(`agent takes no arguments: ${args.join(" ")}`);
   run.cli.io.treatOutputAsLog?.();
   const log = createLogger(
     {
@@ -139,7 +139,7 @@ async function runAgent(run: CommandRun, words: string[], flags: AgentFlags): Pr
     notices.ready();
     await Promise.race([aborted(interruption.signal), agent.ended]).catch(explainStart);
     await notices.stopping();
-    await end(agent, flags.stopWorkers ?? interruption.signal.reason === "SIGINT", log);
+    await shutDown(agent, flags.stopWorkers ?? interruption.signal.reason === "SIGINT", log);
   };
   await run.withClient(serve, run.globals.endpoints, { clock });
 }
@@ -155,7 +155,7 @@ async function checkUser(workersAs: string | undefined, log: Logger): Promise<vo
   }
 }
 
-async function end(agent: Agent, stopsWorkers: boolean, log: Logger): Promise<void> {
+async function shutDown(agent: Agent, stopsWorkers: boolean, log: Logger): Promise<void> {
   const count = agent.workerCount;
   const workers = count === 1 ? "1 worker" : `${count} workers`;
   if (stopsWorkers && count > 0) log.info(`stopping ${workers}; signal again to exit immediately`);
@@ -172,8 +172,8 @@ async function end(agent: Agent, stopsWorkers: boolean, log: Logger): Promise<vo
 function explainStart(error: unknown): never {
   const isExpected =
     error instanceof Error && ["NameTakenError", "StatusError"].includes(error.name);
-  const isSystems = typeof (error as NodeJS.ErrnoException).code === "string";
-  if (!isExpected && !(isSystems && !(error instanceof StatusError))) throw error;
+  const isSystemError = typeof (error as NodeJS.ErrnoException).code === "string";
+  if (!isExpected && !(isSystemError && !(error instanceof StatusError))) throw error;
   throw new CommandError(ExitCode.error, (error as Error).message);
 }
 
@@ -191,7 +191,7 @@ function parseLabels(text: string): Readonly<Record<string, string>> {
 
 function parseLeaseTtl(text: string): number {
   const ms = parseDurationMs(text);
-  if (ms !== undefined && ms >= LEASE_TTL.leastMs && ms <= LEASE_TTL.mostMs) return ms;
+  if (ms !== undefined && ms >= leaseTtlRange.minMs && ms <= leaseTtlRange.maxMs) return ms;
   throw badArguments(
     `--lease-ttl: "${text}" is not between 3s and 1h`,
     "use a value such as 20s or 1m",

@@ -30,17 +30,17 @@ export function workerCommand(cli: Cli, program: Command): Command {
     ],
   });
   const add = addingActions(cli, group, () => import("../../worker/worker-actions.ts"));
-  makingCommands(add);
+  addCreateCommands(add);
   importCommand(cli, group);
-  readingCommands(add);
-  observingCommands(addingActions(cli, group, () => import("../../worker/observe-actions.ts")));
+  addReadCommands(add);
+  addObserveCommands(addingActions(cli, group, () => import("../../worker/observe-actions.ts")));
   setCommand(cli, group);
-  changingCommands(add);
+  addLifecycleCommands(add);
   execCommand(cli, group);
   return group;
 }
 
-function makingCommands(add: Add): void {
+function addCreateCommands(add: Add): void {
   const create = add<SpecFlags & WaitFlags>(
     {
       usage: "create <name> -- <command> [arguments...]",
@@ -162,7 +162,7 @@ function execCommand(cli: Cli, group: Command): void {
     );
 }
 
-function readingCommands(add: Add): void {
+function addReadCommands(add: Add): void {
   add(
     {
       usage: "list",
@@ -214,7 +214,9 @@ function readingCommands(add: Add): void {
   );
 }
 
-function observingCommands(add: AddAction<typeof import("../../worker/observe-actions.ts")>): void {
+function addObserveCommands(
+  add: AddAction<typeof import("../../worker/observe-actions.ts")>,
+): void {
   add<LogFlags>(
     {
       usage: "logs <name>[/<instance>]",
@@ -250,7 +252,7 @@ function observingCommands(add: AddAction<typeof import("../../worker/observe-ac
   ).option("--day", "show the last day instead");
 }
 
-function changingCommands(add: Add): void {
+function addLifecycleCommands(add: Add): void {
   withWait(
     add<WaitFlags>(
       {

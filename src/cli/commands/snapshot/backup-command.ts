@@ -23,8 +23,8 @@ export function backupCommand(cli: Cli, program: Command): Command {
         "portal backup verify ./backups",
       ],
     },
-    async (run, words, flags) =>
-      (await import("../../backup/backup-run.ts")).backUp(run, words, flags),
+    async (run, args, flags) =>
+      (await import("../../backup/backup-run.ts")).backUp(run, args, flags),
   )
     .option(
       "--since <backup|revision>",
@@ -44,7 +44,7 @@ export function backupCommand(cli: Cli, program: Command): Command {
         "Equivalent to `portal snapshot save`. In a directory, the file is named after its revision.",
       examples: ["portal backup full monday.db", "portal backup full ./backups"],
     },
-    async (run, words) => (await import("../../backup/backup-run.ts")).backUpFully(run, words),
+    async (run, args) => (await import("../../backup/backup-run.ts")).backUpFull(run, args),
   );
   clientCommand(
     cli,
@@ -56,8 +56,7 @@ export function backupCommand(cli: Cli, program: Command): Command {
         "Reads every file completely, and checks its hash, its pages or block checksums, and that the increments form a chain without gaps.",
       examples: ["portal backup verify ./backups", "portal backup verify monday.db tuesday.inc"],
     },
-    async (run, words) =>
-      (await import("../../backup/verify-backups.ts")).verifyBackups(run, words),
+    async (run, args) => (await import("../../backup/verify-backups.ts")).verifyBackups(run, args),
   );
   return group;
 }

@@ -25,8 +25,8 @@ export function restoreCommand(cli: Cli, program: Command): Command {
         "portal restore monday.db tuesday.inc --snapshot tuesday.db",
       ],
     },
-    async (run, words, flags) =>
-      (await import("../../backup/restore-run.ts")).restoreBackups(run, words, flags),
+    async (run, args, flags) =>
+      (await import("../../backup/restore-run.ts")).restoreBackups(run, args, flags),
   )
     .option(
       "--to <revision|time>",

@@ -28,8 +28,7 @@ export function snapshotCommand(cli: Cli, program: Command): Command {
         "portal snapshot save backup.db --data-dir ./stopped.etcd",
       ],
     },
-    async (run, words, flags) =>
-      (await import("./snapshot-save.ts")).saveSnapshot(run, words, flags),
+    async (run, args, flags) => (await import("./snapshot-save.ts")).saveSnapshot(run, args, flags),
   )
     .option(
       "--archive",
@@ -46,8 +45,7 @@ export function snapshotCommand(cli: Cli, program: Command): Command {
         "The hash covers all records and matches the one that etcdutl prints. For an archive, it is the start of the file's SHA-256.",
       examples: ["portal snapshot status backup.db -w table"],
     },
-    async (run, words, flags) =>
-      (await import("./snapshot-status.ts")).showStatus(run, words, flags),
+    async (run, args, flags) => (await import("./snapshot-status.ts")).showStatus(run, args, flags),
   );
   const verify = clientCommand<DirectoryFlags>(
     cli,
@@ -61,8 +59,8 @@ export function snapshotCommand(cli: Cli, program: Command): Command {
       ].join(" "),
       examples: ["portal snapshot verify backup.db", "portal snapshot verify ./stopped.etcd"],
     },
-    async (run, words, flags) =>
-      (await import("./snapshot-verify.ts")).verifySnapshot(run, words, flags),
+    async (run, args, flags) =>
+      (await import("./snapshot-verify.ts")).verifySnapshot(run, args, flags),
   );
   for (const command of [save, status, verify]) addSourceLogFlags(command, "--wal-dir");
   addSourceLogFlags(addRestore(cli, group), "--from-wal-dir");
@@ -96,8 +94,8 @@ function addRestore(cli: Cli, group: Command): Command {
         "portal snapshot restore ./stopped.etcd --data-dir ./restored",
       ],
     },
-    async (run, words, flags) =>
-      (await import("./snapshot-restore.ts")).restoreSnapshot(run, words, flags),
+    async (run, args, flags) =>
+      (await import("./snapshot-restore.ts")).restoreSnapshot(run, args, flags),
   ).option(
     "--skip-hash-check",
     "accept a file without a SHA-256, such as one copied from etcd's data directory",

@@ -42,11 +42,11 @@ export interface SnapshotRestoreFlags extends RestoreFlags {
 
 export async function restoreSnapshot(
   run: CommandRun,
-  words: readonly string[],
+  args: readonly string[],
   flags: SnapshotRestoreFlags,
 ): Promise<void> {
-  const [path] = words;
-  if (path === undefined || words.length > 1) {
+  const [path] = args;
+  if (path === undefined || args.length > 1) {
     throw badArguments("snapshot restore requires exactly one argument");
   }
   const options = restoreOptions(flags);
@@ -128,8 +128,8 @@ async function restore(options: RestoreOptions, source: RestoreSource) {
       );
     }
     if (error instanceof StatusError) throw new CommandError(ExitCode.error, error.message);
-    const isSystems = error instanceof Error && "code" in error;
-    if (isSystems) throw new CommandError(ExitCode.error, `cannot restore: ${error.message}`);
+    const isSystemError = error instanceof Error && "code" in error;
+    if (isSystemError) throw new CommandError(ExitCode.error, `cannot restore: ${error.message}`);
     throw error;
   }
 }

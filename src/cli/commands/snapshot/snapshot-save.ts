@@ -33,11 +33,11 @@ export interface SaveCommandFlags extends SaveFlags, DirectoryFlags {
 
 export async function saveSnapshot(
   run: CommandRun,
-  words: readonly string[],
+  args: readonly string[],
   flags: SaveCommandFlags,
 ): Promise<void> {
-  const [path] = words;
-  if (path === undefined || words.length > 1) {
+  const [path] = args;
+  if (path === undefined || args.length > 1) {
     throw badArguments("snapshot save expects one argument <filename>");
   }
   const { archive = false, dataDir } = flags;
@@ -73,7 +73,7 @@ async function saveDirectory(
   const member = await stoppedMemberAt(dataDir, flags);
   if (member === undefined) throw badArguments(`--data-dir: ${dataDir} is not a directory`);
   const partPath = `${path}.part`;
-  await onDisk(path, async () => {
+  await withDiskErrors(path, async () => {
     await systemDisk.remove(partPath);
     await mkdir(partPath, { mode: 0o700 });
     try {
@@ -94,8 +94,8 @@ export async function fetchSnapshot(
   flags: SaveFlags = {},
 ): Promise<string> {
   const partPath = `${path}.part`;
-  await onDisk(path, () => systemDisk.remove(partPath));
-  const file = await onDisk(path, () => systemDisk.open(partPath, "create-exclusive"));
+  await withDiskErrors(path, () => systemDisk.remove(partPath));
+  const file = await withDiskErrors(path, () => systemDisk.open(partPath, "create-exclusive"));
   try {
     const download = new Download(file);
     try {
@@ -104,15 +104,15 @@ export async function fetchSnapshot(
         format: humanBytes,
       });
       for await (const part of client.maintenance.snapshot({ ...run.longCallOptions, ...flags })) {
-        await onDisk(path, () => download.add(part));
+        await withDiskErrors(path, () => download.add(part));
         bar.update(download.receivedBytes, download.receivedBytes + part.remainingBytes);
       }
-      await onDisk(path, () => download.finish());
+      await withDiskErrors(path, () => download.finish());
     } finally {
       await download.settled();
       await file.close();
     }
-    await onDisk(path, async () => {
+    await withDiskErrors(path, async () => {
       await systemDisk.rename(partPath, path);
       await systemDisk.syncFolder(dirname(path));
     });
@@ -157,10 +157,10 @@ export class Download {
 
   async finish(): Promise<void> {
     if (this.receivedBytes % sectorBytes !== hashBytes) {
-      throw refused(`sha256 checksum not found [bytes: ${this.receivedBytes}]`);
+      throw damagedSnapshot(`sha256 checksum not found [bytes: ${this.receivedBytes}]`);
     }
     if (!this.#hash.digest().equals(this.#tail)) {
-      throw refused("the snapshot's SHA-256 does not match its content");
+      throw damagedSnapshot("the snapshot's SHA-256 does not match its content");
     }
     await this.#writing;
     await this.#file.datasync();
@@ -172,7 +172,7 @@ export class Download {
   }
 }
 
-function refused(message: string): CommandError {
+function damagedSnapshot(message: string): CommandError {
   return new CommandError(
     ExitCode.interrupted,
     message,
@@ -181,7 +181,7 @@ function refused(message: string): CommandError {
 }
 
 /** Runs `act`, and converts a disk error into a CommandError that names `path`. */
-async function onDisk<Result>(path: string, act: () => Promise<Result>): Promise<Result> {
+async function withDiskErrors<Result>(path: string, act: () => Promise<Result>): Promise<Result> {
   try {
     return await act();
   } catch (error) {

@@ -9,7 +9,7 @@ import { endsWithHash, verifyFileHash } from "../../../store/member/snapshot/fil
 import { snapshotFormatOf } from "../../../store/member/snapshot/snapshot-format.ts";
 import { BboltFile, type Entries } from "../../../store/storage/bbolt/bbolt-file.ts";
 import { KeyValueView } from "../../../wire/key-value.ts";
-import { tellBackupErrors } from "../../backup/backup-run.ts";
+import { withBackupErrors } from "../../backup/backup-run.ts";
 import { checkArchive } from "../../backup/check-archive.ts";
 import {
   type DirectoryFlags,
@@ -27,11 +27,11 @@ const keySets = 256;
 
 export async function showStatus(
   run: CommandRun,
-  words: readonly string[],
+  args: readonly string[],
   flags: DirectoryFlags,
 ): Promise<void> {
-  const [path] = words;
-  if (path === undefined || words.length > 1) {
+  const [path] = args;
+  if (path === undefined || args.length > 1) {
     throw badArguments("snapshot status requires exactly one argument");
   }
   const printer = await run.printer();
@@ -53,7 +53,7 @@ async function readFile(path: string): Promise<SnapshotStatus> {
 }
 
 async function readArchiveStatus(path: string): Promise<SnapshotStatus> {
-  const report = await tellBackupErrors(() => checkArchive(systemDisk, path));
+  const report = await withBackupErrors(() => checkArchive(systemDisk, path));
   return {
     hash: Number.parseInt(report.sha256.slice(0, 8), 16),
     revision: report.revision,

@@ -3,7 +3,7 @@
 
 import { systemDisk } from "../../../io/disk/disk.ts";
 import { isArchive } from "../../../store/storage/lsm/archive.ts";
-import { tellBackupErrors } from "../../backup/backup-run.ts";
+import { withBackupErrors } from "../../backup/backup-run.ts";
 import { checkArchive } from "../../backup/check-archive.ts";
 import {
   checkDatabase,
@@ -28,20 +28,20 @@ type Report = (SnapshotContents | DatabaseReport) & { readonly sha256?: string }
 
 export async function verifySnapshot(
   run: CommandRun,
-  words: readonly string[],
+  args: readonly string[],
   flags: DirectoryFlags,
 ): Promise<void> {
-  const [path] = words;
-  if (path === undefined || words.length > 1) {
+  const [path] = args;
+  if (path === undefined || args.length > 1) {
     throw badArguments("snapshot verify needs the file to check");
   }
   const member = await stoppedMemberAt(path, flags);
-  await tellBackupErrors(async () => {
+  await withBackupErrors(async () => {
     if (member) {
       // An archive includes every block of the database, so every checksum is verified.
       const checking = withDirectorySnapshot(run, member, "archive", check);
       const { sha256: _, ...report } = await withSpinner(run.cli, "checking", checking);
-      return say(run, path, report);
+      return printReport(run, path, report);
     }
     if (await isIncrement(systemDisk, path)) {
       throw badArguments(
@@ -49,7 +49,7 @@ export async function verifySnapshot(
         `use \`portal backup verify ${path}\` to check it`,
       );
     }
-    await say(run, path, await withSpinner(run.cli, "checking", check(path)));
+    await printReport(run, path, await withSpinner(run.cli, "checking", check(path)));
   });
 }
 
@@ -59,7 +59,7 @@ async function check(path: string): Promise<Report> {
   return { sha256, ...(await checkDatabase(systemDisk, path)) };
 }
 
-async function say(run: CommandRun, path: string, report: Report): Promise<void> {
+async function printReport(run: CommandRun, path: string, report: Report): Promise<void> {
   if (run.globals.writeOut === "json") {
     return run.cli.print(`${goJson({ file: path, sound: true, ...report })}\n`);
   }
