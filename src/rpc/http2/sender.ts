@@ -279,11 +279,11 @@ export class Sender implements StreamSender {
       this.#finishQueue(stream);
     } else if (stream.bufferedBytes > 0 && stream.sendWindow > 0) this.#makeReady(stream);
     if (
-      (stream.state & StreamState.CHOKED) !== 0 &&
+      (stream.state & StreamState.NEEDS_DRAIN) !== 0 &&
       stream.bufferedBytes <= this.#limits.streamLowWaterBytes &&
       (stream.state & StreamState.CLOSED) === 0
     ) {
-      stream.state &= ~StreamState.CHOKED;
+      stream.state &= ~StreamState.NEEDS_DRAIN;
       stream.receiver.onWritable();
     }
   }
@@ -354,7 +354,7 @@ export class Sender implements StreamSender {
   #queued(stream: Stream, endStream: boolean): void {
     if (endStream) stream.state |= StreamState.END_QUEUED;
     if (stream.bufferedBytes > this.#limits.streamHighWaterBytes) {
-      stream.state |= StreamState.CHOKED;
+      stream.state |= StreamState.NEEDS_DRAIN;
     }
     this.windowOpened(stream);
     this.pump();

@@ -25,7 +25,7 @@ export const StreamState = {
   /**
    * Queued output has exceeded the high-water mark, so `onWritable` must be called when it drains.
    */
-  CHOKED: 32,
+  NEEDS_DRAIN: 32,
   /** END_STREAM will be sent after the queued output. */
   END_QUEUED: 64,
   /**

@@ -22,18 +22,18 @@ class FakeStore {
   #hasCapacity = true;
   readonly #ordered: OrderedCalls;
 
-  constructor(readsAtOnce: boolean) {
+  constructor(readsLocally: boolean) {
     const owner = {
       isClosed: true,
       targetOf: () => new BufferedFrame(),
       onAnswered: (call: NativeCall) => this.#ordered.onAnswered(call),
     };
     this.#ordered = new OrderedCalls(1000, {
-      readsLocally: () => readsAtOnce,
+      readsLocally: () => readsLocally,
       hasCapacity: () => this.#hasCapacity,
       begin: (call) => {
         if (call.type !== MsgGetReq) this.#proposed.push(call);
-        else if (readsAtOnce) this.#read(call);
+        else if (readsLocally) this.#read(call);
         else this.#reading.push(call);
       },
       send: (frame) => this.replies.push(Buffer.from(frame).toString()),
@@ -62,9 +62,9 @@ class FakeStore {
   }
 
   /** Simulates a client that stops reading or has caught up. */
-  setCapacity(hasRoom: boolean): void {
-    this.#hasCapacity = hasRoom;
-    if (hasRoom) this.#ordered.onDrained();
+  setCapacity(hasCapacity: boolean): void {
+    this.#hasCapacity = hasCapacity;
+    if (hasCapacity) this.#ordered.onDrained();
   }
 
   get isIdle(): boolean {
@@ -103,8 +103,8 @@ test("replies arrive in request order, and each reflects all earlier requests an
     "read",
   );
   fc.assert(
-    fc.property(fc.boolean(), fc.array(step, { maxLength: 80 }), (readsAtOnce, steps) => {
-      const world = new FakeStore(readsAtOnce);
+    fc.property(fc.boolean(), fc.array(step, { maxLength: 80 }), (readsLocally, steps) => {
+      const world = new FakeStore(readsLocally);
       const expected: string[] = [];
       let value = 0;
       for (const one of steps) {

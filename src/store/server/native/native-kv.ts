@@ -46,7 +46,7 @@ export class NativeKv {
     this.#replica = dependencies.replica;
   }
 
-  get readsAtOnce(): boolean {
+  get readsLocally(): boolean {
     return this.#replica.canReadNow();
   }
 

@@ -88,7 +88,7 @@ export class MemberSession implements NativeSession, KvSession {
   }
 
   get readsLocally(): boolean {
-    return this.#services.kv.readsAtOnce;
+    return this.#services.kv.readsLocally;
   }
 
   set(call: NativeCall): void {
