@@ -23,7 +23,7 @@ export interface Screen {
 export function workerTable(workers: readonly WorkerView[], screen: Screen): string {
   const rows = workers.map((worker) => [
     worker.name,
-    paint(worker.status, screen.colors),
+    colorStatus(worker.status, screen.colors),
     `${worker.ready}/${worker.wanted}`,
     worker.changedAt === 0 ? "" : age(worker.changedAt, screen.now),
     commandOf(worker),
@@ -50,14 +50,14 @@ export function workerText(worker: WorkerView, reasons: readonly string[], scree
   const lines = facts
     .filter(([, value]) => value !== undefined)
     .map(([name, value]) => `  ${colors.dim(name.padEnd(10))}  ${value}`);
-  const title = `${colors.bold(worker.name)}: ${paint(status, colors)}, ${ready} of ${wanted} ready`;
+  const title = `${colors.bold(worker.name)}: ${colorStatus(status, colors)}, ${ready} of ${wanted} ready`;
   const instances =
     worker.instances.length > 0 ? ["", instanceTable(worker.instances, screen)] : [""];
   const problems = reasons.map((reason) => `${colors.yellow("!")} ${reason}\n`).join("");
   const runs = worker.runs?.filter(({ endedAt }) => endedAt !== undefined) ?? [];
   const ended = runs.length > 0 ? `\n${jobTable([{ name: worker.name, runs }], screen)}` : "";
   return (
-    [title, ...lines, ...instances].join("\n") + ended + problems + lastWordsText(worker.lastWords)
+    [title, ...lines, ...instances].join("\n") + ended + problems + lastOutputText(worker.lastWords)
   );
 }
 
@@ -130,7 +130,7 @@ export function jobTable(
 /**
  * Formats an instance's last output lines as a separate paragraph. Returns "" if there are none.
  */
-export function lastWordsText(words: WorkerView["lastWords"]): string {
+export function lastOutputText(words: WorkerView["lastWords"]): string {
   if (!words) return "";
   return `\nLast lines of ${words.instance}:\n${words.lines.map((line) => `  | ${line}\n`).join("")}`;
 }
@@ -173,7 +173,7 @@ function progressOf({ progress, message }: InstanceView): string {
   return progress === undefined ? "" : `${percent(progress)} ${message.replace(/\p{Cc}/gu, " ")}`;
 }
 
-function paint(status: WorkerStatus, colors: Colors): string {
+function colorStatus(status: WorkerStatus, colors: Colors): string {
   if (["running", "done", "scheduled"].includes(status)) return colors.green(status);
   if (status === "failed" || status === "degraded") return colors.red(status);
   return status === "stopped" ? status : colors.yellow(status);

@@ -44,8 +44,8 @@ export async function exec(
   if (name === undefined || (words.length === 0 && (flags.remote || !stdin.isTTY))) {
     throw badArguments("exec needs a worker and a command", "portal worker exec demo -- env");
   }
-  const given = flags.shell ? ["/bin/sh", "-c", words.join(" ")] : words;
-  const command = words.length > 0 ? given : [env.SHELL ?? "/bin/sh"];
+  const requested = flags.shell ? ["/bin/sh", "-c", words.join(" ")] : words;
+  const command = words.length > 0 ? requested : [env.SHELL ?? "/bin/sh"];
   const exitCode = await withAuthor(run, async (author) => {
     const found = await findWorker(author.store, name);
     if (!found) throw noSuchWorker(name);
@@ -61,12 +61,12 @@ export async function exec(
         : error;
     });
     const endpoints = { PORTAL_ENDPOINTS: run.globals.endpoints.join(",") };
-    return runHere(run, spec, command, { ...variables, ...own, ...endpoints });
+    return runLocally(run, spec, command, { ...variables, ...own, ...endpoints });
   });
   if (exitCode !== 0) throw new CommandError(exitCode, "");
 }
 
-async function runHere(
+async function runLocally(
   run: CommandRun,
   spec: WorkerSpec,
   command: readonly string[],
@@ -83,10 +83,10 @@ async function runHere(
     const child = spawn(file, args, { stdio: "inherit", cwd: directory, ...asUser });
     // The terminal sends Ctrl-C to the child directly, and a child such as a shell may survive it.
     // Ignore SIGINT here, and forward only SIGTERM.
-    const pass = (signal: NodeJS.Signals) => signal === "SIGTERM" && child.kill(signal);
-    process.on("SIGINT", pass).on("SIGTERM", pass);
+    const forwardSignal = (signal: NodeJS.Signals) => signal === "SIGTERM" && child.kill(signal);
+    process.on("SIGINT", forwardSignal).on("SIGTERM", forwardSignal);
     const [code, signal] = await once(child, "exit").finally(() =>
-      process.off("SIGINT", pass).off("SIGTERM", pass),
+      process.off("SIGINT", forwardSignal).off("SIGTERM", forwardSignal),
     );
     return code ?? exitCodeOf(signal);
   } catch (error) {
@@ -140,17 +140,17 @@ async function runAsJob(
   }
   const created = await createWorker(author, job);
   try {
-    const say = (line: string) =>
+    const print = (line: string) =>
       line.startsWith(" ") && run.cli.io.stderr.isTTY && run.cli.note(line);
-    const failure = await waitForChanges(store, [created], { say, timeoutMs }).catch(
+    const failure = await waitForChanges(store, [created], { print, timeoutMs }).catch(
       (error: Error) => error,
     );
-    const picture = await readClusterState(store);
-    const [last] = workerView(picture, name, Date.now())?.runs ?? [];
+    const cluster = await readClusterState(store);
+    const [last] = workerView(cluster, name, Date.now())?.runs ?? [];
     if (last?.startedAt !== undefined) {
       const options = { follow: false, lines: 100_000, signal: AbortSignal.timeout(timeoutMs) };
-      for await (const piece of readWorkerLogs(store, await findLogs(store, name), options))
-        await run.cli.print(piece);
+      for await (const chunk of readWorkerLogs(store, await findLogs(store, name), options))
+        await run.cli.print(chunk);
     }
     if (last?.exitCode !== undefined) return last.exitCode;
     if (last?.signal !== undefined) return exitCodeOf(last.signal);

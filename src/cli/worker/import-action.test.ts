@@ -86,9 +86,9 @@ describe("pm2", () => {
 
   test("applies a profile over env and lists the ignored settings", async () => {
     const fields = { env: { A: 1, B: 1 }, env_live: { B: 2 }, watch: true, novel: 1 };
-    const { spec, said } = await app(fields, "--profile", "live");
+    const { spec, said: workerNotes } = await app(fields, "--profile", "live");
     expect(spec.environment).toMatchObject({ A: "1", B: "2" });
-    expect(said).toMatch(/ignored: watch.*ignored: novel/);
+    expect(workerNotes).toMatch(/ignored: watch.*ignored: novel/);
     expect((await app(fields, "--profile", "life")).err).toContain("no app has env_life");
   });
 
@@ -121,7 +121,11 @@ test("imports a Procfile with its .env file, ports and release job", async () =>
 });
 
 test("handles supervisord's includes, expressions, comments and continuation lines", async () => {
-  const { spec, workers, said } = await imported({
+  const {
+    spec,
+    workers,
+    said: workerNotes,
+  } = await imported({
     "supervisord.conf":
       "[supervisord]\nuser=app\nenvironment=A=1,B=1\n[include]\nfiles = conf.d/*.conf",
     "conf.d/a.conf": `[program:a]
@@ -145,12 +149,12 @@ stderr_logfile=%(ENV_UNSET)s/a.log`,
     logs: { maxBytes: 1_048_576, stderrApart: true },
   });
   expect(workers[0].isStopped).toBe(true);
-  expect(said).toContain("ignored: stderr_logfile");
+  expect(workerNotes).toContain("ignored: stderr_logfile");
 });
 
 describe("systemd", () => {
   test("imports a template instance with a drop-in and an environment file", async () => {
-    const { spec, said } = await imported({
+    const { spec, said: workerNotes } = await imported({
       "a@80.service": null,
       "a@.service":
         '[Service]\nExecStart=/old\nEnvironment="TWO=b c" N=1\nEnvironmentFile=vars\nProtectHome=yes',
@@ -165,7 +169,7 @@ describe("systemd", () => {
       stop: { timeoutMs: 65_000, wholeGroup: true },
       resources: { cpuMax: 0.5 },
     });
-    expect(said).toContain("ProtectHome (the worker runs WITHOUT");
+    expect(workerNotes).toContain("ProtectHome (the worker runs WITHOUT");
   });
 
   test("does not start a service with a timer immediately, even if the timer is unsupported", async () => {
@@ -210,7 +214,7 @@ services:
   };
 
   test("runs a service in its container with its existing volumes", async () => {
-    const { spec, workers, said } = await imported(files);
+    const { spec, workers, said: workerNotes } = await imported(files);
     expect(spec.run.shell).toContain(
       "--publish=8080:80 --volume=shop_data:/data --volume=HERE/site:/site:ro --env=GIVEN --env=A -- web:given serve 'a b' '$HOME'",
     );
@@ -221,7 +225,7 @@ services:
       dependsOn: ["setup"],
     });
     expect(workers[1].spec.kind).toBe("job");
-    expect(said).toContain("deploy.mode");
+    expect(workerNotes).toContain("deploy.mode");
   });
 
   test("imports only services that specify a command with --on-host", async () => {

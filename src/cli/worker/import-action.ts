@@ -10,17 +10,17 @@ import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { spellQuotedCommands } from "../tool-name.ts";
 import { commandOf } from "./describe.ts";
 import {
-  type CheckedWorkers,
-  type Choice,
-  checkedWorkers,
   type ImportedWorker,
+  type ImportSelection,
+  type ValidatedWorkers,
+  validateDrafts,
 } from "./import/checked-workers.ts";
 import type { Format } from "./import/formats.ts";
 import { withAuthor } from "./scheduler-run.ts";
 import { type ForeignFile, readForeignFile } from "./spec-file.ts";
 import { appliedText, isJson, printJson, type WaitFlags, waitIfAsked } from "./tell-change.ts";
 
-export interface ImportFlags extends Choice, WaitFlags {
+export interface ImportFlags extends ImportSelection, WaitFlags {
   readonly format?: Format;
   readonly profile?: string;
   readonly onHost?: boolean;
@@ -37,14 +37,14 @@ export async function importFiles(
   const options = { format: flags.format, profile: flags.profile, isOnHost: flags.onHost };
   const files: ForeignFile[] = [];
   for (const file of words) files.push(await readForeignFile(file, run.cli.io, options));
-  await takeOver(run, files, flags);
+  await importParsedFiles(run, files, flags);
 }
 
 /**
  * Creates workers from the parsed files. If a program cannot be imported, the others are still
  * created and then the command fails.
  */
-export async function takeOver(
+export async function importParsedFiles(
   run: CommandRun,
   files: readonly ForeignFile[],
   flags: ImportFlags,
@@ -55,12 +55,12 @@ export async function takeOver(
     const names = files.map(({ file }) => file).join(", ");
     throw badArguments([`no programs were found in ${names}`, ...notes].join("\n  "));
   }
-  const checked = checkedWorkers(drafts, flags);
+  const checked = validateDrafts(drafts, flags);
   const { workers, refused } = checked;
   if (flags.dryRun || workers.length === 0) await report(run, checked, notes);
   else {
     await withAuthor(run, async (author) => {
-      if (!flags.replace) await refuseClashes(author, workers);
+      if (!flags.replace) await rejectNameConflicts(author, workers);
       const applied = await applyWorkers(author, workers);
       await report(run, checked, notes, applied);
       // Do not wait if a program was rejected. The others may depend on it, and the command fails
@@ -74,7 +74,10 @@ export async function takeOver(
   }
 }
 
-async function refuseClashes({ store }: Author, workers: readonly ImportedWorker[]): Promise<void> {
+async function rejectNameConflicts(
+  { store }: Author,
+  workers: readonly ImportedWorker[],
+): Promise<void> {
   const stored = await readSpecs(store);
   const others = workers.flatMap(({ spec }) => {
     const current = stored.get(spec.name);
@@ -100,7 +103,7 @@ function outcomeText(applied: Applied): string {
  */
 function report(
   run: CommandRun,
-  { workers, refused }: CheckedWorkers,
+  { workers, refused }: ValidatedWorkers,
   notes: readonly string[],
   applied?: readonly Applied[],
 ): Promise<void> {
@@ -124,7 +127,7 @@ function report(
   return run.cli.print(spellQuotedCommands(`${[...lines, ...notes].join("\n")}\n`, run.cli.name));
 }
 
-function asYaml({ written, notes, isStopped }: ImportedWorker): string {
+function asYaml({ minimalSpec: written, notes, isStopped }: ImportedWorker): string {
   const comments = asComments(
     isStopped ? [...notes, "count is 0 because the program does not start automatically"] : notes,
   );

@@ -47,7 +47,7 @@ export async function logs(run: CommandRun, words: string[], flags: LogFlags): P
   await withAuthor(run, async ({ store }) => {
     const search = check(logsQuerySchema.shape.search, flags.search, "--search");
     const sources = await findLogs(store, name, { slot, agent });
-    for await (const piece of readWorkerLogs(store, sources, {
+    for await (const chunk of readWorkerLogs(store, sources, {
       slot,
       agent,
       follow,
@@ -57,7 +57,7 @@ export async function logs(run: CommandRun, words: string[], flags: LogFlags): P
       stream,
       signal,
     })) {
-      await run.cli.print(piece);
+      await run.cli.print(chunk);
     }
   });
 }

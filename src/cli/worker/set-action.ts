@@ -15,7 +15,7 @@ import { type Fields, isFields } from "./import/draft.ts";
 import { withAuthor } from "./scheduler-run.ts";
 import { readEnvFiles } from "./spec-file.ts";
 import { runOf, type SpecFlags, settingsOfFlags } from "./spec-flags.ts";
-import { tell, type WaitFlags } from "./tell-change.ts";
+import { reportChanges, type WaitFlags } from "./tell-change.ts";
 
 export interface SetFlags extends SpecFlags, WaitFlags {
   readonly unset?: readonly string[];
@@ -62,7 +62,7 @@ export async function set(run: CommandRun, words: string[], flags: SetFlags): Pr
       return withCount(specOfRequest(check(createRequestSchema, request, "The worker"), name));
     });
     const done = changed.isNew ? `changed ${fields.join(", ")}` : "unchanged";
-    await tell(run, author, [[changed, done]], flags);
+    await reportChanges(run, author, [[changed, done]], flags);
   });
 }
 

@@ -87,7 +87,7 @@ function parseOwn(file: string, text: string): unknown[] {
   const workers = parseAllDocuments(text, { uniqueKeys: true, merge: true }).flatMap((document) => {
     const [error] = document.errors;
     if (error) throw badArguments(`${file} is neither JSON nor YAML: ${error.message}`);
-    keepSpelling(document);
+    preserveScalarText(document);
     return (document.toJS({ maxAliasCount: 100 }) as unknown) ?? [];
   });
   if (workers.length === 0) throw badArguments(`${file} contains no workers`);
@@ -98,7 +98,7 @@ function parseOwn(file: string, text: string): unknown[] {
  * Keeps plain scalars as strings in fields that expect strings, so that 1.10, 0755 and True reach
  * the program as written.
  */
-function keepSpelling(document: Document): void {
+function preserveScalarText(document: Document): void {
   const isOfTexts = (node: unknown) =>
     isPair(node) && /^(environment|command|arguments|labels)$/.test(String(node.key));
   visit(document, {

@@ -174,7 +174,7 @@ export function settingsOfFlags(
       }),
     directory: flags.cwd && resolve(flags.cwd),
     user: flags.runAs,
-    environment: flags.env && withOwn(flags.env, env),
+    environment: flags.env && withInheritedValues(flags.env, env),
     secrets: flags.secret,
     configuration: flags.config,
     resources: group<"resources">({
@@ -243,7 +243,10 @@ export function runOf(words: readonly string[], flags: SpecFlags): CreateRequest
 }
 
 /** Fills in the value of each `-e NAME` from the current environment. */
-function withOwn(pairs: Pairs, env: Readonly<Record<string, string | undefined>>): Pairs {
+function withInheritedValues(
+  pairs: Pairs,
+  env: Readonly<Record<string, string | undefined>>,
+): Pairs {
   const values = Object.entries(pairs).map(([name, value]) => {
     if (value !== "\0") return [name, value];
     const own = env[name];
@@ -261,10 +264,10 @@ function group<Name extends keyof WorkerSpec>(fields: EveryField<WorkerSpec[Name
 function defined(
   fields: Readonly<Record<string, unknown>>,
 ): Readonly<Record<string, unknown>> | undefined {
-  const given = Object.entries(fields).filter(
+  const entries = Object.entries(fields).filter(
     ([, value]) => value !== undefined && value !== false,
   );
-  return given.length === 0 ? undefined : Object.fromEntries(given);
+  return entries.length === 0 ? undefined : Object.fromEntries(entries);
 }
 
 export function pairs(flag: string) {

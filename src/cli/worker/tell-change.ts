@@ -22,7 +22,7 @@ export interface WaitFlags {
  * Reports each change with its text, such as "created", and then waits for all of them if
  * requested.
  */
-export async function tell(
+export async function reportChanges(
   run: CommandRun,
   author: Author,
   changes: readonly (readonly [changed: Changed, done: string])[],
@@ -38,9 +38,9 @@ export async function tell(
     flags,
   );
   if (!isJson(run)) return;
-  const picture = await readClusterState(author.store);
+  const cluster = await readClusterState(author.store);
   for (const [{ record }] of changes) {
-    await printJson(run, workerView(picture, record.spec.name, Date.now()));
+    await printJson(run, workerView(cluster, record.spec.name, Date.now()));
   }
 }
 
@@ -51,10 +51,10 @@ export async function waitIfAsked(
   { wait, waitTimeout: timeoutMs }: WaitFlags,
 ): Promise<void> {
   if (!(wait ?? (run.cli.io.stdout.isTTY && !isJson(run)))) return;
-  const say = (line: string) => {
+  const print = (line: string) => {
     if (!isJson(run)) void run.cli.print(`${spellQuotedCommands(line, run.cli.name)}\n`);
   };
-  await waitForChanges(store, changes, { say, timeoutMs });
+  await waitForChanges(store, changes, { print, timeoutMs });
 }
 
 export function appliedText({ isNew, existed }: Applied): string {

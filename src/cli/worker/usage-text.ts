@@ -6,9 +6,9 @@ import { plainTable } from "../output/plain-table.ts";
 import { humanBytes } from "../text/human-bytes.ts";
 import type { Screen } from "./describe.ts";
 
-const BARS = "▁▂▃▄▅▆▇█";
+const barCharacters = "▁▂▃▄▅▆▇█";
 /** Width of a sparkline, chosen so that the whole row fits in 80 columns. */
-const WIDTH = 40;
+const sparklineWidth = 40;
 
 export function usageText(usage: UsageView, span: UsageSpan, screen: Screen): string {
   const missing = usage.missing
@@ -30,14 +30,14 @@ export function usageText(usage: UsageView, span: UsageSpan, screen: Screen): st
 
 function cellsOf(values: readonly (number | null)[], format: (value: number) => string): string[] {
   const known = values.filter((value) => value !== null);
-  const most = Math.max(...known);
+  const max = Math.max(...known);
   const mean = known.reduce((sum, value) => sum + value, 0) / known.length;
-  const edge = (column: number) => Math.round((column * values.length) / WIDTH);
-  const bars = Array.from({ length: WIDTH }, (_, column) => {
+  const edge = (column: number) => Math.round((column * values.length) / sparklineWidth);
+  const bars = Array.from({ length: sparklineWidth }, (_, column) => {
     const part = values.slice(edge(column), edge(column + 1)).filter((value) => value !== null);
     return part.length === 0
       ? " "
-      : BARS[Math.round((Math.max(...part) / (most || 1)) * (BARS.length - 1))];
+      : barCharacters[Math.round((Math.max(...part) / (max || 1)) * (barCharacters.length - 1))];
   });
-  return [bars.join(""), ...[known.at(-1) ?? 0, mean, most].map(format)];
+  return [bars.join(""), ...[known.at(-1) ?? 0, mean, max].map(format)];
 }

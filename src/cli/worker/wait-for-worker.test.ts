@@ -30,7 +30,7 @@ function open(...specs: TestSpec[]) {
 function wait(world: PlanWorld, changes: AwaitedChange[], timeoutMs?: number) {
   const clock = world.store.clock as SteppedClock;
   let outcome = "pending";
-  waitForChanges(world.store.client(), changes, { say: () => {}, clock, timeoutMs }).then(
+  waitForChanges(world.store.client(), changes, { print: () => {}, clock, timeoutMs }).then(
     () => {
       outcome = "ok";
     },

@@ -17,13 +17,13 @@ import { whyReasons } from "../../scheduler/view/why-view.ts";
 import { workerViews } from "../../scheduler/view/worker-view.ts";
 import { CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
-import { lastWordsText } from "./describe.ts";
+import { lastOutputText } from "./describe.ts";
 
 /** Prints a line of progress. It does nothing when the output is JSON. */
-export type Say = (line: string) => void;
+export type PrintLine = (line: string) => void;
 
 export interface WaitOptions {
-  readonly say: Say;
+  readonly print: PrintLine;
   /**
    * Limits the whole wait. Without it, the wait for a change fails only after a minute without
    * progress.
@@ -33,7 +33,7 @@ export interface WaitOptions {
 }
 
 /** The reasons for a delay are printed once no instance has changed for this long. */
-const patienceMs = 3_000;
+const explainAfterMs = 3_000;
 const stalledMs = 60_000;
 
 /**
@@ -43,26 +43,26 @@ const stalledMs = 60_000;
 export async function waitForChanges(
   store: Store,
   changes: readonly AwaitedChange[],
-  { say, timeoutMs, clock = systemClock }: WaitOptions,
+  { print, timeoutMs, clock = systemClock }: WaitOptions,
 ): Promise<void> {
   using interruption = onInterrupt();
   const wakeup = new AutoResetEvent(clock, interruption.signal);
-  const picture = new ClusterState();
+  const cluster = new ClusterState();
   const onChange = (keyChanges: readonly KeyChange[]) => {
-    picture.apply(keyChanges, clock.now());
+    cluster.apply(keyChanges, clock.now());
     wakeup.set();
   };
   const open = new Set(
-    changes.map((change) => new ChangeWait(change, picture, { say, timeoutMs, clock })),
+    changes.map((change) => new ChangeWait(change, cluster, { print, timeoutMs, clock })),
   );
   const failures: CommandError[] = [];
   await using view = new LiveView({ prefixes: clusterStatePrefixes, onChange }, { store, clock });
   await view.ready;
-  backdateReadiness(picture, clock);
+  backdateReadiness(cluster, clock);
   for (;;) {
     const names = new Set(Array.from(open, ({ name }) => name));
     const workers = new Map(
-      workerViews(picture, clock.wallNow(), names).map((it) => [it.name, it]),
+      workerViews(cluster, clock.wallNow(), names).map((it) => [it.name, it]),
     );
     for (const wait of open) {
       const result = wait.check(workers.get(wait.name));
@@ -90,12 +90,12 @@ export async function waitForChanges(
 }
 
 /** Credits instances with the time for which they were already ready, so that an unchanged worker succeeds at once. */
-function backdateReadiness(picture: ClusterState, clock: Clock): void {
-  for (const worker of picture.workers.values()) {
-    for (const placed of worker.slots.values()) {
-      const readySince = placed.state?.readySince;
-      if (placed.readySeenMs === undefined || readySince === undefined) continue;
-      placed.readySeenMs -= Math.max(0, clock.wallNow() - readySince);
+function backdateReadiness(cluster: ClusterState, clock: Clock): void {
+  for (const worker of cluster.workers.values()) {
+    for (const allocation of worker.slots.values()) {
+      const readySince = allocation.state?.readySince;
+      if (allocation.readySeenMs === undefined || readySince === undefined) continue;
+      allocation.readySeenMs -= Math.max(0, clock.wallNow() - readySince);
     }
   }
 }
@@ -105,42 +105,42 @@ class ChangeWait {
   readonly name: string;
   readonly #change: AwaitedChange;
   readonly #record: WorkerRecord;
-  readonly #picture: ClusterState;
+  readonly #cluster: ClusterState;
   readonly #options: WaitOptions & { readonly clock: Clock };
   readonly #startedMs: number;
   /** The state that was last printed for each instance. */
   readonly #shown = new Map<string, string>();
   /** When each instance was first seen ready. Becoming ready again after a crash is not progress. */
   readonly #firstReadyMs = new Map<string, number>();
-  #movedMs: number;
+  #lastChangeMs: number;
   #progressMs: number;
   #hasExplained = false;
 
   constructor(
     change: AwaitedChange,
-    picture: ClusterState,
+    cluster: ClusterState,
     options: WaitOptions & { readonly clock: Clock },
   ) {
     this.#change = change;
     this.#record = "deleted" in change ? change.deleted : change.record;
     this.name = this.#record.spec.name;
-    this.#picture = picture;
+    this.#cluster = cluster;
     this.#options = options;
     this.#startedMs = options.clock.now();
-    this.#movedMs = this.#startedMs;
+    this.#lastChangeMs = this.#startedMs;
     this.#progressMs = this.#startedMs;
   }
 
   /** Prints what has changed since the last call, and returns the outcome so far. */
   check(worker: WorkerView | undefined): "pending" | "succeeded" | CommandError {
-    const { say, timeoutMs, clock } = this.#options;
+    const { print, timeoutMs, clock } = this.#options;
     const nowMs = clock.now();
     const tookMs = nowMs - this.#startedMs;
     if (worker) this.#showProgress(worker, nowMs);
-    const outcome = outcomeOf(this.#picture, this.#change, nowMs);
+    const outcome = outcomeOf(this.#cluster, this.#change, nowMs);
     if (outcome.state === "succeeded") {
       const status = worker && !("deleted" in this.#change) ? statusText(worker) : "gone";
-      say(`${this.name} is ${status} after ${(tookMs / 1000).toFixed(1)} s`);
+      print(`${this.name} is ${status} after ${(tookMs / 1000).toFixed(1)} s`);
       return "succeeded";
     }
     if (this.#isProgressing(nowMs)) this.#progressMs = nowMs;
@@ -152,14 +152,14 @@ class ChangeWait {
   }
 
   #showProgress(worker: WorkerView, nowMs: number): void {
-    const { say } = this.#options;
-    if (this.#shown.size === 0) noteEarlier(worker, this.#record.generation, this.#shown);
-    if (showMoves(say, worker, this.#shown)) this.#movedMs = nowMs;
+    const { print } = this.#options;
+    if (this.#shown.size === 0) markEarlierAsShown(worker, this.#record.generation, this.#shown);
+    if (printStateChanges(print, worker, this.#shown)) this.#lastChangeMs = nowMs;
     // Instances that exist have already printed their own reasons.
     const isMissing = this.#shown.size < worker.wanted || worker.deployment?.halted === "waiting";
-    if (!isMissing || this.#hasExplained || nowMs - this.#movedMs <= patienceMs) return;
+    if (!isMissing || this.#hasExplained || nowMs - this.#lastChangeMs <= explainAfterMs) return;
     this.#hasExplained = true;
-    for (const reason of this.#reasons(worker)) say(`  ${reason}`);
+    for (const reason of this.#reasons(worker)) print(`  ${reason}`);
   }
 
   /**
@@ -168,8 +168,8 @@ class ChangeWait {
    */
   #isProgressing(nowMs: number): boolean {
     let isProgressing = false;
-    for (const name of [this.name, ...dependenciesOf(this.#picture, this.name).keys()]) {
-      const worker = this.#picture.workers.get(name);
+    for (const name of [this.name, ...dependenciesOf(this.#cluster, this.name).keys()]) {
+      const worker = this.#cluster.workers.get(name);
       const record = worker?.record?.value;
       if (!worker || !record || record.stopped || record.spec.schedule) continue;
       for (const { slot, state } of worker.slots.values()) {
@@ -191,7 +191,7 @@ class ChangeWait {
     const { name } = this;
     const error = (message: string, hint: string) =>
       new CommandError(ExitCode.error, message, hint);
-    const words = lastWordsText(worker?.lastWords).trimEnd();
+    const words = lastOutputText(worker?.lastWords).trimEnd();
     const history = `\`portal worker history ${name}\` shows the current and earlier generations`;
     if (outcome.state === "rolled-back") {
       return error(`${name} was rolled back: ${outcome.reason}${words}`, history);
@@ -220,7 +220,7 @@ class ChangeWait {
 
   #reasons(worker: WorkerView): string[] {
     const { clock } = this.#options;
-    return whyReasons(this.#picture, worker, { ms: clock.now(), wallMs: clock.wallNow() }).slice(
+    return whyReasons(this.#cluster, worker, { ms: clock.now(), wallMs: clock.wallNow() }).slice(
       0,
       5,
     );
@@ -228,7 +228,11 @@ class ChangeWait {
 }
 
 /** Marks the instances of earlier generations as printed, so that only their changes appear. */
-function noteEarlier(worker: WorkerView, generation: number, shown: Map<string, string>): void {
+function markEarlierAsShown(
+  worker: WorkerView,
+  generation: number,
+  shown: Map<string, string>,
+): void {
   for (const instance of worker.instances) {
     if ((instance.generation ?? generation) < generation) {
       shown.set(instance.id, stateOf(instance));
@@ -241,8 +245,12 @@ function stateOf({ phase, ready, pid, generation }: InstanceView): string {
 }
 
 /** Prints a line for each instance whose state has changed, and returns whether there were any. */
-function showMoves(say: Say, worker: WorkerView, shown: Map<string, string>): boolean {
-  let hasMoved = false;
+function printStateChanges(
+  print: PrintLine,
+  worker: WorkerView,
+  shown: Map<string, string>,
+): boolean {
+  let hasChanged = false;
   for (const instance of worker.instances) {
     const { id, phase, ready, agent, pid, message } = instance;
     if (phase === "waiting" || phase === "placed") continue;
@@ -251,18 +259,18 @@ function showMoves(say: Say, worker: WorkerView, shown: Map<string, string>): bo
     const key = stateOf(instance);
     if (shown.get(id) === key) continue;
     shown.set(id, key);
-    hasMoved = true;
+    hasChanged = true;
     const where = agent === undefined ? "" : ` on ${agent}`;
     const process = pid === undefined ? "" : `, pid ${pid}`;
     const why = ready || message === "" ? "" : `: ${message}`;
-    say(`  ${id} ${state}${where}${process}${why}`);
+    print(`  ${id} ${state}${where}${process}${why}`);
     // Print the output only for the first crash, because a startup failure repeats on every attempt
     // and in every instance.
     if (phase === "backoff" && instance.restarts === 0 && worker.lastWords?.instance === id) {
-      for (const line of worker.lastWords.lines) say(`    | ${line}`);
+      for (const line of worker.lastWords.lines) print(`    | ${line}`);
     }
   }
-  return hasMoved;
+  return hasChanged;
 }
 
 function statusText({ ready, wanted, status }: WorkerView): string {

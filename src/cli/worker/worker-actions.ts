@@ -29,7 +29,7 @@ import {
   eventLines,
   historyTable,
   jobTable,
-  lastWordsText,
+  lastOutputText,
   type Screen,
   workerTable,
   workerText,
@@ -40,7 +40,7 @@ import {
   appliedText,
   isJson,
   printJson,
-  tell,
+  reportChanges,
   type WaitFlags,
   waitIfAsked,
 } from "./tell-change.ts";
@@ -66,7 +66,7 @@ export async function create(
     const spec = specOfRequest(check(createRequestSchema, request, "The worker"));
     const changed = await createWorker(author, spec);
     const done = changed.isNew ? "created" : "unchanged";
-    await tell(run, author, [[changed, done]], flags);
+    await reportChanges(run, author, [[changed, done]], flags);
   });
 }
 
@@ -75,7 +75,7 @@ export async function apply(run: CommandRun, words: string[], flags: WaitFlags):
   const { readSpecFile } = await import("./spec-file.ts");
   const requests = await readSpecFile(file, run.cli.io);
   if (!Array.isArray(requests)) {
-    const { takeOver } = await import("./import-action.ts");
+    const { importParsedFiles: takeOver } = await import("./import-action.ts");
     return takeOver(run, [requests], { ...flags, replace: true });
   }
   await withAuthor(run, async (author) => {
@@ -89,7 +89,7 @@ export async function apply(run: CommandRun, words: string[], flags: WaitFlags):
       author,
       specs.map((spec) => ({ spec })),
     );
-    await tell(
+    await reportChanges(
       run,
       author,
       applied.map((one) => [one, appliedText(one)]),
@@ -161,8 +161,8 @@ export async function show(run: CommandRun, words: string[]): Promise<void> {
     const worker = workerView(await readClusterState(store), name, Date.now());
     if (!worker) throw noSuchWorker(name);
     if (isJson(run)) return printJson(run, worker);
-    const isWell = ["running", "done", "scheduled", "stopped"].includes(worker.status);
-    const why = isWell ? undefined : await readWhy(store, name, Date.now());
+    const isSettled = ["running", "done", "scheduled", "stopped"].includes(worker.status);
+    const why = isSettled ? undefined : await readWhy(store, name, Date.now());
     const reasons = (why?.reasons ?? []).map((reason) => spelled(run, reason));
     await run.cli.print(workerText(worker, reasons, screenOf(run)));
   });
@@ -177,7 +177,7 @@ export async function why(run: CommandRun, words: string[]): Promise<void> {
   const events = eventLines(view.events, screenOf(run));
   const reasons =
     view.reasons.map((reason) => `${spelled(run, reason)}\n`).join("") +
-    lastWordsText(view.lastWords);
+    lastOutputText(view.lastWords);
   await run.cli.print(events ? `${reasons}\nRecent events:\n${events}` : reasons);
 }
 
@@ -209,7 +209,7 @@ async function change(
 ): Promise<void> {
   await withAuthor(run, async (author) => {
     const changed = await act(author);
-    await tell(run, author, [[changed, changed.isNew ? done : "unchanged"]], flags);
+    await reportChanges(run, author, [[changed, changed.isNew ? done : "unchanged"]], flags);
   });
 }
 

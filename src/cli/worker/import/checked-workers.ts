@@ -9,7 +9,7 @@ import { createRequestSchema } from "../../../scheduler/transfer/api.ts";
 import { badArguments } from "../../exit-code.ts";
 import { type Draft, isFields, type Variables, workerName } from "./draft.ts";
 
-export interface Choice {
+export interface ImportSelection {
   readonly only?: readonly string[];
   readonly prefix?: string;
   readonly label?: Variables;
@@ -18,32 +18,35 @@ export interface Choice {
 export interface ImportedWorker {
   readonly spec: RequestedSpec;
   /** The specification without defaults, as a user would write it in a file. */
-  readonly written: object;
+  readonly minimalSpec: object;
   readonly isStopped: boolean;
   readonly isReleaseJob: boolean;
   readonly notes: readonly string[];
 }
 
-export interface CheckedWorkers {
+export interface ValidatedWorkers {
   readonly workers: ImportedWorker[];
   readonly refused: { readonly name: string; readonly reason: string }[];
 }
 
-const LIKE_A_SECRET = /(^|_)(PASS(WORD|WD)?|SECRET|TOKEN|KEY)$/i;
+const secretNamePattern = /(^|_)(PASS(WORD|WD)?|SECRET|TOKEN|KEY)$/i;
 
-export function checkedWorkers(all: readonly Draft[], choice: Choice): CheckedWorkers {
-  const drafts = chosen(all, choice.only?.map(workerName));
+export function validateDrafts(
+  all: readonly Draft[],
+  selection: ImportSelection,
+): ValidatedWorkers {
+  const drafts = selectDrafts(all, selection.only?.map(workerName));
   const names = new Set<string>();
   for (const { name } of drafts) {
     if (names.has(name))
       throw badArguments(`two programs would both be named "${name}"`, "rename one of them");
     names.add(name);
   }
-  const result: CheckedWorkers = { workers: [], refused: [] };
+  const result: ValidatedWorkers = { workers: [], refused: [] };
   for (const draft of drafts) {
-    const { name, refusal } = draft;
+    const { name, rejection: refusal } = draft;
     try {
-      if (refusal === undefined) result.workers.push(checked(draft, names, choice));
+      if (refusal === undefined) result.workers.push(validateDraft(draft, names, selection));
       else result.refused.push({ name, reason: refusal });
     } catch (error) {
       if (!(error instanceof ControlError)) throw error;
@@ -53,7 +56,10 @@ export function checkedWorkers(all: readonly Draft[], choice: Choice): CheckedWo
   return result;
 }
 
-function chosen(drafts: readonly Draft[], only: readonly string[] | undefined): readonly Draft[] {
+function selectDrafts(
+  drafts: readonly Draft[],
+  only: readonly string[] | undefined,
+): readonly Draft[] {
   const names = drafts.map(({ name }) => name);
   const unknown = only?.find((name) => !names.includes(name));
   if (unknown)
@@ -64,30 +70,30 @@ function chosen(drafts: readonly Draft[], only: readonly string[] | undefined): 
   return drafts.filter(({ name }) => only?.includes(name) ?? true);
 }
 
-function checked(
+function validateDraft(
   draft: Draft,
   names: ReadonlySet<string>,
-  { prefix = "", label }: Choice,
+  { prefix = "", label }: ImportSelection,
 ): ImportedWorker {
   const needed = draft.spec?.dependsOn ?? [];
   const absent = needed.filter((name) => !names.has(name));
   if (absent.length > 0)
-    draft.leave(`dependency on ${absent.join(", ")}`, "not part of this import");
-  const written = withoutEmpty({
+    draft.noteIgnored(`dependency on ${absent.join(", ")}`, "not part of this import");
+  const minimalSpec = withoutEmpty({
     name: prefix + draft.name,
     ...draft.spec,
     dependsOn: needed.filter((name) => names.has(name)).map((name) => prefix + name),
     placement: { labels: label },
   });
-  const spec = specOfRequest(check(createRequestSchema, written, "the resulting worker"));
-  const secrets = Object.keys(spec.environment).filter((name) => LIKE_A_SECRET.test(name));
+  const spec = specOfRequest(check(createRequestSchema, minimalSpec, "the resulting worker"));
+  const secrets = Object.keys(spec.environment).filter((name) => secretNamePattern.test(name));
   if (secrets.length > 0) {
     draft.notes.push(
       `any user who can view workers can read ${secrets.join(", ")}; to hide a value, store it under a key and list that key in \`secrets\` instead of \`environment\``,
     );
   }
   const { isStopped, isReleaseJob } = draft;
-  return { spec, written, isStopped, isReleaseJob, notes: [...new Set(draft.notes)] };
+  return { spec, minimalSpec, isStopped, isReleaseJob, notes: [...new Set(draft.notes)] };
 }
 
 /**

@@ -14,7 +14,7 @@ export interface Project {
 }
 
 /** The container's name, as a shell word that is expanded in the instance's environment. */
-export const CONTAINER = '"portal-$PORTAL_WORKER-$PORTAL_SLOT"';
+export const containerName = '"portal-$PORTAL_WORKER-$PORTAL_SLOT"';
 
 /**
  * Maps Compose settings to `docker run` flags. A flag is repeated for each value of its setting.
@@ -45,7 +45,7 @@ const flags: Variables = {
 };
 
 /** Variables that would affect the docker command itself if they were set in its environment. */
-const READ_BY_DOCKER = /^(PATH|HOME|DOCKER_.*|LD_.*)$/;
+const dockerVariables = /^(PATH|HOME|DOCKER_.*|LD_.*)$/;
 
 export function containerOf(draft: Draft, service: string, project: Project, variables: Variables) {
   const image = draft.text("image") ?? `${project.name}-${service.toLowerCase()}`;
@@ -69,7 +69,7 @@ export function containerOf(draft: Draft, service: string, project: Project, var
     ...mountsOf(draft, project),
     // Pass variables by name where possible, so that their values do not appear in the process
     // list.
-    ...pairs.map(([name, it]) => `--env=${READ_BY_DOCKER.test(name) ? `${name}=${it}` : name}`),
+    ...pairs.map(([name, it]) => `--env=${dockerVariables.test(name) ? `${name}=${it}` : name}`),
     ...(hasEntrypoint ? [`--entrypoint=${entrypoint}`] : []),
     "--",
     image,
@@ -80,10 +80,10 @@ export function containerOf(draft: Draft, service: string, project: Project, var
     ...buildOf(draft, image, project),
     ...(mode ? [] : [`docker network create ${network} >/dev/null 2>&1`]),
     // Remove any leftover container, which keeps running if its docker command is killed.
-    `docker rm --force ${CONTAINER} >/dev/null 2>&1`,
-    `exec docker run --rm --name ${CONTAINER} ${joinCommand(words)}`,
+    `docker rm --force ${containerName} >/dev/null 2>&1`,
+    `exec docker run --rm --name ${containerName} ${joinCommand(words)}`,
   ];
-  const environment = Object.fromEntries(pairs.filter(([name]) => !READ_BY_DOCKER.test(name)));
+  const environment = Object.fromEntries(pairs.filter(([name]) => !dockerVariables.test(name)));
   return { run: { shell: steps.join("; ") }, environment };
 }
 
@@ -100,10 +100,10 @@ export function itemsOf(value: unknown): string[] {
 function buildOf(draft: Draft, image: string, { folder }: Project): string[] {
   const build = draft.take("build");
   if (build === undefined) return [];
-  const given: Fields = isFields(build) ? build : { context: build };
-  const { context = ".", dockerfile, target, args, ...others } = given;
+  const settings: Fields = isFields(build) ? build : { context: build };
+  const { context = ".", dockerfile, target, args, ...others } = settings;
   for (const key of Object.keys(others))
-    draft.leave(`build.${key}`, "the image is built without this setting");
+    draft.noteIgnored(`build.${key}`, "the image is built without this setting");
   const isRemote = /^(\w+:\/\/|git@)/.test(String(context));
   const from = isRemote ? String(context) : resolve(folder, String(context));
   const words = [
@@ -146,7 +146,7 @@ function mountsOf(draft: Draft, project: Project): string[] {
 
 function volumeName(key: string, project: Project, draft: Draft): string {
   const { name, external, driver_opts: options } = declared(project, "volumes", key);
-  if (options) draft.leave(`driver_opts of ${key}`, "the volume must already exist");
+  if (options) draft.noteIgnored(`driver_opts of ${key}`, "the volume must already exist");
   const own = name ?? (isFields(external) ? external.name : undefined);
   return String(own ?? (external ? key : `${project.name}_${key}`));
 }

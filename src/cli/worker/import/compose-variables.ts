@@ -28,21 +28,23 @@ export class ComposeVariables {
     const text = readText(path);
     if (text === undefined) return undefined;
     return parseEnvFile(text, {
-      bare: (value, before) => this.#fill(value.replace(/ #.*/, "").trimEnd(), before),
+      bare: (value, before) => this.#interpolateText(value.replace(/ #.*/, "").trimEnd(), before),
       quoted: (value, before) =>
-        this.#fill(withoutEscapes(value).replaceAll("\\$", "$$$$"), before),
+        this.#interpolateText(withoutEscapes(value).replaceAll("\\$", "$$$$"), before),
     });
   }
 
   /** Interpolates variables in all nested values. Keys are left unchanged. */
-  fillIn(value: unknown): unknown {
-    if (typeof value === "string") return this.#fill(value);
-    if (Array.isArray(value)) return value.map((item) => this.fillIn(item));
+  interpolate(value: unknown): unknown {
+    if (typeof value === "string") return this.#interpolateText(value);
+    if (Array.isArray(value)) return value.map((item) => this.interpolate(item));
     if (!isFields(value)) return value;
-    return Object.fromEntries(Object.entries(value).map(([key, it]) => [key, this.fillIn(it)]));
+    return Object.fromEntries(
+      Object.entries(value).map(([key, it]) => [key, this.interpolate(it)]),
+    );
   }
 
-  #fill(text: string, before?: Variables): string {
+  #interpolateText(text: string, before?: Variables): string {
     const start = /\$(?:\$|([A-Za-z_]\w*)|\{)/g;
     let filled = "";
     let from = 0;
@@ -53,7 +55,8 @@ export class ComposeVariables {
         start.lastIndex += inner.length + 1;
       }
       filled +=
-        text.slice(from, found.index) + (inner === undefined ? "$" : this.#one(inner, before));
+        text.slice(from, found.index) +
+        (inner === undefined ? "$" : this.#resolveReference(inner, before));
       if (filled.length > maxFileBytes)
         throw new ImportError("a value exceeds 4 MiB after variable substitution");
       from = start.lastIndex;
@@ -61,15 +64,15 @@ export class ComposeVariables {
     return filled + text.slice(from);
   }
 
-  #one(inner: string, before?: Variables): string {
+  #resolveReference(inner: string, before?: Variables): string {
     const [, name, colon, sign, rest = ""] = /^(\w+)(?:(:?)([-+?])(.*))?$/s.exec(inner) ?? [];
     if (name === undefined)
       throw new ImportError(`\${${inner}} is not a valid Compose variable reference`);
     const value = this.get(name) ?? before?.[name];
     const isSet = value !== undefined && !(colon && value === "");
-    if (sign === "+") return isSet ? this.#fill(rest, before) : "";
+    if (sign === "+") return isSet ? this.#interpolateText(rest, before) : "";
     if (isSet) return value;
-    if (sign === "-") return this.#fill(rest, before);
+    if (sign === "-") return this.#interpolateText(rest, before);
     if (sign === "?")
       throw new ImportError(`the variable ${name} is required${rest && `: ${rest}`}`);
     this.missing.add(name);

@@ -4,30 +4,30 @@
 import { existsSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { parseDuration } from "../../../base/text/durations.ts";
-import { CONTAINER, containerOf, itemsOf, type Project, wordsOf } from "./compose-container.ts";
+import { containerName, containerOf, itemsOf, type Project, wordsOf } from "./compose-container.ts";
 import { ComposeVariables } from "./compose-variables.ts";
 import {
+  agentLogNote,
   Draft,
   type Fields,
   ImportError,
   type Imported,
   isFields,
-  keptByAgent,
-  type Leftovers,
   listOf,
   parseBytes,
   type Source,
+  type UnsupportedSettings,
   type Variables,
   workerName,
 } from "./draft.ts";
 import { parseData } from "./parse-data.ts";
 import { joinCommand } from "./shell-words.ts";
 
-const MERGE_FIRST = "import the output of `docker compose config` instead";
+const mergeHint = "import the output of `docker compose config` instead";
 
-const leftovers: Leftovers = [
+const unsupportedSettings: UnsupportedSettings = [
   [/^(x-|expose$)/, null],
-  [/^logging$/, keptByAgent],
+  [/^logging$/, agentLogNote],
   [/^(networks|links)$/, "all services in the file share one network"],
   [/^(ports|volumes)$/, "the worker uses the host's ports and files directly"],
 ];
@@ -35,7 +35,7 @@ const leftovers: Leftovers = [
 export function importCompose(source: Source): Imported {
   const folder = dirname(source.path);
   const variables = new ComposeVariables(source.env, join(folder, ".env"));
-  const top = variables.fillIn(parseData(source.text));
+  const top = variables.interpolate(parseData(source.text));
   if (!isFields(top) || !isFields(top.services))
     throw new ImportError("the file defines no services");
   const name = String(variables.get("COMPOSE_PROJECT_NAME") ?? top.name ?? basename(folder));
@@ -47,12 +47,11 @@ export function importCompose(source: Source): Imported {
     folder,
     top,
   };
-  const jobs = new Set(Object.values(top.services).flatMap(awaitedToEnd));
+  const jobs = new Set(Object.values(top.services).flatMap(completedDependencies));
   let hasContainers = false;
   const drafts = Object.entries(top.services).map(([service, settings]) =>
-    new Draft(service, flattened(settings)).fill(leftovers, (draft) => {
-      if (draft.take("extends"))
-        throw new ImportError(`"extends" is not supported: ${MERGE_FIRST}`);
+    new Draft(service, flattened(settings)).fill(unsupportedSettings, (draft) => {
+      if (draft.take("extends")) throw new ImportError(`"extends" is not supported: ${mergeHint}`);
       const environment = environmentOf(draft, folder, variables);
       const profiles = listOf(draft.take("profiles"));
       draft.isStopped = profiles.length > 0 && !profiles.includes(source.profile);
@@ -63,7 +62,7 @@ export function importCompose(source: Source): Imported {
         ...(isContained
           ? containerOf(draft, service, project, environment)
           : onHost(draft, project, environment)),
-        ...lifeOf(draft),
+        ...lifecycleOf(draft),
         checks: checksOf(draft, isContained),
       };
     }),
@@ -72,8 +71,8 @@ export function importCompose(source: Source): Imported {
     (it) => `the variable ${it} is not set, so an empty string was used`,
   );
   const override = source.path.replace(/(\.\w+)?$/, ".override$1");
-  if (existsSync(override)) notes.push(`ignored: ${basename(override)} (${MERGE_FIRST})`);
-  if (top.include) notes.push(`ignored: include (${MERGE_FIRST})`);
+  if (existsSync(override)) notes.push(`ignored: ${basename(override)} (${mergeHint})`);
+  if (top.include) notes.push(`ignored: include (${mergeHint})`);
   if (hasContainers) {
     notes.push(
       "containers share networks and volumes only on the same machine; use --label to keep them on one agent",
@@ -106,7 +105,7 @@ function onHost(draft: Draft, { folder }: Project, environment: Variables) {
   };
 }
 
-function lifeOf(draft: Draft) {
+function lifecycleOf(draft: Draft) {
   const needed = draft.take("depends_on");
   const [when, tries] = (draft.text("deploy.restart_policy.condition", "restart") ?? "no").split(
     ":",
@@ -137,7 +136,7 @@ function checksOf(draft: Draft, isContained: boolean) {
   const [kind, ...rest] = typeof test === "string" ? ["CMD-SHELL", test] : itemsOf(test);
   if (draft.boolean("healthcheck.disable") || kind === undefined || kind === "NONE") return {};
   const words = kind === "CMD" ? rest : ["/bin/sh", "-c", rest.join(" ")];
-  const inside = ["/bin/sh", "-c", `exec docker exec ${CONTAINER} ${joinCommand(words)}`];
+  const inside = ["/bin/sh", "-c", `exec docker exec ${containerName} ${joinCommand(words)}`];
   // These settings are unnecessary, because failures before the first success have no effect in
   // Portal.
   draft.take("healthcheck.start_period", "healthcheck.start_interval");
@@ -165,7 +164,7 @@ function environmentOf(draft: Draft, folder: string, variables: ComposeVariables
   return draft.variables(all);
 }
 
-function awaitedToEnd(service: unknown): string[] {
+function completedDependencies(service: unknown): string[] {
   if (!isFields(service) || !isFields(service.depends_on)) return [];
   return Object.entries(service.depends_on)
     .filter(([, how]) => isFields(how) && how.condition === "service_completed_successfully")

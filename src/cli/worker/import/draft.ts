@@ -40,9 +40,9 @@ export class ImportError extends Error {
  * Explanations for unsupported settings, by name pattern. The first match applies. A null
  * explanation marks a setting as irrelevant, so it is not reported.
  */
-export type Leftovers = readonly (readonly [RegExp, string | null])[];
+export type UnsupportedSettings = readonly (readonly [RegExp, string | null])[];
 
-export const keptByAgent = "the agent stores the log; view it with `portal worker logs`";
+export const agentLogNote = "the agent stores the log; view it with `portal worker logs`";
 
 type Spec = Omit<WorkerSpecInput, "name">;
 type Signal = NonNullable<Spec["stop"]>["signal"];
@@ -54,13 +54,13 @@ export class Draft {
   readonly notes: string[] = [];
   /** The specification, not yet validated. Undefined if the program was rejected. */
   spec: Spec | undefined;
-  refusal: string | undefined;
+  rejection: string | undefined;
   /** Whether the worker is created stopped, until the user runs `portal worker start`. */
   isStopped = false;
   /** Whether the job runs again before each update of the workers that depend on it. */
   isReleaseJob = false;
   readonly #settings: Map<string, unknown>;
-  readonly #seen = new Set<string>();
+  readonly #used = new Set<string>();
 
   constructor(name: string, settings: Fields) {
     this.name = workerName(name);
@@ -72,28 +72,28 @@ export class Draft {
    * Builds the specification with `make` and notes the unused settings. If `make` throws an
    * ImportError, records the rejection instead.
    */
-  fill(leftovers: Leftovers, make: (draft: Draft) => Spec): this {
+  fill(unsupported: UnsupportedSettings, make: (draft: Draft) => Spec): this {
     try {
       this.spec = make(this);
-      this.#noteLeftovers(leftovers);
+      this.#noteUnused(unsupported);
     } catch (error) {
       if (!(error instanceof ImportError)) throw error;
-      this.refusal = error.message;
+      this.rejection = error.message;
     }
     return this;
   }
 
   /** Returns whether any of the settings is present, without marking it as used. */
   has(...names: readonly string[]): boolean {
-    return names.some((name) => isGiven(this.#settings.get(name)));
+    return names.some((name) => isPresent(this.#settings.get(name)));
   }
 
   /**
    * Returns the value of the first of these settings that is present, and marks them all as used.
    */
   take(...names: readonly string[]): unknown {
-    for (const name of names) this.#seen.add(name);
-    return names.map((name) => this.#settings.get(name) ?? undefined).find(isGiven);
+    for (const name of names) this.#used.add(name);
+    return names.map((name) => this.#settings.get(name) ?? undefined).find(isPresent);
   }
 
   text(...names: readonly string[]): string | undefined {
@@ -131,17 +131,17 @@ export class Draft {
     if (text === undefined) return undefined;
     const short = { 1: "HUP", 2: "INT", 3: "QUIT", 15: "TERM" }[text] ?? text;
     if (/^(TERM|INT|QUIT|HUP|USR[12])$/.test(short)) return `SIG${short}` as Signal;
-    this.leave(name, `${text} is not supported, so SIGTERM is used`);
+    this.noteIgnored(name, `${text} is not supported, so SIGTERM is used`);
     return undefined;
   }
 
   /** Converts the values to strings. Variables with invalid names are dropped with a note. */
-  variables(given: Fields): Record<string, string> {
-    const taken = Object.entries(given).flatMap(([name, value]) => {
+  variables(values: Fields): Record<string, string> {
+    const taken = Object.entries(values).flatMap(([name, value]) => {
       if (value === undefined) return [];
       const text = typeof value === "object" ? JSON.stringify(value) : String(value);
       if (/^[A-Za-z_]\w*$/.test(name)) return [[name, text]];
-      this.leave(
+      this.noteIgnored(
         `the variable ${JSON.stringify(name)}`,
         "names may contain only letters, digits and _",
       );
@@ -150,18 +150,18 @@ export class Draft {
     return Object.fromEntries(taken);
   }
 
-  leave(what: string, why: string): void {
+  noteIgnored(what: string, why: string): void {
     this.notes.push(`ignored: ${what} (${why})`);
   }
 
-  #noteLeftovers(leftovers: Leftovers): void {
+  #noteUnused(unsupported: UnsupportedSettings): void {
     const byReason = new Map<string, string[]>();
     for (const [name, value] of this.#settings) {
-      if (this.#seen.has(name) || !isGiven(value) || value === false) continue;
-      const [, why = "Portal has no equivalent"] = leftovers.find(([it]) => it.test(name)) ?? [];
+      if (this.#used.has(name) || !isPresent(value) || value === false) continue;
+      const [, why = "Portal has no equivalent"] = unsupported.find(([it]) => it.test(name)) ?? [];
       if (why !== null) byReason.set(why, [...(byReason.get(why) ?? []), name]);
     }
-    for (const [why, names] of byReason) this.leave(names.join(", "), why);
+    for (const [why, names] of byReason) this.noteIgnored(names.join(", "), why);
   }
 }
 
@@ -171,7 +171,7 @@ export class Draft {
  * long enough for `attempts` quick failures, so a program that exits only occasionally is always
  * restarted.
  */
-export function quickFailures(attempts: number, upMs: number, maxDelayMs: number) {
+export function restartLimits(attempts: number, upMs: number, maxDelayMs: number) {
   const windowMs = Math.min(Math.ceil((attempts + 1) * (upMs + maxDelayMs * 1.25)), dayMs);
   return { attempts: Math.min(attempts, 1_000_000), windowMs, maxDelayMs };
 }
@@ -203,9 +203,9 @@ export function isFields(value: unknown): value is Fields {
 }
 
 export function listOf(value: unknown): readonly unknown[] {
-  return isGiven(value) ? [value].flat() : [];
+  return isPresent(value) ? [value].flat() : [];
 }
 
-function isGiven(value: unknown): boolean {
+function isPresent(value: unknown): boolean {
   return value !== undefined && value !== null;
 }

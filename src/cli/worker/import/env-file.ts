@@ -15,13 +15,13 @@ export interface EnvDialect {
 /** The dialect of foreman and of `--env-file`. */
 export const plainDialect: EnvDialect = { bare: (text) => text, quoted: withoutEscapes };
 
-const ASSIGNMENT =
+const assignmentPattern =
   /^[ \t]*(?:export[ \t]+)?([\w.-]+)[ \t]*=[ \t]*(?:'([^']*)'|"((?:[^"\\]|\\[\s\S])*)"|(.*))/gm;
 
 export function parseEnvFile(text: string, dialect: EnvDialect): Variables {
   const variables: Record<string, string> = Object.create(null);
   const lines = dialect.joinsLines ? text.replace(/(?<!\\)\\\n/g, "") : text;
-  for (const [, name = "", single, double, bare = ""] of lines.matchAll(ASSIGNMENT)) {
+  for (const [, name = "", single, double, bare = ""] of lines.matchAll(assignmentPattern)) {
     if (double === undefined) variables[name] = single ?? dialect.bare(bare.trimEnd(), variables);
     else variables[name] = dialect.quoted(double, variables);
   }

@@ -17,7 +17,7 @@ export function readBytes(path: string): Uint8Array | undefined {
   throw new ImportError(`${path} is larger than 4 MiB`, path);
 }
 
-export function beginningOf(path: string): string {
+export function readFileStart(path: string): string {
   return readUpTo(256, path)?.toString("latin1") ?? "";
 }
 
@@ -56,17 +56,17 @@ export function matchFiles(pattern: string): string[] {
   for (const part of pattern.split("/")) {
     const isPattern = /[*?[]/.test(part);
     paths = paths.flatMap((folder) =>
-      (isPattern ? namesLike(part, folder) : [part]).map((name) => join(folder, name)),
+      (isPattern ? matchingNames(part, folder) : [part]).map((name) => join(folder, name)),
     );
   }
   return paths;
 }
 
-function namesLike(pattern: string, folder: string): string[] {
-  const source = pattern.replace(/\[!?[\w.-]+\]|\*+|\W/g, (piece) => {
-    if (piece.startsWith("*")) return ".*";
-    if (piece === "?") return ".";
-    return piece.length > 1 ? piece.replace("!", "^") : `\\${piece}`;
+function matchingNames(pattern: string, folder: string): string[] {
+  const source = pattern.replace(/\[!?[\w.-]+\]|\*+|\W/g, (token) => {
+    if (token.startsWith("*")) return ".*";
+    if (token === "?") return ".";
+    return token.length > 1 ? token.replace("!", "^") : `\\${token}`;
   });
   try {
     const like = new RegExp(`^${pattern.startsWith(".") ? "" : "(?!\\.)"}${source}$`);

@@ -5,7 +5,7 @@ import { importCompose } from "./compose.ts";
 import { isFields, listOf, type Source } from "./draft.ts";
 import { parseData } from "./parse-data.ts";
 import { importPm2 } from "./pm2.ts";
-import { SCRIPT_FILE } from "./pm2-file.ts";
+import { scriptFilePattern } from "./pm2-file.ts";
 import { importProcfile } from "./procfile.ts";
 import { importSupervisord } from "./supervisord.ts";
 import { importSystemd } from "./systemd.ts";
@@ -27,7 +27,7 @@ export type Format = keyof typeof importers;
 export function formatOf({ path, text }: Pick<Source, "path" | "text">): Format | undefined {
   const first = firstItem(text);
   if (isFields(first.run)) return undefined;
-  if (SCRIPT_FILE.test(path)) return "pm2";
+  if (scriptFilePattern.test(path)) return "pm2";
   if (/^procfile\b|\.procfile$/i.test(basename(path))) return "procfile";
   if (isFields(first.services)) return "compose";
   if (first.apps || first.pm2 || first.script) return "pm2";

@@ -28,9 +28,9 @@ export function parseData(text: string): unknown {
  * commas, so this only removes comments and adds a space after each colon.
  */
 function asYaml(text: string): string {
-  const pieces = /"(?:[^"\\\n]|\\.)*"|'[^'\n]*'|\/\/.*|\/\*[\s\S]*?(?:\*\/|$)|:/g;
-  return text.replace(pieces, (piece) => {
-    if (piece === ":") return ": ";
-    return piece.startsWith("/") ? piece.replace(/.+/g, " ") : piece;
+  const tokenPattern = /"(?:[^"\\\n]|\\.)*"|'[^'\n]*'|\/\/.*|\/\*[\s\S]*?(?:\*\/|$)|:/g;
+  return text.replace(tokenPattern, (token) => {
+    if (token === ":") return ": ";
+    return token.startsWith("/") ? token.replace(/.+/g, " ") : token;
   });
 }

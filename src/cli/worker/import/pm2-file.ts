@@ -7,10 +7,10 @@ import { dirname } from "node:path";
 import { ImportError, isFields, type Source } from "./draft.ts";
 import { parseData } from "./parse-data.ts";
 
-export const SCRIPT_FILE = /\.[cm]?js$/i;
+export const scriptFilePattern = /\.[cm]?js$/i;
 
 export function readPm2File({ path, text }: Source): unknown {
-  if (!SCRIPT_FILE.test(path)) return parseData(text);
+  if (!scriptFilePattern.test(path)) return parseData(text);
   try {
     const exported = runScript(path, text);
     return isFields(exported) && "default" in exported ? exported.default : exported;

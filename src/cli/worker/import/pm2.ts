@@ -7,20 +7,20 @@ import { basename, dirname, extname, join, parse, resolve } from "node:path";
 import { parseDuration } from "../../../base/text/durations.ts";
 import { isProgram } from "../../../io/process/spawn-checks.ts";
 import {
+  agentLogNote,
   Draft,
   type Fields,
   ImportError,
   type Imported,
   isFields,
-  keptByAgent,
-  type Leftovers,
   listOf,
   parseBytes,
-  quickFailures,
+  restartLimits,
   type Source,
+  type UnsupportedSettings,
   type Variables,
 } from "./draft.ts";
-import { beginningOf } from "./files.ts";
+import { readFileStart } from "./files.ts";
 import { readPm2File } from "./pm2-file.ts";
 import { runAfter } from "./shell-words.ts";
 
@@ -40,11 +40,11 @@ const interpreters: Variables = {
 /** Memory allowance for a cluster's primary process, which counts towards the instance's limit. */
 const primaryBytes = 64 * 1024 * 1024;
 
-const leftovers: Leftovers = [
+const unsupportedSettings: UnsupportedSettings = [
   [/^(ignore_watch|watch_|merge_logs|combine_logs|vizion|pmx|automation|windowsHide|force)/, null],
   [/^env_/, "pass --profile NAME to use env_NAME"],
   [/^(time|log_date_format|log_type)$/, "log lines are stored unchanged"],
-  [/^(out|err|log|disable_logs)/, keptByAgent],
+  [/^(out|err|log|disable_logs)/, agentLogNote],
   [/^watch$/, "Portal does not watch files; run `portal worker restart` after a change"],
   [/^shutdown_with_message$/, "the worker receives SIGINT instead"],
 ];
@@ -61,7 +61,7 @@ export function importPm2(source: Source): Imported {
   const drafts = apps.map((app) => {
     const name = String(app.name ?? parse(String(app.script ?? app.exec ?? "app")).name);
     const suffix = app.append_env_to_name && profile ? `-${profile}` : "";
-    return new Draft(name + suffix, app).fill(leftovers, (draft) => {
+    return new Draft(name + suffix, app).fill(unsupportedSettings, (draft) => {
       draft.take("name", "append_env_to_name");
       const port = draft.take("port");
       const environment = draft.variables({
@@ -84,22 +84,22 @@ function specOf(draft: Draft, environment: Record<string, string>, source: Sourc
   const command = commandOf(draft, directory, source.env.PATH ?? "");
   if (command[0]?.includes("python")) environment.PYTHONUNBUFFERED = "1";
   draft.isStopped = draft.boolean("autostart") === false;
-  const life = lifeOf(draft);
-  const processes = processesOf(draft, command, environment, life.kind === "job");
+  const lifecycle = lifecycleOf(draft);
+  const processes = processesOf(draft, command, environment, lifecycle.kind === "job");
   const cluster = "cluster" in processes.run ? processes.run.cluster : undefined;
   const bytes = draft.parsed("max_memory_restart", parseBytes);
-  const together = cluster?.processes ?? 1;
-  if (bytes && together > 1)
+  const processCount = cluster?.processes ?? 1;
+  if (bytes && processCount > 1)
     draft.notes.push(
       "max_memory_restart is multiplied by the number of processes and limits their total memory",
     );
   return {
     ...processes,
-    ...life,
+    ...lifecycle,
     directory,
     user: draft.text("uid", "user"),
     resources: {
-      memoryBytesMax: bytes ? bytes * together + (cluster ? primaryBytes : 0) : undefined,
+      memoryBytesMax: bytes ? bytes * processCount + (cluster ? primaryBytes : 0) : undefined,
     },
     logs: { stderrApart: draft.has("error_file", "error", "err", "err_file", "err_log") },
     stop: {
@@ -128,18 +128,18 @@ function commandOf(draft: Draft, directory: string, searchPath: string): string[
   const isFile = existsSync(path) || /[/.]/.test(script);
   let interpreter = draft.text("interpreter", "exec_interpreter");
   if (interpreter?.startsWith("node@")) {
-    draft.leave(interpreter, "the worker uses the node on the agent's PATH");
+    draft.noteIgnored(interpreter, "the worker uses the node on the agent's PATH");
     interpreter = "node";
   }
   if (interpreter === undefined) {
-    interpreter = interpreters[extname(script)] ?? (isFile && isForNode(path) ? "node" : "none");
+    interpreter = interpreters[extname(script)] ?? (isFile && isNodeScript(path) ? "node" : "none");
     if (interpreter === "python" && !find("python")) interpreter = "python3";
     if (interpreter === "bun" && !find("bun")) interpreter = "node";
   }
   if (interpreter !== "none") {
     return [interpreter, ...flags, isFile ? script : (find(script) ?? script), ...args];
   }
-  if (flags.length > 0) draft.leave("node_args", `${script} is run without an interpreter`);
+  if (flags.length > 0) draft.noteIgnored("node_args", `${script} is run without an interpreter`);
   return [isFile ? path : script, ...args];
 }
 
@@ -159,15 +159,15 @@ function processesOf(draft: Draft, command: string[], environment: Variables, is
   const sharesPorts = isNode && instances > 1 && mode.startsWith("cluster") && !counted;
   // `process.send` exists only when the parent is a Node.js process, so wait_ready needs cluster
   // mode.
-  const saysReady = isNode && (sharesPorts || instances === 1) && draft.boolean("wait_ready");
+  const sendsReady = isNode && (sharesPorts || instances === 1) && draft.boolean("wait_ready");
   if (sharesPorts)
     draft.notes.push(`runs as one instance with ${instances} processes that share their ports`);
-  if (saysReady) draft.notes.push('becomes ready only after it calls process.send("ready")');
+  if (sendsReady) draft.notes.push('becomes ready only after it calls process.send("ready")');
   // If the file does not set `instances`, the worker keeps its current count. In cluster mode,
   // `instances` sets the number of processes instead.
   const count = draft.has("instances") && !sharesPorts ? instances : undefined;
-  if (sharesPorts || saysReady) {
-    const checks = saysReady ? { ready: { probe: { message: "ready" as const } } } : {};
+  if (sharesPorts || sendsReady) {
+    const checks = sendsReady ? { ready: { probe: { message: "ready" as const } } } : {};
     const run = { command, cluster: { processes: instances, numberAs } };
     return { run, environment, checks, count };
   }
@@ -180,14 +180,15 @@ function processesOf(draft: Draft, command: string[], environment: Variables, is
 }
 
 function instancesOf(draft: Draft): number {
-  const given = draft.text("instances")?.toLowerCase() === "max" ? 0 : draft.number("instances");
-  if (given === undefined || given > 0) return given ?? 1;
+  const requested =
+    draft.text("instances")?.toLowerCase() === "max" ? 0 : draft.number("instances");
+  if (requested === undefined || requested > 0) return requested ?? 1;
   draft.notes.push("the number of instances is based on this machine's core count");
-  return Math.max(1, availableParallelism() + given);
+  return Math.max(1, availableParallelism() + requested);
 }
 
 /** Converts the app's restart and cron settings. */
-function lifeOf(draft: Draft) {
+function lifecycleOf(draft: Draft) {
   const cron = draft.text("cron_restart", "cron")?.replace(/^0$/, "");
   const restarts = draft.boolean("autorestart") !== false;
   if (cron && !restarts) {
@@ -196,21 +197,21 @@ function lifeOf(draft: Draft) {
     return { kind: "job", schedule, restart: { policy: "never" } } as const;
   }
   if (cron)
-    draft.leave(
+    draft.noteIgnored(
       "cron_restart",
       "for periodic restarts, create a job with --schedule that runs `portal worker restart`",
     );
   if (!restarts) return { restart: { policy: "never" } } as const;
   const codes = listOf(draft.take("stop_exit_codes")).map(Number);
   if (codes.some((code) => code !== 0))
-    draft.leave("stop_exit_codes", "only exit code 0 counts as success");
-  const growingMs = draft.duration("exp_backoff_restart_delay", parseMs);
+    draft.noteIgnored("stop_exit_codes", "only exit code 0 counts as success");
+  const backoffMs = draft.duration("exp_backoff_restart_delay", parseMs);
   const fixedMs = draft.duration("restart_delay", parseMs) || 100;
   const upMs = draft.duration("min_uptime", parseMs) ?? 1_000;
   const restart = {
     policy: codes.includes(0) ? ("on-failure" as const) : undefined,
-    minDelayMs: growingMs || fixedMs,
-    ...quickFailures(draft.number("max_restarts") ?? 16, upMs, growingMs ? 15_000 : fixedMs),
+    minDelayMs: backoffMs || fixedMs,
+    ...restartLimits(draft.number("max_restarts") ?? 16, upMs, backoffMs ? 15_000 : fixedMs),
   };
   return { restart };
 }
@@ -228,8 +229,8 @@ function wordsOf(value: unknown): string[] {
 /**
  * Returns whether a file without a known extension, such as Express's bin/www, is a Node.js script.
  */
-function isForNode(path: string): boolean {
-  return existsSync(path) && (!isProgram(path) || /^#!.*\bnode\b/.test(beginningOf(path)));
+function isNodeScript(path: string): boolean {
+  return existsSync(path) && (!isProgram(path) || /^#!.*\bnode\b/.test(readFileStart(path)));
 }
 
 function parseMs(text: string): number | undefined {

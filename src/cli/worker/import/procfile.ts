@@ -33,7 +33,7 @@ export function importProcfile({ path, text, env }: Source): Imported {
         );
       draft.isReleaseJob = name === "release";
       return {
-        run: { shell: `PORT=$((PORT + PORTAL_SLOT)); ${inPlaceOfShell(command)}` },
+        run: { shell: `PORT=$((PORT + PORTAL_SLOT)); ${withExec(command)}` },
         directory,
         environment: draft.variables({ ...variables, PORT: port }),
         stop: { wholeGroup: true },
@@ -53,6 +53,6 @@ function variablesIn(path: string): Variables {
 }
 
 /** Prefixes a simple command with `exec`, so that it replaces the shell as the main process. */
-function inPlaceOfShell(command: string): string {
+function withExec(command: string): string {
   return /[;&|(`]|^(\w+=|(exec|exit|eval|\.|:)(\s|$))/.test(command) ? command : `exec ${command}`;
 }

@@ -2,7 +2,7 @@
 
 import { ImportError } from "./draft.ts";
 
-const PIECE = /(\s+)|'([^']*)'|"((?:[^"\\]|\\.)*)"|\\(.?)|([^\s'"\\]+)|(.)/gs;
+const tokenPattern = /(\s+)|'([^']*)'|"((?:[^"\\]|\\.)*)"|\\(.?)|([^\s'"\\]+)|(.)/gs;
 
 /**
  * Splits a command line into words. Pass `unescaped` for formats in which backslash escapes are the
@@ -11,7 +11,9 @@ const PIECE = /(\s+)|'([^']*)'|"((?:[^"\\]|\\.)*)"|\\(.?)|([^\s'"\\]+)|(.)/gs;
 export function splitCommand(line: string, unescaped?: (text: string) => string): string[] {
   const words: string[] = [];
   let word: string | undefined;
-  for (const [all, blank, single, double, escaped, plain, open] of `${line} `.matchAll(PIECE)) {
+  for (const [all, blank, single, double, escaped, plain, open] of `${line} `.matchAll(
+    tokenPattern,
+  )) {
     if (open) throw new ImportError(`a quote (${open}) is not closed`);
     if (blank) {
       if (word !== undefined) words.push(word);

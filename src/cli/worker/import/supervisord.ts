@@ -3,15 +3,15 @@
 import { hostname } from "node:os";
 import { dirname, resolve } from "node:path";
 import {
+  agentLogNote,
   Draft,
   ImportError,
   type Imported,
-  keptByAgent,
-  type Leftovers,
   parseBoolean,
   parseBytes,
-  quickFailures,
+  restartLimits,
   type Source,
+  type UnsupportedSettings,
   type Variables,
 } from "./draft.ts";
 import { matchFiles, readText } from "./files.ts";
@@ -26,9 +26,9 @@ interface Section {
 /** The values for `%(name)s` expressions. */
 type Names = Readonly<Record<string, string | undefined>>;
 
-const leftovers: Leftovers = [
+const unsupportedSettings: UnsupportedSettings = [
   [/^(process_name|killasgroup|serverurl)$/, null],
-  [/^std(out|err)_/, keptByAgent],
+  [/^std(out|err)_/, agentLogNote],
   [/^priority$/, "set a start order with `portal worker set --depends-on`"],
 ];
 
@@ -36,7 +36,7 @@ const leftovers: Leftovers = [
  * Delimits a `%(process_num)d` placeholder, which only the running instance can fill in. The text
  * between two marks is the field width. NUL is safe because no command can contain it.
  */
-const MARK = "\0";
+const placeholderMark = "\0";
 
 export function importSupervisord({ path, text, env }: Source): Imported {
   const notes: string[] = [];
@@ -67,15 +67,15 @@ export function importSupervisord({ path, text, env }: Source): Imported {
       /^(command|environment|directory)$/.test(key) ? value : value && expandKnown(value, names),
     ]);
     const draft = new Draft(name, Object.fromEntries(all));
-    drafts.push(draft.fill(leftovers, () => specOf(draft, names, shared, common.here)));
+    drafts.push(draft.fill(unsupportedSettings, () => specOf(draft, names, shared, common.here)));
   }
   return { drafts, notes };
 }
 
-function specOf(draft: Draft, given: Names, shared: Variables, folder: string) {
+function specOf(draft: Draft, baseNames: Names, shared: Variables, folder: string) {
   const count = draft.number("numprocs");
   const first = draft.number("numprocs_start") ?? 0;
-  const before = { ...given, numprocs: String(count ?? 1), process_num: MARK };
+  const before = { ...baseNames, numprocs: String(count ?? 1), process_num: placeholderMark };
   const own = pairsOf(expand(draft.text("environment") ?? "", before));
   const names = { ...before, ...asNames(own) };
   const command = splitCommand(expand(draft.text("command") ?? "", names));
@@ -121,12 +121,12 @@ function restartOf(draft: Draft) {
     return always === undefined ? undefined : always ? ("always" as const) : ("never" as const);
   });
   if ((draft.text("exitcodes") ?? "0") !== "0")
-    draft.leave("exitcodes", "only exit code 0 counts as success");
+    draft.noteIgnored("exitcodes", "only exit code 0 counts as success");
   const upMs = draft.duration("startsecs", parseSeconds) ?? 1_000;
   const retries = Math.max(1, draft.number("startretries") ?? 3);
   // With startsecs=0, supervisord never counts a start as failed.
   const attempts = upMs === 0 ? 1_000_000 : retries;
-  return { policy: policy ?? "on-failure", ...quickFailures(attempts, upMs, 1_000) };
+  return { policy: policy ?? "on-failure", ...restartLimits(attempts, upMs, 1_000) };
 }
 
 /**
@@ -160,10 +160,10 @@ function readSections(path: string, text: string, into: Map<string, Section>): v
   }
 }
 
-const EXPRESSION = /%%|%\(([^()]*)\)(\d{0,2})[sdi]/g;
+const expressionPattern = /%%|%\(([^()]*)\)(\d{0,2})[sdi]/g;
 
 function expand(text: string, names: Names): string {
-  for (const [all, name] of text.matchAll(EXPRESSION)) {
+  for (const [all, name] of text.matchAll(expressionPattern)) {
     if (name !== undefined && typeof names[name] !== "string") {
       const hint = name.startsWith("ENV_") ? `: set ${name.slice(4)} for the import` : "";
       throw new ImportError(`${all} has no value${hint}`);
@@ -177,10 +177,10 @@ function expand(text: string, names: Names): string {
  * setting that is ignored anyway.
  */
 function expandKnown(text: string, names: Names): string {
-  return text.replace(EXPRESSION, (all, name: string | undefined, width: string) => {
+  return text.replace(expressionPattern, (all, name: string | undefined, width: string) => {
     if (name === undefined) return "%";
     const value = names[name];
-    if (value === MARK) return MARK + width + MARK;
+    if (value === placeholderMark) return placeholderMark + width + placeholderMark;
     if (typeof value !== "string") return all;
     return value.padStart(Number(width), width.startsWith("0") ? "0" : " ");
   });
@@ -205,7 +205,7 @@ function groupOf(program: string, sections: ReadonlyMap<string, Section>): strin
 }
 
 function isNumbered(text: string): boolean {
-  return text.includes(MARK);
+  return text.includes(placeholderMark);
 }
 
 function quoteNumbered(word: string): string {
@@ -213,8 +213,8 @@ function quoteNumbered(word: string): string {
   const number = (width: string) =>
     width ? `"$(printf %${width}d $process_num)"` : '"$process_num"';
   return word
-    .split(MARK)
-    .map((piece, index) => (index % 2 ? number(piece) : piece && quote(piece)))
+    .split(placeholderMark)
+    .map((part, index) => (index % 2 ? number(part) : part && quote(part)))
     .join("");
 }
 

@@ -8,7 +8,7 @@ import { matchFiles, readText } from "./files.ts";
 import { splitCommand } from "./shell-words.ts";
 
 /** Matches the settings whose values accumulate. For every other setting, the last value wins. */
-const LIST = /^(Exec|Environment|OnCalendar$|(After|Requires|Wants|BindsTo)$)/;
+const listSettings = /^(Exec|Environment|OnCalendar$|(After|Requires|Wants|BindsTo)$)/;
 
 /**
  * Returns the template of an instance unit. For example, "web@8080.service" is defined by
@@ -28,12 +28,14 @@ export function readUnit(path: string, text: string): Record<string, string | st
   const all = [text, ...[...dropIns].sort().map(([, file]) => readText(file))].join("\n\n");
   const lines = all.replace(/^[ \t]*[#;].*\n?/gm, "").replace(/(?<!\\)\\[ \t]*\n/g, " ");
   const settings: Record<string, string | string[]> = {};
-  for (const [, key = "", given = ""] of lines.matchAll(/^[ \t]*([A-Za-z][\w-]*)[ \t]*=(.*)/gm)) {
-    const value = given.trim();
+  for (const [, key = "", rawValue = ""] of lines.matchAll(
+    /^[ \t]*([A-Za-z][\w-]*)[ \t]*=(.*)/gm,
+  )) {
+    const value = rawValue.trim();
     const before = settings[key];
     if (value === "") delete settings[key];
     else if (Array.isArray(before)) before.push(value);
-    else settings[key] = LIST.test(key) ? [value] : value;
+    else settings[key] = listSettings.test(key) ? [value] : value;
   }
   return settings;
 }
@@ -77,8 +79,10 @@ export function unitWords(line: string): string[] {
 
 /** Splits an Exec line into commands, which are separated by a standalone semicolon. */
 export function unitCommands(line: string): string[][] {
-  const pieces = /"(?:[^"\\]|\\.)*"|'[^']*'|\\.|\s;(?=\s|$)/g;
-  const lines = line.replace(pieces, (piece) => (piece.trim() === ";" ? "\n" : piece)).split("\n");
+  const tokenPattern = /"(?:[^"\\]|\\.)*"|'[^']*'|\\.|\s;(?=\s|$)/g;
+  const lines = line
+    .replace(tokenPattern, (token) => (token.trim() === ";" ? "\n" : token))
+    .split("\n");
   return lines.map(unitWords).filter((words) => words.length > 0);
 }
 

@@ -5,14 +5,14 @@
 import { totalmem } from "node:os";
 import { basename, dirname, resolve } from "node:path";
 import {
+  agentLogNote,
   Draft,
   ImportError,
   type Imported,
-  keptByAgent,
-  type Leftovers,
   listOf,
   parseBytes,
   type Source,
+  type UnsupportedSettings,
   type Variables,
   workerName,
 } from "./draft.ts";
@@ -29,9 +29,9 @@ import {
   withSpecifiers,
 } from "./systemd-unit.ts";
 
-const leftovers: Leftovers = [
+const unsupportedSettings: UnsupportedSettings = [
   [/^(Description|Documentation|WantedBy|RequiredBy|Alias|Also|PIDFile|RemainAfterExit)$/, null],
-  [/^(Standard(Output|Error)|Syslog)/, keptByAgent],
+  [/^(Standard(Output|Error)|Syslog)/, agentLogNote],
   [/^(Supplementary)?Groups?$/, "the worker runs with its user's primary group"],
   [/^(Runtime|State|Cache|Logs|Configuration)Directory/, "create the directory yourself"],
   [/^ExecStop$/, "the worker is stopped with a signal"],
@@ -56,7 +56,7 @@ export function importSystemd({ path, text }: Source): Imported {
     throw new ImportError(`the unit is a template; name an instance, such as ${name}one.service`);
   }
   const draft = new Draft(name, readUnit(path, text));
-  return { drafts: [draft.fill(leftovers, () => specOf(draft, path))], notes: [] };
+  return { drafts: [draft.fill(unsupportedSettings, () => specOf(draft, path))], notes: [] };
 }
 
 function specOf(draft: Draft, path: string) {
@@ -70,20 +70,20 @@ function specOf(draft: Draft, path: string) {
     throw new ImportError("RootDirectory and RootImage are not supported");
   }
   if (/^(notify|dbus)/.test(type))
-    draft.leave(`Type=${type}`, "the worker counts as ready after one second");
+    draft.noteIgnored(`Type=${type}`, "the worker counts as ready after one second");
   const environment = environmentOf(draft, path);
   const schedule = scheduleOf(draft, path);
   const directory = withSpecifiers(draft.text("WorkingDirectory") ?? "/", path);
   // The home directory ("~") and an optional directory ("-") can be resolved only on the machine
   // that runs the worker.
-  const isLate = /^[-~]/.test(directory);
+  const isResolvedAtStart = /^[-~]/.test(directory);
   const enter = /^-?~$/.test(directory) ? "cd" : `cd ${quote(directory.slice(1))}`;
   const bothMs = draft.duration("TimeoutSec", parseLimitMs);
   return {
     kind: type === "oneshot" || schedule ? ("job" as const) : undefined,
-    run: runOf(draft, path, environment, isLate ? [enter] : []),
+    run: runOf(draft, path, environment, isResolvedAtStart ? [enter] : []),
     schedule,
-    directory: isLate ? "/" : directory,
+    directory: isResolvedAtStart ? "/" : directory,
     user: userOf(draft, path),
     environment,
     dependsOn: unitsBefore(draft),
@@ -105,11 +105,11 @@ function runOf(draft: Draft, path: string, environment: Variables, steps: string
         const [first = "", ...rest] = words.map((word) => withSpecifiers(word, path));
         const prefix = /^[-@:+!]*/.exec(first)?.[0] ?? "";
         if (/[@+!]/.test(prefix))
-          draft.leave(`"${prefix}" of ${setting}`, "the command runs without the prefix");
-        const given = rest.slice(prefix.includes("@") ? 1 : 0);
+          draft.noteIgnored(`"${prefix}" of ${setting}`, "the command runs without the prefix");
+        const rawArgs = rest.slice(prefix.includes("@") ? 1 : 0);
         const args = prefix.includes(":")
-          ? given
-          : given.flatMap((it) => substituted(it, environment, draft));
+          ? rawArgs
+          : rawArgs.flatMap((it) => substituted(it, environment, draft));
         return { words: [first.slice(prefix.length), ...args], mayFail: prefix.includes("-") };
       });
   const starts = commands("ExecStart");
@@ -147,7 +147,7 @@ function environmentOf(draft: Draft, path: string): Variables {
   for (const word of linesOf(draft, "Environment").flatMap(unitWords)) {
     const at = word.indexOf("=");
     if (at > 0) variables[word.slice(0, at)] = withSpecifiers(word.slice(at + 1), path);
-    else draft.leave("an entry in Environment", "expected NAME=value");
+    else draft.noteIgnored("an entry in Environment", "expected NAME=value");
   }
   for (const line of linesOf(draft, "EnvironmentFile")) {
     const pattern = resolve(dirname(path), withSpecifiers(line.replace(/^-/, ""), path));
@@ -172,7 +172,7 @@ function scheduleOf(draft: Draft, service: string) {
   const schedule = calendar && more.length === 0 ? parseCalendar(calendar) : undefined;
   if (!schedule) {
     draft.isStopped = true;
-    draft.leave(
+    draft.noteIgnored(
       basename(path),
       "it cannot be expressed as a cron schedule; set one with `portal worker set --schedule`",
     );
@@ -180,14 +180,14 @@ function scheduleOf(draft: Draft, service: string) {
   }
   const left = Object.keys(others).filter((key) => /^(On|Randomized|Persistent|Unit)/.test(key));
   if (left.length > 0)
-    draft.leave(left.join(", "), "OnCalendar is the only supported timer setting");
+    draft.noteIgnored(left.join(", "), "OnCalendar is the only supported timer setting");
   return schedule;
 }
 
 function userOf(draft: Draft, path: string): string | undefined {
   const user = draft.text("User");
   if (!draft.boolean("DynamicUser")) return user && withSpecifiers(user, path);
-  draft.leave("DynamicUser", 'the worker runs as the user "nobody"');
+  draft.noteIgnored("DynamicUser", 'the worker runs as the user "nobody"');
   return "nobody";
 }
 
@@ -202,7 +202,7 @@ function unitsBefore(draft: Draft): string[] {
     .flatMap(services)
     .filter((it) => !after.includes(it));
   if (others.length > 0)
-    draft.leave(others.join(", "), "Portal does not start other units automatically");
+    draft.noteIgnored(others.join(", "), "Portal does not start other units automatically");
   return after.map((unit) => workerName(unit.replace(/\.service$/, "")));
 }
 
@@ -224,7 +224,7 @@ function restartOf(draft: Draft) {
   const when = draft.text("Restart") ?? "no";
   if (when === "no") return { policy: "never" } as const;
   const policy = when === "always" || when === "on-success" ? "always" : "on-failure";
-  if (policy !== when) draft.leave(`Restart=${when}`, `the policy ${policy} is used instead`);
+  if (policy !== when) draft.noteIgnored(`Restart=${when}`, `the policy ${policy} is used instead`);
   const minDelayMs = draft.duration("RestartSec", parseSpanMs) ?? 100;
   const windowMs =
     draft.duration("StartLimitIntervalSec", parseSpanMs) ??
@@ -239,7 +239,7 @@ function restartOf(draft: Draft) {
 function signalsAll(draft: Draft): boolean {
   const mode = draft.text("KillMode") ?? "control-group";
   if (/^(process|none)$/.test(mode))
-    draft.leave(`KillMode=${mode}`, "child processes are stopped with the worker");
+    draft.noteIgnored(`KillMode=${mode}`, "child processes are stopped with the worker");
   return mode === "control-group";
 }
 
