@@ -24,7 +24,7 @@ const commands: readonly Entry[] = [
   {
     names: ["transfer"],
     register: async (cli, program) =>
-      (await import("./commands/migration/transfer-command.ts")).transferCommand(cli, program),
+      (await import("./commands/scheduler/transfer-command.ts")).transferCommand(cli, program),
   },
   {
     names: ["worker"],
@@ -39,7 +39,7 @@ const commands: readonly Entry[] = [
   {
     names: ["services"],
     register: async (cli, program) =>
-      (await import("./services/services-command.ts")).servicesCommand(cli, program),
+      (await import("./commands/services-command.ts")).servicesCommand(cli, program),
   },
   {
     names: ["get"],

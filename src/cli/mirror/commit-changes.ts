@@ -5,7 +5,7 @@ import type { Client } from "../../client/client.ts";
 import { hasReason } from "../../client/errors.ts";
 import { op } from "../../client/kv/operation.ts";
 import type { Change } from "./change-batch.ts";
-import { onSide, SideError } from "./persist.ts";
+import { onSide, SideError } from "./retry-transient.ts";
 
 /**
  * Commits the changes. `leaseFor` maps a source lease to the destination's lease, or to undefined

@@ -8,7 +8,7 @@
 import type { Client } from "../../client/client.ts";
 import { hasReason } from "../../client/errors.ts";
 import type { Lease } from "../../client/lease/lease.ts";
-import { onSide } from "./persist.ts";
+import { onSide } from "./retry-transient.ts";
 
 const concurrency = 32;
 

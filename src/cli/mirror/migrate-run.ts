@@ -13,7 +13,7 @@ import { onInterrupt } from "../interrupt.ts";
 import { differences, digestOf, pairsOf } from "./compare-stores.ts";
 import { Migration } from "./migration.ts";
 import { MigrationView } from "./migration-view.ts";
-import { onSide, SideError } from "./persist.ts";
+import { onSide, SideError } from "./retry-transient.ts";
 
 export interface MigrateFlags {
   readonly from?: string;

@@ -5,7 +5,7 @@ import type { Cli } from "../commands/command-run.ts";
 import { type GoJson, goJson } from "../output/go-json.ts";
 import type { StoreDigest } from "./compare-stores.ts";
 import type { Migration, MigrationEvents } from "./migration.ts";
-import type { Side } from "./persist.ts";
+import type { Side } from "./retry-transient.ts";
 
 const redrawMs = 200;
 /** Interval between progress reports when there is no terminal. */

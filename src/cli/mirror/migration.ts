@@ -14,9 +14,9 @@ import { delay } from "../../io/time/delay.ts";
 import { type Change, ChangeBatch, changeOf } from "./change-batch.ts";
 import { commitChanges } from "./commit-changes.ts";
 import { differences, type Pair, pairsOf } from "./compare-stores.ts";
-import { readInBatches } from "./gathered.ts";
 import { LeaseMirror } from "./lease-mirror.ts";
-import { iterateOnSide, onSide, retryTransient, type Side, SideError } from "./persist.ts";
+import { readInBatches } from "./read-in-batches.ts";
+import { iterateOnSide, onSide, retryTransient, type Side, SideError } from "./retry-transient.ts";
 
 /** Progress callbacks. They are called frequently and must not throw. */
 export interface MigrationEvents {

@@ -10,14 +10,14 @@ import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { type Change, ChangeBatch, changeOf, defaultLimits } from "./change-batch.ts";
 import { commitChanges } from "./commit-changes.ts";
-import { readInBatches } from "./gathered.ts";
+import { readInBatches } from "./read-in-batches.ts";
 import {
   iterateOnSide,
   type RetryOptions,
   retryTransient,
   type Side,
   SideError,
-} from "./persist.ts";
+} from "./retry-transient.ts";
 
 export interface MirrorFlags {
   readonly prefix: string;

@@ -4,8 +4,8 @@ import { Status } from "../../base/status.ts";
 import { PortalError } from "../../client/errors.ts";
 import { type Change, ChangeBatch } from "./change-batch.ts";
 import { differences, type Pair } from "./compare-stores.ts";
-import { readInBatches } from "./gathered.ts";
-import { onSide, retryTransient } from "./persist.ts";
+import { readInBatches } from "./read-in-batches.ts";
+import { onSide, retryTransient } from "./retry-transient.ts";
 
 const put = (key: string, value = "", lease = 0n): Change & { kind: "put" } => ({
   kind: "put",

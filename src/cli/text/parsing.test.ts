@@ -9,7 +9,7 @@ import { parseWatchLine, watchCall } from "../commands/kv/watch-arguments.ts";
 import { parseDurationMs } from "./duration.ts";
 import { goQuote, goUnquote } from "./go-quote.ts";
 import { humanBytes } from "./human-bytes.ts";
-import { splitWords } from "./words.ts";
+import { splitWords } from "./split-words.ts";
 
 const everywhere = new Keyspace();
 const text = (bytes: unknown) => Buffer.from(bytes as Uint8Array).toString();

@@ -10,7 +10,7 @@ import { createRequestSchema } from "../../scheduler/transfer/api.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments } from "../exit-code.ts";
 import { parseDurationMs } from "../text/duration.ts";
-import { parseSize } from "../text/size.ts";
+import { parseSize } from "../text/parse-size.ts";
 import { type Fields, isFields } from "./import/draft.ts";
 import { withAuthor } from "./scheduler-run.ts";
 import { readEnvFiles } from "./spec-file.ts";

@@ -7,7 +7,7 @@ import type { WorkerSpec } from "../../scheduler/model/worker-spec.ts";
 import type { CreateRequest } from "../../scheduler/transfer/api.ts";
 import { badArguments } from "../exit-code.ts";
 import { parseDurationMs } from "../text/duration.ts";
-import { parseSize } from "../text/size.ts";
+import { parseSize } from "../text/parse-size.ts";
 
 type Pairs = Readonly<Record<string, string>>;
 

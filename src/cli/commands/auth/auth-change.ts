@@ -6,8 +6,8 @@ import { isDeadlineExceeded, isUnavailable } from "../../../client/errors.ts";
 import type { ResponseHeader } from "../../../client/kv/results.ts";
 import { readLines } from "../../cli-io.ts";
 import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
-import type { Revocation } from "../cluster/who-is-cut-off.ts";
 import type { CommandRun } from "../command-run.ts";
+import type { Revocation } from "./lockout-warnings.ts";
 
 export interface YesFlags {
   readonly yes?: boolean | undefined;
@@ -41,7 +41,7 @@ export function revokeAccess(
   sentence: string,
 ): Promise<void> {
   const change = async (auth: Auth, client: Client) => {
-    const { lockoutWarnings: whoIsCutOff } = await import("../cluster/who-is-cut-off.ts");
+    const { lockoutWarnings: whoIsCutOff } = await import("./lockout-warnings.ts");
     const lines = await whoIsCutOff(client, revocation).catch((error) => {
       if (isUnavailable(error) || isDeadlineExceeded(error)) throw error;
       // The warning is best effort. If the user lacks permission, the change itself reports that.

@@ -6,7 +6,7 @@ import type { KeySelector } from "../../../client/kv/key-range.ts";
 import type { WatchOptions } from "../../../client/watch/watcher.ts";
 import { badArguments } from "../../exit-code.ts";
 import { integerOption } from "../../text/parse-number.ts";
-import { splitWords } from "../../text/words.ts";
+import { splitWords } from "../../text/split-words.ts";
 
 export interface WatchFlags {
   readonly prefix?: boolean;

@@ -12,7 +12,7 @@ import type { Agent } from "../../../scheduler/agent/agent.ts";
 import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
 import { aborted, onInterrupt } from "../../interrupt.ts";
 import { parseDurationMs } from "../../text/duration.ts";
-import { parseSize } from "../../text/size.ts";
+import { parseSize } from "../../text/parse-size.ts";
 import { PORTAL_VERSION } from "../../versions.ts";
 import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 

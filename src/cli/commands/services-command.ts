@@ -1,12 +1,12 @@
 // Defines `portal services` and its subcommands.
 
 import { type Command, Option } from "commander";
-import { addingActions, type Cli, commandGroup } from "../commands/command-run.ts";
 import { badArguments } from "../exit-code.ts";
+import type { DebugFlags, LogFlags, TraceFlags } from "../services/debug-actions.ts";
+import type { CallFlags } from "../services/service-actions.ts";
 import { parseDurationMs } from "../text/duration.ts";
 import { integerOption } from "../text/parse-number.ts";
-import type { DebugFlags, LogFlags, TraceFlags } from "./debug-actions.ts";
-import type { CallFlags } from "./service-actions.ts";
+import { addingActions, type Cli, commandGroup } from "./command-run.ts";
 
 export function servicesCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
@@ -14,7 +14,7 @@ export function servicesCommand(cli: Cli, program: Command): Command {
     summary: "Find, call and debug services built with portal-kv/micro",
     examples: ["portal services list", `portal services call greeter hello '{"name": "Ann"}'`],
   });
-  const add = addingActions(cli, group, () => import("./service-actions.ts"));
+  const add = addingActions(cli, group, () => import("../services/service-actions.ts"));
   add(
     {
       usage: "list [service]",
@@ -66,7 +66,7 @@ export function servicesCommand(cli: Cli, program: Command): Command {
 
 /** Adds the commands that query the instances' debug endpoints. */
 function debugCommands(cli: Cli, group: Command): void {
-  const add = addingActions(cli, group, () => import("./debug-actions.ts"));
+  const add = addingActions(cli, group, () => import("../services/debug-actions.ts"));
   const details =
     "The service must be started with the `debug` option. If it requires authentication, pass --header 'authorization=Bearer TOKEN'.";
   const header = ["--header <name=value...>", "headers to send with the call"] as const;
