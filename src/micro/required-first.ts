@@ -23,6 +23,6 @@ export function requiredFirst<Given>(
     const { [name]: required, ...options }: Record<string, unknown> = { ...first, ...second };
     return { ...rules.read(options), [name]: required } as Given;
   }
-  const text = `The first argument must be the ${name}, not ${typeName(first)}: give (${name}, options)`;
+  const text = `The first argument must be the ${name}, not ${typeName(first)}: pass (${name}, options)`;
   throw new StatusError(Status.INVALID_ARGUMENT, text);
 }

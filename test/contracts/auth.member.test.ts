@@ -189,7 +189,7 @@ it.each(["ed25519", "ec", "rsa"] as const)(
     const { accessToken } = await issuer.token({ id, secret });
     expect((await verifier.inspect(accessToken)).id).toBe("ann");
     await verifier.generate("ann", { secret });
-    await expect(verifier.token({ id, secret })).rejects.toThrow("public key only");
+    await expect(verifier.token({ id, secret })).rejects.toThrow("only the public key");
     const stranger = new MemoryAuth({ key });
     await expect(stranger.inspect(accessToken)).rejects.toMatchObject(unauthenticated);
   },

@@ -269,7 +269,7 @@ describe.each(Object.keys(worlds))("broker: %s", (name) => {
     broker.publish(topic, message("a"));
     broker.subscribe(topic, () => {});
     await new Promise((resolve) => setImmediate(resolve));
-    await expect(one.subscribe(topic, "handler" as never)).rejects.toThrow("give a function");
+    await expect(one.subscribe(topic, "handler" as never)).rejects.toThrow("pass a function");
   });
 
   it("keeps what a queue has not acknowledged for whoever comes next", async () => {

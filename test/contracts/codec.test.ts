@@ -152,7 +152,7 @@ describe("the table of codecs", () => {
     expect(standardCodecs.find("Application/JSON; charset=utf-8")?.contentType).toBe(
       "application/json",
     );
-    expect(() => standardCodecs.of("image/png")).toThrow("known are application/json");
+    expect(() => standardCodecs.of("image/png")).toThrow("use one of application/json");
   });
 
   it("takes more, which come before its own", () => {

@@ -175,7 +175,7 @@ describe.each(Object.keys(worlds))("registry: %s", (kind) => {
       [record(name, "a", { nodes: [] }), /has no nodes/],
       [
         record(name, "a", { nodes: [{ id: "a", address: "here", metadata: {} }] }),
-        /"here": it has to be "host:port"/,
+        /"here": use "host:port"/,
       ],
       [record(name, "a", { metadata: { much: "x".repeat(600_000) } }), /at most 524288/],
     ];

@@ -193,7 +193,7 @@ describe.each(names)("selector: %s", (strategy) => {
     await world.start(["a"]);
     await expect(world.selector.select("greter")).rejects.toMatchObject({
       code: Status.NOT_FOUND,
-      message: expect.stringMatching(/"greter" in the memory registry: it knows greeter\. /),
+      message: expect.stringMatching(/"greter" in the memory registry: it lists greeter\. /),
     });
   });
 });

@@ -199,7 +199,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
     });
     await expect(fail({ how: "reply" })).rejects.toMatchObject({
       code: Status.INTERNAL,
-      message: expect.stringContaining("breaks the contract: text"),
+      message: expect.stringContaining("does not match the contract: text"),
     });
     const fallback = (error: StatusError) => ({ text: `code ${error.code}` });
     expect(await fail({ how: "status" }, { fallback })).toEqual({ text: "code 6" });
@@ -495,6 +495,6 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
     await expect(createClient(greeter, theirs).ping()).rejects.toMatchObject({
       code: Status.NOT_FOUND,
     });
-    await expect(service.start()).rejects.toThrow("make a new one");
+    await expect(service.start()).rejects.toThrow("create a new one");
   });
 });

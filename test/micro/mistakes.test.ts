@@ -30,8 +30,11 @@ test.each<[string, () => unknown]>([
   ["is an await missing", () => createClient(menu, { registry: later })],
   ['"roundRobin"', () => createClient(menu, { selector: untyped("round-robin") })],
   ["give headers", () => createClient(menu).today(undefined, untyped({ metadata: {} }))],
-  ["give listen: { tls }", () => new Service(menu, { today() {} }, untyped({ tls: {} }))],
-  ["no Standard Schema", () => defineService("a", { b: { request: untyped({ id: z.string() }) } })],
+  ["use listen: { tls }", () => new Service(menu, { today() {} }, untyped({ tls: {} }))],
+  [
+    "not a Standard Schema",
+    () => defineService("a", { b: { request: untyped({ id: z.string() }) } }),
+  ],
   ["would drop its messages", () => defineService("a", { b: untyped({ input: z.string() }) })],
   ['"response" or "both"', () => defineService("a", { b: { stream: untyped(true) } })],
   ["give group", () => events.consume("a", untyped({ queue: "mail" }))],
@@ -58,13 +61,13 @@ test.each<[string, () => unknown]>([
     "new PortalRegistry(client)",
     () => createClient(menu, { registry: untyped(new MemoryStore()) }),
   ],
-  ["give an array", () => Config.open(untyped({ port: 1 }))],
+  ["pass an array", () => Config.open(untyped({ port: 1 }))],
   ["a Map as configuration", () => Config.open([untyped(new Map([["port", 1]]))])],
   ["db.password is a promise", () => Config.open([{ db: { password: later } }])],
   ["undefined as a configuration file", () => fromFile(untyped(undefined))],
   ["undefined as the prefix", () => fromEnvironment(untyped(undefined))],
-  ["half a character", () => new MemoryStore().write("a", "😀".slice(0, 1))],
-  ["give { folder }", () => new FileStore(untyped({}))],
+  ["lone surrogate", () => new MemoryStore().write("a", "😀".slice(0, 1))],
+  ["pass { folder }", () => new FileStore(untyped({}))],
   ["this is undefined", () => events.forgetGroup("a", untyped(undefined))],
   ["needs perSecond", () => rateLimit(untyped({ perMinute: 5 }))],
 ])("rejects invalid input: %s", async (text, act) => {
@@ -158,7 +161,7 @@ test("includes the local time in the error for an expired token", async () => {
   const { accessToken } = await auth.token({ id, secret });
   wall.mockReturnValue(Date.parse("2030-05-03"));
   await expect(auth.inspect(accessToken)).rejects.toThrow(
-    "It ended at 2030-05-01T00:10:00.000Z, and the clock here says 2030-05-03T00:00:00.000Z",
+    "It expired at 2030-05-01T00:10:00.000Z, and the local time is 2030-05-03T00:00:00.000Z",
   );
   await expect(auth.inspect(untyped(undefined))).rejects.toThrow(/get a new one$/);
 });

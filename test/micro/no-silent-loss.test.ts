@@ -51,10 +51,10 @@ async function makeFolder(): Promise<string> {
 
 test.each<[string, () => unknown]>([
   ["did you mean staleMs", () => new CachedRegistry(registry, untyped({ stale: 5 }))],
-  ["give listen", () => new HttpBroker(untyped({ address: "a" }), { registry })],
+  ["use listen", () => new HttpBroker(untyped({ address: "a" }), { registry })],
   ['"exposed" is not an option', () => new Gateway(untyped({ registry, exposed: [] }))],
-  ["give queue", () => new MemoryBroker().subscribe("a", () => {}, untyped({ group: "g" }))],
-  ["give tls", () => createClient(menu, { dial: untyped({ ca: "" }) })],
+  ["use queue", () => new MemoryBroker().subscribe("a", () => {}, untyped({ group: "g" }))],
+  ["use tls", () => createClient(menu, { dial: untyped({ ca: "" }) })],
   ['"reply" is not an option', () => defineService("a", { b: untyped({ reply: z.string() }) })],
   ["a bare number", () => new MemoryStore().write("a", "b", untyped(60))],
 ])("accepts a questionable option with a warning: %s", async (text, act) => {
@@ -140,7 +140,7 @@ test("warns when middleware drops the reply", async () => {
   const client = createTestClient(menu, soup, {
     middleware: [async (_, next) => void (await next())],
   });
-  await expect(client.today()).rejects.toThrow("breaks the contract");
+  await expect(client.today()).rejects.toThrow("does not match the contract");
   expect(warnings).toContain("is a return missing");
 });
 
@@ -149,7 +149,7 @@ test("enforces a rate limit whose key function is async", async () => {
     middleware: [rateLimit({ perSecond: 0, by: async () => "ann" })],
   });
   await client.today();
-  await expect(client.today()).rejects.toThrow("per second of ann");
+  await expect(client.today()).rejects.toThrow("per second for ann");
 });
 
 test("warns when events are deleted before they are read", async () => {
@@ -184,7 +184,7 @@ test("warns about an unusable configuration file, even an optional one", async (
   await writeFile(path, "{}");
   await using _ = await Config.open([fromFile(path, { isOptional: true, checkMs: 5 })]);
   await writeFile(path, `{}${" ".repeat(1 << 20)}`);
-  await expect.poll(() => warnings, patience).toContain("more than 1 MiB");
+  await expect.poll(() => warnings, patience).toContain("larger than 1 MiB");
 });
 
 test("keeps a record that replaces an expired one during a read", async () => {
@@ -276,7 +276,7 @@ test("warns when a registered subscriber is unreachable", async () => {
   await gone.close();
   await using broker = new HttpBroker(registry);
   await broker.publish("t", { headers: {}, body: Uint8Array.of(1) });
-  await expect.poll(() => warnings, patience).toContain("a subscriber misses a message");
+  await expect.poll(() => warnings, patience).toContain("cannot deliver a message to a subscriber");
 });
 
 test("parses cached JSON that starts with a byte order mark", async () => {
@@ -314,7 +314,7 @@ test("reports how many buffered messages are lost when a subscription closes", a
   await new Promise(setImmediate);
   finish();
   await closing;
-  expect(warnings).toContain("Messages are lost, 2 of news: the subscription was closed");
+  expect(warnings).toContain("Lost 2 message(s) of topic news: the subscription was closed");
 });
 
 test("stops a consumer while the store is unresponsive, and closes it after a failure", async () => {

@@ -88,7 +88,7 @@ export class AccountAuth implements Auth {
     if (await this.#records.addAccount({ ...account, secretHash, serial })) {
       return { ...account, secret };
     }
-    const text = `There is an account ${id} already: delete it, or take another id`;
+    const text = `Account ${id} already exists: delete it, or use another id`;
     throw new StatusError(Status.ALREADY_EXISTS, text);
   }
 
@@ -97,7 +97,7 @@ export class AccountAuth implements Auth {
   }
 
   async token(credentials: Credentials): Promise<Token> {
-    const given = await valid(credentialsSchema, credentials, "What is given for a token");
+    const given = await valid(credentialsSchema, credentials, "The token request");
     const account =
       "secret" in given ? await this.#bySecret(given) : await this.#byToken(given.refreshToken);
     return this.#tokens.issue(account, account.serial);
@@ -122,7 +122,7 @@ export class AccountAuth implements Auth {
       const text = `${what} is not for callers without an account: send an access token`;
       throw new StatusError(Status.UNAUTHENTICATED, text);
     }
-    const text = `The rules do not let the account ${account.id} call ${what}`;
+    const text = `The access rules do not allow account ${account.id} to call ${what}`;
     throw new StatusError(Status.PERMISSION_DENIED, text);
   }
 
@@ -158,7 +158,7 @@ export class AccountAuth implements Auth {
     const found = await this.#tokens.refreshOf(refreshToken);
     const account = found && (await this.#records.account(found.id));
     if (account !== undefined && account.serial === found?.serial) return account;
-    const text = "The refresh token is not valid, or has expired: give the account's secret";
+    const text = "The refresh token is not valid, or has expired: use the account's secret";
     throw new StatusError(Status.UNAUTHENTICATED, text);
   }
 }

@@ -53,7 +53,8 @@ export class AccountTokens {
    */
   async issue({ id, scopes, metadata }: Account, serial: string): Promise<Token> {
     if (!this.#canSign) {
-      const text = "Cannot make tokens: this process has the public key only, which verifies them";
+      const text =
+        "Cannot issue tokens: this process has only the public key. Pass the private key instead";
       throw new StatusError(Status.FAILED_PRECONDITION, text);
     }
     const { tokenTtlMs, refreshTtlMs } = this.#times;
@@ -90,7 +91,7 @@ export class AccountTokens {
     const nowMs = this.#clock.wallNow();
     if (read === undefined || nowMs < read.expiresWallMs) return undefined;
     const [end, now] = [read.expiresWallMs, nowMs].map((ms) => new Date(ms).toJSON());
-    return `It ended at ${end}, and the clock here says ${now}`;
+    return `It expired at ${end}, and the local time is ${now}`;
   }
 
   /**

@@ -16,13 +16,16 @@ export const nameSchema = z
   .string()
   .min(1)
   .max(128)
-  .regex(/^[^\p{C}\p{Z}]*$/u, "no spaces or control characters");
+  .regex(/^[^\p{C}\p{Z}]*$/u, "must not contain spaces or control characters");
 
 export const secretSchema = z
   .string()
   .min(8)
   .max(maxSecretBytes)
-  .refine((text) => Buffer.byteLength(text) <= maxSecretBytes, `at most ${maxSecretBytes} bytes`);
+  .refine(
+    (text) => Buffer.byteLength(text) <= maxSecretBytes,
+    `must be at most ${maxSecretBytes} bytes`,
+  );
 
 /**
  * Rejects unknown fields, like `ruleSchema`, so that a misspelled field is not silently ignored.
@@ -36,7 +39,7 @@ export const accountSchema = z
   .refine(
     ({ scopes, metadata }) =>
       Buffer.byteLength(JSON.stringify([scopes, metadata])) <= maxAccountBytes,
-    `scopes and metadata have more than ${maxAccountBytes} bytes together`,
+    `scopes and metadata together exceed ${maxAccountBytes} bytes`,
   );
 
 export const ruleSchema = z.strictObject({

@@ -63,6 +63,6 @@ class MemoryRecords implements AuthRecords {
 }
 
 function tooMany(what: string, count: number): StatusError {
-  const text = `This process has ${count} ${what}: delete some, or keep them in Portal`;
+  const text = `MemoryAuth has reached its limit of ${count} ${what}: delete some, or use PortalAuth`;
   return new StatusError(Status.RESOURCE_EXHAUSTED, text);
 }

@@ -116,7 +116,10 @@ class PortalRecords implements AuthRecords {
     if (this.#view.revision > 0) return this.#rules;
     await waitAtMost(this.#clock, firstReadMs, this.#view.ready);
     if (this.#view.revision > 0) return this.#rules;
-    throw new StatusError(Status.UNAVAILABLE, "The rules of who may do what can not be read yet");
+    throw new StatusError(
+      Status.UNAVAILABLE,
+      "The access rules have not been loaded from the store yet",
+    );
   }
 
   async close(): Promise<void> {
@@ -142,7 +145,7 @@ class PortalRecords implements AuthRecords {
     if (isKnown) this.#rules.set(key, rule);
     else this.#rules.delete(key);
     if (type === "put" && !isKnown) {
-      this.#log.error("a rule can not be read, and is not followed", { key });
+      this.#log.error("ignoring a malformed access rule", { key });
     }
   }
 }

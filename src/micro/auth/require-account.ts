@@ -34,6 +34,6 @@ export function requireAccount({
 function tokenIn(authorization: string): string {
   const token = /^bearer +(\S+) *$/i.exec(authorization)?.[1];
   if (token !== undefined) return token;
-  const text = 'The header "authorization" has no access token: it is "Bearer" and the token';
+  const text = 'The "authorization" header has no access token: use the form "Bearer TOKEN"';
   throw new StatusError(Status.UNAUTHENTICATED, text);
 }

@@ -38,7 +38,7 @@ export class Secrets {
 
   async #inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
     if (this.#waiting >= maxWaiting) {
-      const text = `${maxWaiting} others wait for their secrets to be looked at: try again later`;
+      const text = `Too many secret checks are queued (${maxWaiting}): try again later`;
       throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
     }
     this.#waiting++;

@@ -15,12 +15,12 @@ export function tokenKeys(key: string | KeyObject): JwtKeys {
   const found = typeof key === "string" ? parseKey(key) : key;
   if (found?.type === undefined) {
     throw new TypeError(
-      `The key for tokens is ${typeName(key)}: give text, or a key of node:crypto`,
+      `The key for tokens is ${typeName(key)}: pass a string or a node:crypto KeyObject`,
     );
   }
   if (found.type === "secret") {
     if ((found.symmetricKeySize ?? 0) < minSecretBytes) {
-      throw new TypeError(`The key for tokens has less than ${minSecretBytes} bytes`);
+      throw new TypeError(`The key for tokens is shorter than ${minSecretBytes} bytes`);
     }
     return { method: "HS256", signKey: found, verifyKey: found };
   }
@@ -34,7 +34,7 @@ function parseKey(text: string): KeyObject {
   try {
     return text.includes("PUBLIC KEY") ? createPublicKey(text) : createPrivateKey(text);
   } catch {
-    throw new TypeError("The key for tokens is no key in PEM that can be read without a password");
+    throw new TypeError("The key for tokens is not a valid, unencrypted PEM key");
   }
 }
 
@@ -42,5 +42,5 @@ function methodOf({ asymmetricKeyType, asymmetricKeyDetails }: KeyObject): strin
   if (asymmetricKeyType === "ed25519") return "EdDSA";
   if (asymmetricKeyType === "rsa") return "RS256";
   if (asymmetricKeyDetails?.namedCurve === "prime256v1") return "ES256";
-  throw new TypeError("The key for tokens is none of Ed25519, P-256 and RSA");
+  throw new TypeError("The key for tokens must be an Ed25519, P-256 or RSA key");
 }

@@ -98,8 +98,8 @@ export class DirectInbox implements CallHandler {
         }
         const reason =
           queue === undefined
-            ? "the subscription was closed while they were waiting"
-            : `no other subscriber of the queue ${queue} takes what was waiting`;
+            ? "the subscription was closed before they were handled"
+            : `no other subscriber of queue ${queue} accepted the buffered messages`;
         if (lost > 0) this.#lost.tell(place.topic, reason, lost);
       },
     };
@@ -113,7 +113,10 @@ export class DirectInbox implements CallHandler {
     const message = decodeMessage(body);
     const subscriber = this.#subscribers.get(endpoint);
     if (message === undefined || subscriber === undefined) {
-      throw new StatusError(Status.INVALID_ARGUMENT, "This is no message for a subscriber");
+      throw new StatusError(
+        Status.INVALID_ARGUMENT,
+        "The message is malformed or its subscriber is unknown",
+      );
     }
     const id = headers["message-id"] ?? "";
     const attempt = Number(headers["message-attempt"]) || 1;
@@ -125,7 +128,7 @@ export class DirectInbox implements CallHandler {
   }
 
   async open(): Promise<void> {
-    throw new StatusError(Status.UNIMPLEMENTED, "Messages are sent one by one");
+    throw new StatusError(Status.UNIMPLEMENTED, "The broker does not support streaming calls");
   }
 
   async #handle(
@@ -166,7 +169,7 @@ export class DirectInbox implements CallHandler {
     try {
       return await this.#sender.passOn(topic, queue, id, message);
     } catch (error) {
-      this.#log?.warn("cannot find others of the queue", { topic, queue, error });
+      this.#log?.warn("cannot look up the other subscribers of the queue", { topic, queue, error });
       return false;
     }
   }
@@ -208,7 +211,7 @@ class Subscriber {
     if (this.#messages.has(key)) return undefined;
     const bytes = this.#bytes + message.body.length;
     if (this.#messages.size >= maxWaiting || bytes > maxWaitingBytes) {
-      return `The subscriber has ${this.#messages.size} messages waiting: send less, or share them in a queue`;
+      return `The subscriber has ${this.#messages.size} messages waiting: publish more slowly, or share the load with a queue`;
     }
     this.#bytes = bytes;
     this.#messages.set(key, message);

@@ -66,7 +66,7 @@ export class DirectSender {
       sending.push(
         this.#sendToOne(nodes, message).then((isSent) => {
           if (isSent) return;
-          const text = `Cannot publish to ${topic}: none of the ${nodes.length} subscribers of the queue ${queue} takes it`;
+          const text = `Cannot publish to ${topic}: none of the ${nodes.length} subscribers of queue ${queue} accepted the message`;
           throw new StatusError(Status.UNAVAILABLE, text);
         }),
       );
@@ -109,7 +109,7 @@ export class DirectSender {
         await this.#send(node, message);
         return true;
       } catch (error) {
-        this.#log.info("a subscriber does not take a message", { node: node.address, error });
+        this.#log.info("a subscriber did not accept a message", { node: node.address, error });
       }
     }
     return false;
@@ -124,7 +124,7 @@ export class DirectSender {
     } catch (error) {
       // A full subscriber reports the loss itself, so a warning is enough here.
       const isFull = error instanceof StatusError && error.code === Status.RESOURCE_EXHAUSTED;
-      this.#log[isFull ? "warn" : "error"]("a subscriber misses a message", {
+      this.#log[isFull ? "warn" : "error"]("cannot deliver a message to a subscriber", {
         topic,
         node: node.address,
         error,

@@ -19,13 +19,13 @@ export function tellOfFailure<Event extends Pick<BrokerEvent, "topic" | "id" | "
   else if (log) log.error("a handler failed", { error, topic, id, attempt });
   else
     process.emitWarning(
-      `A handler of ${topic} has failed: ${error instanceof Error ? error : inspect(error)}`,
+      `A handler of ${topic} failed: ${error instanceof Error ? error : inspect(error)}`,
     );
 }
 
 /** Throws INVALID_ARGUMENT if `handler` is not a function. */
 export function checkHandler(topic: string, handler: unknown): void {
   if (typeof handler === "function") return;
-  const text = `Cannot subscribe to ${topic}: the handler is ${typeName(handler)}; give a function`;
+  const text = `Cannot subscribe to ${topic}: the handler is ${typeName(handler)}; pass a function`;
   throw new StatusError(Status.INVALID_ARGUMENT, text);
 }

@@ -94,7 +94,9 @@ it("warns in the subscriber's process when a slow subscriber loses messages", as
   try {
     await Promise.all(Array.from({ length: 1_010 }, () => broker.publish("a", message("news"))));
     expect(warn).toHaveBeenCalledWith(
-      expect.stringMatching(/Messages are lost, 1 of a: The subscriber has 1000 messages waiting/),
+      expect.stringMatching(
+        /Lost 1 message\(s\) of topic a: The subscriber has 1000 messages waiting/,
+      ),
     );
   } finally {
     warn.mockRestore();

@@ -68,7 +68,7 @@ const rules = new PartRules<HttpBrokerOptions & { transport?: Transport } & Surr
     ...consumerKinds,
     ...surroundings,
   },
-  { address: hint("give listen") },
+  { address: hint("use listen") },
 );
 
 export class HttpBroker implements Broker {

@@ -17,8 +17,8 @@ export class LostMessages {
   tell(topic: string, reason: string, messages = 1): void {
     this.#limited.log((suppressed) => {
       const count = suppressed + messages;
-      if (this.#log) this.#log.warn("messages are lost", { topic, count, reason });
-      else process.emitWarning(`Messages are lost, ${count} of ${topic}: ${reason}`);
+      if (this.#log) this.#log.warn("messages were lost", { topic, count, reason });
+      else process.emitWarning(`Lost ${count} message(s) of topic ${topic}: ${reason}`);
     }, messages);
   }
 }

@@ -9,5 +9,5 @@ import type { SubscribeOptions } from "./broker.ts";
 export const subscribeRules = new PartRules<SubscribeOptions>(
   "subscribe",
   { queue: Kind.any, manualAck: Kind.any, handlersMax: Kind.number, onError: Kind.function },
-  { group: hint("give queue, or each subscriber gets every message") },
+  { group: hint("use queue, or each subscriber gets every message") },
 );

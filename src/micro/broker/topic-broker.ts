@@ -135,7 +135,9 @@ class TopicSubscription implements Subscription {
   close(): Promise<void> {
     this.#closing ??= markHandled(this.#close());
     if (handling.getStore() !== this) return this.#closing;
-    this.#closing.catch((error: unknown) => this.#log.warn("cannot close", { error }));
+    this.#closing.catch((error: unknown) =>
+      this.#log.warn("cannot close the subscription", { error }),
+    );
     return Promise.resolve();
   }
 

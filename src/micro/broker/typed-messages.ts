@@ -18,7 +18,7 @@ const defaultType = "application/json";
 export function topicOf<Value>(topic: string | Topic<Value>): Topic<Value> {
   if (typeof topic === "string") return { name: topic };
   if (typeof topic?.name === "string") return topic;
-  const text = `Cannot use ${typeName(topic)} as a topic: give its name, or what defineTopic gives`;
+  const text = `Cannot use ${typeName(topic)} as a topic: pass its name or the result of defineTopic`;
   throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
 }
 
@@ -58,7 +58,7 @@ function codecOf({ "content-type": given = defaultType }: Headers): Codec {
 
 export function needBroker(broker: Broker | undefined, topic: string): Broker {
   if (broker !== undefined) return broker;
-  const text = `Cannot publish or hear ${topic}: no broker was given in the options`;
+  const text = `Cannot publish or subscribe to ${topic}: the broker option is not set`;
   throw new StatusError(Status.FAILED_PRECONDITION, text, { notExecuted: true });
 }
 

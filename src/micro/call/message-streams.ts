@@ -26,7 +26,7 @@ export function iterateWithin<Message>(
  */
 export function iterateHere<Message>(messages: AsyncIterable<Message>): AsyncIterable<Message> {
   if (!(Symbol.asyncIterator in Object(messages) || Symbol.iterator in Object(messages))) {
-    const advice = "give an array or an async iterable, such as what an async function* returns";
+    const advice = "pass an array or an async iterable, such as the result of an async function*";
     throw mistake(`Cannot stream ${typeName(messages)}: ${advice}`);
   }
   const context = new AsyncResource("PortalMessages", { requireManualDestroy: true });

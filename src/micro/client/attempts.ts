@@ -213,8 +213,8 @@ function circuitOf(call: Call, node: ServiceNode): string {
 }
 
 function circuitsAreOpen(call: Call): StatusError {
-  const text = `${call.service}/${call.endpoint} is left alone for a while: most calls of it failed`;
-  return new StatusError(Status.UNAVAILABLE, `${text} at every node`);
+  const text = `Cannot call ${call.service}/${call.endpoint}: most recent calls failed, so the circuit breaker is open`;
+  return new StatusError(Status.UNAVAILABLE, `${text} for every node`);
 }
 
 function toStatusError(error: unknown): StatusError {

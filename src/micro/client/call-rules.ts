@@ -20,8 +20,8 @@ export const callRules = new PartRules<CallOptions>(
     fallback: Kind.function,
   },
   {
-    timeout: hint("give timeoutMs"),
-    deadline: hint("give timeoutMs"),
+    timeout: hint("use timeoutMs"),
+    deadline: hint("use timeoutMs"),
     metadata: insteadOf("headers"),
   },
 );

@@ -78,10 +78,14 @@ export class Connections {
       wanted === undefined ? first : this.#transports.find(({ name }) => name === wanted);
     if (found !== undefined) return found;
     const names = this.#transports.map(({ name }) => name).join(", ");
-    const text = `${node.id} is reached by the transport "${wanted}", this client has: ${names}`;
-    throw new StatusError(Status.FAILED_PRECONDITION, `${text}. Give it to the client as well`, {
-      notExecuted: true,
-    });
+    const text = `${node.id} uses the transport "${wanted}", but this client has only: ${names}`;
+    throw new StatusError(
+      Status.FAILED_PRECONDITION,
+      `${text}. Add it to the client's transports`,
+      {
+        notExecuted: true,
+      },
+    );
   }
 
   #closeIdle(): void {

@@ -35,7 +35,7 @@ export function createClient<Types extends TypesByEndpoint>(
   if (isClient(source)) return methodsOf(contract, source);
   if (Object.hasOwn(contract.endpoints, "close")) {
     const text = `${contract.name} has an endpoint "close", which would hide the client's own`;
-    throw new TypeError(`${text}: give createClient a NetworkClient instead of options`);
+    throw new TypeError(`${text}: pass a NetworkClient to createClient instead of options`);
   }
   const client = new NetworkClient(source);
   const close = () => client.close();

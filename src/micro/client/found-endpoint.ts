@@ -26,7 +26,7 @@ export async function findEndpoint(
   if (found !== undefined) return found;
   const names = new Set(records.flatMap(({ endpoints }) => endpoints.map((one) => one.name)));
   const known = [...names].sort().join(", ") || "none";
-  const text = `The service ${service} has no endpoint "${name}". Those it has: ${known}`;
+  const text = `The service ${service} has no endpoint "${name}". Available endpoints: ${known}`;
   throw new StatusError(Status.NOT_FOUND, text);
 }
 

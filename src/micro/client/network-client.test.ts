@@ -180,7 +180,7 @@ test("opens the circuit when most calls fail and closes it after a success", asy
   for (let i = 0; i < 4; i++) await expect(who()).rejects.toMatchObject({ message: /broken/ });
   await expect(who()).rejects.toMatchObject({
     code: Status.UNAVAILABLE,
-    message: expect.stringContaining("left alone"),
+    message: expect.stringContaining("circuit breaker is open"),
   });
   expect(calls.length).toBe(4);
   isBroken = false;

@@ -84,7 +84,7 @@ const clientRules = new PartRules<NetworkClientOptions>(
     forwardHeaders: Kind.listOf(Kind.text),
     checkReplies: Kind.boolean,
   },
-  { timeout: hint("give timeoutMs"), tls: insteadOf("dial", "give dial: { tls }") },
+  { timeout: hint("use timeoutMs"), tls: insteadOf("dial", "use dial: { tls }") },
 );
 
 export class NetworkClient implements Client {
@@ -218,7 +218,7 @@ export class NetworkClient implements Client {
     }
     if (replies.length === 1) return replies[0];
     const count = replies.length === 0 ? "no reply" : "more than one reply";
-    throw new StatusError(Status.INTERNAL, `${call.service}/${call.endpoint} gave ${count}`);
+    throw new StatusError(Status.INTERNAL, `${call.service}/${call.endpoint} returned ${count}`);
   }
 
   async *#openStream(

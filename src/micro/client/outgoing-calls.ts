@@ -110,7 +110,7 @@ export class OutgoingCalls {
     const what = `${endpoint.service}/${endpoint.name}`;
     const timeoutMs = Math.min(options.timeoutMs ?? defaultMs, leftMs);
     if (Number.isNaN(timeoutMs)) {
-      const text = `Cannot call ${what}: its timeoutMs is ${options.timeoutMs}; give milliseconds`;
+      const text = `Cannot call ${what}: its timeoutMs is ${options.timeoutMs}; pass a number of milliseconds`;
       throw new StatusError(Status.INVALID_ARGUMENT, text);
     }
     const signals = [options.signal, handled?.signal];
@@ -135,7 +135,7 @@ export class OutgoingCalls {
 
   #check(endpoint: Endpoint, reply: unknown): Promise<unknown> {
     const schema = this.#checksReplies ? endpoint.response : undefined;
-    const what = `The reply of ${endpoint.service}/${endpoint.name} breaks the contract`;
+    const what = `The reply of ${endpoint.service}/${endpoint.name} does not match the contract`;
     return checkReceived(schema, reply, Status.INTERNAL, what);
   }
 }

@@ -71,7 +71,7 @@ export class RepeatableMessages {
       }
     } catch (error) {
       this.#hasEnded = true;
-      this.#failure = error ?? new TypeError("The caller's messages ended with an error");
+      this.#failure = error ?? new TypeError("The request stream failed without an error value");
     } finally {
       this.#coming = undefined;
     }

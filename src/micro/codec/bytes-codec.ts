@@ -12,7 +12,7 @@ export const bytesCodec: Codec = {
     const bytes = viewAsBytes(value);
     if (bytes !== undefined) return Buffer.from(bytes);
     const text = `Cannot write a value of type ${typeof value} as application/octet-stream`;
-    throw new StatusError(Status.INVALID_ARGUMENT, `${text}: it takes bytes, such as a Uint8Array`);
+    throw new StatusError(Status.INVALID_ARGUMENT, `${text}: pass bytes, such as a Uint8Array`);
   },
 
   decode: (bytes) => bytes,

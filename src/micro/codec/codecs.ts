@@ -37,7 +37,7 @@ export class Codecs {
     if (codec !== undefined) return codec;
     throw new StatusError(
       Status.INVALID_ARGUMENT,
-      `Cannot read or write ${JSON.stringify(contentType)}: known are ${this.contentTypes.join(", ")}`,
+      `Unsupported content type ${JSON.stringify(contentType)}: use one of ${this.contentTypes.join(", ")}`,
     );
   }
 }

@@ -39,7 +39,7 @@ export function refusePromises(message: unknown): void {
   if (!holdsPromise(message, 0)) return;
   throw invalid(
     "Cannot write the value as protobuf",
-    "it is or holds a promise; await it first",
+    "it is or contains a promise; await it first",
     true,
   );
 }
@@ -59,7 +59,7 @@ function typeOf(type: ProtoType | undefined, contentType: string): ProtoType {
   if (type !== undefined) return type;
   throw new StatusError(
     Status.INVALID_ARGUMENT,
-    `Cannot use ${contentType} here: the endpoint names no protobuf type; use application/json`,
+    `Cannot use ${contentType}: the endpoint has no protobuf type; use application/json`,
   );
 }
 

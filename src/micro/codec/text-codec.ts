@@ -10,7 +10,7 @@ export const textCodec: Codec = {
 
   encode(value) {
     if (typeof value === "string") return Buffer.from(value);
-    const text = `Cannot write a value of type ${typeof value} as text/plain: it takes strings`;
+    const text = `Cannot write a value of type ${typeof value} as text/plain: pass a string`;
     throw new StatusError(Status.INVALID_ARGUMENT, text);
   },
 

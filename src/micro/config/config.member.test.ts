@@ -72,8 +72,12 @@ describe("layers", () => {
     writeFileSync(path, "{");
     await expect(Config.open([fromFile(path)])).rejects.toThrow(/wrong.json: /);
     writeFileSync(path, "[1]");
-    await expect(Config.open([fromFile(path)])).rejects.toThrow(/no names with values/);
-    await expect(Config.open([fromFile(join(folder, "none.yaml"))])).rejects.toThrow(/not there/);
+    await expect(Config.open([fromFile(path)])).rejects.toThrow(
+      /expected an object at the top level/,
+    );
+    await expect(Config.open([fromFile(join(folder, "none.yaml"))])).rejects.toThrow(
+      /does not exist/,
+    );
     const schema = z.object({ port: z.number() });
     await expect(Config.open([{ port: "x" }], { schema })).rejects.toThrow(/port: /);
   });
@@ -136,7 +140,7 @@ describe("live updates", () => {
     );
     expect(config.get("http.port")).toBe(81);
     await client.put("/config/app/http/port", "many");
-    await vi.waitFor(() => expect(lines.join("")).toMatch(/not taken over/), patience);
+    await vi.waitFor(() => expect(lines.join("")).toMatch(/ignoring an invalid change/), patience);
     expect(config.get("http.port")).toBe(81);
     await client.put("/config/app/http", '{"port": 82}');
     await client.delete("/config/app/http/port");

@@ -68,7 +68,7 @@ export class Config implements AsyncDisposable {
   ): Promise<Config> {
     if (!Array.isArray(sources)) {
       throw mistake(
-        `Cannot use ${typeName(sources)} as the sources of a configuration: give an array`,
+        `Cannot use ${typeName(sources)} as the sources of a configuration: pass an array`,
       );
     }
     const options = rules.read(given);
@@ -99,14 +99,14 @@ export class Config implements AsyncDisposable {
   get(path: string, schema?: StandardSchemaV1): unknown {
     const value = valueAt(this.#tree, path);
     if (schema === undefined) return value;
-    checkSchema(`What ${path} is to be checked by`, schema);
+    checkSchema(`The schema for ${path}`, schema);
     try {
       const valid = validate(path, schema, value);
       this.#note(path, value);
       return valid;
     } catch (error) {
       if (!this.#good.has(path) || !(error instanceof StatusError)) throw asMistake(error);
-      this.#log.error("not valid, the last good value stays", { path, error });
+      this.#log.error("invalid value, keeping the last valid one", { path, error });
       return validate(path, schema, this.#good.get(path));
     }
   }
@@ -120,7 +120,7 @@ export class Config implements AsyncDisposable {
     schema?: Schema,
     options: { readonly signal?: AbortSignal } = {},
   ): AsyncGenerator<StandardSchemaV1.InferOutput<Schema>, void> {
-    checkSchema(`What ${path} is to be checked by`, schema);
+    checkSchema(`The schema for ${path}`, schema);
     const { signal } = options;
     let told: { readonly value: unknown } | undefined;
     let version = -1;
@@ -158,7 +158,10 @@ export class Config implements AsyncDisposable {
         else early.push(() => this.#replace(at, layer, source));
       };
       const failed = (error: unknown) =>
-        this.#log.error("cannot be read, what it said stays", { source: source.name, error });
+        this.#log.error("a source cannot be read, keeping its last values", {
+          source: source.name,
+          error,
+        });
       const warned = (text: string) => this.#log.warn(text, { source: source.name });
       return source.open({ changed, failed, warned }, signal);
     });
@@ -180,7 +183,7 @@ export class Config implements AsyncDisposable {
         this.#version++;
         this.#changed.wake();
       } catch (error) {
-        this.#log.error("a change is not valid and not taken over", { source: source.name, error });
+        this.#log.error("ignoring an invalid change", { source: source.name, error });
       }
     });
   }
@@ -202,7 +205,7 @@ export class Config implements AsyncDisposable {
       if (schema) this.#note(path, value);
       return { value: valid };
     } catch (error) {
-      this.#log.error("not valid, the last good value stays", { path, error });
+      this.#log.error("invalid value, keeping the last valid one", { path, error });
       return undefined;
     }
   }

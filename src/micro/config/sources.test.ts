@@ -28,7 +28,7 @@ test("accepts a file URL, a blank file and YAML merge keys", async () => {
 
 test.each([
   ["a.yaml", "a: &a { b: *a }", "a.b contains itself"],
-  ["a.yaml", "- a", "but an Array"],
+  ["a.yaml", "- a", "but found an Array"],
   [".env", "A=1\nB=2", "only JSON and YAML"],
   ["a.toml", "[http]\nport = 1", "only JSON and YAML"],
 ])("rejects %s containing %j: %s", async (name, text, why) => {

@@ -68,7 +68,7 @@ export function fromFile(
 ): ConfigSource {
   const path = file instanceof URL ? fileURLToPath(file) : file;
   if (typeof path !== "string")
-    throw mistake(`Cannot use ${typeName(path)} as a configuration file: give its path`);
+    throw mistake(`Cannot use ${typeName(path)} as a configuration file: pass its path`);
   const options = fileRules.read(given);
   const { disk = systemDisk, clock = systemClock } = dependencies;
   const read = async () => {
@@ -79,7 +79,7 @@ export function fromFile(
     });
     if (bytes !== undefined) return bytes;
     if (options.isOptional && !(await disk.exists(path))) return Buffer.alloc(0);
-    const what = `Cannot read the configuration file ${path}: it is not there, or has more than 1 MiB`;
+    const what = `Cannot read the configuration file ${path}: it does not exist or is larger than 1 MiB`;
     throw new StatusError(Status.NOT_FOUND, what);
   };
   const open = async (listener: SourceListener, signal: AbortSignal) => {
@@ -125,7 +125,7 @@ export function fromEnvironment(
 ): ConfigSource {
   if (typeof prefix !== "string")
     throw mistake(
-      `Cannot use ${typeName(prefix)} as the prefix of variables: give one such as "APP_"`,
+      `Cannot use ${typeName(prefix)} as the prefix of environment variables: pass a string such as "APP_"`,
     );
   const texts: NamedText[] = [];
   for (const [name, value] of Object.entries(variables)) {
@@ -191,7 +191,8 @@ export function fromKeys(first: object, second: object): ConfigSource {
   );
   const { client, prefix, timeoutMs = 10_000, clock = systemClock } = options;
   if (prefix === undefined) {
-    const text = 'Cannot read keys as configuration: give { prefix: "/config/app/" }';
+    const text =
+      'Cannot read configuration from keys without a prefix: pass { prefix: "/config/app/" }';
     throw new StatusError(Status.INVALID_ARGUMENT, text);
   }
   const name = `the keys under ${prefix}`;
@@ -223,9 +224,7 @@ export function fromKeys(first: object, second: object): ConfigSource {
     if (view.revision === 0) {
       await view.close();
       const why =
-        view.failure === undefined
-          ? "Look whether the store can be reached"
-          : errorText(view.failure);
+        view.failure === undefined ? "Check that the store is reachable" : errorText(view.failure);
       const what = `Cannot read ${name}: there was no answer in ${timeoutMs} ms. ${why}`;
       throw new StatusError(Status.UNAVAILABLE, what, { cause: view.failure });
     }
@@ -258,7 +257,7 @@ function textOf(key: string, value: Uint8Array): string {
 export function fromObject(tree: ConfigTree): ConfigSource {
   const isList = Symbol.iterator in Object(tree);
   if (isThenable(tree) || isList || Object(tree) !== tree) {
-    const text = `Cannot use ${typeName(tree)} as configuration: give an object, or a source such as fromFile(path)`;
+    const text = `Cannot use ${typeName(tree)} as configuration: pass an object, or a source such as fromFile(path)`;
     throw new StatusError(Status.INVALID_ARGUMENT, text);
   }
   const flaw = flawIn(tree);
@@ -267,7 +266,7 @@ export function fromObject(tree: ConfigTree): ConfigSource {
 }
 
 function parseFile(path: string, bytes: Buffer, listener: SourceListener): ConfigTree {
-  const formatAdvice = /\.(json|ya?ml)$/i.test(path) ? "" : " (only JSON and YAML are read)";
+  const formatAdvice = /\.(json|ya?ml)$/i.test(path) ? "" : " (only JSON and YAML are supported)";
   let tree: unknown;
   try {
     // The YAML parser accepts JSON too, but JSON.parse has better error messages.
@@ -279,7 +278,7 @@ function parseFile(path: string, bytes: Buffer, listener: SourceListener): Confi
       // This is only a warning, because such a number often means "no limit".
       if (rounded !== undefined)
         listener.warned?.(
-          `${rounded} is too large for a number, and is rounded; in quotes it keeps its digits`,
+          `${rounded} is too large for a number and was rounded; quote it to keep all its digits`,
         );
       return parsed;
     });
@@ -290,7 +289,9 @@ function parseFile(path: string, bytes: Buffer, listener: SourceListener): Confi
     throw new StatusError(Status.INVALID_ARGUMENT, what, { cause: error });
   }
   if (tree === null || tree === undefined) return {};
-  const flaw = isTree(tree) ? flawIn(tree) : `it has no names with values, but ${typeName(tree)}`;
+  const flaw = isTree(tree)
+    ? flawIn(tree)
+    : `expected an object at the top level, but found ${typeName(tree)}`;
   if (flaw === undefined) return tree as ConfigTree;
   const what = `Cannot use the configuration file ${path}: ${flaw}${formatAdvice}`;
   throw new StatusError(Status.INVALID_ARGUMENT, what);

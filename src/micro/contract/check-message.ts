@@ -25,7 +25,7 @@ export async function checkMessage(
 export function checkSchema(what: string, schema: StandardSchemaV1 | undefined): void {
   if (schema === undefined || typeof schema?.["~standard"]?.validate === "function") return;
   throw new TypeError(
-    `${what} is no Standard Schema: give one, such as z.object({ ... }) of zod 3.24 or later`,
+    `${what} is not a Standard Schema: use one such as z.object({ ... }) from zod 3.24 or later`,
   );
 }
 

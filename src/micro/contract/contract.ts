@@ -142,7 +142,7 @@ export function defineService(
     }
   }
   // `await` would treat a client with a `then` method as a promise.
-  if (Object.hasOwn(endpoints, "then")) throw new TypeError('An endpoint can not be named "then"');
+  if (Object.hasOwn(endpoints, "then")) throw new TypeError('An endpoint cannot be named "then"');
   return { name, endpoints };
 }
 
@@ -163,7 +163,9 @@ function fromSpec(service: string, name: string, spec: EndpointSpec): Endpoint {
   checkSchema(`The response of ${service}/${name}`, spec.response);
   const stranger = ["input", "output", "~standard"].find((key) => key in spec);
   if (stranger !== undefined && !spec.request && !spec.response) {
-    throw new TypeError(`${service}/${name} would drop its messages: give { request, response }`);
+    throw new TypeError(
+      `${service}/${name} has no request or response schema and would drop its messages: pass { request, response }`,
+    );
   }
   // A missing schema may be a misspelled option, which would silently drop the messages.
   if (!spec.request || !spec.response) specRules.read({ ...spec });
@@ -195,6 +197,7 @@ function fromMethod(service: string, method: MethodDefinition): Endpoint {
 /** Restricts names to characters that are safe in keys, URL paths and headers. */
 function checkName(what: string, name: string): void {
   if (/^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$/.test(name)) return;
-  throw new TypeError(`"${name}" can not name ${what === "service" ? "a" : "an"} ${what}: \
-use up to 128 letters, digits, ".", "_" and "-"`);
+  throw new TypeError(
+    `"${name}" is not a valid ${what} name: use up to 128 letters, digits, ".", "_" and "-"`,
+  );
 }

@@ -101,7 +101,7 @@ test("filters the log by age and count, and follows new lines", async () => {
   debug.log.info("e");
   expect(await coming).toBe("e");
   for (const text of ["f", "g", "h", "i", "j"]) debug.log.info(text);
-  expect(await next()).toBe("... 2 lines are left out");
+  expect(await next()).toBe("... 2 lines skipped");
   expect(await next()).toBe("h");
   debug.log.info("x".repeat(10_000));
   for (let i = 0; i < 2; i++) await next();

@@ -42,7 +42,7 @@ export class RecentLines {
     const end = follow ? Number.POSITIVE_INFINITY : lines.end;
     while (next < end && !signal.aborted) {
       if (next < lines.start) {
-        yield `... ${lines.start - next} lines are left out`;
+        yield `... ${lines.start - next} lines skipped`;
         next = lines.start;
       }
       const line = lines.at(next);
@@ -56,7 +56,7 @@ export class RecentLines {
 
   #next(signal: AbortSignal): Promise<void> {
     if (this.#waiting.size >= maxReaders) {
-      const text = `${maxReaders} others follow this log: try again later`;
+      const text = `This log already has ${maxReaders} followers: try again later`;
       throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
     }
     return new Promise((resolve) => {

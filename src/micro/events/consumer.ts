@@ -173,7 +173,7 @@ export class Consumer implements AsyncDisposable {
 
   #deliver(taken: TakenMessage): Delivery {
     this.#hold(taken, this.#options.ackWaitMs, () => {
-      this.#log.warn("not acknowledged in time", { id: taken.message.id });
+      this.#log.warn("a message was not acknowledged in time", { id: taken.message.id });
       void this.#giveBack(taken);
     });
     const { id, headers, body, publishedAtMs } = taken.message;
@@ -216,7 +216,7 @@ export class Consumer implements AsyncDisposable {
   }
 
   async #bury(taken: TakenMessage, error: unknown): Promise<void> {
-    this.#log.error("given up", {
+    this.#log.error("giving up on a message", {
       group: this.#group,
       id: taken.message.id,
       attempts: taken.attempt,
@@ -248,7 +248,7 @@ export class Consumer implements AsyncDisposable {
     try {
       await taken.giveBack();
     } catch (error) {
-      this.#log.warn("cannot give a message back, trying again", { error });
+      this.#log.warn("cannot release a message for redelivery, trying again", { error });
       this.#hold(taken, this.#options.retryDelay.maxMs, () => void this.#giveBack(taken));
     }
   }

@@ -81,7 +81,7 @@ export class DeliveryLoop {
         if (this.#running >= this.#options.handlersMax) await this.#handled.wait();
       } catch (error) {
         if (hasReason(error, "closed")) {
-          this.#log.error("the client is closed, and the subscription ends", { topic });
+          this.#log.error("ending the subscription because the client is closed", { topic });
           return error;
         }
         this.#log.warn("cannot read the next message, trying again", { error, topic });
@@ -98,7 +98,7 @@ export class DeliveryLoop {
       this.#options.onError(error, delivery);
       const { topic, id } = delivery;
       await delivery.retry(error).catch((failure: unknown) => {
-        this.#log.warn("cannot give a message back", { error: failure, topic, id });
+        this.#log.warn("cannot release a message for redelivery", { error: failure, topic, id });
       });
     }
     this.#running--;

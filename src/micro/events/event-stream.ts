@@ -131,7 +131,7 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
     checkHandler(topicOf(this.#topic).name, handler);
     runRules.check(options);
     if (this.#stopRun !== undefined)
-      throw new TypeError("This consumer has been run: make a new one");
+      throw new TypeError("run() was already called on this consumer: create a new one");
     const stop = new AbortController();
     const ending = untilSignal(stop.signal, options.signal);
     const running = this.#runUntil(ending, handler, options).finally(() => stop.abort());

@@ -29,7 +29,7 @@ const consumeRules = new PartRules<ConsumeOptions>(
   {
     queue: insteadOf("group"),
     groupId: insteadOf("group"),
-    fromBeginning: insteadOf("from", 'give from: "beginning"'),
+    fromBeginning: insteadOf("from", 'use from: "beginning"'),
   },
 );
 
@@ -50,7 +50,7 @@ export class Events {
 
   constructor(dependencies: EventsDependencies) {
     if (typeof dependencies?.topics?.publish !== "function") {
-      const text = "Cannot make Events without topics: give { topics: new PortalTopics(client) }";
+      const text = "Cannot create Events without topics: pass { topics: new PortalTopics(client) }";
       throw new StatusError(Status.INVALID_ARGUMENT, text);
     }
     this.#dependencies = rules.read(dependencies);

@@ -121,7 +121,7 @@ export class MemoryTopics implements Topics {
   #dropIdle(): void {
     for (const [name, topic] of this.#topics) if (topic.isIdle) this.#topics.delete(name);
     if (this.#topics.size < this.#options.topicsMax) return;
-    const text = `Cannot make another topic: there are ${this.#topics.size}, and all are in use. Use fewer, or raise topicsMax`;
+    const text = `Cannot create another topic: all ${this.#topics.size} are in use. Use fewer, or raise topicsMax`;
     throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
   }
 }

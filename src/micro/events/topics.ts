@@ -113,14 +113,14 @@ export function checkTopic(name: string): void {
 export function checkMessage(topic: string, message: TopicMessage): TopicMessage {
   const { headers = {} } = message ?? {};
   if (message?.body === undefined) {
-    const text = `Cannot publish to ${topic}: give { headers, body }, or publish values with Events or a client`;
+    const text = `Cannot publish to ${topic}: pass { headers, body }, or publish values with Events or a client`;
     throw mistake(text);
   }
   const body = toBytes(message.body, `Cannot publish to ${topic}`);
   let headerBytes = 0;
   for (const [name, value] of headerEntries(headers)) {
     if (typeof value !== "string") {
-      const text = `Cannot publish to ${topic}: its header ${name} is ${typeName(value)}; give text`;
+      const text = `Cannot publish to ${topic}: its header ${name} is ${typeName(value)}; pass a string`;
       throw mistake(text);
     }
     headerBytes += name.length + value.length;
@@ -128,8 +128,8 @@ export function checkMessage(topic: string, message: TopicMessage): TopicMessage
   if (isDeadLetterTopic(topic)) headerBytes -= deadLetterHeaderBytes;
   if (body.length <= maxBodyBytes && headerBytes <= maxHeaderBytes)
     return { headers: Object.fromEntries(headerEntries(headers)), body };
-  const sizes = `${body.length} bytes and ${headerBytes} of headers, ${maxBodyBytes} and ${maxHeaderBytes} are allowed`;
-  const text = `Cannot publish to ${topic}: the message has ${sizes}. Publish where its content is instead`;
+  const sizes = `${body.length} bytes of body and ${headerBytes} of headers, but only ${maxBodyBytes} and ${maxHeaderBytes} are allowed`;
+  const text = `Cannot publish to ${topic}: the message has ${sizes}. Store the content elsewhere and publish a reference`;
   throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
 }
 
@@ -140,7 +140,7 @@ export function checkMessage(topic: string, message: TopicMessage): TopicMessage
 export function checkStart(from: StartAt): void {
   if (from === "new" || from === "beginning") return;
   if (from instanceof Date ? !Number.isNaN(from.getTime()) : /^\d/.test(from?.after)) return;
-  const text = `Cannot read from ${inspect(from)}: give "new", "beginning", a Date, or { after } with the id of an event`;
+  const text = `Cannot read from ${inspect(from)}: pass "new", "beginning", a Date, or { after } with the id of an event`;
   throw mistake(text);
 }
 

@@ -54,7 +54,7 @@ export class Catalogue {
     try {
       for await (const { service } of events) await this.#readUntilDone(service.name);
     } catch (error) {
-      this.#log.error("cannot follow the registry any more", { error });
+      this.#log.error("the registry watch failed and has stopped", { error });
     }
   }
 

@@ -73,7 +73,7 @@ const rules = new PartRules<GatewayOptions>(
     drainMs: Kind.timeout,
     log: Kind.object,
   },
-  { port: hint('give address: "host:port"'), tls: hint("give listen: { tls }") },
+  { port: hint('use address: "host:port"'), tls: hint("use listen: { tls }") },
 );
 
 /**
@@ -95,7 +95,7 @@ export class Gateway implements CallHandler {
   constructor(given: GatewayOptions) {
     const options = rules.read(given);
     if (options.registry === undefined) {
-      const text = "Cannot make a gateway without a registry: give { registry }";
+      const text = "Cannot create a gateway without a registry: pass { registry }";
       throw new StatusError(Status.INVALID_ARGUMENT, text);
     }
     const { registry, middleware = [], client, log = warningLog(systemClock) } = options;
@@ -181,7 +181,7 @@ export class Gateway implements CallHandler {
     const isExposed = this.#options.expose === undefined || this.#options.expose(service);
     if (isThenable(isExposed)) {
       this.#log.error(
-        "expose gives a promise, so nothing is exposed; give true or false, or decide in middleware",
+        "expose returned a promise, so nothing is exposed; return true or false, or decide in middleware",
       );
       return undefined;
     }

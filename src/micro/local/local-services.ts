@@ -37,7 +37,7 @@ export class LocalServices {
     const table = this.#tables.get(service)?.at(-1);
     if (table === undefined) {
       const names = [...this.#tables.keys()].sort().join(", ") || "none";
-      const text = `The service ${service} is not served in this process. Those that are: ${names}`;
+      const text = `The service ${service} is not served in this process. Available services: ${names}`;
       throw new StatusError(Status.NOT_FOUND, text, { notExecuted: true });
     }
     const served = table.find(service, endpoint);

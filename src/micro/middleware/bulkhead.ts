@@ -81,6 +81,6 @@ function turn(compartment: Compartment, call: Call): Promise<void> {
 }
 
 function tooMany(name: string): StatusError {
-  const text = `Too many calls of ${name} are under way here: try again later`;
+  const text = `Too many calls of ${name} are in flight: try again later`;
   return new StatusError(Status.RESOURCE_EXHAUSTED, text);
 }

@@ -19,7 +19,7 @@ const defaultBuckets = [0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30];
 const rules = new PartRules<MetricsOptions>(
   "metrics",
   { register: Kind.object, buckets: Kind.any },
-  { registry: hint("give register") },
+  { registry: hint("use register") },
 );
 
 /**
@@ -34,7 +34,7 @@ export function metrics(options: MetricsOptions = {}): Middleware {
     (registry.getSingleMetric("micro_call_seconds") as Histogram | undefined) ??
     new Histogram({
       name: "micro_call_seconds",
-      help: "Calls of services, by how long they took and how they ended",
+      help: "Duration of service calls in seconds, by status code",
       labelNames: [...labels, "code"],
       buckets: [...buckets],
       registers: [registry],
@@ -43,7 +43,7 @@ export function metrics(options: MetricsOptions = {}): Middleware {
     (registry.getSingleMetric("micro_calls_running") as Gauge | undefined) ??
     new Gauge({
       name: "micro_calls_running",
-      help: "Calls of services that are under way",
+      help: "Number of service calls in flight",
       labelNames: labels,
       registers: [registry],
     });

@@ -37,7 +37,9 @@ export function rateLimit(given: RateLimitOptions): Middleware {
   const options = rules.read(given);
   const { perSecond, burst = Math.max(1, perSecond), clock = systemClock } = options;
   if (!(perSecond >= 0))
-    throw new TypeError(`A rate limit needs perSecond, a number: it is ${perSecond}`);
+    throw new TypeError(
+      `A rate limit needs perSecond to be a number of at least 0, not ${perSecond}`,
+    );
   const by = options.by ?? ((call: Call) => `${call.service}/${call.endpoint}`);
   const buckets = new Map<string, TokenBucket>();
 
@@ -52,7 +54,7 @@ export function rateLimit(given: RateLimitOptions): Middleware {
       buckets.set(name, bucket);
     }
     if (!bucket.has(1, nowMs)) {
-      const text = `More than ${perSecond} calls per second of ${name}: try again later`;
+      const text = `More than ${perSecond} calls per second for ${name}: try again later`;
       throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
     }
     bucket.take(1);

@@ -197,13 +197,13 @@ export class CachedRegistry implements Registry {
   }
 
   #warn(service: string, error: unknown): void {
-    this.#log.warn("the registry does not answer, using what is known", { service, error });
+    this.#log.warn("the registry does not answer, using cached records", { service, error });
   }
 }
 
 function tooOld(registry: Registry, service: string, ageMs: number, error: unknown): unknown {
   if (!(error instanceof StatusError)) return error;
   const age = `${Math.round(ageMs / 1_000)} s old`;
-  const text = `Cannot use what is known of ${service}: it is ${age}, and ${nameOf(registry)} does not answer`;
+  const text = `Cannot use the cached record of ${service}: it is ${age}, and ${nameOf(registry)} does not answer`;
   return new StatusError(error.code, `${text}. ${error.message}`, { cause: error });
 }

@@ -65,7 +65,7 @@ export class EventFeed implements AsyncIterableIterator<RegistryEvent, undefined
       this.#news.wake();
       return;
     }
-    const what = `Watching the registry ended: its reader is ${maxEvents} events behind`;
+    const what = `The registry watch was cancelled: its reader is ${maxEvents} events behind`;
     this.end(new StatusError(Status.RESOURCE_EXHAUSTED, `${what}. Read faster, and watch again`));
   }
 

@@ -33,8 +33,8 @@ export function fitToPacket(record: NodeRecord): NodeRecord {
   const shorter = { ...record, endpoints };
   const length = Buffer.byteLength(encodeRecord(shorter));
   if (length <= maxJsonBytes) return shorter;
-  const limit = `${length} bytes, and multicast DNS has room for ${maxJsonBytes}`;
-  const advice = "Leave out metadata, or use another registry";
+  const limit = `${length} bytes, but multicast DNS has room for ${maxJsonBytes}`;
+  const advice = "Reduce its metadata, or use another registry";
   throw new StatusError(
     Status.INVALID_ARGUMENT,
     `Cannot register ${record.name}: its record has ${limit}. ${advice}`,

@@ -212,7 +212,7 @@ export class MdnsRegistry implements Registry {
         this.#events.send(this.#table.put(record));
       } else if (!this.#isFull) {
         this.#isFull = true; // Warn only once.
-        this.#log.warn("there are more nodes on the network than are kept", { nodesMax });
+        this.#log.warn("ignoring nodes on the network beyond nodesMax", { nodesMax });
       }
     }
   }

@@ -80,7 +80,7 @@ export class MdnsSocket {
       multicast.on("error", (error: Error) => fail(error.message));
       multicast.on("ready", () => {
         if (hasGroup) resolve(new MdnsSocket(multicast));
-        else fail(reason || "no network interface takes part in it");
+        else fail(reason || "no network interface supports multicast");
       });
       const isOurs = (sender: { readonly address: string }) =>
         !isLocal || sender.address.startsWith("127.");

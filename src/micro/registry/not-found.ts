@@ -13,8 +13,8 @@ const maxNames = 10;
 export async function serviceNotFound(registry: Registry, service: string): Promise<StatusError> {
   const action = `Cannot find the service "${service}" in ${nameOf(registry)}`;
   const knows = await registry.listServices().then(
-    (names) => (names.length === 0 ? "it knows no service" : `it knows ${listed(names)}`),
-    (error: Error) => `and it does not tell which it knows (${error.message})`,
+    (names) => (names.length === 0 ? "it lists no services" : `it lists ${listed(names)}`),
+    (error: Error) => `listing its services also failed (${error.message})`,
   );
   const advice = "Start the service, or check its name and the registry's address";
   return new StatusError(Status.NOT_FOUND, `${action}: ${knows}. ${advice}`, { notExecuted: true });
@@ -28,8 +28,8 @@ export function nodeNotFound(
 ): StatusError {
   const action = `Cannot find a node of "${service}" that passes the filters`;
   const there = versions.map(({ version, nodes }) => `${nodes.length} of version ${version}`);
-  const knows = `${nameOf(registry)} knows ${listed(there)}`;
-  return new StatusError(Status.NOT_FOUND, `${action}: ${knows}. Ask for less`, {
+  const knows = `${nameOf(registry)} lists ${listed(there)}`;
+  return new StatusError(Status.NOT_FOUND, `${action}: ${knows}. Relax the filters`, {
     notExecuted: true,
   });
 }

@@ -50,7 +50,7 @@ test("writes and reads go-micro's keys and JSON", async () => {
   ]);
   const error = await serviceNotFound(registry, "greter");
   const place = portal.endpoints[0] as string;
-  expect(error.message).toContain(`"greter" in the portal registry at ${place}: it knows gopher, `);
+  expect(error.message).toContain(`"greter" in the portal registry at ${place}: it lists gopher, `);
   await registry.close();
 });
 

@@ -21,12 +21,12 @@ const maxRecordCharacters = 512 * 1024;
 export function nodeRecords(service: ServiceRecord): readonly NodeRecord[] {
   checkName("The name of a service", service.name);
   if (service.nodes.length === 0) {
-    throw refusal(`${service.name} has no nodes: give the address of one at least`);
+    throw refusal(`${service.name} has no nodes: pass at least one`);
   }
   for (const node of service.nodes) {
     checkName(`The id of a node of ${service.name}`, node.id);
     if (!/.:0*[1-9]\d*$/.test(node.address)) {
-      const wanted = 'it has to be "host:port", with the real port';
+      const wanted = 'use "host:port" with a port other than 0';
       throw refusal(
         `Node ${node.id} of ${service.name} has the address "${node.address}": ${wanted}`,
       );
@@ -35,7 +35,7 @@ export function nodeRecords(service: ServiceRecord): readonly NodeRecord[] {
   const records = service.nodes.map((node): NodeRecord => ({ ...service, nodes: [node] }));
   const { length } = JSON.stringify(records[0]);
   if (length > maxRecordCharacters) {
-    const limit = `at most ${maxRecordCharacters} are allowed. Leave out metadata or schemas`;
+    const limit = `but at most ${maxRecordCharacters} are allowed. Reduce its metadata or schemas`;
     throw refusal(`The record of ${service.name} has ${length} characters, ${limit}`);
   }
   return records;
@@ -43,7 +43,7 @@ export function nodeRecords(service: ServiceRecord): readonly NodeRecord[] {
 
 function checkName(what: string, name: string): void {
   if (name.length > 0 && name.length <= maxNameCharacters) return;
-  throw refusal(`${what} has ${name.length} characters: give it 1 to ${maxNameCharacters}`);
+  throw refusal(`${what} has ${name.length} characters: use 1 to ${maxNameCharacters}`);
 }
 
 function refusal(why: string): StatusError {

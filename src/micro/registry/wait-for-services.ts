@@ -63,7 +63,7 @@ export async function waitForServices(
   const what = `${missing.join(", ")} in ${nameOf(registry)}`;
   if (signal?.aborted) throw new StatusError(Status.CANCELLED, `Waiting for ${what} was cancelled`);
   const why =
-    cause?.message ?? "start what is missing, or check the names and the registry's address";
+    cause?.message ?? "start the missing services, or check their names and the registry's address";
   const text = `Cannot find ${what} within ${timeoutMs} ms: ${why}`;
   throw new StatusError(Status.DEADLINE_EXCEEDED, text, { cause });
 }

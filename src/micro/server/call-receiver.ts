@@ -74,7 +74,10 @@ export class CallReceiver implements CallHandler {
 
   #served(head: CallHead): Served {
     const served = this.#handlers.find(head.service, head.endpoint);
-    assert(served !== undefined, "the transport has asked for the endpoint's kind");
+    assert(
+      served !== undefined,
+      "the transport checks that the endpoint exists before it dispatches a call",
+    );
     return served;
   }
 }

@@ -88,8 +88,8 @@ export function checkHandlers<Types extends TypesByEndpoint>(
   for (const key of Object.keys(endpoints)) {
     const handler = given[key];
     if (typeof handler === "function") continue;
-    const what = handler === undefined ? "has no handler" : "has a handler that is no function";
-    throw new TypeError(`The endpoint ${name}/${key} ${what}: give { ${key}: (request) => reply }`);
+    const what = handler === undefined ? "has no handler" : "has a handler that is not a function";
+    throw new TypeError(`The endpoint ${name}/${key} ${what}: pass { ${key}: (request) => reply }`);
   }
 }
 
@@ -128,7 +128,7 @@ export class HandlerTable {
   add<Types extends TypesByEndpoint>(contract: Contract<Types>, handlers: Handlers<Types>): void {
     checkHandlers(contract, handlers);
     if (this.#services.has(contract.name)) {
-      throw new TypeError(`The service ${contract.name} is served already`);
+      throw new TypeError(`The service ${contract.name} is already being served`);
     }
     const served = new Map<string, Served>();
     for (const [key, endpoint] of Object.entries<Endpoint>(contract.endpoints)) {
@@ -153,7 +153,7 @@ export class HandlerTable {
     request: unknown,
   ): Promise<{ readonly reply: unknown; readonly headers: Headers }> {
     if (this.#running >= this.#maxCalls) {
-      const text = `The server has ${this.#maxCalls} calls under way: try again later`;
+      const text = `The server has reached its limit of ${this.#maxCalls} calls in flight: try again later`;
       throw new StatusError(Status.UNAVAILABLE, text);
     }
     const { endpoint } = served;
@@ -181,7 +181,7 @@ export class HandlerTable {
    */
   unsendable({ endpoint }: Served, error: unknown): StatusError {
     this.#tell(endpoint.service, endpoint.name, error);
-    const text = `The reply of ${endpoint.service}/${endpoint.name} can not be written`;
+    const text = `The reply of ${endpoint.service}/${endpoint.name} cannot be encoded`;
     return new StatusError(Status.INTERNAL, text, { cause: error });
   }
 
@@ -211,18 +211,20 @@ export class HandlerTable {
     };
     const write = (message: unknown) => {
       if (message instanceof StatusError) {
-        throw new TypeError(`The handler gave an error as its reply; throw it: ${message.message}`);
+        throw new TypeError(
+          `The handler returned an error as its reply; throw it: ${message.message}`,
+        );
       }
       // The endpoint declares no response, so do not leak whatever an arrow function happens to
       // return.
       if (endpoint.response === undefined && endpoint.responseType === undefined) return undefined;
       if (message instanceof Stream) {
         throw new TypeError(
-          'The handler gave a stream as one reply: read it, or say stream: "response"',
+          'The handler returned a stream as one reply: read it first, or declare stream: "response"',
         );
       }
       if (!this.#checksReplies) return message;
-      const what = `The reply of ${name} breaks the contract`;
+      const what = `The reply of ${name} does not match the contract`;
       return checkMessage(endpoint.response, message, Status.INTERNAL, what).catch(
         (error: unknown) => {
           if (error instanceof StatusError) this.#tell(endpoint.service, endpoint.name, error);

@@ -185,7 +185,7 @@ export class NetworkServer implements Server {
   /** Deregisters, waiting at most `deregisterTimeoutMs` for the registry. */
   async #leaveRegistry(): Promise<void> {
     const left = this.#registration.stop().catch((error: unknown) => {
-      this.#log.warn("cannot leave the registry, its entry runs out by itself", { error });
+      this.#log.warn("cannot deregister; the registry entry will expire", { error });
     });
     await waitAtMost(this.#clock, leaveMs, left);
   }

@@ -58,7 +58,7 @@ async function outcomeOf(work: (call: Call) => unknown) {
 }
 
 test.each<[string, (call: Call) => unknown]>([
-  ["breaks the contract", () => 5],
+  ["does not match the contract", () => 5],
   ["printable ASCII", (call) => Object.assign(call.replyHeaders, { "x-name": "Zoë" })["x-name"]],
   ["await it first", () => behind.take(Promise.resolve(1) as never)],
   ["back/take is not valid", () => behind.take("one" as never)],

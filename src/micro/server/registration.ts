@@ -56,7 +56,7 @@ export class Registration {
     if (this.#isStopped) return;
     this.#onHealth(this.#isHealthy);
     if (this.#isHealthy) await this.#register();
-    else this.#log.warn("not registered yet: the check fails");
+    else this.#log.warn("not registered yet because the health check failed");
     this.#schedule();
     if (this.#options.id !== undefined) for (const record of records) void this.#stayListed(record);
   }
@@ -77,7 +77,7 @@ export class Registration {
    */
   async #stayListed({ name: service }: ServiceRecord): Promise<void> {
     const warn = (error: unknown) =>
-      this.#log.warn("cannot look after the entry in the registry", { error });
+      this.#log.warn("cannot maintain the registry entry", { error });
     const registerAgain = async () => {
       if (this.#isHealthy && !this.#isStopped) await this.#register().catch(warn);
     };
@@ -116,12 +116,12 @@ export class Registration {
       else await this.#deregister();
       this.#isHealthy = isHealthy;
       const what = isHealthy
-        ? "the check passes: registered again"
-        : "the check fails: deregistered";
+        ? "the health check passed: registered again"
+        : "the health check failed: deregistered";
       this.#log.warn(what);
     } catch (error) {
       // The next check tries again.
-      this.#log.warn("cannot tell the registry about the check", { error, isHealthy });
+      this.#log.warn("cannot update the registry after a health check", { error, isHealthy });
     }
   }
 
@@ -136,7 +136,7 @@ export class Registration {
     try {
       return (await Promise.race([check.call(this.#options), late])) ?? true;
     } catch (error) {
-      this.#log.warn("the check failed", { error });
+      this.#log.warn("the health check failed", { error });
       return false;
     } finally {
       timer?.cancel();

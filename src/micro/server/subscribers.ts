@@ -21,7 +21,7 @@ interface Subscriber {
 const rules = new PartRules<SubscriberOptions>(
   "a service's subscribe",
   { queue: Kind.any, handlersMax: Kind.number },
-  { group: hint("give queue, or each subscriber gets every message") },
+  { group: hint("use queue, or each subscriber gets every message") },
 );
 
 export class Subscribers {

@@ -54,7 +54,7 @@ test("immediately rejects a handler that is missing or not a function", () => {
   expect(() => new Service(greeter, none)).toThrow(missing);
   expect(() => new Service(greeter, {} as never)).toThrow(missing);
   expect(() => new Service(greeter, { hello: "Hello" } as never)).toThrow(
-    "greeter/hello has a handler that is no function",
+    "greeter/hello has a handler that is not a function",
   );
   const listener = new Service(defineService("listener", {}), none);
   expect(() => listener.handle(greeter, none)).toThrow(missing);

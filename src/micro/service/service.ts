@@ -82,7 +82,7 @@ const rules = new PartRules<ServiceOptions>(
     pages: Kind.object,
     server: Kind.object,
   },
-  { tls: insteadOf("listen", "give listen: { tls }"), middlewares: insteadOf("middleware") },
+  { tls: insteadOf("listen", "use listen: { tls }"), middlewares: insteadOf("middleware") },
 );
 
 /**
@@ -171,7 +171,7 @@ export class Service<Types extends TypesByEndpoint> {
       if (this.#stopping === undefined) await afterStart?.();
     } catch (error) {
       await this.stop().catch((failure: unknown) => {
-        this.#log.error("cannot clean up after a start that failed", { error: failure });
+        this.#log.error("cannot clean up after a failed start", { error: failure });
       });
       throw error;
     }
@@ -230,7 +230,7 @@ export class Service<Types extends TypesByEndpoint> {
     const { registry, dependsOnTimeoutMs: timeoutMs, clock } = this.#options;
     this.#isWaiting = true;
     if (registry === undefined)
-      throw new TypeError("A service with dependsOn needs a registry to find the others in");
+      throw new TypeError("A service with dependsOn needs a registry: pass { registry }");
     const { signal } = this.#unwanted;
     await waitForServices(registry, services, { timeoutMs, signal, clock, log: this.#log });
     this.#isWaiting = false;
@@ -267,6 +267,6 @@ export class Service<Types extends TypesByEndpoint> {
 
   #checkNew(): void {
     if (this.#state === "new") return;
-    throw new TypeError(`The service has been ${this.#state}: make a new one`);
+    throw new TypeError(`The service has already been ${this.#state}: create a new one`);
   }
 }

@@ -36,7 +36,7 @@ export async function openStatusPages(
     } else if (path === "/metrics") {
       reply.send(200, { "content-type": registry.contentType }, await registry.metrics());
     } else {
-      reply.send(404, { "content-type": "text/plain" }, "There are /health and /metrics\n");
+      reply.send(404, { "content-type": "text/plain" }, "Not found: use /health or /metrics\n");
     }
   };
   const listener = await listen({ ...placeOf(address), httpHandler });

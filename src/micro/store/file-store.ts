@@ -67,7 +67,8 @@ export class FileStore implements Store {
   constructor(given: FileStoreOptions, dependencies: FileStoreDependencies = {}) {
     const options = rules.read(withNullNames(given));
     const { folder, service = "default", table = "default" } = options;
-    if (folder === undefined) throw mistake("Cannot make a FileStore: give { folder }");
+    if (folder === undefined)
+      throw mistake("Cannot create a FileStore without a directory: pass { folder }");
     this.#options = options;
     this.#disk = dependencies.disk ?? systemDisk;
     this.#clock = dependencies.clock ?? systemClock;
@@ -196,7 +197,7 @@ export class FileStore implements Store {
 function nameOf(text: string): string {
   const name = encodeURIComponent(text).replaceAll("*", "%2A").replace(/^\./, "%2E");
   if (name.length <= maxNameBytes) return name;
-  const size = `${name.length} characters as a file name, ${maxNameBytes} are allowed`;
+  const size = `${name.length} characters as a file name, but only ${maxNameBytes} are allowed`;
   throw mistake(`The key ${text.slice(0, 50)}... has ${size}`);
 }
 

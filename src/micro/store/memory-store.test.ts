@@ -6,7 +6,7 @@ test("reclaims expired records of one table to make room in another", async () =
   const clock = new ManualClock();
   const store = new MemoryStore({ bytesMax: 10 }, { clock });
   await store.table("sessions").write("a", "12345678", { ttlMs: 1_000 });
-  await expect(store.write("b", "12345678")).rejects.toThrow("Delete something");
+  await expect(store.write("b", "12345678")).rejects.toThrow("Delete records");
   clock.advance(1_000);
   await store.write("b", "12345678");
   expect(await store.list()).toEqual(["b"]);

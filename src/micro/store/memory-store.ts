@@ -79,7 +79,7 @@ export class MemoryStore implements Store {
       for (const records of shared.tables.values()) this.#dropExpired(records);
     }
     if (shared.bytes + growth > shared.bytesMax) {
-      const text = `Cannot write ${key}: the store has ${shared.bytes} of ${shared.bytesMax} bytes. Delete something`;
+      const text = `Cannot write ${key}: the store holds ${shared.bytes} of at most ${shared.bytesMax} bytes. Delete records, or raise bytesMax`;
       throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
     }
     this.#remove(key);

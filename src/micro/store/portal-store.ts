@@ -39,7 +39,7 @@ export interface PortalStoreDependencies {
 const rules = new PartRules<PortalStoreOptions & Surroundings>(
   "a PortalStore",
   { prefix: Kind.text, ...storeKinds, ...surroundings },
-  { ttlMs: hint("give it to write") },
+  { ttlMs: hint("pass it to write") },
 );
 
 export class PortalStore implements Store {

@@ -128,17 +128,17 @@ export function checkRecord(
 ): { readonly bytes: Uint8Array; readonly ttlMs: number | undefined } {
   checkKey(key);
   if (typeof value === "string" && /\p{Surrogate}/u.test(value))
-    throw mistake(`Cannot write ${key}: half a character is in its value; use toWellFormed()`);
+    throw mistake(`Cannot write ${key}: its value contains a lone surrogate; use toWellFormed()`);
   const bytes = toBytes(value, `Cannot write ${key}`);
   if (bytes.length > maxValueBytes) {
-    const text = `Cannot write ${key}: it has ${bytes.length} bytes, ${maxValueBytes} are allowed. Divide it`;
+    const text = `Cannot write ${key}: it has ${bytes.length} bytes, but only ${maxValueBytes} are allowed. Split it into several records`;
     throw mistake(text);
   }
 
   const { ttlMs = Number.POSITIVE_INFINITY } = writeRules.read(ttlOptions(options));
   if (ttlMs > 0)
     return { bytes: new Uint8Array(bytes), ttlMs: ttlMs <= maxTtlMs ? ttlMs : undefined };
-  const text = `Cannot write ${key} for ${ttlMs} ms: give a time above 0, or none`;
+  const text = `Cannot write ${key} for ${ttlMs} ms: use a ttlMs above 0, or omit it`;
   throw mistake(text);
 }
 

@@ -52,7 +52,7 @@ export class MemorySync implements Sync {
     signal?.throwIfAborted();
     const line = this.#lines.get(key) ?? [];
     if (line.length >= maxWaiting) {
-      const text = `Cannot wait for ${key}: ${line.length} others do already. Try again later`;
+      const text = `Cannot wait for ${key}: ${line.length} callers are already queued. Try again later`;
       throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
     }
     this.#lines.set(key, line);
@@ -132,5 +132,5 @@ class Turn implements SyncLock, SyncLeadership {
 }
 
 function closedError(): StatusError {
-  return new StatusError(Status.CANCELLED, "The locks of this process are closed");
+  return new StatusError(Status.CANCELLED, "The MemorySync is closed");
 }

@@ -24,7 +24,7 @@ export interface PortalSyncOptions {
 const rules = new PartRules<PortalSyncOptions & Surroundings>(
   "a PortalSync",
   { prefix: Kind.bytes, ...surroundings },
-  { ttlMs: hint("give it to lock or lead") },
+  { ttlMs: hint("pass it to lock or lead") },
 );
 
 export class PortalSync implements Sync {

@@ -64,7 +64,7 @@ export interface Sync {
 export const syncRules = new PartRules<SyncOptions>(
   "lock and lead",
   { signal: Kind.signal, ttlMs: Kind.timeout, ttlSeconds: Kind.number },
-  { timeoutMs: hint("give signal: AbortSignal.timeout(ms)") },
+  { timeoutMs: hint("use signal: AbortSignal.timeout(ms)") },
 );
 
 /**
@@ -74,6 +74,6 @@ export const syncRules = new PartRules<SyncOptions>(
 export function keyOf(kind: "lock" | "leader", name: string): string {
   if (name !== undefined && name !== null && !/^\[object \w+\]$/.test(name))
     return `${kind}/${name}`;
-  const text = `Cannot use ${typeName(name)} as the name of a ${kind}: give text`;
+  const text = `Cannot use ${typeName(name)} as the name of a ${kind}: pass a string`;
   throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
 }

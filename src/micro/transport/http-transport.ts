@@ -69,6 +69,6 @@ export class HttpTransport implements Transport {
  */
 function otherTransport(cause: Error): Error {
   const advice =
-    "give the client the service's transport, as in { transports: [new TcpTransport()] }";
+    "pass the service's transport to the client, as in { transports: [new TcpTransport()] }";
   return new Error(`${cause.message}: ${advice}`, { cause });
 }

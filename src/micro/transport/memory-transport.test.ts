@@ -41,7 +41,7 @@ test("can cut and heal an address and drop its connections", async () => {
 test("rejects a second listener on the same address", async () => {
   const transport = new MemoryTransport();
   const listener = await transport.listen("node:5", new EchoService());
-  await expect(transport.listen("node:5", new EchoService())).rejects.toThrow("it is taken");
+  await expect(transport.listen("node:5", new EchoService())).rejects.toThrow("already in use");
   await listener.close();
   await (await transport.listen("node:5", new EchoService())).close();
 });

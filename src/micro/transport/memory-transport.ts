@@ -85,7 +85,7 @@ class MemoryNetwork {
   async connect(address: string): Promise<Connection> {
     const listener = this.#listeners.get(address);
     if (listener === undefined || this.refused.has(address)) {
-      throw new Error("nobody listens there");
+      throw new Error("nothing is listening at that address");
     }
     const [near, far] = MemoryConnection.pair();
     // Setting the protocol skips detection, so the handler that is installed next is final.
@@ -102,7 +102,10 @@ class MemoryNetwork {
   ): Promise<NetworkListener> {
     const bound = address.endsWith(":0") ? `${address.slice(0, -1)}${++this.#lastPort}` : address;
     if (this.#listeners.has(bound)) {
-      throw new StatusError(Status.ALREADY_EXISTS, `Cannot listen at ${bound}: it is taken`);
+      throw new StatusError(
+        Status.ALREADY_EXISTS,
+        `Cannot listen at ${bound}: the address is already in use`,
+      );
     }
     const context = new AsyncResource("PortalListener", { requireManualDestroy: true });
     this.#listeners.set(bound, { onConnection, context });

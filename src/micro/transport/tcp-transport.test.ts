@@ -187,7 +187,7 @@ test("ends a stream that exceeds its flow-control window", async () => {
   const count = Math.ceil(windowBytes / 10_000) + 20;
   for (let i = 0; i < count; i++) peer.socket.write(message);
   await vi.waitFor(() => {
-    expect(peer.received().includes("sends more than it may")).toBe(true);
+    expect(peer.received().includes("exceeded its flow-control window")).toBe(true);
   }, patience);
   await expectService();
 });

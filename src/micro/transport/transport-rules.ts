@@ -7,8 +7,12 @@ import { PartRules } from "../part-rules.ts";
 import type { DialOptions, ListenOptions } from "./transport.ts";
 
 const kinds = { tls: Kind.any, messageBytesMax: Kind.number };
-const inTls = hint("give tls: { ca, cert, key }");
-const advice = { ca: inTls, cert: inTls, port: hint('give address: "host:port" beside it') };
+const inTls = hint("use tls: { ca, cert, key }");
+const advice = {
+  ca: inTls,
+  cert: inTls,
+  port: hint('use the separate option address: "host:port"'),
+};
 
 const listenRules = new PartRules<ListenOptions>(
   "listen",

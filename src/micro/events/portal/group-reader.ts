@@ -148,7 +148,10 @@ export class GroupReader implements TopicReader {
     );
     // Deleting the member key releases all of this member's claims.
     const left = unlessClosed(this.#kept.delete(this.#keys.member(this.#id))).catch(
-      (error: unknown) => this.#log.warn("cannot leave the group, the lease will do it", { error }),
+      (error: unknown) =>
+        this.#log.warn("cannot leave the group; the membership will expire with its lease", {
+          error,
+        }),
     );
     await Promise.all([
       waitAtMost(this.#clock, leaveMs, left),
@@ -179,7 +182,7 @@ export class GroupReader implements TopicReader {
    * different messages.
    */
   async #beginAnew(): Promise<void> {
-    this.#log.error("the store was set back: the group goes on from what it has there");
+    this.#log.error("the store was rolled back: the group resumes from its stored position");
     const at = await placeOf(this.#client, this.#keys, async () => 0);
     await this.#kept.put(this.#keys.member(this.#id), "");
     await Promise.all(this.#views.map((view) => view.close()));
@@ -211,7 +214,7 @@ export class GroupReader implements TopicReader {
       const message = kv && messageOf(this.#topic, kv, this.#group);
       if (message) this.#ready.push({ message, claim });
       else {
-        this.#log.warn("a key of the topic is no message: left out", { key });
+        this.#log.warn("skipping a key of the topic that is not a valid message", { key });
         await this.#settle(claim, true);
       }
     }
@@ -274,7 +277,7 @@ export class GroupReader implements TopicReader {
         .commit();
       if (result.succeeded) this.#picture.noteAt(to);
     } catch (error) {
-      this.#log.warn("cannot forget what is settled, trying again later", { error });
+      this.#log.warn("cannot advance the group's position, trying again later", { error });
     }
   }
 

@@ -63,7 +63,7 @@ async function* follow(
       const page = await readAfter(client, keys, position.at, size.limit);
       if (page.revision < position.at) {
         // After a rollback there is no way to know which messages are new.
-        log.error("the store was set back: the topic is read from its beginning", {
+        log.error("the store was rolled back: reading the topic from the beginning", {
           keys: keys.log,
         });
         position.at = 0;

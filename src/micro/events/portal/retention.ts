@@ -112,13 +112,13 @@ export class Retention {
     try {
       for (const [group, count] of await countUnread(this.#client, new TopicKeys(topic), doomed)) {
         this.#log.error(
-          "events are deleted that a group has not handled; raise messagesMax, or forget the group",
+          "deleting events that a group has not handled; raise messagesMax, or call forgetGroup",
           { topic, group, count },
         );
       }
     } catch (error) {
       // A publisher may lack permission to read the groups' keys.
-      this.#log.warn("cannot see how far the groups are", { topic, error });
+      this.#log.warn("cannot read the positions of the groups", { topic, error });
     }
   }
 

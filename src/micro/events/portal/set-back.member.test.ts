@@ -31,7 +31,7 @@ it("consumers and views continue after the store is replaced by an empty one", a
   await expect.poll(() => config.get("era"), patience).toBe("new");
   await events.publish("t", 2);
   expect(await coming).toEqual([2, 2]);
-  expect(errors.filter((line) => line.includes("set back"))).toHaveLength(2);
+  expect(errors.filter((line) => line.includes("rolled back"))).toHaveLength(2);
   await second.close();
   // Closing must succeed without a store.
   for (const one of [...streams, config, topics]) await one.close();

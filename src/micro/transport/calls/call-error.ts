@@ -37,7 +37,7 @@ export function cancelledError(cause?: unknown): StatusError {
 }
 
 export function deadlineError(): StatusError {
-  return new StatusError(Status.DEADLINE_EXCEEDED, "the call has run out of time");
+  return new StatusError(Status.DEADLINE_EXCEEDED, "the call's deadline was exceeded");
 }
 
 export function tooLongError(maxBytes: number): StatusError {
@@ -52,6 +52,8 @@ export function unknownEndpoint(service: string, endpoint: string): CallFailure 
 
 /** Returns the failure for a unary call to a streaming endpoint, or the reverse. */
 export function otherKind(service: string, endpoint: string, isStream: boolean): CallFailure {
-  const what = isStream ? "is a stream: open it" : "takes one message: call it";
+  const what = isStream
+    ? "is a streaming endpoint: open it as a stream"
+    : "is a unary endpoint: call it with one message";
   return { code: Status.UNIMPLEMENTED, message: `${service}/${endpoint} ${what}` };
 }

@@ -55,7 +55,8 @@ export function checkHeaders(headers: Headers): void {
   for (const name in headers) {
     const value = headers[name] as string;
     if (!nameForm.test(name)) throw invalid("header", name, "lower-case letters, digits and _.-");
-    if (isReserved(name)) throw invalid("header", name, "names that no transport uses itself");
+    if (isReserved(name))
+      throw invalid("header", name, "names that are not reserved by a transport");
     if (typeof value !== "string" || !valueForm.test(value)) {
       throw invalid(`value of header "${name}"`, value, "strings of printable ASCII");
     }
@@ -70,7 +71,7 @@ function invalid(what: string, value: unknown, allowed: string): StatusError {
   const shown = String(value).slice(0, 100);
   return new StatusError(
     Status.INVALID_ARGUMENT,
-    `Cannot use ${JSON.stringify(shown)} as ${what}: allowed are ${allowed}`,
+    `Cannot use ${JSON.stringify(shown)} as ${what}: use only ${allowed}`,
     { notExecuted: true },
   );
 }
@@ -83,7 +84,7 @@ export function headerEntries(given: Headers): Iterable<[string, string]> {
   // A falsy value means no headers, as in `headers: token && { token }`.
   if (!given) return [];
   if (typeof given !== "object" || given instanceof Promise) {
-    const text = `Cannot use ${typeName(given)} as headers: give an object with texts`;
+    const text = `Cannot use ${typeName(given)} as headers: pass an object with string values`;
     throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
   }
   if (!(Symbol.iterator in given)) return Object.entries(given);

@@ -109,7 +109,7 @@ export class SharedConnection implements Connection {
 
   #wait(call: OutgoingCall): void {
     if (this.#waiting.size >= maxWaiting) {
-      const text = `too many calls wait for a connection to ${this.#address}`;
+      const text = `too many calls are waiting for a connection to ${this.#address}`;
       return call.fail(notExecutedError(text));
     }
     this.#waiting.add(call);

@@ -63,7 +63,7 @@ export class StreamSocket implements Socket {
   send(body: Uint8Array): Promise<void> {
     if (this.#over !== undefined) return rejected(this.#over);
     if (this.#hasEnded) {
-      const text = "Cannot send: this end of the call has said that nothing more comes";
+      const text = "Cannot send: end() was already called on this side of the stream";
       return rejected(new StatusError(Status.FAILED_PRECONDITION, text));
     }
     if (this.#carrier === undefined) this.#early.push(body);

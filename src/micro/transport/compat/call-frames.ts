@@ -94,7 +94,7 @@ export class CallFrames implements FrameLinkOwner {
   }
 
   onNoMemory(): void {
-    this.link.destroy(new Error("there is no room for more messages"));
+    this.link.destroy(new Error("the memory budget for incoming messages is exhausted"));
   }
 
   onWritable(): void {

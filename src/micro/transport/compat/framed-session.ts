@@ -165,7 +165,7 @@ export class FramedSession implements Session, CallFramesOwner {
   #onLeaving(payload: Buffer): void {
     if (payload.length !== 8) return;
     this.#isLeaving = true;
-    this.#failAfter(payload.readDoubleBE(0), "the server takes no more calls");
+    this.#failAfter(payload.readDoubleBE(0), "the server is no longer accepting calls");
     if (this.#calls.size === 0) this.#frames.end();
   }
 

@@ -75,7 +75,10 @@ export class FramedStream implements StreamCarrier {
   onMessage(body: Buffer): void {
     if (body.length > this.#maxMessageBytes) throw tooLongError(this.#maxMessageBytes);
     if (this.#owedBytes > windowBytes) {
-      throw new StatusError(Status.RESOURCE_EXHAUSTED, "the stream sends more than it may");
+      throw new StatusError(
+        Status.RESOURCE_EXHAUSTED,
+        "the stream exceeded its flow-control window",
+      );
     }
     this.#owedBytes += body.length + messageCostBytes;
     this.#socket.onMessage(body);

@@ -103,7 +103,7 @@ export class ServedConnection implements CallFramesOwner {
       frames.stalledMs > stallTimeoutMs ||
       (frames.link.isMidFrame && silentMs > frameTimeoutMs)
     ) {
-      frames.link.destroy(new Error("the client does not go on"));
+      frames.link.destroy(new Error("the client has stalled"));
     } else if (this.#isPaused) frames.send(FrameKind.ping, 0);
   }
 
@@ -167,7 +167,7 @@ export class ServedConnection implements CallFramesOwner {
       } else if ((wanted === "stream") !== isStream) {
         this.#sendFailure(id, otherKind(head.service, head.endpoint, !isStream));
       } else if (this.#calls.has(id) || this.#handlers >= maxRunning || handler.isFull) {
-        const text = encodeFailure(Status.UNAVAILABLE, "too many calls are under way");
+        const text = encodeFailure(Status.UNAVAILABLE, "too many calls are in flight");
         this.#frames.send(FrameKind.refusal, id, text);
       } else if (body.length > messageBytesMax) {
         throw tooLongError(messageBytesMax);

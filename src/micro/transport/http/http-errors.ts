@@ -59,7 +59,10 @@ export function errorOfReply(httpStatus: number, body: Buffer): StatusError {
   const known = errorOfJson(parseJson(body));
   if (known !== undefined) return known;
   if (httpStatus === 413) {
-    return new StatusError(Status.RESOURCE_EXHAUSTED, "the server does not take so long a message");
+    return new StatusError(
+      Status.RESOURCE_EXHAUSTED,
+      "the server rejected the message as too large",
+    );
   }
   const text = `the server answered with HTTP status ${httpStatus}`;
   return new StatusError(codeOfHttpStatus(httpStatus), text);

@@ -64,22 +64,22 @@ export function readRequest(
 ): HttpCall | HttpRefusal {
   const [, service, endpoint] = callPath.exec(path) ?? [];
   if (!service || !endpoint) {
-    return refusal(404, Status.UNIMPLEMENTED, "calls go to /service/endpoint");
+    return refusal(404, Status.UNIMPLEMENTED, "the path must be /service/endpoint");
   }
-  if (method !== "POST") return refusal(405, Status.UNIMPLEMENTED, "calls are made by POST");
+  if (method !== "POST") return refusal(405, Status.UNIMPLEMENTED, "the method must be POST");
   const encoding = findHeader(list, "content-encoding") ?? "identity";
   if (encoding !== "identity") {
-    return refusal(415, Status.UNIMPLEMENTED, `messages can not be compressed by ${encoding}`);
+    return refusal(415, Status.UNIMPLEMENTED, `the content encoding ${encoding} is not supported`);
   }
   const timeout = findHeader(list, timeoutName);
   if (timeout !== undefined && !/^\d{1,10}$/.test(timeout)) {
-    return refusal(400, Status.INVALID_ARGUMENT, `${timeoutName} is no number of milliseconds`);
+    return refusal(400, Status.INVALID_ARGUMENT, `${timeoutName} is not a number of milliseconds`);
   }
   // Requiring a content type prevents CSRF. A web page can POST without one to any address, with no
   // CORS preflight.
   const full = findHeader(list, "content-type");
   if (full === undefined) {
-    const text = "the content type is missing: say content-type: application/json";
+    const text = "the content type is missing: set content-type: application/json";
     return refusal(415, Status.INVALID_ARGUMENT, text);
   }
   const parameters = full.indexOf(";");

@@ -123,7 +123,7 @@ export class HttpMessages implements StreamCarrier {
   #onMessage(reader: MessageReader): void {
     const body = reader.message.subarray(reader.start, reader.end);
     if (reader.compressed) {
-      const text = "a message is compressed, which was not agreed on";
+      const text = "received a compressed message, but compression was not negotiated";
       this.#events.onFailure(new StatusError(Status.UNIMPLEMENTED, text));
     } else if (reader.flag === endFlag) {
       const end = parseJson(body) as { readonly error?: unknown } | undefined;

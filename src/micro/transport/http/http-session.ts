@@ -133,7 +133,7 @@ class Exchange implements StreamReceiver {
       const refusal = this.#pieces.add(source, start, end);
       if (refusal === 413) return this.#call.giveUp(tooLongError(messageBytesMax));
       if (refusal !== undefined) {
-        const text = "too many long replies are on their way: make fewer calls at a time";
+        const text = "too many large replies are in flight: make fewer concurrent calls";
         return this.#call.giveUp(new StatusError(Status.RESOURCE_EXHAUSTED, text));
       }
     }
@@ -179,7 +179,7 @@ class Exchange implements StreamReceiver {
       const text = `the connection was lost during the call: ${reason}`;
       return new StatusError(Status.UNAVAILABLE, text);
     }
-    return new StatusError(codeOfReset(errorCode), `the server broke off the call: ${reason}`);
+    return new StatusError(codeOfReset(errorCode), `the server reset the call: ${reason}`);
   }
 }
 
@@ -195,7 +195,7 @@ class StreamExchange extends Exchange {
   override begin(stream: Http2Stream): void {
     super.begin(stream);
     const call = this.#call;
-    const early = "the reply ended before the server said how";
+    const early = "the reply stream ended without a status";
     this.#messages = new HttpMessages(stream, call.socket, this.session.limits, {
       onEnd: (error) => {
         if (error === undefined) call.finish();

@@ -86,5 +86,8 @@ export class HttpStreamCall implements StreamReceiver {
 }
 
 function malformed(): StatusError {
-  return new StatusError(Status.INVALID_ARGUMENT, "only a server says how a call has ended");
+  return new StatusError(
+    Status.INVALID_ARGUMENT,
+    "only the server may send an end-of-stream message",
+  );
 }
