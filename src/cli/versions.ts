@@ -5,4 +5,4 @@ import { installation } from "../io/installation.ts";
 /** The version of the etcd API that Portal implements. */
 export const apiVersion = "3.7";
 
-export const PORTAL_VERSION: string = JSON.parse(String(installation.read("package.json"))).version;
+export const portalVersion: string = JSON.parse(String(installation.read("package.json"))).version;

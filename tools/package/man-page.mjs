@@ -1,13 +1,13 @@
 // portal(1), made of the command tree and the server's table of flags, so that it never lags behind --help.
 import { Cli } from "../../dist/src/cli/commands/command-run.js";
 import { mainCommand } from "../../dist/src/cli/main-command.js";
-import { PORTAL_VERSION } from "../../dist/src/cli/versions.js";
+import { portalVersion } from "../../dist/src/cli/versions.js";
 import { flagGroups } from "../../dist/src/store/config/flags/flag-table.js";
 
 export async function manPage() {
   const program = await mainCommand(new Cli({ env: {}, stdout: {}, stderr: {} }, []));
   return [
-    `.TH PORTAL 1 "" "Portal ${PORTAL_VERSION}" "User Commands"`,
+    `.TH PORTAL 1 "" "Portal ${portalVersion}" "User Commands"`,
     ".nh\n.ad l",
     ".SH NAME",
     "portal \\- a key-value store for coordination that speaks the etcd v3 API",

@@ -34,7 +34,7 @@ export class BackupError extends Error {
  * The server has compacted history that no backup contains, so the next backup must be a full one.
  */
 export class HistoryCompactedError extends BackupError {
-  override readonly name = "HistoryGoneError";
+  override readonly name = "HistoryCompactedError";
 }
 
 /** One change, given as offsets into `bytes`. The buffer is valid only during the callback. */

@@ -2,7 +2,7 @@
 
 import type { Command } from "commander";
 import { dataFormat } from "../../base/versions.ts";
-import { apiVersion, PORTAL_VERSION } from "../versions.ts";
+import { apiVersion, portalVersion } from "../versions.ts";
 import type { Cli } from "./command-run.ts";
 
 export function versionCommand(cli: Cli, program: Command): Command {
@@ -13,7 +13,7 @@ export function versionCommand(cli: Cli, program: Command): Command {
     .addHelpText("after", "\nExample:\n  $ portal version")
     .action(() =>
       cli.print(
-        `portal version: ${PORTAL_VERSION}\nAPI version: ${apiVersion}\nData format: ${dataFormat}\n`,
+        `portal version: ${portalVersion}\nAPI version: ${apiVersion}\nData format: ${dataFormat}\n`,
       ),
     );
 }

@@ -16,7 +16,7 @@ import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { aborted, onInterrupt } from "../interrupt.ts";
 import { loadTlsFiles } from "../tls-files.ts";
-import { PORTAL_VERSION } from "../versions.ts";
+import { portalVersion } from "../versions.ts";
 import { accessOf } from "../worker/agent-access.ts";
 import { openTransferServer, type RunningTransfer } from "./transfer-server.ts";
 
@@ -125,7 +125,7 @@ async function startAgent(
         dataFolder,
         leaseTtlMs,
         endpoints: endpoints.join(","),
-        version: PORTAL_VERSION,
+        version: portalVersion,
         labels: {},
         environment: run.cli.io.env,
         reserveCpu: 0,

@@ -25,7 +25,7 @@ async function run(line: string, answer?: string) {
 
 test("auth enable lists the clients that will lose access, and does not prompt in a script", async () => {
   const { client } = portal;
-  const comesAs = { known: "user root", nobody: "", deleted: "user ann", released: undefined };
+  const comesAs = { known: "user root", anonymous: "", deleted: "user ann", released: undefined };
   for (const [agent, user] of Object.entries(comesAs)) {
     await client.put(keys.agent(agent), "{}");
     if (user !== undefined) await client.put(keys.access(agent), JSON.stringify({ user }));
@@ -36,9 +36,9 @@ test("auth enable lists the clients that will lose access, and does not prompt i
   const { exitCode, out, err } = await run("auth enable");
   expect({ exitCode, out }).toEqual({ exitCode: 0, out: "Authentication Enabled\n" });
   const named = [...err.matchAll(/^ {2}(agent|transfer) ([^ ]+):/gm)].map(([, , name]) => name);
-  expect(named).toEqual(["deleted", "nobody", "released", "here:1"]);
+  expect(named).toEqual(["anonymous", "deleted", "released", "here:1"]);
   expect(err).toMatch(
-    /agent nobody: its workers will keep running.*\n.*agent released: its workers will stop/,
+    /agent anonymous: its workers will keep running.*\n.*agent deleted.*\n.*agent released: its workers will stop/,
   );
   expect(err).toContain("--user NAME");
   expect((await run("auth disable --user root:secret")).exitCode).toBe(0);

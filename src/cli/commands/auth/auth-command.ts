@@ -55,7 +55,7 @@ async function enable(run: CommandRun, args: string[], flags: YesFlags): Promise
   requireNoArguments("enable", args);
   await revokeAccess(
     run,
-    { kind: "anybody", yes: flags.yes },
+    { kind: "anonymous", yes: flags.yes },
     (auth) => enableWithRoot(auth, run.callOptions),
     "Authentication Enabled",
   );

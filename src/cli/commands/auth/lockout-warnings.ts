@@ -12,11 +12,11 @@ import { accessRecordSchema } from "../../../scheduler/model/records.ts";
 import { recordOf, textOf } from "../../../scheduler/store/record.ts";
 
 /**
- * The access being revoked: anonymous access ("anybody"), a user, a password or a role. A role
+ * The access being revoked: anonymous access, a user, a password or a role. A role
  * revocation can be limited to one user or one key range.
  */
 export type Revocation =
-  | { readonly kind: "anybody" }
+  | { readonly kind: "anonymous" }
   | { readonly kind: "user" | "password"; readonly user: string }
   | {
       readonly kind: "role";
@@ -29,7 +29,7 @@ interface Caller {
   readonly name: string;
   /** The client's identity, in the format of AccessRecord's `user` field. */
   readonly access: string;
-  readonly fate: string;
+  readonly consequence: string;
 }
 
 const maxNames = 20;
@@ -41,7 +41,7 @@ const registryPrefix = "/micro/registry/";
  * Returns the lines of a warning about the clients that will lose access, or no lines if none will.
  */
 export async function lockoutWarnings(client: Client, revocation: Revocation): Promise<string[]> {
-  const isEnablingAuth = revocation.kind === "anybody";
+  const isEnablingAuth = revocation.kind === "anonymous";
   if ((await client.auth.status()).enabled === isEnablingAuth) return [];
   const callers = await readCallers(client);
   const refused = new Set<string>();
@@ -53,7 +53,7 @@ export async function lockoutWarnings(client: Client, revocation: Revocation): P
       "Warning: these clients will lose access to the store:",
       callers
         .filter(({ access }) => refused.has(access))
-        .map(({ name, fate }) => `${name}: ${fate}`),
+        .map(({ name, consequence }) => `${name}: ${consequence}`),
       "Restart them with --user NAME, for a user that can read and write the prefix `scheduler`.",
     ),
     ...paragraph(
@@ -87,7 +87,7 @@ async function readCallers(client: Client): Promise<Caller[]> {
     return {
       name: `agent ${name}`,
       access: access ?? "",
-      fate: effectOnWorkers(access, areAllAlike),
+      consequence: effectOnWorkers(access, areAllAlike),
     };
   });
   const transfers = under(planners)
@@ -96,7 +96,7 @@ async function readCallers(client: Client): Promise<Caller[]> {
     .map((name) => ({
       name,
       access: / as (.*)$/.exec(name)?.[1] ?? "",
-      fate: "it will stop planning",
+      consequence: "it will stop planning",
     }));
   return [...agents, ...transfers];
 }
@@ -115,8 +115,8 @@ function effectOnWorkers(access: string | undefined, areAllAlike: boolean): stri
 async function isRefused(auth: Auth, access: string, revocation: Revocation): Promise<boolean> {
   const [, by, user] = /^(user|certificate) (.*)$/s.exec(access) ?? [];
   // The user behind a token is unknown, so only anonymous clients can be judged here.
-  if (user === undefined) return access === "" && revocation.kind === "anybody";
-  if (revocation.kind === "anybody") return user !== "root" && !(await maySchedule(auth, user));
+  if (user === undefined) return access === "" && revocation.kind === "anonymous";
+  if (revocation.kind === "anonymous") return user !== "root" && !(await maySchedule(auth, user));
   if ((revocation.user ?? user) !== user) return false;
   if (revocation.kind === "role") return !(await maySchedule(auth, user, revocation));
   return revocation.kind === "user" || by === "user";

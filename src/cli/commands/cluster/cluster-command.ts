@@ -58,9 +58,9 @@ async function status(run: CommandRun): Promise<void> {
 
 async function health(run: CommandRun): Promise<void> {
   const printer = await run.printer();
-  const { report, canCommit: readResult } = await run.withClient(async (client) => ({
+  const { report, readResult } = await run.withClient(async (client) => ({
     report: await gatherReport(client, endpointQuerier(run)),
-    canCommit: await tryRead(client, run),
+    readResult: await tryRead(client, run),
   }));
   const stuck = readResult === true ? await findStuck(report, run) : [];
   const checks = checkHealth(report, readResult, stuck);

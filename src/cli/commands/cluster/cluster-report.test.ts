@@ -41,8 +41,8 @@ const report = (...members: MemberReport[]): ClusterReport => ({
   members,
   alarms: [],
 });
-const verdicts = (of: ClusterReport, canCommit: true | string = true) =>
-  Object.fromEntries(checkHealth(of, canCommit).map(({ name, verdict }) => [name, verdict]));
+const verdicts = (of: ClusterReport, readResult: true | string = true) =>
+  Object.fromEntries(checkHealth(of, readResult).map(({ name, verdict }) => [name, verdict]));
 const well = { quorum: "ok", leader: "ok", reads: "ok", alarms: "ok", lag: "ok", space: "ok" };
 
 test("a healthy cluster passes every check", () => {

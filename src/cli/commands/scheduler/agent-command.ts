@@ -13,7 +13,7 @@ import { badArguments, CommandError, ExitCode } from "../../exit-code.ts";
 import { aborted, onInterrupt } from "../../interrupt.ts";
 import { parseDurationMs } from "../../text/duration.ts";
 import { parseSize } from "../../text/parse-size.ts";
-import { PORTAL_VERSION } from "../../versions.ts";
+import { portalVersion } from "../../versions.ts";
 import { type Cli, type CommandRun, clientCommand } from "../command-run.ts";
 
 interface AgentFlags {
@@ -123,7 +123,7 @@ async function runAgent(run: CommandRun, args: string[], flags: AgentFlags): Pro
       {
         name,
         endpoints,
-        version: PORTAL_VERSION,
+        version: portalVersion,
         labels: flags.labels,
         dataFolder: flags.dataDir,
         leaseTtlMs: flags.leaseTtl,
