@@ -13,6 +13,7 @@ import { FrameLink, type FrameLinkDependencies, type FrameLinkOwner } from "./fr
 import { frameHeaderBytes } from "./frame-reader.ts";
 import { hasCapacity, maxOutputBytes } from "./output-limit.ts";
 
+/** A received frame. */
 export interface Frame {
   /** Application-defined frame type, from 0 to 4,294,967,295. */
   readonly type: number;
@@ -124,7 +125,7 @@ class FrameStream implements FrameLinkOwner {
 
   constructor(connection: Connection, dependencies: FrameLinkDependencies) {
     this.#remoteAddress = connection.remoteAddress;
-    this.#maxPayloadBytes = dependencies.payloadBytesMax;
+    this.#maxPayloadBytes = dependencies.maxPayloadBytes;
     this.#link = new FrameLink(connection, this, dependencies);
   }
 

@@ -15,7 +15,9 @@ import { dial, unavailableError } from "./dial.ts";
 import { FrameConnection } from "./frame-connection.ts";
 import type { FrameLinkDependencies } from "./frame-link.ts";
 
+/** Options shared by `listenFrames` and `connectFrames`. */
 export interface FrameOptions {
+  /** The TCP port. For `listenFrames`, 0 picks a free port. */
   readonly port: number;
   /**
    * The host to listen on or connect to. The default is "127.0.0.1", which is reachable only from
@@ -49,6 +51,7 @@ export interface FrameConnectOptions extends FrameOptions {
   readonly connectTimeoutMs?: number;
 }
 
+/** A running frame server, as returned by `listenFrames`. */
 export interface FrameListener extends AsyncDisposable {
   /** The bound address, as "address:port". If port 0 was requested, this has the assigned port. */
   readonly address: string;
@@ -152,5 +155,5 @@ function linkDependencies({
   payloadBytesMax = defaultMaxPayloadBytes,
 }: FrameOptions): FrameLinkDependencies {
   const budget = new ByteBudget(Math.max(maxUnfinishedBytes, 2 * payloadBytesMax));
-  return { host: new OutputHost(systemClock), budget, payloadBytesMax };
+  return { host: new OutputHost(systemClock), budget, maxPayloadBytes: payloadBytesMax };
 }

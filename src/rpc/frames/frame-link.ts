@@ -38,7 +38,7 @@ export interface FrameLinkDependencies {
   readonly host: OutputHost;
   /** Memory budget for incomplete frames. */
   readonly budget: ByteBudget;
-  readonly payloadBytesMax: number;
+  readonly maxPayloadBytes: number;
 }
 
 export class FrameLink implements ConnectionHandler {
@@ -65,7 +65,7 @@ export class FrameLink implements ConnectionHandler {
     this.#owner = owner;
     this.#host = dependencies.host;
     this.output = new Output(connection, dependencies.host);
-    this.#reader = new FrameReader(dependencies.payloadBytesMax, dependencies.budget);
+    this.#reader = new FrameReader(dependencies.maxPayloadBytes, dependencies.budget);
     this.receivedMs = dependencies.host.clock.now();
     connection.handler = this;
   }

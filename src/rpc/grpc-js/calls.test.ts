@@ -179,14 +179,14 @@ describe.each(libraries)("%s", (_, grpc) => {
       call.on("data", (request) => call.write(request));
     };
     const { client } = await start(grpc, { both }, { "grpc.max_receive_message_length": 9 });
-    for (const [request, told] of [
+    for (const [request, expected] of [
       ["short", ["end", "close"]],
       ["far too long", ["close"]],
     ]) {
       events.length = 0;
       const call = client.both().on("error", () => {});
       call.on("data", () => call.cancel()).write(request);
-      await expect.poll(() => events).toEqual(told);
+      await expect.poll(() => events).toEqual(expected);
     }
   });
 

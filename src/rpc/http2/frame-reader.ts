@@ -49,8 +49,8 @@ export interface FrameSink {
 export interface FrameReaderLimits {
   readonly maxFrameBytes: number;
   /** Maximum compressed size of a header block that spans several frames. */
-  readonly headerBlockBytesMax: number;
-  readonly continuationsMax: number;
+  readonly maxHeaderBlockBytes: number;
+  readonly maxContinuations: number;
 }
 
 const noBytes = Buffer.alloc(0);
@@ -326,7 +326,7 @@ export class FrameReader {
     if (streamId === 0 || streamId !== this.#blockStreamId) {
       return sink.connectionError(ErrorCode.PROTOCOL_ERROR, "CONTINUATION without its HEADERS");
     }
-    if (++this.#continuations > this.#limits.continuationsMax) {
+    if (++this.#continuations > this.#limits.maxContinuations) {
       return sink.connectionError(ErrorCode.ENHANCE_YOUR_CALM, "too many CONTINUATION frames");
     }
     this.#appendBlock(source, start, end);
@@ -346,7 +346,7 @@ export class FrameReader {
 
   #appendBlock(source: Buffer, start: number, end: number): void {
     const bytes = this.#blockBytes + end - start;
-    if (bytes > this.#limits.headerBlockBytesMax) {
+    if (bytes > this.#limits.maxHeaderBlockBytes) {
       return this.#sink.connectionError(ErrorCode.ENHANCE_YOUR_CALM, "header block too large");
     }
     if (this.#block.length < bytes) {

@@ -10,7 +10,7 @@ import { ByteBudget } from "../../base/limits/byte-budget.ts";
 import { plainRejection } from "../../io/net/http-header-limits.ts";
 import { joinedValue } from "./header-rules.ts";
 import { type BodyRefusal, RequestBody } from "./request-body.ts";
-import type { HeaderList, Http2Stream, StreamReceiver } from "./types.ts";
+import { ErrorCode, type HeaderList, type Http2Stream, type StreamReceiver } from "./types.ts";
 
 /** Default maximum size of a request body. */
 const defaultMaxBodyBytes = 4 << 20;
@@ -205,8 +205,8 @@ class Http2Exchange implements StreamReceiver, HttpReply {
 
   send(status: number, headers: Readonly<Record<string, string>>, body: string | Uint8Array): void {
     if (this.#headSent) {
-      this.#stream.reset(2);
-      return this.onReset(2, "the response was aborted");
+      this.#stream.reset(ErrorCode.INTERNAL_ERROR);
+      return this.onReset(ErrorCode.INTERNAL_ERROR, "the response was aborted");
     }
     this.#headSent = true;
     const bytes = typeof body === "string" ? Buffer.from(body) : body;

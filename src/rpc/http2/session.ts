@@ -38,7 +38,11 @@ export abstract class Session extends SessionLifecycle implements FrameSink {
     super(connection, events, options, host);
     const { headerTableBytes, headerListBytesMax, maxFrameBytes, continuationsMax } = this.options;
     this.#decoder = new HpackDecoder(headerTableBytes, headerListBytesMax);
-    const limits = { maxFrameBytes, headerBlockBytesMax: headerListBytesMax * 2, continuationsMax };
+    const limits = {
+      maxFrameBytes,
+      maxHeaderBlockBytes: headerListBytesMax * 2,
+      maxContinuations: continuationsMax,
+    };
     this.reader = new FrameReader(this, limits, expectPreface);
     this.#guard = new FloodGuard(floodLimits(this.options), host.clock);
     this.#receiveWindow = Math.max(this.options.connectionWindowBytes, defaultWindowBytes);

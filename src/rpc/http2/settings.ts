@@ -21,7 +21,6 @@ export interface PeerSettings {
   headerTableBytes: number;
   maxStreams: number;
   windowBytes: number;
-  maxFrameBytes: number;
   maxHeaderListBytes: number;
 }
 
@@ -37,7 +36,6 @@ export function readSettings(
     headerTableBytes: -1,
     maxStreams: -1,
     windowBytes: -1,
-    maxFrameBytes: -1,
     maxHeaderListBytes: -1,
   };
   for (let at = start; at < end; at += 6) {
@@ -58,8 +56,8 @@ export function readSettings(
         settings.windowBytes = value;
         break;
       case Setting.MAX_FRAME_SIZE:
+        // The value is only validated, because we never send frames above the default size.
         if (value < defaultFrameBytes || value > maxFrameBytes) return "frame size";
-        settings.maxFrameBytes = value;
         break;
       case Setting.MAX_HEADER_LIST_SIZE:
         settings.maxHeaderListBytes = value;

@@ -57,7 +57,7 @@ export class ClientConnection implements FrameLinkOwner {
     this.link = new FrameLink(connection, this, {
       host: new OutputHost(systemClock),
       budget,
-      payloadBytesMax: maxReplyBytes,
+      maxPayloadBytes: maxReplyBytes,
     });
     this.#timeoutMs = timeoutMs;
   }

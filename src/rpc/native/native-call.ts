@@ -47,10 +47,10 @@ export class NativeCall implements RequestRanges {
    */
   isCounted = false;
   /**
-   * The call's state in the queue of calls without an id (see ordered-calls.ts). It stays "free"
-   * for a call with an id.
+   * The call's state in the queue of calls without an id (see ordered-calls.ts). A call with an id
+   * stays "unordered". A "deferred" Get runs when it reaches the head of the queue.
    */
-  queueState: "free" | "waiting" | "its turn" | "begun" | "answered" = "free";
+  queueState: "unordered" | "waiting" | "deferred" | "started" | "answered" = "unordered";
   /** A reply that is buffered until all earlier replies have been sent. */
   bufferedReply: BufferedFrame | undefined = undefined;
   /** The error to reply with if the request could not be parsed. */

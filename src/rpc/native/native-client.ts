@@ -34,6 +34,7 @@ export interface NativeClientOptions {
    * 2378.
    */
   readonly address: string;
+  /** TLS options. Setting them enables TLS, as does a "tls://" address. */
   readonly tls?: ConnectionOptions;
   /** Credentials for a server that has authentication enabled. */
   readonly auth?: { readonly name: string; readonly password: string } | { readonly token: string };
@@ -102,6 +103,7 @@ export class NativeClient implements AsyncDisposable {
     }
   }
 
+  /** Sets a key. `more` holds further request fields, such as `lease`. */
   async set(
     key: Bytes,
     value: Bytes,
@@ -128,10 +130,12 @@ export class NativeClient implements AsyncDisposable {
     return this.#sendWith(exchanges.delete, { key: keyOf(key) }, more);
   }
 
+  /** Reads the keys in a range. */
   async range(request: DeepPartial<Native.RangeRequest>): Promise<Native.RangeResponse> {
     return this.#send(exchanges.range, normalizeRequest(exchanges.range, request));
   }
 
+  /** Runs a transaction: `success` if all comparisons hold, and `failure` otherwise. */
   async txn(request: DeepPartial<Native.TxnRequest>): Promise<Native.TxnResponse> {
     return this.#send(exchanges.txn, normalizeRequest(exchanges.txn, request));
   }
@@ -153,10 +157,12 @@ export class NativeClient implements AsyncDisposable {
     return markHandled(this.#send(exchanges.keepLeaseAlive, { lease }));
   }
 
+  /** Revokes a lease and deletes the keys attached to it. */
   revokeLease(lease: bigint): Promise<Native.LeaseRevokeResponse> {
     return markHandled(this.#send(exchanges.revokeLease, { lease }));
   }
 
+  /** Returns a lease's remaining TTL and, if `keys` is true, the keys attached to it. */
   leaseTimeToLive(lease: bigint, keys = false): Promise<Native.LeaseTimeToLiveResponse> {
     return this.#send(exchanges.leaseTimeToLive, { lease, keys });
   }
@@ -174,6 +180,7 @@ export class NativeClient implements AsyncDisposable {
     return reply;
   }
 
+  /** Returns the server's protocol version, payload limit, cluster id and member id. */
   hello(): Promise<Native.HelloResponse> {
     return this.#send(exchanges.hello, { version: 1, client: "portal-kv" });
   }

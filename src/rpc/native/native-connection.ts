@@ -93,7 +93,7 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
       this.refuse(Status.INVALID_ARGUMENT, `portal: ${what}; gRPC and HTTP use a different port`);
       return;
     }
-    const limit = this.#dependencies.payloadBytesMax;
+    const limit = this.#dependencies.maxPayloadBytes;
     const text = `portal: request is too large: ${length} bytes, at most ${limit} (see --max-request-bytes)`;
     this.#failUnparsed(type, Status.INVALID_ARGUMENT, text);
     if (this.#isFull) this.link.pause();
@@ -137,7 +137,7 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
   }
 
   targetOf(call: NativeCall): FrameTarget {
-    if (call.queueState === "free" || this.#ordered.isNext(call)) return this.output;
+    if (call.queueState === "unordered" || this.#ordered.isNext(call)) return this.output;
     call.bufferedReply = new BufferedFrame();
     return call.bufferedReply;
   }
@@ -150,7 +150,7 @@ export class NativeConnection implements FrameLinkOwner, CallOwner {
     this.#calls--;
     this.#requestBytes -= call.idEnd - call.start;
     if (call.isCounted) this.#session.onAnswered(call);
-    if (call.queueState !== "free") this.#ordered.onAnswered(call);
+    if (call.queueState !== "unordered") this.#ordered.onAnswered(call);
     if (this.link.isPaused || this.#isShuttingDown) this.#settleSoon();
   }
 

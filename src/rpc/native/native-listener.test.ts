@@ -53,7 +53,7 @@ async function openPair(answer: (call: NativeCall) => void) {
     },
     close() {},
   };
-  const options = { payloadBytesMax: 1000, open: () => session };
+  const options = { maxPayloadBytes: 1000, open: () => session };
   const listener = await NativeListener.open(options, { network: network as Network, clock });
   return { clock, client, listener, text: () => Buffer.concat(client.received).toString("latin1") };
 }

@@ -19,7 +19,7 @@ import type { OpenSession } from "./native-session.ts";
 
 export interface NativeListenOptions extends NetworkListenOptions {
   /** Maximum payload size of a request, in bytes. */
-  readonly payloadBytesMax: number;
+  readonly maxPayloadBytes: number;
   readonly open: OpenSession;
 }
 
@@ -98,11 +98,11 @@ export class NativeListener {
 
   #accept(connection: Connection): void {
     if (this.#isClosing) return connection.destroy();
-    const { payloadBytesMax, open } = this.#options;
+    const { maxPayloadBytes, open } = this.#options;
     const accepted = new NativeConnection(connection, {
       host: this.#host,
       budget: this.#budget,
-      payloadBytesMax,
+      maxPayloadBytes,
       open,
       onClose: (closed) => {
         this.connections.delete(closed);

@@ -101,15 +101,15 @@ export class OrderedCalls {
   #step(): boolean {
     const first = this.#queue.peek();
     if (first?.queueState === "answered") {
-      const { bufferedReply: held } = first;
-      if (held !== undefined) {
-        this.#bufferedBytes -= held.length;
-        this.#dependencies.send(held.bytes.subarray(0, held.length));
+      const { bufferedReply } = first;
+      if (bufferedReply !== undefined) {
+        this.#bufferedBytes -= bufferedReply.length;
+        this.#dependencies.send(bufferedReply.bytes.subarray(0, bufferedReply.length));
       }
       this.#dequeue();
       return true;
     }
-    if (first?.queueState === "its turn") {
+    if (first?.queueState === "deferred") {
       // If a later Set has already started, the Get must run now, before that Set is applied.
       if (this.#sets === 0 && !this.#dependencies.hasCapacity()) return false;
       this.#begin(first);
@@ -124,7 +124,7 @@ export class OrderedCalls {
       if (this.#others > 0 || this.#bufferedBytes >= maxOutputBytes) return false;
       if (!this.#dependencies.hasCapacity()) return false;
       if (!isFirst && this.#dependencies.readsLocally()) {
-        next.queueState = "its turn";
+        next.queueState = "deferred";
         this.#begun++;
         return true;
       }
@@ -136,7 +136,7 @@ export class OrderedCalls {
   }
 
   #begin(call: NativeCall): void {
-    call.queueState = "begun";
+    call.queueState = "started";
     if (call.type === MessageType.MsgSetReq) this.#sets++;
     else if (call.type === MessageType.MsgGetReq) this.#gets++;
     else this.#others++;

@@ -56,7 +56,7 @@ export interface MemberServices {
   readonly registry: MetricRegistry;
   readonly callers: Callers;
   /** Options for the native protocol's listeners. */
-  readonly native: Pick<NativeListenOptions, "payloadBytesMax" | "open">;
+  readonly native: Pick<NativeListenOptions, "maxPayloadBytes" | "open">;
   /** Ends long-lived streams, such as watches, that would otherwise block a drain. */
   endStreams(): void;
   /** Flushes the buffered spans. Call it after all calls have finished. */
@@ -127,7 +127,7 @@ export function memberServices(
   };
   return {
     grpc,
-    native: { payloadBytesMax: maxPayloadBytes, open: (peer) => new MemberSession(native, peer) },
+    native: { maxPayloadBytes, open: (peer) => new MemberSession(native, peer) },
     versions,
     registry,
     callers,

@@ -59,7 +59,7 @@ export class FramedSession implements Session, CallFramesOwner {
     const budget = new ByteBudget(2 * maxPayloadBytes);
     this.#frames = new CallFrames(connection, this, {
       host,
-      payloadBytesMax: maxPayloadBytes,
+      maxPayloadBytes,
       budget,
     });
     this.whenClosed = new Promise((resolve) => {

@@ -70,7 +70,7 @@ export class ServedConnection implements CallFramesOwner {
     this.#parts = parts;
     this.#peer = connection.remoteAddress;
     const maxPayloadBytes = parts.messageBytesMax + maxHeadBytes;
-    this.#frames = new CallFrames(connection, this, { ...parts, payloadBytesMax: maxPayloadBytes });
+    this.#frames = new CallFrames(connection, this, { ...parts, maxPayloadBytes });
   }
 
   /** Stops accepting calls, and closes once the in-flight calls are answered. */

@@ -67,7 +67,7 @@ interface ClientDependencies extends InterceptorChoice {
  * The key of a client's state. A string key could collide with a service method, and a #private
  * field would be unreachable through a Proxy around the client.
  */
-const stateKey = Symbol("parts");
+const stateKey = Symbol("state");
 
 export class Client {
   private readonly [stateKey]: ClientDependencies;

@@ -40,7 +40,7 @@ export abstract class ServedCall<Raw extends ServerCall = ServerCall>
 {
   protected readonly raw: Raw;
   protected buffered: Buffer | undefined;
-  protected input: "open" | "ended" | "told" = "open";
+  protected input: "open" | "ended" | "delivered" = "open";
   readonly #method: ServerMethodDefinition;
   readonly #reportsLoad: boolean;
   #load: CallMetricRecorder | undefined;
@@ -176,7 +176,7 @@ export abstract class ServedCall<Raw extends ServerCall = ServerCall>
     this.#isReadRequested = false;
     this.buffered = undefined;
     if (bytes === undefined) {
-      this.input = "told";
+      this.input = "delivered";
       return this.#listener?.onReceiveHalfClose();
     }
     let message: unknown;
