@@ -6,7 +6,7 @@
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 /** Matches control, format, private-use and unassigned characters, and unusual spaces. */
-const UNSEEN = /[\p{C}\p{Zl}\p{Zp}\u00a0\u2000-\u200a\u3000]/gu;
+const invisiblePattern = /[\p{C}\p{Zl}\p{Zp}\u00a0\u2000-\u200a\u3000]/gu;
 
 export function keyText(key: Uint8Array): string {
   let text: string;
@@ -15,7 +15,7 @@ export function keyText(key: Uint8Array): string {
   } catch {
     return Array.from(key, asciiOrHex).join("");
   }
-  return text.replaceAll("\\", "\\\\").replace(UNSEEN, (character) => {
+  return text.replaceAll("\\", "\\\\").replace(invisiblePattern, (character) => {
     return Array.from(encoder.encode(character), hex).join("");
   });
 }

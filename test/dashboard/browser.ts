@@ -7,7 +7,7 @@ import { type Browser, type BrowserContextOptions, chromium, type Page } from "p
 import { patienceMs } from "../../src/base/testing/patience.ts";
 
 /** These flags stop Chromium from checking for updates and contacting Google's servers. */
-const QUIET = [
+const offlineFlags = [
   "--disable-gpu",
   "--disable-quic",
   "--no-first-run",
@@ -19,25 +19,25 @@ const QUIET = [
  * A script that extends long timers. On a busy machine, a toast could otherwise expire before the
  * test clicks its Undo button.
  */
-const LASTING_TOASTS = `{
+const extendToastsScript = `{
   const set = setTimeout;
   globalThis.setTimeout = (call, ms, ...rest) => set(call, ms >= 8000 ? ${patienceMs} : ms, ...rest);
 }`;
-const NAMES = ["chromium", "chromium-browser", "google-chrome", "google-chrome-stable"];
+const executableNames = ["chromium", "chromium-browser", "google-chrome", "google-chrome-stable"];
 
 /** Returns the path of Chromium, or undefined if it is not installed. */
 export function findChromium(): string | undefined {
   if (process.env.CHROMIUM) return process.env.CHROMIUM;
   const folders = (process.env.PATH ?? "").split(delimiter);
-  return NAMES.flatMap((name) => folders.map((folder) => join(folder, name))).find((path) =>
-    existsSync(path),
-  );
+  return executableNames
+    .flatMap((name) => folders.map((folder) => join(folder, name)))
+    .find((path) => existsSync(path));
 }
 
 export class TestBrowser implements AsyncDisposable {
   readonly #browser: Browser;
   /** The errors and cross-origin requests seen on any page. Tests expect this to be empty. */
-  readonly offences: string[] = [];
+  readonly violations: string[] = [];
 
   private constructor(browser: Browser) {
     this.#browser = browser;
@@ -45,7 +45,7 @@ export class TestBrowser implements AsyncDisposable {
 
   static async start(executablePath: string): Promise<TestBrowser> {
     return new TestBrowser(
-      await chromium.launch({ executablePath, args: QUIET, timeout: patienceMs }),
+      await chromium.launch({ executablePath, args: offlineFlags, timeout: patienceMs }),
     );
   }
 
@@ -54,20 +54,21 @@ export class TestBrowser implements AsyncDisposable {
       viewport: { width: 1280, height: 800 },
       ...options,
     });
-    await context.addInitScript({ content: LASTING_TOASTS });
+    await context.addInitScript({ content: extendToastsScript });
     const page = await context.newPage();
     page.setDefaultTimeout(patienceMs);
     const { origin } = new URL(address);
-    page.on("pageerror", (error) => this.offences.push(`error: ${error.stack}`));
+    page.on("pageerror", (error) => this.violations.push(`error: ${error.stack}`));
     page.on("console", (message) => {
       // The browser logs every unsuccessful response as a console error. Those are expected.
       const isReply = message.text().startsWith("Failed to load resource");
-      if (message.type() === "error" && !isReply) this.offences.push(`console: ${message.text()}`);
+      if (message.type() === "error" && !isReply)
+        this.violations.push(`console: ${message.text()}`);
     });
     page.on("request", (request) => {
       const url = request.url();
       if (!url.startsWith(origin) && !url.startsWith("data:"))
-        this.offences.push(`cross-origin request: ${url}`);
+        this.violations.push(`cross-origin request: ${url}`);
     });
     await page.goto(address);
     return page;

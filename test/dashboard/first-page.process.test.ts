@@ -14,5 +14,5 @@ test.skipIf(!chromium)("the first page shows the cluster", async () => {
     .getByText(/\d members?/)
     .first()
     .waitFor();
-  expect(browser.offences).toEqual([]);
+  expect(browser.violations).toEqual([]);
 });

@@ -21,7 +21,16 @@ if (!chromium) {
   );
 }
 
-const PLACES = ["cluster", "keys", "workers", "agents", "deployments", "events", "locks", "leases"];
+const pageIds = [
+  "cluster",
+  "keys",
+  "workers",
+  "agents",
+  "deployments",
+  "events",
+  "locks",
+  "leases",
+];
 
 describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
   let dashboard: TestDashboard;
@@ -37,7 +46,7 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
   afterAll(async () => {
     await browser[Symbol.asyncDispose]();
     await dashboard[Symbol.asyncDispose]();
-    expect(browser.offences).toEqual([]);
+    expect(browser.violations).toEqual([]);
   });
 
   const open = (hash: string, options = {}) => browser.open(`${address}/#/${hash}`, options);
@@ -203,13 +212,13 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     const axe = createRequire(import.meta.url).resolve("axe-core/axe.min.js");
     for (const colorScheme of ["light", "dark"] as const) {
       const page = await open("cluster", { viewport: { width: 360, height: 700 }, colorScheme });
-      for (const place of [...PLACES, `keys?prefix=${root}phone/`]) {
+      for (const place of [...pageIds, `keys?prefix=${root}phone/`]) {
         await page.goto(`${address}/#/${place}`);
         await page.locator("h1").waitFor();
         await page.waitForLoadState("load");
         const overflow = await page.evaluate("document.documentElement.scrollWidth - innerWidth");
         expect([place, overflow]).toEqual([place, 0]);
-        expect([place, await complaints(page, axe, colorScheme)]).toEqual([place, []]);
+        expect([place, await accessibilityViolations(page, axe, colorScheme)]).toEqual([place, []]);
       }
       const ground = await page.evaluate(
         "getComputedStyle(document.documentElement).backgroundColor",
@@ -284,12 +293,16 @@ test.skipIf(!chromium || isStoreShared)(
     await page.getByRole("link", { name: "word" }).click();
     await page.getByText("hello").waitFor();
     expect(await changes.count()).toBe(0);
-    expect(browser.offences).toEqual([]);
+    expect(browser.violations).toEqual([]);
   },
 );
 
 /** Runs axe and returns each accessibility violation with the first element that has it. */
-async function complaints(page: Page, axe: string, scheme: "light" | "dark"): Promise<string[]> {
+async function accessibilityViolations(
+  page: Page,
+  axe: string,
+  scheme: "light" | "dark",
+): Promise<string[]> {
   // The content security policy forbids external scripts, so axe is injected through the debugger.
   // The dark theme differs only in colour, so only its contrast is checked.
   const runOnly = scheme === "dark" ? { runOnly: ["color-contrast"] } : {};

@@ -34,7 +34,7 @@ describe.skipIf(isSkipped)("the workers' pages", { timeout: 900_000 }, () => {
   afterAll(async () => {
     await browser[Symbol.asyncDispose]();
     await scheduler.stop();
-    expect(browser.offences).toEqual([]);
+    expect(browser.violations).toEqual([]);
   });
 
   test("lists unhealthy workers first with their last output and a countdown, and fits long names", async () => {

@@ -20,7 +20,7 @@ import { Help } from "./parts/help.tsx";
 import { Menu } from "./parts/menu.tsx";
 import { FailureNotice } from "./parts/notice.tsx";
 import { ToastList } from "./parts/toast-list.tsx";
-import { places } from "./places.ts";
+import { pageLinks } from "./places.ts";
 import { DeploymentsPage } from "./scheduler/deployments-page.tsx";
 import { EventsPage } from "./scheduler/events-page.tsx";
 import { SignIn } from "./sign-in.tsx";
@@ -40,18 +40,18 @@ export function App() {
       </main>
     ) : null;
   }
-  return view.state === "signed-out" ? <SignIn /> : <Frame session={view} />;
+  return view.state === "signed-out" ? <SignIn /> : <Layout session={view} />;
 }
 
-function Frame({ session: view }: { readonly session: SessionView }) {
+function Layout({ session: view }: { readonly session: SessionView }) {
   const now = useStore(route);
-  const shown = useMemo(
-    () => places.filter(({ isScheduler }) => !isScheduler || view.hasScheduler),
+  const visiblePages = useMemo(
+    () => pageLinks.filter(({ needsScheduler: isScheduler }) => !isScheduler || view.hasScheduler),
     [view.hasScheduler],
   );
   // A layout effect installs the shortcuts before the first paint, so no key press is missed.
   useLayoutEffect(() => {
-    const toPages = shown.map(({ id, letter }) => [`g ${letter}`, () => goTo(linkTo([id]))]);
+    const toPages = visiblePages.map(({ id, letter }) => [`g ${letter}`, () => goTo(linkTo([id]))]);
     return listenForShortcuts({
       ...Object.fromEntries(toPages),
       "/": focusSearch,
@@ -60,16 +60,16 @@ function Frame({ session: view }: { readonly session: SessionView }) {
       t: switchTheme,
       "?": () => isHelpOpen.set(true),
     });
-  }, [shown]);
+  }, [visiblePages]);
   // Close the shortcut help on any navigation, including the Back button.
   useLayoutEffect(() => isHelpOpen.set(false), [now]);
-  const pageKeys = shown.map(({ letter, label }) => ({ keys: `g ${letter}`, text: label }));
+  const pageKeys = visiblePages.map(({ letter, label }) => ({ keys: `g ${letter}`, text: label }));
   return (
     <div class="frame">
       <button type="button" class="skip" onClick={skipToContent}>
         Skip to content
       </button>
-      <Menu places={shown} current={now.path[0] ?? "cluster"} session={view} />
+      <Menu places={visiblePages} current={now.path[0] ?? "cluster"} session={view} />
       <main id="content" tabIndex={-1}>
         <Page route={now} />
       </main>

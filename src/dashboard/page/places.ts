@@ -2,22 +2,28 @@
 
 import type { IconName } from "./parts/icon.tsx";
 
-export interface Place {
+export interface PageLink {
   readonly id: string;
   readonly label: string;
   readonly letter: string;
   readonly icon: IconName;
   /** Whether the page is shown only when the server also serves the scheduler's API. */
-  readonly isScheduler?: boolean;
+  readonly needsScheduler?: boolean;
 }
 
-export const places: readonly Place[] = [
+export const pageLinks: readonly PageLink[] = [
   { id: "cluster", label: "Cluster", letter: "c", icon: "cluster" },
   { id: "keys", label: "Keys", letter: "k", icon: "keys" },
-  { id: "workers", label: "Workers", letter: "w", icon: "workers", isScheduler: true },
-  { id: "agents", label: "Agents", letter: "a", icon: "agents", isScheduler: true },
-  { id: "deployments", label: "Deployments", letter: "d", icon: "deployments", isScheduler: true },
-  { id: "events", label: "Events", letter: "e", icon: "events", isScheduler: true },
+  { id: "workers", label: "Workers", letter: "w", icon: "workers", needsScheduler: true },
+  { id: "agents", label: "Agents", letter: "a", icon: "agents", needsScheduler: true },
+  {
+    id: "deployments",
+    label: "Deployments",
+    letter: "d",
+    icon: "deployments",
+    needsScheduler: true,
+  },
+  { id: "events", label: "Events", letter: "e", icon: "events", needsScheduler: true },
   { id: "locks", label: "Locks", letter: "o", icon: "locks" },
   { id: "leases", label: "Leases", letter: "l", icon: "leases" },
 ];

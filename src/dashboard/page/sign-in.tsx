@@ -5,7 +5,7 @@ import { useState } from "preact/hooks";
 import type { SessionView } from "../api.ts";
 import { RequestFailure, request, session } from "./lib/request.ts";
 import { userKey } from "./lib/use-rights.ts";
-import { Mark } from "./parts/mark.tsx";
+import { Logo } from "./parts/mark.tsx";
 import { FailureNotice } from "./parts/notice.tsx";
 
 export function SignIn() {
@@ -30,7 +30,7 @@ export function SignIn() {
     <main class="sign-in">
       <form onSubmit={signIn}>
         <h1>
-          <Mark /> Portal
+          <Logo /> Portal
         </h1>
         <p class="lead">Sign in with a user account of this cluster.</p>
         <FailureNotice failure={failure} />

@@ -8,7 +8,7 @@ import type { LevelEntry, LevelView } from "../api.ts";
 import { keyText } from "../key-text.ts";
 import { leaseText } from "./values.ts";
 
-const SLASH = 0x2f;
+const slashByte = 0x2f;
 const minBatch = 32;
 const maxBatch = 512;
 
@@ -72,9 +72,9 @@ export async function readLevel(client: Client, query: LevelQuery): Promise<Leve
  * name.
  */
 function folderOf(key: Uint8Array, prefixLength: number): Uint8Array | undefined {
-  const isNameStart = prefixLength === 0 || key[prefixLength - 1] === SLASH;
-  const start = isNameStart && key[prefixLength] === SLASH ? prefixLength + 1 : prefixLength;
-  const slash = key.indexOf(SLASH, start);
+  const isNameStart = prefixLength === 0 || key[prefixLength - 1] === slashByte;
+  const start = isNameStart && key[prefixLength] === slashByte ? prefixLength + 1 : prefixLength;
+  const slash = key.indexOf(slashByte, start);
   return slash === -1 ? undefined : key.subarray(0, slash + 1);
 }
 

@@ -12,8 +12,8 @@ const maxRestoredKeys = 10_000;
  * Limits of one restore transaction. By default, etcd allows 128 operations per transaction and 1.5
  * MiB per request.
  */
-const BATCH_KEYS = 50;
-const batchBytes = 512 * 1024;
+const maxBatchKeys = 50;
+const maxBatchBytes = 512 * 1024;
 
 export async function putKey(
   client: Client,
@@ -29,7 +29,7 @@ export async function putKey(
     .do(op.put(key, value, options))
     .otherwise(op.get(key, { keysOnly: true }))
     .commit();
-  if (!result.succeeded) throw changed(key, request.expected, result.results[0]);
+  if (!result.succeeded) throw conflictError(key, request.expected, result.results[0]);
   return { revision: result.revision, count: 1 };
 }
 
@@ -44,7 +44,7 @@ export async function deleteKey(
     .do(op.delete(key))
     .otherwise(op.get(key, { keysOnly: true }))
     .commit();
-  if (!result.succeeded) throw changed(key, expected, result.results[0]);
+  if (!result.succeeded) throw conflictError(key, expected, result.results[0]);
   return { revision: result.revision, count: 1 };
 }
 
@@ -98,7 +98,7 @@ export async function restore(
         reply.skipped++;
         continue;
       }
-      if (batch.length === BATCH_KEYS || bytes + kv.value.length > batchBytes) await flush();
+      if (batch.length === maxBatchKeys || bytes + kv.value.length > maxBatchBytes) await flush();
       batch.push(kv);
       bytes += kv.value.length;
     }
@@ -107,7 +107,7 @@ export async function restore(
   return reply;
 }
 
-function changed(key: Uint8Array, expected: number, now: KeyValue | undefined): RequestError {
+function conflictError(key: Uint8Array, expected: number, now: KeyValue | undefined): RequestError {
   const name = keyText(key);
   const what =
     now === undefined

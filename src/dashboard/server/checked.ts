@@ -3,7 +3,7 @@
 import type { z } from "zod";
 import { RequestError } from "./request-error.ts";
 
-export function checked<Schema extends z.ZodType>(
+export function parseInput<Schema extends z.ZodType>(
   schema: Schema,
   input: unknown,
 ): z.output<Schema> {

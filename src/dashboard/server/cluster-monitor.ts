@@ -7,7 +7,7 @@ import { type Reading, readMetrics, sampleBetween } from "../../base/metrics/met
 import type { Client, Member, MemberStatus } from "../../client/index.ts";
 import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
 import type { ClusterTick, ClusterView, MemberSample, MemberView } from "../api.ts";
-import { keptTicks } from "./kept-ticks.ts";
+import { historyTicks } from "./kept-ticks.ts";
 import { leaseText as idText } from "./values.ts";
 
 const intervalMs = 2_000;
@@ -17,8 +17,8 @@ const intervalMs = 2_000;
  */
 const firstIntervalMs = 400;
 const maxTicks = 300;
-const goesOnMs = 10 * 60_000;
-const patienceMs = 1_500;
+const idleTimeoutMs = 10 * 60_000;
+const pollTimeoutMs = 1_500;
 
 export interface MonitorDependencies {
   readonly client: Client;
@@ -27,7 +27,7 @@ export interface MonitorDependencies {
   readonly clock?: Clock;
 }
 
-interface Watched {
+interface MonitoredMember {
   member: Member;
   readonly client: Client;
   status?: MemberStatus | undefined;
@@ -35,7 +35,7 @@ interface Watched {
   reading?: Reading | undefined;
 }
 
-const NOTHING: MemberSample = {
+const emptySample: MemberSample = {
   reads: null,
   writes: null,
   readMs99: null,
@@ -57,10 +57,10 @@ export class ClusterMonitor {
   readonly #client: Client;
   readonly #fetchText: MonitorDependencies["fetchText"];
   readonly #clock: Clock;
-  readonly #members = new Map<string, Watched>();
+  readonly #members = new Map<string, MonitoredMember>();
   #ticks: ClusterTick[] = [];
   #token = "";
-  #lastAskedMs = 0;
+  #lastViewedMs = 0;
   #timer: Timer | undefined;
   #round: Promise<void> | undefined;
   #isClosed = false;
@@ -83,20 +83,20 @@ export class ClusterMonitor {
       this.#client.maintenance.status({ token }),
     ]);
     this.#token = token;
-    this.#lastAskedMs = this.#clock.now();
-    await this.#follow(members);
-    if (!this.#timer) await this.#look();
-    const watched = [...this.#members.values()];
+    this.#lastViewedMs = this.#clock.now();
+    await this.#syncMembers(members);
+    if (!this.#timer) await this.#poll();
+    const monitored = [...this.#members.values()];
     return {
       clusterId: idText(header.clusterId),
       revision: Math.max(
         header.revision,
-        ...watched.map(({ status }) => status?.header.revision ?? 0),
+        ...monitored.map(({ status }) => status?.header.revision ?? 0),
       ),
-      members: watched
-        .map((one) => memberView(one, watched))
+      members: monitored
+        .map((one) => memberView(one, monitored))
         .sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true })),
-      alarms: alarmsOf(watched),
+      alarms: alarmsOf(monitored),
       intervalMs,
       ticks: this.#ticks.filter((tick) => tick.at > after),
     };
@@ -110,29 +110,29 @@ export class ClusterMonitor {
     await this.view(token, after);
     const pages = [...this.#members].map(async ([id, { client }]) => {
       const url = `${metricsUrl(client.endpoints[0] ?? "")}/history`;
-      return [id, await this.#fetchText(url, 2 * patienceMs).catch(() => "")] as const;
+      return [id, await this.#fetchText(url, 2 * pollTimeoutMs).catch(() => "")] as const;
     });
-    return keptTicks(await Promise.all(pages), after);
+    return historyTicks(await Promise.all(pages), after);
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#timer?.cancel();
     await this.#round;
-    await this.#follow([]);
+    await this.#syncMembers([]);
   }
 
   /** Keeps one client for each current member, and closes the clients of removed members. */
-  async #follow(members: readonly Member[]): Promise<void> {
+  async #syncMembers(members: readonly Member[]): Promise<void> {
     const known = new Set(members.map(({ id }) => idText(id)));
     for (const member of members) {
       const id = idText(member.id);
-      const watched = this.#members.get(id);
-      if (watched && String(watched.member.clientUrls) === String(member.clientUrls)) {
-        watched.member = member;
+      const monitored = this.#members.get(id);
+      if (monitored && String(monitored.member.clientUrls) === String(member.clientUrls)) {
+        monitored.member = member;
         continue;
       }
-      await watched?.client.close();
+      await monitored?.client.close();
       // In a single-member cluster, reuse our endpoints, because the member's advertised URL may be
       // unreachable.
       const endpoints = members.length === 1 ? this.#client.endpoints : member.clientUrls;
@@ -146,20 +146,20 @@ export class ClusterMonitor {
     }
   }
 
-  #look(): Promise<void> {
+  #poll(): Promise<void> {
     // The poll is shared by all viewers, so it must not inherit the context of the request that
     // started it.
-    this.#round ??= inRootContext(() => this.#lookAtAll()).finally(() => {
+    this.#round ??= inRootContext(() => this.#pollAll()).finally(() => {
       this.#round = undefined;
-      const isWanted = this.#clock.now() - this.#lastAskedMs < goesOnMs && !this.#isClosed;
+      const isWanted = this.#clock.now() - this.#lastViewedMs < idleTimeoutMs && !this.#isClosed;
       if (!isWanted) {
         // Drop the last readings, or the next rates would be averaged over the whole idle period.
-        for (const watched of this.#members.values()) watched.reading = undefined;
+        for (const monitored of this.#members.values()) monitored.reading = undefined;
       }
       this.#timer = isWanted
         ? this.#clock.setTimer(
             this.#ticks.length < 2 ? firstIntervalMs : intervalMs,
-            () => this.#look(),
+            () => this.#poll(),
             {
               unref: true,
             },
@@ -169,37 +169,37 @@ export class ClusterMonitor {
     return this.#round;
   }
 
-  async #lookAtAll(): Promise<void> {
+  async #pollAll(): Promise<void> {
     const all = [...this.#members];
     const before = new Map(all.map(([id, { reading }]) => [id, reading]));
-    await Promise.all(all.map(([, watched]) => this.#lookAt(watched)));
+    await Promise.all(all.map(([, monitored]) => this.#pollMember(monitored)));
     const members: Record<string, MemberSample> = {};
-    const furthest = furthestOf(all.map(([, watched]) => watched));
+    const maxApplied = maxAppliedIndex(all.map(([, monitored]) => monitored));
     for (const [id, { status, reading }] of all) {
       const last = before.get(id);
       members[id] = {
-        ...NOTHING,
+        ...emptySample,
         ...(reading && sampleBetween(last, reading)),
-        ...(status && { dbBytes: status.dbSizeBytes, lag: furthest - status.raftAppliedIndex }),
+        ...(status && { dbBytes: status.dbSizeBytes, lag: maxApplied - status.raftAppliedIndex }),
       };
     }
     this.#ticks.push({ at: this.#clock.wallNow(), members });
     if (this.#ticks.length > maxTicks) this.#ticks = this.#ticks.slice(-maxTicks);
   }
 
-  async #lookAt(watched: Watched): Promise<void> {
-    const options = { token: this.#token, timeoutMs: patienceMs };
-    const pages = watched.client.endpoints.map(metricsUrl);
+  async #pollMember(monitored: MonitoredMember): Promise<void> {
+    const options = { token: this.#token, timeoutMs: pollTimeoutMs };
+    const pages = monitored.client.endpoints.map(metricsUrl);
     const [status, metrics] = await Promise.allSettled([
-      watched.client.maintenance.status(options),
+      monitored.client.maintenance.status(options),
       pages[0] === undefined
         ? Promise.reject(new Error("the member has no client URL"))
-        : this.#fetchText(pages[0], patienceMs),
+        : this.#fetchText(pages[0], pollTimeoutMs),
     ]);
-    watched.status = status.status === "fulfilled" ? status.value : undefined;
-    watched.problem =
+    monitored.status = status.status === "fulfilled" ? status.value : undefined;
+    monitored.problem =
       status.status === "fulfilled" ? undefined : String((status.reason as Error).message);
-    watched.reading =
+    monitored.reading =
       metrics.status === "fulfilled" ? readMetrics(metrics.value, this.#clock.now()) : undefined;
   }
 }
@@ -215,7 +215,7 @@ function metricsUrl(endpoint: string): string {
  * Extracts the alarms from the members' status responses. The Alarm RPC is avoided because it goes
  * through the Raft log.
  */
-function alarmsOf(all: readonly Watched[]): ClusterView["alarms"] {
+function alarmsOf(all: readonly MonitoredMember[]): ClusterView["alarms"] {
   const found = new Map<string, ClusterView["alarms"][number]>();
   for (const text of all.flatMap(({ status }) => status?.errors ?? [])) {
     const [, id, alarm] = /memberID:(\d+) alarm:(\w+)/.exec(text) ?? [];
@@ -226,12 +226,12 @@ function alarmsOf(all: readonly Watched[]): ClusterView["alarms"] {
   return [...found.values()];
 }
 
-function furthestOf(all: readonly Watched[]): number {
+function maxAppliedIndex(all: readonly MonitoredMember[]): number {
   return Math.max(0, ...all.map(({ status }) => status?.raftAppliedIndex ?? 0));
 }
 
-function memberView(watched: Watched, all: readonly Watched[]): MemberView {
-  const { member, status, problem } = watched;
+function memberView(monitored: MonitoredMember, all: readonly MonitoredMember[]): MemberView {
+  const { member, status, problem } = monitored;
   // Trust the member with the highest term about the leader, because a partitioned member may still
   // report an old one.
   const latest = all.reduce<MemberStatus | undefined>(
@@ -254,7 +254,7 @@ function memberView(watched: Watched, all: readonly Watched[]): MemberView {
         quotaBytes: status.dbQuotaBytes,
         term: status.raftTerm,
         appliedIndex: status.raftAppliedIndex,
-        lag: Math.max(0, furthestOf(all) - status.raftAppliedIndex),
+        lag: Math.max(0, maxAppliedIndex(all) - status.raftAppliedIndex),
         errors: status.errors,
       },
     }),

@@ -12,7 +12,7 @@ beforeAll(async () => {
 });
 afterAll(() => dashboard[Symbol.asyncDispose]());
 
-const get = async <Body>(url: string) => (await dashboard.ask("GET", url)).body as Body;
+const get = async <Body>(url: string) => (await dashboard.request("GET", url)).body as Body;
 
 test("lists every member with samples from its metrics", async () => {
   const { client, prefix } = dashboard;
@@ -79,7 +79,7 @@ test("finds locks and elections through their leases", async () => {
   const { leases } = await get<LeasesView>("/api/leases");
   expect(leases.find((lease) => lease.id === id)?.keys).toEqual([`${prefix}nightly/${id}`]);
 
-  const ended = await dashboard.ask("DELETE", "/api/leases", { id });
+  const ended = await dashboard.request("DELETE", "/api/leases", { id });
   expect(ended.status).toBe(200);
   await (await waiting).unlock();
   controller.abort();

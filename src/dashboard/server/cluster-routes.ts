@@ -9,7 +9,7 @@ import type {
   LeasesView,
   LocksView,
 } from "../api.ts";
-import { checked } from "./checked.ts";
+import { parseInput } from "./checked.ts";
 import { readLeases, readLocks } from "./leases.ts";
 import type { RouteContext } from "./route-context.ts";
 
@@ -20,12 +20,12 @@ const leaseBody = z.strictObject({
 
 export async function clusterRoutes(server: FastifyInstance, context: RouteContext): Promise<void> {
   server.get("/api/cluster", async (request): Promise<ClusterView> => {
-    const { after } = checked(clusterQuery, request.query);
+    const { after } = parseInput(clusterQuery, request.query);
     return context.monitor.view(await context.tokenOf(request), after);
   });
 
   server.get("/api/cluster/history", async (request): Promise<ClusterHistoryView> => {
-    const { after } = checked(clusterQuery, request.query);
+    const { after } = parseInput(clusterQuery, request.query);
     return { ticks: await context.monitor.history(await context.tokenOf(request), after) };
   });
 
@@ -35,7 +35,7 @@ export async function clusterRoutes(server: FastifyInstance, context: RouteConte
 
   /** Revokes a lease, which deletes its attached keys. */
   server.delete("/api/leases", async (request): Promise<ChangeReply> => {
-    const { id } = checked(leaseBody, request.body);
+    const { id } = parseInput(leaseBody, request.body);
     const client = await context.clientOf(request);
     const { revision } = await client.leases.revoke(BigInt.asIntN(64, BigInt(`0x${id}`)));
     return { revision, count: 1 };

@@ -4,21 +4,21 @@
 import { once } from "node:events";
 import { PassThrough } from "node:stream";
 
-const aliveMs = 15_000;
+const keepAliveMs = 15_000;
 
 export class EventStream {
   readonly body = new PassThrough({ highWaterMark: 256 * 1024 });
   /** Aborts when the client disconnects. */
   readonly closed: AbortSignal;
-  readonly #alive: NodeJS.Timeout;
+  readonly #keepAlive: NodeJS.Timeout;
 
   constructor() {
     const controller = new AbortController();
     this.closed = controller.signal;
-    this.#alive = setInterval(() => this.body.write(":\n\n"), aliveMs).unref();
+    this.#keepAlive = setInterval(() => this.body.write(":\n\n"), keepAliveMs).unref();
     this.body.on("error", () => {});
     this.body.once("close", () => {
-      clearInterval(this.#alive);
+      clearInterval(this.#keepAlive);
       controller.abort();
     });
     // Send a comment immediately so that the browser reports the connection as open.
@@ -33,7 +33,7 @@ export class EventStream {
   }
 
   end(): void {
-    clearInterval(this.#alive);
+    clearInterval(this.#keepAlive);
     this.body.end();
   }
 }

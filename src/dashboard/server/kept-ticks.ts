@@ -7,7 +7,7 @@ import type { ClusterTick, MemberSample } from "../api.ts";
  * Returns the ticks later than `after`. `pages` pairs each member's id with its /metrics/history
  * response. An invalid response counts as empty, because etcd does not have that endpoint.
  */
-export function keptTicks(
+export function historyTicks(
   pages: readonly (readonly [string, string])[],
   after: number,
 ): ClusterTick[] {

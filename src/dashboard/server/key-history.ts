@@ -7,10 +7,10 @@ import type { HistoryEntry, HistoryView } from "../api.ts";
 import { keyText } from "../key-text.ts";
 import { keyVersion } from "./values.ts";
 
-const PAGE = 20;
+const pageSize = 20;
 /** Maximum number of bytes returned for each version's value. */
-const valueBytes = 16 * 1024;
-const askAgainMs = 100;
+const maxPreviewBytes = 16 * 1024;
+const progressIntervalMs = 100;
 
 /**
  * Returns a page of versions, newest first, from revision `before` - 1 back to the key's creation.
@@ -23,7 +23,7 @@ export async function readVersions(
 ): Promise<HistoryView> {
   const entries: HistoryEntry[] = [];
   let revision = before === 0 ? 0 : before - 1;
-  while (entries.length < PAGE) {
+  while (entries.length < pageSize) {
     let kv: Awaited<ReturnType<Client["get"]>>;
     try {
       kv = await client.get(key, revision === 0 ? {} : { revision });
@@ -32,7 +32,7 @@ export async function readVersions(
       return { key: keyText(key), entries, compacted: true };
     }
     if (!kv) return { key: keyText(key), entries, compacted: false };
-    entries.push({ type: "put", ...keyVersion(kv, valueBytes) });
+    entries.push({ type: "put", ...keyVersion(kv, maxPreviewBytes) });
     if (kv.version === 1) return { key: keyText(key), entries, compacted: false };
     revision = kv.modRevision - 1;
   }
@@ -75,22 +75,22 @@ async function replay(client: Client, key: Uint8Array, options: ReplayOptions) {
   let entries: HistoryEntry[] = [];
   const watcher = client.watch(key, { startRevision, progressNotify: true, signal });
   // Keep requesting progress, because the server responds only once the watch has caught up.
-  const asking = setInterval(() => client.requestWatchProgress(), askAgainMs);
+  const progressTimer = setInterval(() => client.requestWatchProgress(), progressIntervalMs);
   try {
     for await (const batch of watcher.batches()) {
       for (const event of batch.events) {
         if (event.revision > until) return entries;
         entries.push(
           event.type === "put"
-            ? { type: "put", ...keyVersion(event.kv, valueBytes) }
+            ? { type: "put", ...keyVersion(event.kv, maxPreviewBytes) }
             : { type: "delete", modRevision: event.revision },
         );
       }
-      if (entries.length > PAGE) entries = entries.slice(-PAGE);
+      if (entries.length > pageSize) entries = entries.slice(-pageSize);
       if (batch.revision >= until) return entries;
     }
     return entries;
   } finally {
-    clearInterval(asking);
+    clearInterval(progressTimer);
   }
 }

@@ -14,7 +14,7 @@ afterAll(() => dashboard[Symbol.asyncDispose]());
 const url = (path: string, query: Record<string, string | number>) =>
   `${path}?${new URLSearchParams(Object.entries(query).map(([name, value]): [string, string] => [name, String(value)]))}`;
 const get = async <Body>(path: string, query: Record<string, string | number> = {}) => {
-  const { status, body } = await dashboard.ask("GET", url(path, query));
+  const { status, body } = await dashboard.request("GET", url(path, query));
   expect(body).toMatchObject({});
   expect(status).toBe(200);
   return body as Body;
@@ -62,7 +62,7 @@ test("lists keys level by level, with counts and pagination, for folders of any 
 
 test("changes a key only if it has the expected revision", async () => {
   const key = `${root}edit/größe`;
-  const put = (body: object) => dashboard.ask("PUT", "/api/key", { key, ...body });
+  const put = (body: object) => dashboard.request("PUT", "/api/key", { key, ...body });
   const created = await put({ expected: 0, text: '{"a":1}' });
   expect(created).toMatchObject({ status: 200, body: { count: 1 } });
   expect(await put({ expected: 0, text: "again" })).toMatchObject({
@@ -76,9 +76,9 @@ test("changes a key only if it has the expected revision", async () => {
   expect((await put({ expected, text: "late" })).status).toBe(409);
   const now = await get<KeyView>("/api/key", { key });
   expect(now.current?.value).toEqual({ bytes: 4, truncated: false, base64: "AAEC/w==" });
-  expect((await dashboard.ask("DELETE", "/api/key", { key, expected })).status).toBe(409);
+  expect((await dashboard.request("DELETE", "/api/key", { key, expected })).status).toBe(409);
   const gone = { key, expected: now.current!.modRevision };
-  expect((await dashboard.ask("DELETE", "/api/key", gone)).status).toBe(200);
+  expect((await dashboard.request("DELETE", "/api/key", gone)).status).toBe(200);
   expect((await get<KeyView>("/api/key", { key })).current).toBeUndefined();
 });
 
@@ -86,7 +86,7 @@ test("a key keeps its lease when its value is changed", async () => {
   const key = `${root}leased`;
   const lease = await client.lease(600, { keepAlive: false });
   const { revision } = await client.put(key, "1", { lease });
-  await dashboard.ask("PUT", "/api/key", { key, expected: revision, text: "2" });
+  await dashboard.request("PUT", "/api/key", { key, expected: revision, text: "2" });
   const view = await get<KeyView>("/api/key", { key });
   expect(view.current).toMatchObject({ lease: lease.id.toString(16), value: { text: "2" } });
   expect(view.leaseTtlSeconds).toBeGreaterThan(500);
@@ -97,7 +97,9 @@ test("shows a key's history and restores deleted keys", async () => {
   const key = `${root}past/key`;
   for (const value of ["first", "second"]) await client.put(key, value);
   await client.put(`${root}past/other`, "x");
-  const { status, body } = await dashboard.ask("DELETE", "/api/key", { prefix: `${root}past/` });
+  const { status, body } = await dashboard.request("DELETE", "/api/key", {
+    prefix: `${root}past/`,
+  });
   expect([status, body]).toMatchObject([200, { count: 2 }]);
   const { revision } = body as { revision: number };
   const gone = await get<HistoryView>("/api/history", { key });
@@ -110,7 +112,7 @@ test("shows a key's history and restores deleted keys", async () => {
   ]);
 
   await client.put(`${root}past/other`, "newer");
-  const restored = await dashboard.ask("POST", "/api/restore", {
+  const restored = await dashboard.request("POST", "/api/restore", {
     prefix: `${root}past/`,
     revision,
   });
@@ -146,8 +148,8 @@ test("streams changes as they happen", async () => {
 });
 
 test("rejects invalid requests with an explanation", async () => {
-  const ask = async (...request: Parameters<TestDashboard["ask"]>) => {
-    const { status, body } = await dashboard.ask(...request);
+  const ask = async (...request: Parameters<TestDashboard["request"]>) => {
+    const { status, body } = await dashboard.request(...request);
     return [status, (body as { message: string }).message];
   };
   expect(await ask("GET", "/api/key?key=")).toEqual([400, "The key is empty."]);
@@ -167,7 +169,7 @@ test("rejects invalid requests with an explanation", async () => {
 
 test("rejects requests with an unknown Host header, however the path is encoded", async () => {
   const ask = async (url: string, headers = {}) =>
-    (await dashboard.ask("GET", url, undefined, { host: "evil.example", ...headers })).status;
+    (await dashboard.request("GET", url, undefined, { host: "evil.example", ...headers })).status;
   expect(await ask("/api/keys")).toBe(421);
   expect(await ask("/%61pi/keys")).toBe(421);
   expect(await ask("/api/keys", { cookie: "portal-session=made-up" })).toBe(421);
@@ -176,6 +178,6 @@ test("rejects requests with an unknown Host header, however the path is encoded"
 
 test("does not open a watch for a HEAD request", async () => {
   for (const path of ["/api/watch", "/manage/watch"]) {
-    expect((await dashboard.ask("HEAD", path)).status).toBe(404);
+    expect((await dashboard.request("HEAD", path)).status).toBe(404);
   }
 });

@@ -16,7 +16,7 @@ import type {
 import { keyText } from "../key-text.ts";
 import { readLevel } from "./browse-keys.ts";
 import { deleteKey, deletePrefix, putKey, restore } from "./change-keys.ts";
-import { checked } from "./checked.ts";
+import { parseInput } from "./checked.ts";
 import { EventStream } from "./event-stream.ts";
 import { readEarlier, readVersions } from "./key-history.ts";
 import { RequestError } from "./request-error.ts";
@@ -26,7 +26,7 @@ import { watchKeys } from "./watch-keys.ts";
 
 const maxBodyBytes = 3 * 1024 * 1024;
 const maxStreams = 200;
-const historyMs = 10_000;
+const historyTimeoutMs = 10_000;
 
 const key = z.string().max(64 * 1024);
 const revision = z.coerce.number().int().min(0);
@@ -62,7 +62,7 @@ const restoreBody = z.union([
 
 export async function keyRoutes(server: FastifyInstance, context: RouteContext): Promise<void> {
   server.get("/api/keys", async (request): Promise<LevelView> => {
-    const { prefix, from, limit } = checked(levelQuery, request.query);
+    const { prefix, from, limit } = parseInput(levelQuery, request.query);
     const client = await context.clientOf(request);
     const start = keyOf(prefix, true);
     return readLevel(client, { prefix: start, from: from ? keyOf(from) : start, limit });
@@ -71,35 +71,35 @@ export async function keyRoutes(server: FastifyInstance, context: RouteContext):
   server.get("/api/key", (request) => readKey(request, context));
 
   server.put("/api/key", { bodyLimit: maxBodyBytes }, async (request): Promise<ChangeReply> => {
-    const body = checked(putBody, request.body);
+    const body = parseInput(putBody, request.body);
     return putKey(await context.clientOf(request), keyOf(body.key), body);
   });
 
   server.delete("/api/key", async (request): Promise<ChangeReply> => {
-    const body = checked(deleteBody, request.body);
+    const body = parseInput(deleteBody, request.body);
     const client = await context.clientOf(request);
     if ("prefix" in body) return deletePrefix(client, keyOf(body.prefix));
     return deleteKey(client, keyOf(body.key), body.expected);
   });
 
   server.post("/api/restore", async (request): Promise<RestoreReply> => {
-    const body = checked(restoreBody, request.body);
+    const body = parseInput(restoreBody, request.body);
     const keys = "key" in body ? keyOf(body.key) : { prefix: keyOf(body.prefix) };
     return restore(await context.clientOf(request), keys, body.revision);
   });
 
   server.get("/api/history", async (request): Promise<HistoryView> => {
-    const { key, before, earlier } = checked(historyQuery, request.query);
+    const { key, before, earlier } = parseInput(historyQuery, request.query);
     const client = await context.clientOf(request);
     if (!earlier) return readVersions(client, keyOf(key), before);
-    return readEarlier(client, keyOf(key), before, AbortSignal.timeout(historyMs));
+    return readEarlier(client, keyOf(key), before, AbortSignal.timeout(historyTimeoutMs));
   });
 
   watchRoute(server, context);
 }
 
 async function readKey(request: FastifyRequest, context: RouteContext): Promise<KeyView> {
-  const query = checked(keyQuery, request.query);
+  const query = parseInput(keyQuery, request.query);
   const client = await context.clientOf(request);
   const wanted = keyOf(query.key);
   const { kvs, revision } = await client.getAll(
@@ -129,7 +129,7 @@ function watchRoute(server: FastifyInstance, context: RouteContext): void {
   });
   // A HEAD request would open a stream that is never read or closed.
   server.get("/api/watch", { exposeHeadRoute: false }, async (request, reply) => {
-    const query = checked(watchQuery, request.query);
+    const query = parseInput(watchQuery, request.query);
     if (open.size >= maxStreams) {
       throw new RequestError(503, {
         code: "too-many",

@@ -9,18 +9,18 @@ import { keyText } from "../key-text.ts";
 import { leaseText, valueView } from "./values.ts";
 
 const maxLeases = 2_000;
-const KEYS_SHOWN = 100;
-const AT_A_TIME = 32;
-const valueBytes = 256;
+const maxKeysPerLease = 100;
+const maxConcurrency = 32;
+const maxPreviewBytes = 256;
 
 export async function readLeases(client: Client): Promise<LeasesView> {
-  const { leases, count } = await lookAtLeases(client);
+  const { leases, count } = await inspectLeases(client);
   const views = leases.map(
     (lease): LeaseView => ({
       id: leaseText(lease.id),
       ttlSeconds: lease.ttlMs / 1000,
       grantedTtlSeconds: lease.grantedTtlMs / 1000,
-      keys: lease.keys.slice(0, KEYS_SHOWN).map(keyText),
+      keys: lease.keys.slice(0, maxKeysPerLease).map(keyText),
       keyCount: lease.keys.length,
     }),
   );
@@ -28,14 +28,14 @@ export async function readLeases(client: Client): Promise<LeasesView> {
 }
 
 export async function readLocks(client: Client): Promise<LocksView> {
-  const { leases, count } = await lookAtLeases(client);
-  const places = leases.flatMap((lease) =>
-    lease.keys.flatMap((key) => (isPlace(key, lease.id) ? [{ key, lease }] : [])),
+  const { leases, count } = await inspectLeases(client);
+  const lockKeys = leases.flatMap((lease) =>
+    lease.keys.flatMap((key) => (isLockKey(key, lease.id) ? [{ key, lease }] : [])),
   );
-  const contenders = await inParallel(places, async ({ key, lease }) => {
+  const contenders = await inParallel(lockKeys, async ({ key, lease }) => {
     const kv = await client.get(key);
     if (!kv) return undefined;
-    const value = valueView(kv.value, valueBytes);
+    const value = valueView(kv.value, maxPreviewBytes);
     return {
       key: keyText(key),
       lease: leaseText(lease.id),
@@ -67,7 +67,7 @@ function lockViews(contenders: readonly (Contender | undefined)[]): LockView[] {
     });
 }
 
-function isPlace(key: Uint8Array, lease: bigint): boolean {
+function isLockKey(key: Uint8Array, lease: bigint): boolean {
   const suffix = `/${leaseText(lease)}`;
   return (
     key.length > suffix.length &&
@@ -75,7 +75,7 @@ function isPlace(key: Uint8Array, lease: bigint): boolean {
   );
 }
 
-async function lookAtLeases(client: Client) {
+async function inspectLeases(client: Client) {
   const { ids } = await client.leases.list();
   const found = await inParallel(ids.slice(0, maxLeases), (id) => timeToLive(client, id));
   // A lease that expired after it was listed reports a negative TTL.
@@ -98,8 +98,8 @@ async function inParallel<Item, Result>(
   work: (item: Item) => Promise<Result>,
 ): Promise<Result[]> {
   const results: Result[] = [];
-  for (let index = 0; index < items.length; index += AT_A_TIME) {
-    results.push(...(await Promise.all(items.slice(index, index + AT_A_TIME).map(work))));
+  for (let index = 0; index < items.length; index += maxConcurrency) {
+    results.push(...(await Promise.all(items.slice(index, index + maxConcurrency).map(work))));
   }
   return results;
 }

@@ -9,28 +9,28 @@ export interface PageFile {
   readonly body: Buffer;
   /** The gzip-compressed body, if the build produced one. */
   readonly compressed: Buffer | undefined;
-  readonly isFixed: boolean;
+  readonly isImmutable: boolean;
 }
 
-const TYPES: Readonly<Record<string, string>> = {
+const contentTypes: Readonly<Record<string, string>> = {
   html: "text/html; charset=utf-8",
   js: "text/javascript; charset=utf-8",
   css: "text/css; charset=utf-8",
   svg: "image/svg+xml",
 };
-const FOLDER = "dist/dashboard";
+const pageDirectory = "dist/dashboard";
 
 /** Returns the files by name. The map is empty if the page has not been built. */
 export function readPageFiles(): Map<string, PageFile> {
   const files = new Map<string, PageFile>();
-  const names = installation.list(FOLDER);
+  const names = installation.list(pageDirectory);
   for (const name of names) {
-    const type = TYPES[name.split(".").at(-1) ?? ""];
+    const type = contentTypes[name.split(".").at(-1) ?? ""];
     if (type === undefined) continue;
-    const path = `${FOLDER}/${name}`;
+    const path = `${pageDirectory}/${name}`;
     const compressed = names.includes(`${name}.gz`) ? installation.read(`${path}.gz`) : undefined;
     const body = installation.read(path);
-    files.set(name, { name, type, body, compressed, isFixed: /-[A-Z0-9]{8}\./.test(name) });
+    files.set(name, { name, type, body, compressed, isImmutable: /-[A-Z0-9]{8}\./.test(name) });
   }
   return files;
 }

@@ -44,7 +44,7 @@ export interface DashboardOptions {
   readonly log?: Logger;
 }
 
-const HEADERS = {
+const securityHeaders = {
   "content-security-policy":
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; " +
     "base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
@@ -80,8 +80,8 @@ export async function dashboardPlugin(
   };
   server.addHook("onClose", () => monitor.close());
   server.addHook("onRequest", async (request, reply) => {
-    reply.headers(HEADERS);
-    await refuse(request, hostGuard);
+    reply.headers(securityHeaders);
+    await checkOriginAndHost(request, hostGuard);
   });
   server.setErrorHandler((error, request, reply) => {
     const { status, reply: body } = toRequestError(error);
@@ -97,7 +97,7 @@ export async function dashboardPlugin(
   await server.register(keyRoutes, context);
 }
 
-async function refuse(request: FastifyRequest, hostGuard: HostGuard): Promise<void> {
+async function checkOriginAndHost(request: FastifyRequest, hostGuard: HostGuard): Promise<void> {
   // Check the matched route instead of the raw URL, because a path can be encoded in many ways.
   const { url = "" } = request.routeOptions;
   // Any Host header is accepted for static files, which contain no data, and for sign-in, which

@@ -17,7 +17,7 @@ export class RequestError extends Error {
   }
 }
 
-const SIGNED_OUT: ReadonlySet<ErrorReason> = new Set<ErrorReason>([
+const signedOutReasons: ReadonlySet<ErrorReason> = new Set<ErrorReason>([
   "userEmpty",
   "invalidAuthToken",
   "authOldRevision",
@@ -30,7 +30,7 @@ const SIGNED_OUT: ReadonlySet<ErrorReason> = new Set<ErrorReason>([
  */
 export function toRequestError(error: unknown): RequestError {
   if (error instanceof RequestError) return error;
-  if (error instanceof PortalError) return ofStore(error);
+  if (error instanceof PortalError) return fromStoreError(error);
   const { statusCode, message } = error as { statusCode?: number; message?: string };
   if (statusCode !== undefined && statusCode < 500) {
     return new RequestError(statusCode, { code: "invalid", message: message ?? "Bad request." });
@@ -42,9 +42,9 @@ export function toRequestError(error: unknown): RequestError {
   });
 }
 
-function ofStore(error: PortalError): RequestError {
+function fromStoreError(error: PortalError): RequestError {
   const { reason, code } = error;
-  if (SIGNED_OUT.has(reason)) {
+  if (signedOutReasons.has(reason)) {
     return new RequestError(401, {
       code: "signed-out",
       message: "You are not signed in, or your session has expired.",
@@ -78,10 +78,10 @@ function ofStore(error: PortalError): RequestError {
     });
   }
   const status = code === Status.NOT_FOUND ? 404 : code === Status.INTERNAL ? 500 : 400;
-  return new RequestError(status, { code: reason, message: sentence(error.message) });
+  return new RequestError(status, { code: reason, message: storeErrorMessage(error.message) });
 }
 
-function sentence(text: string): string {
+function storeErrorMessage(text: string): string {
   const bare = text.replace(/^(?:etcdserver|portal|auth): (?:mvcc: )?/, "");
   return `The store returned an error: ${bare}.`;
 }

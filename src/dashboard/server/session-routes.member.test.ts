@@ -8,7 +8,7 @@ test.skipIf(isStoreShared)(
     await using dashboard = await startTestDashboard();
     const { client } = dashboard;
     const session = async (headers = {}) =>
-      (await dashboard.ask("GET", "/api/session", undefined, headers)).body;
+      (await dashboard.request("GET", "/api/session", undefined, headers)).body;
     expect(await session()).toMatchObject({ state: "off" });
     await client.put("public/a", "1");
     await client.put("private/a", "1");
@@ -21,18 +21,21 @@ test.skipIf(isStoreShared)(
     await client.auth.enable();
 
     expect(await session()).toMatchObject({ state: "signed-out" });
-    expect(await dashboard.ask("GET", "/api/cluster")).toMatchObject({ status: 401 });
+    expect(await dashboard.request("GET", "/api/cluster")).toMatchObject({ status: 401 });
     const wrong = { name: "eve", password: "no" };
-    expect(await dashboard.ask("POST", "/api/session", wrong)).toMatchObject({
+    expect(await dashboard.request("POST", "/api/session", wrong)).toMatchObject({
       status: 401,
       body: { code: "wrong-password" },
     });
-    const signedIn = await dashboard.ask("POST", "/api/session", { name: "eve", password: "evil" });
+    const signedIn = await dashboard.request("POST", "/api/session", {
+      name: "eve",
+      password: "evil",
+    });
     const cookie = String(signedIn.headers["set-cookie"]);
     expect(cookie).toMatch(/^portal-session=.+; Path=\/; HttpOnly; SameSite=Strict$/);
     const headers = { cookie: cookie.split(";")[0]! };
     expect(await session(headers)).toMatchObject({ state: "signed-in" });
-    const ask = (url: string) => dashboard.ask("GET", url, undefined, headers);
+    const ask = (url: string) => dashboard.request("GET", url, undefined, headers);
     expect(await ask("/api/keys?prefix=public/")).toMatchObject({
       status: 200,
       body: { count: 1 },
@@ -44,8 +47,8 @@ test.skipIf(isStoreShared)(
     });
     expect(await ask("/api/own-prefixes?name=root")).toMatchObject({ status: 403 });
     const put = { key: "public/a", expected: 0, text: "x" };
-    expect((await dashboard.ask("PUT", "/api/key", put, headers)).status).toBe(403);
-    const out = await dashboard.ask("DELETE", "/api/session", undefined, headers);
+    expect((await dashboard.request("PUT", "/api/key", put, headers)).status).toBe(403);
+    const out = await dashboard.request("DELETE", "/api/session", undefined, headers);
     expect(out.headers["set-cookie"]).toMatch(/Max-Age=0/);
   },
 );

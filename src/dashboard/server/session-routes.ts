@@ -5,7 +5,7 @@ import { z } from "zod";
 import { hasReason } from "../../client/index.ts";
 import { sessionCookie } from "../../scheduler/transfer/session.ts";
 import type { OwnPrefixesView, SessionView, SignInRequest } from "../api.ts";
-import { checked } from "./checked.ts";
+import { parseInput } from "./checked.ts";
 import { readOwnPrefixes } from "./own-prefixes.ts";
 import { RequestError, toRequestError } from "./request-error.ts";
 import type { RouteContext } from "./route-context.ts";
@@ -21,15 +21,15 @@ export async function sessionRoutes(server: FastifyInstance, context: RouteConte
   const { client, tokens, hasScheduler, tool } = context;
 
   server.get("/api/session", async (request): Promise<SessionView> => {
-    if (await mayRead("")) return { state: "off", hasScheduler, tool };
+    if (await isTokenAccepted("")) return { state: "off", hasScheduler, tool };
     const token = await context.tokenOf(request);
-    const isSignedIn = token !== "" && (await mayRead(token));
+    const isSignedIn = token !== "" && (await isTokenAccepted(token));
     if (isSignedIn) return { state: "signed-in", hasScheduler, tool };
     return { state: "signed-out", hasScheduler };
   });
 
   server.post("/api/session", { bodyLimit: 8192 }, async (request, reply): Promise<SessionView> => {
-    const { name, password } = checked(signInSchema, request.body);
+    const { name, password } = parseInput(signInSchema, request.body);
     const token = await tokens.signIn(request.ip, name, password);
     reply.header("set-cookie", sessionCookie(token, request.protocol === "https"));
     return { state: token === "" ? "off" : "signed-in", hasScheduler, tool };
@@ -41,12 +41,12 @@ export async function sessionRoutes(server: FastifyInstance, context: RouteConte
   });
 
   server.get("/api/own-prefixes", async (request): Promise<OwnPrefixesView> => {
-    const { name } = checked(nameSchema, request.query);
+    const { name } = parseInput(nameSchema, request.query);
     return readOwnPrefixes(await context.clientOf(request), name);
   });
 
   /** Returns whether the store accepts the token, regardless of the permissions that it grants. */
-  async function mayRead(token: string): Promise<boolean> {
+  async function isTokenAccepted(token: string): Promise<boolean> {
     try {
       // A serializable read also works without a leader, which is when the dashboard is needed
       // most.

@@ -10,7 +10,7 @@ import { RequestError } from "./request-error.ts";
 export const maxValueBytes = 1024 * 1024;
 
 /** Matches any control character except tab, CR and LF. */
-const CONTROL = /[^\P{Cc}\t\r\n]/u;
+const controlCharacter = /[^\P{Cc}\t\r\n]/u;
 
 export function valueView(value: Uint8Array, maxBytes = maxValueBytes): ValueView {
   const truncated = value.length > maxBytes;
@@ -22,7 +22,7 @@ export function valueView(value: Uint8Array, maxBytes = maxValueBytes): ValueVie
     const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
     const text = decoder.decode(shown, { stream: truncated });
     // Treat a value with NUL or other control characters as binary.
-    if (!CONTROL.test(text)) return { ...facts, text };
+    if (!controlCharacter.test(text)) return { ...facts, text };
   } catch {
     // The value is not valid UTF-8, so fall back to base64.
   }

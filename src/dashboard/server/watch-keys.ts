@@ -8,7 +8,7 @@ import type { EventStream } from "./event-stream.ts";
 import { toRequestError } from "./request-error.ts";
 import { valueView } from "./values.ts";
 
-const valueBytes = 512;
+const maxPreviewBytes = 512;
 /** Maximum number of changes in one event. A larger batch is split. */
 const maxChanges = 500;
 
@@ -50,6 +50,6 @@ function watchedChange({ type, kv, revision }: WatchEvent): WatchedChange {
     key: keyText(kv.key),
     modRevision: revision,
     version: kv.version,
-    ...(type === "put" && { value: valueView(kv.value, valueBytes) }),
+    ...(type === "put" && { value: valueView(kv.value, maxPreviewBytes) }),
   };
 }

@@ -23,7 +23,7 @@ export interface TestDashboard extends AsyncDisposable {
   /** A key prefix that is unique to this dashboard. It ends in "/". */
   readonly prefix: string;
   /** Injects a request without using the network, and resolves to the response. */
-  ask(
+  request(
     method: "HEAD" | "GET" | "PUT" | "POST" | "DELETE",
     url: string,
     body?: object,
@@ -46,7 +46,7 @@ export async function startTestDashboard(): Promise<TestDashboard> {
   return {
     client,
     prefix: `test-${randomBytes(6).toString("hex")}/`,
-    async ask(method, url, body, headers = {}) {
+    async request(method, url, body, headers = {}) {
       const options: InjectOptions = { method, url, headers: { host: "127.0.0.1", ...headers } };
       const reply = await server.inject({ ...options, ...(body && { payload: body }) });
       const isJson =

@@ -6,9 +6,9 @@ import type { AgentView, DrainRequest } from "../../../scheduler/transfer/api.ts
 import { formatAgo, formatBytes, formatDuration, formatNumberOf } from "../lib/format.ts";
 import { request } from "../lib/request.ts";
 import { linkTo } from "../lib/route.ts";
-import { attempt, tellWithUndo } from "../lib/toasts.ts";
+import { attempt, showUndoToast } from "../lib/toasts.ts";
 import { useNow } from "../lib/use-now.ts";
-import { useRights } from "../lib/use-rights.ts";
+import { usePermissions } from "../lib/use-rights.ts";
 import { Confirm } from "../parts/confirm.tsx";
 import { Empty } from "../parts/empty.tsx";
 import { Header } from "../parts/header.tsx";
@@ -20,12 +20,12 @@ import { useScheduler } from "../scheduler/live-scheduler.ts";
 import { agentTone } from "../scheduler/phases.ts";
 import { SchedulerNotice } from "../scheduler/scheduler-notice.tsx";
 import { UsagePlots } from "../scheduler/usage-plots.tsx";
-import { Labels, Used, whyLost } from "./agents-page.tsx";
+import { Labels, lostAgentMessage, UsageMeter } from "./agents-page.tsx";
 
 export function AgentPage({ name }: { readonly name: string }) {
   const { state, line } = useScheduler();
   const agent = state?.agents.get(name);
-  const mayDrain = useRights().mayWrite(`scheduler/drains/${name}`);
+  const mayDrain = usePermissions().mayWrite(`scheduler/drains/${name}`);
   useNow();
   if (!agent) {
     return (
@@ -64,7 +64,7 @@ export function AgentPage({ name }: { readonly name: string }) {
       )}
       {agent.state === "lost" && (
         <Notice tone="bad">
-          <Sentence text={whyLost(agent)} />
+          <Sentence text={lostAgentMessage(agent)} />
         </Notice>
       )}
       <Machine agent={agent} />
@@ -84,15 +84,15 @@ function Machine({ agent }: { readonly agent: AgentView }) {
   const { cpus, memoryBytes, diskBytes, load, startedAt } = agent;
   if (cpus === undefined) return null;
   const facts = [
-    ["CPU", <Used used={agent.cpuUsed} of={1} />, formatNumberOf(cpus, "core")],
+    ["CPU", <UsageMeter used={agent.cpuUsed} of={1} />, formatNumberOf(cpus, "core")],
     [
       "Memory",
-      <Used used={agent.memoryUsedBytes} of={memoryBytes} />,
+      <UsageMeter used={agent.memoryUsedBytes} of={memoryBytes} />,
       `of ${formatBytes(memoryBytes ?? 0)}`,
     ],
     [
       "Disk",
-      <Used used={agent.diskUsedBytes} of={diskBytes} />,
+      <UsageMeter used={agent.diskUsedBytes} of={diskBytes} />,
       `of ${formatBytes(diskBytes ?? 0)}`,
     ],
     ["Load", load?.map((value) => value.toFixed(2)).join("  "), "1, 5, 15 minutes"],
@@ -117,7 +117,7 @@ function Machine({ agent }: { readonly agent: AgentView }) {
 }
 
 function DrainButton({ agent }: { readonly agent: AgentView }) {
-  const [isAsking, setAsking] = useState(false);
+  const [isConfirming, setConfirming] = useState(false);
   const { name, instances } = agent;
   const drain = (body: DrainRequest, done: string) =>
     attempt(async () => {
@@ -125,7 +125,7 @@ function DrainButton({ agent }: { readonly agent: AgentView }) {
       await request("POST", address, body);
       const back = { off: !body.off, reason: agent.drain?.reason };
       const undone = body.off ? `Draining ${name} again` : `${name} accepts instances again`;
-      tellWithUndo(done, undone, () => request("POST", address, back), address);
+      showUndoToast(done, undone, () => request("POST", address, back), address);
     });
   if (agent.drain) {
     return (
@@ -140,15 +140,15 @@ function DrainButton({ agent }: { readonly agent: AgentView }) {
   }
   return (
     <>
-      <button type="button" onClick={() => setAsking(true)}>
+      <button type="button" onClick={() => setConfirming(true)}>
         Drain
       </button>
-      {isAsking && (
+      {isConfirming && (
         <Confirm
           title={`Drain ${name}?`}
           action="Drain"
           onConfirm={() => drain({ reason: "requested from the dashboard" }, `Draining ${name}`)}
-          onClose={() => setAsking(false)}
+          onClose={() => setConfirming(false)}
         >
           <p>
             {formatNumberOf(instances.length, "instance")} will move to other agents. This agent

@@ -80,31 +80,31 @@ function AgentRow({ agent }: { readonly agent: AgentView }) {
           {instances.length}
         </td>
         <td data-label="CPU">
-          <Used used={agent.cpuUsed} of={1} />
+          <UsageMeter used={agent.cpuUsed} of={1} />
         </td>
         <td data-label="Memory">
-          <Used used={agent.memoryUsedBytes} of={agent.memoryBytes} />
+          <UsageMeter used={agent.memoryUsedBytes} of={agent.memoryBytes} />
         </td>
         <td data-label="Disk">
-          <Used used={agent.diskUsedBytes} of={agent.diskBytes} />
+          <UsageMeter used={agent.diskUsedBytes} of={agent.diskBytes} />
         </td>
         <td data-label="Labels" class={Object.keys(labels).length > 0 ? "wide" : "aside"}>
           <Labels labels={labels} />
         </td>
       </tr>
-      {state === "lost" && <ReasonRow columns={7} reasons={[whyLost(agent)]} />}
+      {state === "lost" && <ReasonRow columns={7} reasons={[lostAgentMessage(agent)]} />}
     </>
   );
 }
 
-export function whyLost({ advice }: AgentView): string {
+export function lostAgentMessage({ advice }: AgentView): string {
   return (
     advice ??
     "This agent has stopped reporting. Its instances will move to other agents when its lease expires."
   );
 }
 
-export function Used(props: {
+export function UsageMeter(props: {
   readonly used: number | undefined;
   readonly of: number | undefined;
 }) {

@@ -2,7 +2,7 @@
 
 import type { ClusterView } from "../../api.ts";
 import { formatCount, formatNumberOf } from "../lib/format.ts";
-import { type Growing, useResource } from "../lib/use-resource.ts";
+import { type Incremental, useResource } from "../lib/use-resource.ts";
 import { Header } from "../parts/header.tsx";
 import { Loading } from "../parts/loading.tsx";
 import { FailureNotice, Notice } from "../parts/notice.tsx";
@@ -14,13 +14,13 @@ import { MemberTable } from "./member-table.tsx";
 const intervalMs = 2_000;
 const maxTicks = 300;
 
-const growing: Growing<ClusterView> = {
-  addressAfter: ({ ticks }) => `/api/cluster?after=${ticks.at(-1)?.at ?? 0}`,
-  add: ({ ticks }, news) => ({ ...news, ticks: [...ticks, ...news.ticks].slice(-maxTicks) }),
+const incremental: Incremental<ClusterView> = {
+  urlAfter: ({ ticks }) => `/api/cluster?after=${ticks.at(-1)?.at ?? 0}`,
+  add: ({ ticks }, update) => ({ ...update, ticks: [...ticks, ...update.ticks].slice(-maxTicks) }),
 };
 
 export function ClusterPage() {
-  const { value: view, failure } = useResource("/api/cluster", intervalMs, growing);
+  const { value: view, failure } = useResource("/api/cluster", intervalMs, incremental);
   if (!view) {
     return (
       <>
@@ -37,7 +37,7 @@ export function ClusterPage() {
         title="Cluster"
         lead={
           <>
-            <Pill tone={health.tone}>{health.word}</Pill>{" "}
+            <Pill tone={health.tone}>{health.label}</Pill>{" "}
             {formatNumberOf(view.members.length, "member")}
             {leader && <>, leader {leader.name || leader.id}</>} · revision{" "}
             <span class="number">{formatCount(view.revision)}</span>

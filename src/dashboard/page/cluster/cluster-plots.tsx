@@ -8,10 +8,10 @@ import {
   formatBytes,
   formatCount,
   formatMs,
+  formatPercent,
   formatRate,
-  formatShare,
 } from "../lib/format.ts";
-import { type Growing, useResource } from "../lib/use-resource.ts";
+import { type Incremental, useResource } from "../lib/use-resource.ts";
 import { Choice } from "../parts/choice.tsx";
 import { Plot, type PlotLine } from "../parts/plot.tsx";
 import { plottedTicks } from "./plotted-ticks.ts";
@@ -23,29 +23,29 @@ interface ClusterPlotsProps {
 
 type Field = keyof MemberSample;
 
-const SPANS = { live: "10 minutes", hour: "Hour", day: "Day" } as const;
+const spanLabels = { live: "10 minutes", hour: "Hour", day: "Day" } as const;
 const spansMs = { live: 600_000, hour: 3_600_000, day: 86_400_000 } as const;
 const maxMinutes = 24 * 60;
-const NONE: readonly ClusterTick[] = [];
+const noTicks: readonly ClusterTick[] = [];
 
 /**
  * Refetches the last few minutes each time, because some members may not have recorded them yet.
  */
-const growing: Growing<ClusterHistoryView> = {
-  addressAfter: ({ ticks }) => `/api/cluster/history?after=${ticks.at(-5)?.at ?? 0}`,
-  add: (known, news) => {
+const incremental: Incremental<ClusterHistoryView> = {
+  urlAfter: ({ ticks }) => `/api/cluster/history?after=${ticks.at(-5)?.at ?? 0}`,
+  add: (known, update) => {
     const older = known.ticks.filter(
-      ({ at }) => at < (news.ticks[0]?.at ?? Number.POSITIVE_INFINITY),
+      ({ at }) => at < (update.ticks[0]?.at ?? Number.POSITIVE_INFINITY),
     );
-    return { ticks: [...older, ...news.ticks].slice(-maxMinutes) };
+    return { ticks: [...older, ...update.ticks].slice(-maxMinutes) };
   },
 };
 
 export function ClusterPlots({ ticks: newest, members }: ClusterPlotsProps) {
-  const [span, setSpan] = useState<keyof typeof SPANS>("live");
-  const kept = useResource("/api/cluster/history", 60_000, growing).value?.ticks ?? NONE;
-  const live = span === "live" ? newest : NONE;
-  const ticks = useMemo(() => plottedTicks(live, kept, spansMs[span]), [live, kept, span]);
+  const [span, setSpan] = useState<keyof typeof spanLabels>("live");
+  const history = useResource("/api/cluster/history", 60_000, incremental).value?.ticks ?? noTicks;
+  const live = span === "live" ? newest : noTicks;
+  const ticks = useMemo(() => plottedTicks(live, history, spansMs[span]), [live, history, span]);
   const times = useMemo(() => ticks.map(({ at }) => at), [ticks]);
   // `members` is a new array on every poll. Memoizing on the ids and names avoids rebuilding the
   // plots.
@@ -55,8 +55,8 @@ export function ClusterPlots({ ticks: newest, members }: ClusterPlotsProps) {
     <section aria-label="Activity">
       <header class="section-head">
         <h2>Activity</h2>
-        {kept.length > 0 && (
-          <Choice label="Time range" options={SPANS} value={span} onChange={setSpan} />
+        {history.length > 0 && (
+          <Choice label="Time range" options={spanLabels} value={span} onChange={setSpan} />
         )}
       </header>
       <div class="plots">
@@ -87,14 +87,17 @@ function plotsOf(ticks: readonly ClusterTick[], names: string, isLive: boolean) 
       label: members.length === 1 ? "" : name,
       values: ticks.map((tick) => tick.members[id]?.[field] ?? null),
     }));
-  const together = (label: string, field: Field, combine = sum): PlotLine => ({
+  const aggregate = (label: string, field: Field, combine = sum): PlotLine => ({
     label,
     values: ticks.map((tick) => combine(Object.values(tick.members).map((one) => one[field]))),
   });
-  const latency = [together("median", "writeMs50", worst), together("p99", "writeMs99", worst)];
-  const traffic = [together("in", "receivedBytes"), together("out", "sentBytes")];
+  const latency = [
+    aggregate("median", "writeMs50", maximum),
+    aggregate("p99", "writeMs99", maximum),
+  ];
+  const traffic = [aggregate("in", "receivedBytes"), aggregate("out", "sentBytes")];
   return [
-    ["Requests", [together("reads", "reads"), together("writes", "writes")], formatRate, 10],
+    ["Requests", [aggregate("reads", "reads"), aggregate("writes", "writes")], formatRate, 10],
     ["Write latency", latency, formatMs, 2],
     ["Disk sync, p99", eachMember("fsyncMs99"), formatMs, 2],
     // Lag is computed by polling all members at once, so the members' own history does not include
@@ -102,9 +105,9 @@ function plotsOf(ticks: readonly ClusterTick[], names: string, isLive: boolean) 
     [isLive ? "Lag (entries)" : "Keys", eachMember(isLive ? "lag" : "keys"), formatCount, 10],
     ["Database", eachMember("dbBytes"), formatBytes, 1e6],
     ["Memory", eachMember("memoryBytes"), formatBytes, 1e8],
-    ["CPU (% of one core)", eachMember("cpu"), formatShare, 0.1],
+    ["CPU (% of one core)", eachMember("cpu"), formatPercent, 0.1],
     ["Client traffic", traffic, formatByteRate, 1000],
-    ["Watch events", [together("", "watchEvents")], formatRate, 10],
+    ["Watch events", [aggregate("", "watchEvents")], formatRate, 10],
   ] as const;
 }
 
@@ -113,7 +116,7 @@ function sum(values: readonly (number | null)[]): number | null {
   return known.length === 0 ? null : known.reduce((total, value) => total + value, 0);
 }
 
-function worst(values: readonly (number | null)[]): number | null {
+function maximum(values: readonly (number | null)[]): number | null {
   const known = values.filter((value) => value !== null);
   return known.length === 0 ? null : Math.max(...known);
 }

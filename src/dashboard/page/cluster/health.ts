@@ -5,12 +5,12 @@ import type { Tone } from "../parts/pill.tsx";
 
 export interface Health {
   readonly tone: Tone;
-  readonly word: string;
+  readonly label: string;
   /** Descriptions of the problems as full sentences, most important first. */
   readonly problems: readonly string[];
 }
 
-const ALARMS: Readonly<Record<string, string>> = {
+const alarmMessages: Readonly<Record<string, string>> = {
   nospace:
     "is out of space. If its disk is full, free some space. If it has reached its quota, the cluster rejects writes until you compact the store and run: portal alarm disarm",
   corrupt: "has data that differs from the other members. Replace this member.",
@@ -18,23 +18,23 @@ const ALARMS: Readonly<Record<string, string>> = {
 
 export function clusterHealth({ members, alarms }: ClusterView): Health {
   const voters = members.filter(({ isLearner }) => !isLearner);
-  const silent = members.filter(({ status }) => !status);
-  const answering = voters.filter(({ status }) => status).length;
-  const needed = Math.floor(voters.length / 2) + 1;
-  const problems = alarms.map(({ member, alarm }) => `${member} ${ALARMS[alarm] ?? alarm}`);
-  for (const { name, id, problem } of silent) {
+  const unreachable = members.filter(({ status }) => !status);
+  const reachableVoters = voters.filter(({ status }) => status).length;
+  const quorum = Math.floor(voters.length / 2) + 1;
+  const problems = alarms.map(({ member, alarm }) => `${member} ${alarmMessages[alarm] ?? alarm}`);
+  for (const { name, id, problem } of unreachable) {
     problems.push(`${name || id} is unreachable${problem ? `: ${problem}` : ""}.`);
   }
   if (!members.some(({ isLeader }) => isLeader)) {
     problems.unshift("The cluster has no leader and cannot accept writes until one is elected.");
-    return { tone: "bad", word: "No leader", problems };
+    return { tone: "bad", label: "No leader", problems };
   }
-  if (alarms.length > 0) return { tone: "bad", word: "Alarm", problems };
-  if (silent.length === 0) return { tone: "good", word: "Healthy", problems };
-  if (answering <= needed && answering < voters.length) {
+  if (alarms.length > 0) return { tone: "bad", label: "Alarm", problems };
+  if (unreachable.length === 0) return { tone: "good", label: "Healthy", problems };
+  if (reachableVoters <= quorum && reachableVoters < voters.length) {
     problems.push(
       "If one more member fails, the cluster will lose quorum and stop accepting writes.",
     );
   }
-  return { tone: "warn", word: "Degraded", problems };
+  return { tone: "warn", label: "Degraded", problems };
 }

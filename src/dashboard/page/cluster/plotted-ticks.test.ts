@@ -2,9 +2,9 @@ import { expect, test } from "vitest";
 import type { MemberSample } from "../../api.ts";
 import { plottedTicks } from "./plotted-ticks.ts";
 
-function plotted(live: number[], kept: number[]) {
+function plotted(live: number[], history: number[]) {
   const tick = (seconds: number) => ({ at: seconds * 1000, members: { a: {} as MemberSample } });
-  return plottedTicks(live.map(tick), kept.map(tick), 600_000).map(({ at, members }) =>
+  return plottedTicks(live.map(tick), history.map(tick), 600_000).map(({ at, members }) =>
     members.a ? at / 1000 : "gap",
   );
 }

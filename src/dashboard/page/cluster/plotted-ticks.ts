@@ -8,7 +8,7 @@ import type { ClusterTick } from "../../api.ts";
  * seconds, but a slow member delays them.
  */
 const liveGapMs = 10_000;
-const keptGapMs = 90_000;
+const historyGapMs = 90_000;
 
 /**
  * Merges the live ticks with the members' per-minute history, which is used only where there are no
@@ -16,17 +16,17 @@ const keptGapMs = 90_000;
  */
 export function plottedTicks(
   live: readonly ClusterTick[],
-  kept: readonly ClusterTick[],
+  history: readonly ClusterTick[],
   spanMs: number,
 ): ClusterTick[] {
-  const from = Math.max(live.at(-1)?.at ?? 0, kept.at(-1)?.at ?? 0) - spanMs;
-  const isUnseen = ({ at }: ClusterTick) =>
+  const from = Math.max(live.at(-1)?.at ?? 0, history.at(-1)?.at ?? 0) - spanMs;
+  const lacksLiveTick = ({ at }: ClusterTick) =>
     at >= from && !live.some((tick) => Math.abs(tick.at - at) < liveGapMs / 2);
-  const minutes = new Set(kept.filter(isUnseen));
+  const minutes = new Set(history.filter(lacksLiveTick));
   const all = [...live.filter(({ at }) => at >= from), ...minutes].sort((a, b) => a.at - b.at);
   return all.flatMap((tick, index) => {
     const before = all[index - 1] ?? tick;
-    const gapMs = minutes.has(tick) || minutes.has(before) ? keptGapMs : liveGapMs;
+    const gapMs = minutes.has(tick) || minutes.has(before) ? historyGapMs : liveGapMs;
     return tick.at - before.at > gapMs
       ? [{ at: (before.at + tick.at) / 2, members: {} }, tick]
       : [tick];

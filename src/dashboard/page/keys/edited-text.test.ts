@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import type { ValueView } from "../../api.ts";
-import { editable, written } from "./edited-text.ts";
-import { layOut } from "./json-layout.ts";
+import { fromEditedText, toEditableText } from "./edited-text.ts";
+import { indentJson } from "./json-layout.ts";
 
 const viewOf = (text: string): ValueView => ({ bytes: text.length, truncated: false, text });
 
@@ -17,15 +17,15 @@ test("saves an unedited value byte for byte", () => {
   ];
   for (const text of texts) {
     // A textarea normalizes CRLF to LF.
-    const shown = editable(viewOf(text)).replaceAll("\r\n", "\n");
-    expect(written(shown, viewOf(text))).toBe(text);
+    const shown = toEditableText(viewOf(text)).replaceAll("\r\n", "\n");
+    expect(fromEditedText(shown, viewOf(text))).toBe(text);
   }
 });
 
 test("indents JSON as JSON.stringify does", () => {
   fc.assert(
     fc.property(fc.json(), (json) => {
-      expect(layOut(json)).toBe(JSON.stringify(JSON.parse(json), null, 2));
+      expect(indentJson(json)).toBe(JSON.stringify(JSON.parse(json), null, 2));
     }),
   );
 });

@@ -1,14 +1,14 @@
 // Indents and compacts JSON token by token. Parsing and serializing it again would round long
 // numbers and drop duplicate property names.
 
-const TOKENS = /"(?:[^"\\]+|\\.)*"|[[\]{},:]|[^\s[\]{},:"]+/g;
+const tokenPattern = /"(?:[^"\\]+|\\.)*"|[[\]{},:]|[^\s[\]{},:"]+/g;
 
 /** Indents `json` by two spaces, as JSON.stringify does. `json` must be valid. */
-export function layOut(json: string): string {
+export function indentJson(json: string): string {
   const parts: string[] = [];
   let depth = 0;
   let before = "";
-  for (const [token] of json.matchAll(TOKENS)) {
+  for (const [token] of json.matchAll(tokenPattern)) {
     const isEnd = token === "}" || token === "]";
     if (isEnd) depth--;
     const isInside = before === "{" || before === "[";
@@ -21,6 +21,6 @@ export function layOut(json: string): string {
 }
 
 /** Removes the whitespace between tokens. */
-export function compact(json: string): string {
-  return (json.match(TOKENS) ?? []).join("");
+export function compactJson(json: string): string {
+  return (json.match(tokenPattern) ?? []).join("");
 }

@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import type { HistoryEntry, HistoryView, KeyVersion, KeyView } from "../../api.ts";
 import { formatBytes, formatCount } from "../lib/format.ts";
 import { request, withQuery } from "../lib/request.ts";
-import { attempt, tell } from "../lib/toasts.ts";
+import { attempt, showToast } from "../lib/toasts.ts";
 import { useResource } from "../lib/use-resource.ts";
 import { Loading } from "../parts/loading.tsx";
 import { FailureNotice } from "../parts/notice.tsx";
@@ -21,11 +21,11 @@ interface KeyHistoryProps {
 
 export function KeyHistory({ name, current, mayWrite, onChanged }: KeyHistoryProps) {
   // A deleted key has no current version to start from, so ask for its earlier history.
-  const isGone = current === undefined;
+  const isDeleted = current === undefined;
   const first = useResource<HistoryView>(
     withQuery("/api/history", {
       key: name,
-      earlier: isGone ? "true" : undefined,
+      earlier: isDeleted ? "true" : undefined,
       // Including the revision changes the URL after each write, which bypasses the cached
       // response.
       before: current && current.modRevision + 1,
@@ -44,10 +44,10 @@ export function KeyHistory({ name, current, mayWrite, onChanged }: KeyHistoryPro
       const url = withQuery("/api/history", { key: name, ...query });
       const page = await request<HistoryView>("GET", url);
       setMore([...more, page]);
-      if (page.entries.length === 0) tell("No earlier history is available");
+      if (page.entries.length === 0) showToast("No earlier history is available");
     });
   const mayHaveEarlier =
-    !isGone && last.before === undefined && !last.compacted && more.length === 0;
+    !isDeleted && last.before === undefined && !last.compacted && more.length === 0;
   return (
     <>
       {entries.length === 0 && <p class="hint">This key has no recorded history.</p>}
@@ -93,14 +93,14 @@ function Version(props: KeyHistoryProps & { readonly entry: HistoryEntry }) {
     );
   }
   const isCurrent = entry.modRevision === current?.modRevision;
-  const putBack = () =>
+  const restoreVersion = () =>
     attempt(async () => {
       // The history list truncates long values, so fetch the full value.
       const url = withQuery("/api/key", { key: name, revision: entry.modRevision });
       const { current: old } = await request<KeyView>("GET", url);
       if (!old) return;
       if (old.value.truncated) {
-        tell("This value is too large to restore from the dashboard", { kind: "problem" });
+        showToast("This value is too large to restore from the dashboard", { kind: "problem" });
         return;
       }
       const done = `Restored ${name} to revision ${formatCount(entry.modRevision)}`;
@@ -125,7 +125,7 @@ function Version(props: KeyHistoryProps & { readonly entry: HistoryEntry }) {
         <span class="tag">current</span>
       ) : (
         mayWrite && (
-          <button type="button" class="link" onClick={putBack}>
+          <button type="button" class="link" onClick={restoreVersion}>
             Restore
           </button>
         )

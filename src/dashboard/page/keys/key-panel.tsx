@@ -9,7 +9,7 @@ import { linkTo } from "../lib/route.ts";
 import { attempt } from "../lib/toasts.ts";
 import { useEvents } from "../lib/use-events.ts";
 import { useResource } from "../lib/use-resource.ts";
-import { useRights } from "../lib/use-rights.ts";
+import { usePermissions } from "../lib/use-rights.ts";
 import { Confirm } from "../parts/confirm.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { FailureNotice } from "../parts/notice.tsx";
@@ -33,7 +33,7 @@ export function KeyPanel({ name, prefix, onChanged }: KeyPanelProps) {
   } = useResource<KeyView>(withQuery("/api/key", { key: name }));
   const [mode, setMode] = useState<"value" | "edit" | "history" | "delete">("value");
   useEvents(withQuery("/api/watch", { key: name }), { changes: reload });
-  const mayWrite = useRights().mayWrite(name);
+  const mayWrite = usePermissions().mayWrite(name);
   const current = view?.current;
   const changed = () => {
     reload();

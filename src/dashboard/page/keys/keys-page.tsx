@@ -5,7 +5,7 @@
 import { useLayoutEffect, useState } from "preact/hooks";
 import { goTo, linkTo } from "../lib/route.ts";
 import { listenForShortcuts } from "../lib/shortcuts.ts";
-import { useRights } from "../lib/use-rights.ts";
+import { usePermissions } from "../lib/use-rights.ts";
 import { Header } from "../parts/header.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { KeyPanel } from "./key-panel.tsx";
@@ -21,7 +21,7 @@ interface KeysPageProps {
 
 export function KeysPage({ prefix, selected }: KeysPageProps) {
   const [isNewOpen, setNewOpen] = useState(false);
-  const { mayWriteSome } = useRights();
+  const { mayWriteSome } = usePermissions();
   const [changes, setChanges] = useState({ own: 0, others: 0 });
   useLayoutEffect(
     () =>

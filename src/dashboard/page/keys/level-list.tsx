@@ -7,7 +7,7 @@ import { request, withQuery } from "../lib/request.ts";
 import { linkTo } from "../lib/route.ts";
 import { attempt } from "../lib/toasts.ts";
 import { useResource } from "../lib/use-resource.ts";
-import { useRights } from "../lib/use-rights.ts";
+import { usePermissions } from "../lib/use-rights.ts";
 import { Confirm } from "../parts/confirm.tsx";
 import { Empty } from "../parts/empty.tsx";
 import { Icon } from "../parts/icon.tsx";
@@ -27,15 +27,15 @@ interface LevelListProps {
   readonly onChanged: () => void;
 }
 
-const PAGE = 200;
+const pageSize = 200;
 
 export function LevelList(props: LevelListProps) {
   const { selected, changes, onChanged } = props;
   const first = useResource<LevelView>(
-    withQuery("/api/keys", { prefix: props.prefix, limit: PAGE }),
+    withQuery("/api/keys", { prefix: props.prefix, limit: pageSize }),
   );
   const [more, setMore] = useState<readonly LevelView[]>([]);
-  const { mayWrite } = useRights();
+  const { mayWrite } = usePermissions();
   const [isDeleting, setDeleting] = useState(false);
   useEffect(() => {
     setMore([]);
@@ -59,12 +59,12 @@ export function LevelList(props: LevelListProps) {
     );
   }
   const { prefix } = level;
-  if (level.count === 0) return <NothingHere prefix={prefix} />;
+  if (level.count === 0) return <NoKeys prefix={prefix} />;
   const pages = [level, ...more];
   const { next } = pages.at(-1) as LevelView;
   const loadMore = () =>
     attempt(async () => {
-      const url = withQuery("/api/keys", { prefix, from: next, limit: PAGE });
+      const url = withQuery("/api/keys", { prefix, from: next, limit: pageSize });
       const page = await request<LevelView>("GET", url);
       setMore([...more, page]);
     });
@@ -135,7 +135,7 @@ function Entry(props: {
   );
 }
 
-function NothingHere({ prefix }: { readonly prefix: string }) {
+function NoKeys({ prefix }: { readonly prefix: string }) {
   if (prefix !== "") return <Empty title="No keys match this prefix">Try a shorter prefix.</Empty>;
   return (
     <Empty title="There are no keys yet" command="portal put greeting hello">

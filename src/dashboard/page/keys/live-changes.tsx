@@ -10,14 +10,14 @@ import { Notice } from "../parts/notice.tsx";
 import { Pill } from "../parts/pill.tsx";
 import { valuePreview } from "./value-text.ts";
 
-interface Shown extends WatchedChange {
+interface FeedItem extends WatchedChange {
   readonly id: number;
   readonly at: number;
 }
 
 const maxShown = 200;
 /** Minimum interval between renders, however fast changes arrive. */
-const drawMs = 250;
+const renderIntervalMs = 250;
 
 interface LiveChangesProps {
   readonly prefix: string;
@@ -25,38 +25,38 @@ interface LiveChangesProps {
 }
 
 export function LiveChanges({ prefix, onChanged }: LiveChangesProps) {
-  const [shown, setShown] = useState<readonly Shown[]>([]);
+  const [shown, setShown] = useState<readonly FeedItem[]>([]);
   const [isPaused, setPaused] = useState(false);
   const [problem, setProblem] = useState<ErrorReply>();
   const isForbidden = problem?.code === "forbidden";
-  const waiting = useRef<Shown[]>([]);
+  const pending = useRef<FeedItem[]>([]);
   const lastId = useRef(0);
-  const draw = () => {
-    const news = waiting.current.reverse();
-    waiting.current = [];
-    setShown((before) => [...news, ...before].slice(0, maxShown));
+  const flush = () => {
+    const added = pending.current.reverse();
+    pending.current = [];
+    setShown((before) => [...added, ...before].slice(0, maxShown));
     onChanged();
   };
-  const line = useEvents(
+  const connection = useEvents(
     isPaused || isForbidden ? undefined : withQuery("/api/watch", { prefix }),
     {
       changes: ({ changes }: ChangesEvent) => {
         const at = Date.now();
-        if (waiting.current.length === 0) setTimeout(draw, drawMs);
-        waiting.current.push(...changes.map((change) => ({ ...change, at, id: ++lastId.current })));
-        waiting.current = waiting.current.slice(-maxShown);
+        if (pending.current.length === 0) setTimeout(flush, renderIntervalMs);
+        pending.current.push(...changes.map((change) => ({ ...change, at, id: ++lastId.current })));
+        pending.current = pending.current.slice(-maxShown);
       },
       problem: (reply: ErrorReply) => setProblem(reply),
     },
   );
   // Render nothing here, because the key list already shows which prefixes the user may read.
-  if (isForbidden || line === "forbidden") return null;
+  if (isForbidden || connection === "forbidden") return null;
   return (
     <section class="card live" aria-label="Live changes">
       <header>
         <h2>Live changes</h2>
-        <Pill tone={isPaused ? "quiet" : line === "open" ? "good" : "busy"}>
-          {isPaused ? "Paused" : line === "open" ? "Live" : "Connecting"}
+        <Pill tone={isPaused ? "quiet" : connection === "open" ? "good" : "busy"}>
+          {isPaused ? "Paused" : connection === "open" ? "Live" : "Connecting"}
         </Pill>
         <button type="button" class="link" onClick={() => setPaused(!isPaused)}>
           {isPaused ? "Resume" : "Pause"}

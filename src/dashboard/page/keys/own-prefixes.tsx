@@ -1,12 +1,12 @@
 // Lists the readable prefixes for a user who cannot read the requested one.
 
 import { linkTo } from "../lib/route.ts";
-import { useRights } from "../lib/use-rights.ts";
+import { usePermissions } from "../lib/use-rights.ts";
 import { Empty } from "../parts/empty.tsx";
 import { Icon } from "../parts/icon.tsx";
 
 export function OwnPrefixes() {
-  const { prefixes = [] } = useRights();
+  const { prefixes = [] } = usePermissions();
   if (prefixes.length === 0) return <Empty title="You do not have permission to read these keys" />;
   return (
     <>

@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { goTo, linkTo } from "../lib/route.ts";
 import { Icon } from "../parts/icon.tsx";
 
-const delayMs = 200;
+const debounceMs = 200;
 
 export function PrefixField({ prefix }: { readonly prefix: string }) {
   const [text, setText] = useState(prefix);
@@ -12,19 +12,19 @@ export function PrefixField({ prefix }: { readonly prefix: string }) {
    * The prefix that this field last navigated to. When that navigation completes, it must not
    * overwrite text typed since.
    */
-  const asked = useRef(prefix);
+  const requestedPrefix = useRef(prefix);
   useEffect(() => {
-    if (prefix !== asked.current) setText(prefix);
-    asked.current = prefix;
+    if (prefix !== requestedPrefix.current) setText(prefix);
+    requestedPrefix.current = prefix;
   }, [prefix]);
   useEffect(() => {
     if (text === prefix) return;
     // Debounce the input and replace the history entry. Otherwise each keystroke would cause a
     // request and add a Back step.
     const timer = setTimeout(() => {
-      asked.current = text;
+      requestedPrefix.current = text;
       goTo(linkTo(["keys"], { prefix: text }), true);
-    }, delayMs);
+    }, debounceMs);
     return () => clearTimeout(timer);
   }, [text, prefix]);
   return (
@@ -40,12 +40,12 @@ export function PrefixField({ prefix }: { readonly prefix: string }) {
           spellcheck={false}
           autocapitalize="off"
           onInput={(event) => setText(event.currentTarget.value)}
-          onKeyDown={leaveWithKeys}
+          onKeyDown={handleKeyDown}
         />
       </label>
       <nav class="crumbs" aria-label="Breadcrumbs">
         <a href={linkTo(["keys"])}>All keys</a>
-        {levels(prefix).map(({ name, path }) => (
+        {breadcrumbs(prefix).map(({ name, path }) => (
           <a key={path} href={linkTo(["keys"], { prefix: path })}>
             {name}
           </a>
@@ -56,7 +56,7 @@ export function PrefixField({ prefix }: { readonly prefix: string }) {
 }
 
 /** Moves the focus to the list on Down or Enter, and leaves the field on Escape. */
-function leaveWithKeys(event: KeyboardEvent): void {
+function handleKeyDown(event: KeyboardEvent): void {
   const field = event.currentTarget as HTMLInputElement;
   if (event.key === "Escape") field.blur();
   if (event.key !== "ArrowDown" && event.key !== "Enter") return;
@@ -65,7 +65,7 @@ function leaveWithKeys(event: KeyboardEvent): void {
 }
 
 /** Splits a prefix into breadcrumbs. For example, "/a/b/" becomes "/a/" and "b/". */
-function levels(prefix: string) {
+function breadcrumbs(prefix: string) {
   const found: { name: string; path: string }[] = [];
   let start = 0;
   for (;;) {

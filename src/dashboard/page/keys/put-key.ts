@@ -3,7 +3,7 @@
 
 import type { ChangeReply, KeyVersion } from "../../api.ts";
 import { request } from "../lib/request.ts";
-import { tell, tellWithUndo } from "../lib/toasts.ts";
+import { showToast, showUndoToast } from "../lib/toasts.ts";
 
 type Content = { readonly text: string } | { readonly base64: string };
 
@@ -23,12 +23,12 @@ export async function putKey({ key, value, seen, onChanged }: Put, done: string)
   };
   const { revision } = await put(value, seen?.modRevision ?? 0);
   onChanged();
-  if (seen?.value.truncated) return tell(done);
+  if (seen?.value.truncated) return showToast(done);
   const undo = async () => {
     await (seen
       ? put(seen.value, revision)
       : request("DELETE", "/api/key", { key, expected: revision }));
     onChanged();
   };
-  tellWithUndo(done, seen ? `Restored ${key}` : `Deleted ${key}`, undo, key);
+  showUndoToast(done, seen ? `Restored ${key}` : `Deleted ${key}`, undo, key);
 }

@@ -4,7 +4,7 @@
 import type { RestoreReply, RestoreRequest } from "../../api.ts";
 import { formatNumberOf } from "../lib/format.ts";
 import { request } from "../lib/request.ts";
-import { attempt, tell } from "../lib/toasts.ts";
+import { attempt, showToast } from "../lib/toasts.ts";
 
 export function offerRestore(what: RestoreRequest, text: string, onChanged: () => void): void {
   const run = () =>
@@ -12,7 +12,7 @@ export function offerRestore(what: RestoreRequest, text: string, onChanged: () =
       const { count, skipped } = await request<RestoreReply>("POST", "/api/restore", what);
       onChanged();
       const rest = skipped > 0 ? `; skipped ${skipped} that had a lease or had been recreated` : "";
-      tell(`Restored ${formatNumberOf(count, "key")}${rest}`);
+      showToast(`Restored ${formatNumberOf(count, "key")}${rest}`);
     });
-  tell(text, { action: { label: "Undo", run } });
+  showToast(text, { action: { label: "Undo", run } });
 }

@@ -6,7 +6,7 @@ import { useState } from "preact/hooks";
 import type { KeyVersion } from "../../api.ts";
 import { RequestFailure } from "../lib/request.ts";
 import { FailureNotice, Notice } from "../parts/notice.tsx";
-import { editable, problemOfJson, written } from "./edited-text.ts";
+import { fromEditedText, jsonSyntaxError, toEditableText } from "./edited-text.ts";
 import { putKey } from "./put-key.ts";
 import { jsonText } from "./value-text.ts";
 
@@ -21,18 +21,20 @@ export function ValueEditor({ name, current, onChanged, onClose }: ValueEditorPr
   // The version that the edit is based on. It does not follow `current`, so a concurrent write
   // causes a conflict instead of being overwritten.
   const [seen, setSeen] = useState(current);
-  const [text, setText] = useState(() => editable(current.value));
+  const [text, setText] = useState(() => toEditableText(current.value));
   const [failure, setFailure] = useState<RequestFailure>();
   const [isBusy, setBusy] = useState(false);
   const wasJson = jsonText(seen.value) !== undefined;
-  const jsonProblem = wasJson ? problemOfJson(text) : undefined;
+  const jsonProblem = wasJson ? jsonSyntaxError(text) : undefined;
   const isBinary = !("text" in seen.value);
-  const isOvertaken = current.modRevision !== seen.modRevision;
+  const hasConflict = current.modRevision !== seen.modRevision;
   const save = async (event: Event) => {
     event.preventDefault();
     setBusy(true);
     try {
-      const value = isBinary ? { base64: fromHex(text) } : { text: written(text, seen.value) };
+      const value = isBinary
+        ? { base64: fromHex(text) }
+        : { text: fromEditedText(text, seen.value) };
       await putKey({ key: name, value, seen, onChanged }, `Saved ${name}`);
       onClose();
     } catch (error) {
@@ -44,7 +46,7 @@ export function ValueEditor({ name, current, onChanged, onClose }: ValueEditorPr
   return (
     <form class="editor" onSubmit={save}>
       <FailureNotice failure={failure} />
-      {isOvertaken && (
+      {hasConflict && (
         <Notice tone="warn">
           This key changed while you were editing it.{" "}
           <button
@@ -63,7 +65,7 @@ export function ValueEditor({ name, current, onChanged, onClose }: ValueEditorPr
             class="link"
             onClick={() => {
               setSeen(current);
-              setText(editable(current.value));
+              setText(toEditableText(current.value));
               setFailure(undefined);
             }}
           >

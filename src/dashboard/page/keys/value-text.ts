@@ -2,17 +2,17 @@
 
 import type { ValueView } from "../../api.ts";
 import { formatBytes } from "../lib/format.ts";
-import { layOut } from "./json-layout.ts";
+import { indentJson } from "./json-layout.ts";
 
-export type ValueForm = "text" | "json" | "hex";
+export type ValueFormat = "text" | "json" | "hex";
 
 /** Longest JSON text that is indented. Longer text would block the browser for seconds. */
-const maxLaidOut = 256 * 1024;
+const maxIndentedLength = 256 * 1024;
 const maxHexRows = 4096;
-const PREVIEW_LENGTH = 160;
+const maxPreviewLength = 160;
 
 /** Returns the format in which a value is shown by default. */
-export function naturalForm(value: ValueView): ValueForm {
+export function defaultFormat(value: ValueView): ValueFormat {
   if (!("text" in value)) return "hex";
   return jsonText(value) === undefined ? "text" : "json";
 }
@@ -22,11 +22,12 @@ export function naturalForm(value: ValueView): ValueForm {
  * within the size limit. Scalars are just as readable as plain text.
  */
 export function jsonText(value: ValueView): string | undefined {
-  if (!("text" in value) || value.truncated || value.text.length > maxLaidOut) return undefined;
+  if (!("text" in value) || value.truncated || value.text.length > maxIndentedLength)
+    return undefined;
   if (!/^\s*[[{]/.test(value.text)) return undefined;
   try {
     JSON.parse(value.text);
-    return layOut(value.text);
+    return indentJson(value.text);
   } catch {
     return undefined;
   }
@@ -49,7 +50,7 @@ export function hexText(value: ValueView): string {
 export function valuePreview(value: ValueView): string {
   if (!("text" in value)) return `${formatBytes(value.bytes)} of binary data`;
   const line = value.text.replace(/\s+/g, " ").trim();
-  return line.length > PREVIEW_LENGTH ? `${line.slice(0, PREVIEW_LENGTH)}…` : line || "(empty)";
+  return line.length > maxPreviewLength ? `${line.slice(0, maxPreviewLength)}…` : line || "(empty)";
 }
 
 function bytesOf(value: ValueView): Uint8Array {

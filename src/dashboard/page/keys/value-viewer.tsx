@@ -3,27 +3,31 @@
 import { useState } from "preact/hooks";
 import type { ValueView } from "../../api.ts";
 import { formatBytes } from "../lib/format.ts";
-import { tell } from "../lib/toasts.ts";
+import { showToast } from "../lib/toasts.ts";
 import { copyText } from "../parts/command.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { JsonText } from "./json-text.tsx";
-import { hexText, jsonText, naturalForm, type ValueForm } from "./value-text.ts";
+import { defaultFormat, hexText, jsonText, type ValueFormat } from "./value-text.ts";
 
-const LABELS: Readonly<Record<ValueForm, string>> = { json: "JSON", text: "Text", hex: "Hex" };
+const formatLabels: Readonly<Record<ValueFormat, string>> = {
+  json: "JSON",
+  text: "Text",
+  hex: "Hex",
+};
 
 export function ValueViewer({ value }: { readonly value: ValueView }) {
-  const [chosen, setChosen] = useState<ValueForm>();
+  const [chosen, setChosen] = useState<ValueFormat>();
   const json = jsonText(value);
-  const forms: ValueForm[] = [
+  const forms: ValueFormat[] = [
     ...(json === undefined ? [] : (["json"] as const)),
     ...("text" in value ? (["text"] as const) : []),
     "hex",
   ];
-  const form = chosen && forms.includes(chosen) ? chosen : naturalForm(value);
+  const form = chosen && forms.includes(chosen) ? chosen : defaultFormat(value);
   const text = form === "hex" ? hexText(value) : "text" in value ? value.text : "";
   const copy = async () => {
     await copyText(form === "json" ? (json ?? "") : text);
-    tell("Value copied");
+    showToast("Value copied");
   };
   return (
     <div class="value">
@@ -36,7 +40,7 @@ export function ValueViewer({ value }: { readonly value: ValueView }) {
               aria-pressed={one === form}
               onClick={() => setChosen(one)}
             >
-              {LABELS[one]}
+              {formatLabels[one]}
             </button>
           ))}
         </fieldset>

@@ -5,9 +5,9 @@ import type { ChangeReply, LeasesView, LeaseView } from "../../api.ts";
 import { formatCount, formatDuration, formatNumberOf } from "../lib/format.ts";
 import { request } from "../lib/request.ts";
 import { linkTo } from "../lib/route.ts";
-import { attempt, tell } from "../lib/toasts.ts";
+import { attempt, showToast } from "../lib/toasts.ts";
 import { useResource } from "../lib/use-resource.ts";
-import { useRights } from "../lib/use-rights.ts";
+import { usePermissions } from "../lib/use-rights.ts";
 import { Confirm } from "../parts/confirm.tsx";
 import { Empty } from "../parts/empty.tsx";
 import { Header } from "../parts/header.tsx";
@@ -16,13 +16,13 @@ import { SearchField } from "../parts/search-field.tsx";
 import { LeasesNotice } from "./leases-notice.tsx";
 
 const intervalMs = 3_000;
-const KEYS_SHOWN = 3;
+const maxKeysShown = 3;
 
 export function LeasesPage({ id = "" }: { readonly id?: string | undefined }) {
   const { value, failure, reload } = useResource<LeasesView>("/api/leases", intervalMs);
   const [search, setSearch] = useState(id);
-  const { mayWrite } = useRights();
-  const [ending, setEnding] = useState<LeaseView>();
+  const { mayWrite } = usePermissions();
+  const [leaseToRevoke, setLeaseToRevoke] = useState<LeaseView>();
   const leases = (value?.leases ?? [])
     .filter((lease) => lease.id.includes(search) || lease.keys.some((key) => key.includes(search)))
     .sort((a, b) => b.keyCount - a.keyCount || (a.id < b.id ? -1 : 1));
@@ -58,7 +58,7 @@ export function LeasesPage({ id = "" }: { readonly id?: string | undefined }) {
                 <LeaseRow
                   key={lease.id}
                   lease={lease}
-                  onEnd={lease.keys.every(mayWrite) ? () => setEnding(lease) : undefined}
+                  onRevoke={lease.keys.every(mayWrite) ? () => setLeaseToRevoke(lease) : undefined}
                 />
               ))}
             </tbody>
@@ -68,26 +68,32 @@ export function LeasesPage({ id = "" }: { readonly id?: string | undefined }) {
       {value && value.leases.length > 0 && leases.length === 0 && (
         <p class="hint">No lease id or attached key contains “{search}”.</p>
       )}
-      {ending && <EndLease lease={ending} onEnded={reload} onClose={() => setEnding(undefined)} />}
+      {leaseToRevoke && (
+        <RevokeDialog
+          lease={leaseToRevoke}
+          onRevoked={reload}
+          onClose={() => setLeaseToRevoke(undefined)}
+        />
+      )}
     </>
   );
 }
 
 function LeaseRow({
   lease,
-  onEnd,
+  onRevoke,
 }: {
   readonly lease: LeaseView;
-  readonly onEnd: (() => void) | undefined;
+  readonly onRevoke: (() => void) | undefined;
 }) {
-  const more = lease.keyCount - KEYS_SHOWN;
+  const more = lease.keyCount - maxKeysShown;
   return (
     <tr>
       <th scope="row" class="mono">
         {lease.id}
       </th>
       <td data-label="Keys" class="wide keys-cell">
-        {lease.keys.slice(0, KEYS_SHOWN).map((key) => (
+        {lease.keys.slice(0, maxKeysShown).map((key) => (
           <a key={key} data-row href={linkTo(["keys"], { key, prefix: levelOf(key) })}>
             {key}
           </a>
@@ -102,11 +108,11 @@ function LeaseRow({
         {formatDuration(lease.grantedTtlSeconds * 1000)}
       </td>
       <td class="row-actions state">
-        {onEnd && (
+        {onRevoke && (
           <button
             type="button"
             class="link danger"
-            onClick={onEnd}
+            onClick={onRevoke}
             aria-label={`Revoke lease ${lease.id}`}
           >
             Revoke
@@ -117,20 +123,20 @@ function LeaseRow({
   );
 }
 
-function EndLease(props: {
+function RevokeDialog(props: {
   readonly lease: LeaseView;
-  readonly onEnded: () => void;
+  readonly onRevoked: () => void;
   readonly onClose: () => void;
 }) {
-  const { lease, onEnded, onClose } = props;
-  const end = () =>
+  const { lease, onRevoked, onClose } = props;
+  const revoke = () =>
     attempt(async () => {
       await request<ChangeReply>("DELETE", "/api/leases", { id: lease.id });
-      onEnded();
-      tell(`Revoked lease ${lease.id}`);
+      onRevoked();
+      showToast(`Revoked lease ${lease.id}`);
     });
   return (
-    <Confirm title="Revoke this lease?" action="Revoke" onConfirm={end} onClose={onClose}>
+    <Confirm title="Revoke this lease?" action="Revoke" onConfirm={revoke} onClose={onClose}>
       {lease.keyCount === 0 ? (
         <p>No keys are attached to this lease. Its holder will no longer be able to renew it.</p>
       ) : (

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { compact, formatBytes, formatDuration, formatMs, formatShare } from "./format.ts";
+import { compact, formatBytes, formatDuration, formatMs, formatPercent } from "./format.ts";
 
 const plain = (text: string) => text.replaceAll("\u202f", " ");
 
@@ -18,7 +18,7 @@ test("formats sizes, times and percentages with three digits and a unit", () => 
     "812 ms",
     "1.5 s",
   ]);
-  expect([0.004, 0.0512, 0.5, 2.2].map(formatShare).map(plain)).toEqual([
+  expect([0.004, 0.0512, 0.5, 2.2].map(formatPercent).map(plain)).toEqual([
     "0.4 %",
     "5.1 %",
     "50 %",

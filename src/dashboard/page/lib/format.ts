@@ -1,8 +1,8 @@
 // Formats numbers, sizes and times for display. A narrow no-break space separates a number from its
 // unit.
 
-const THIN = "\u202f";
-const BYTE_UNITS = ["B", "KB", "MB", "GB", "TB"];
+const narrowSpace = "\u202f";
+const byteUnits = ["B", "KB", "MB", "GB", "TB"];
 const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const clock = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 const date = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "medium" });
@@ -18,8 +18,8 @@ export function formatNumberOf(count: number, one: string, many = `${one}s`): st
 
 export function formatBytes(bytes: number): string {
   let [value, unit] = [bytes, 0];
-  while (value >= 1000 && unit < BYTE_UNITS.length - 1) [value, unit] = [value / 1000, unit + 1];
-  return `${unit === 0 ? value : digits(value)}${THIN}${BYTE_UNITS[unit]}`;
+  while (value >= 1000 && unit < byteUnits.length - 1) [value, unit] = [value / 1000, unit + 1];
+  return `${unit === 0 ? value : digits(value)}${narrowSpace}${byteUnits[unit]}`;
 }
 
 export function formatRate(perSecond: number): string {
@@ -31,13 +31,13 @@ export function formatByteRate(perSecond: number): string {
 }
 
 export function formatMs(milliseconds: number): string {
-  if (milliseconds >= 1000) return `${digits(milliseconds / 1000)}${THIN}s`;
-  return `${digits(milliseconds)}${THIN}ms`;
+  if (milliseconds >= 1000) return `${digits(milliseconds / 1000)}${narrowSpace}s`;
+  return `${digits(milliseconds)}${narrowSpace}ms`;
 }
 
-export function formatShare(share: number): string {
+export function formatPercent(share: number): string {
   const percent = share * 100;
-  return `${percent < 10 ? digits(Number(percent.toFixed(1))) : Math.round(percent)}${THIN}%`;
+  return `${percent < 10 ? digits(Number(percent.toFixed(1))) : Math.round(percent)}${narrowSpace}%`;
 }
 
 /** Abbreviates a large number. For example, 12,345 becomes "12.3k". */
@@ -52,9 +52,9 @@ export function compact(value: number): string {
  */
 export function formatDuration(milliseconds: number): string {
   const seconds = Math.max(0, Math.round(milliseconds / 1000));
-  if (seconds < 120) return `${seconds}${THIN}s`;
+  if (seconds < 120) return `${seconds}${narrowSpace}s`;
   const minutes = Math.floor(seconds / 60);
-  if (minutes < 60) return `${minutes}${THIN}min`;
+  if (minutes < 60) return `${minutes}${narrowSpace}min`;
   const hours = Math.floor(minutes / 60);
   if (hours < 24) return twoUnits(hours, "h", minutes % 60, "min");
   return twoUnits(Math.floor(hours / 24), "d", hours % 24, "h");
@@ -73,8 +73,8 @@ export function formatDate(at: number): string {
 }
 
 function twoUnits(large: number, largeUnit: string, small: number, smallUnit: string): string {
-  const first = `${large}${THIN}${largeUnit}`;
-  return small === 0 ? first : `${first} ${small}${THIN}${smallUnit}`;
+  const first = `${large}${narrowSpace}${largeUnit}`;
+  return small === 0 ? first : `${first} ${small}${narrowSpace}${smallUnit}`;
 }
 
 /** Formats a number with about three significant digits and no trailing zeros. */

@@ -3,19 +3,19 @@
 
 import { session } from "./request.ts";
 
-const maxKept = 100;
-const kept = new Map<string, unknown>();
+const maxEntries = 100;
+const cache = new Map<string, unknown>();
 
 session.listen((view) => {
-  if (view?.state === "signed-out") kept.clear();
+  if (view?.state === "signed-out") cache.clear();
 });
 
-export function keptAnswer<Value>(url: string): Value | undefined {
-  return kept.get(url) as Value | undefined;
+export function cachedResponse<Value>(url: string): Value | undefined {
+  return cache.get(url) as Value | undefined;
 }
 
-export function keepAnswer(url: string, value: unknown): void {
-  kept.delete(url);
-  kept.set(url, value);
-  if (kept.size > maxKept) kept.delete(kept.keys().next().value as string);
+export function cacheResponse(url: string, value: unknown): void {
+  cache.delete(url);
+  cache.set(url, value);
+  if (cache.size > maxEntries) cache.delete(cache.keys().next().value as string);
 }

@@ -48,7 +48,7 @@ export function failureOf(reply: ErrorReply | undefined, status: number): Reques
  * Reloads the session. Used after a failure that carries no status, such as a rejected event
  * stream.
  */
-export async function askSession(): Promise<void> {
+export async function reloadSession(): Promise<void> {
   const response = await fetch("/api/session").catch(() => undefined);
   if (response?.ok) session.set((await response.json()) as SessionView);
 }
@@ -75,8 +75,8 @@ async function send(method: Method, url: string, body?: object, signal?: AbortSi
 
 /** Appends a query string to `url`, omitting undefined and empty values. */
 export function withQuery(url: string, query: Record<string, string | number | undefined>): string {
-  const given = Object.entries(query).flatMap(([name, value]): [string, string][] =>
+  const entries = Object.entries(query).flatMap(([name, value]): [string, string][] =>
     value === undefined || value === "" ? [] : [[name, String(value)]],
   );
-  return given.length === 0 ? url : `${url}?${new URLSearchParams(given)}`;
+  return entries.length === 0 ? url : `${url}?${new URLSearchParams(entries)}`;
 }

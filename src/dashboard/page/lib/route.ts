@@ -26,9 +26,9 @@ export function linkTo(
   path: readonly string[],
   query: Readonly<Record<string, string | undefined>> = {},
 ): string {
-  const given = Object.entries(query).filter((pair): pair is [string, string] => !!pair[1]);
+  const entries = Object.entries(query).filter((pair): pair is [string, string] => !!pair[1]);
   // Slashes are valid in a query and easier to read unescaped.
-  const text = new URLSearchParams(given).toString().replaceAll("%2F", "/");
+  const text = new URLSearchParams(entries).toString().replaceAll("%2F", "/");
   return `#/${path.map(encodeURIComponent).join("/")}${text === "" ? "" : `?${text}`}`;
 }
 

@@ -5,11 +5,11 @@ import { Store } from "./store.ts";
 
 export type Theme = "system" | "light" | "dark";
 
-const KEY = "portal-theme";
+const storageKey = "portal-theme";
 const themes: readonly Theme[] = ["system", "light", "dark"];
 const prefersDark = matchMedia("(prefers-color-scheme: dark)");
 
-export const theme = new Store<Theme>(remembered());
+export const theme = new Store<Theme>(storedTheme());
 /** A counter that increases whenever the user or the system changes the theme. */
 export const themeChanges = new Store(0);
 
@@ -21,7 +21,7 @@ export function switchTheme(): void {
   const next = themes[(themes.indexOf(theme.value) + 1) % themes.length] as Theme;
   theme.set(next);
   try {
-    localStorage.setItem(KEY, next);
+    localStorage.setItem(storageKey, next);
   } catch {
     // If storage is unavailable, the choice lasts until the page is closed.
   }
@@ -43,9 +43,9 @@ function apply(chosen: Theme): void {
   themeChanges.set(themeChanges.value + 1);
 }
 
-function remembered(): Theme {
+function storedTheme(): Theme {
   try {
-    const value = localStorage.getItem(KEY) as Theme;
+    const value = localStorage.getItem(storageKey) as Theme;
     return themes.includes(value) ? value : "system";
   } catch {
     return "system";

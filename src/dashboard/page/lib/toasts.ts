@@ -26,7 +26,7 @@ session.listen((view) => {
   if (view?.state === "signed-out") toasts.set([]);
 });
 
-export function tell(text: string, more: Partial<Omit<Toast, "id" | "text">> = {}): void {
+export function showToast(text: string, more: Partial<Omit<Toast, "id" | "text">> = {}): void {
   const toast: Toast = { kind: "done", ...more, text, id: ++lastId };
   const others = toasts.value.filter(({ about }) => about === undefined || about !== toast.about);
   toasts.set([...others, toast].slice(-maxShown));
@@ -36,14 +36,14 @@ export function tell(text: string, more: Partial<Omit<Toast, "id" | "text">> = {
 /**
  * Shows a toast with an Undo button. After `undo` succeeds, another toast shows the text `undone`.
  */
-export function tellWithUndo(
+export function showUndoToast(
   text: string,
   undone: string,
   undo: () => Promise<unknown>,
   about: string,
 ): void {
-  const run = () => attempt(() => undo().then(() => tell(undone, { about })));
-  tell(text, { about, action: { label: "Undo", run } });
+  const run = () => attempt(() => undo().then(() => showToast(undone, { about })));
+  showToast(text, { about, action: { label: "Undo", run } });
 }
 
 /**
@@ -55,7 +55,7 @@ export async function attempt<Value>(work: () => Promise<Value>): Promise<Value 
     return await work();
   } catch (error) {
     if (!(error instanceof RequestFailure)) throw error;
-    tell(error.message, { kind: "problem", hint: error.hint });
+    showToast(error.message, { kind: "problem", hint: error.hint });
     return undefined;
   }
 }

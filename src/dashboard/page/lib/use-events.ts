@@ -3,11 +3,11 @@
 // per server, and they could use them all.
 
 import { useEffect, useRef, useState } from "preact/hooks";
-import { askSession } from "./request.ts";
+import { reloadSession } from "./request.ts";
 
-export type LineState = "connecting" | "open" | "broken" | "forbidden";
+export type ConnectionState = "connecting" | "open" | "broken" | "forbidden";
 
-const againMs = 3_000;
+const retryMs = 3_000;
 
 /**
  * Subscribes to `url` and returns the connection state. `handlers` maps event names to callbacks.
@@ -16,10 +16,10 @@ const againMs = 3_000;
 export function useEvents(
   url: string | undefined,
   handlers: Readonly<Record<string, (data: never) => void>>,
-): LineState {
+): ConnectionState {
   const latest = useRef(handlers);
   latest.current = handlers;
-  const [state, setState] = useState<LineState>("connecting");
+  const [state, setState] = useState<ConnectionState>("connecting");
   const names = Object.keys(handlers).join();
   useEffect(() => {
     if (url === undefined) return;
@@ -41,11 +41,11 @@ export function useEvents(
         if (opened.readyState !== EventSource.CLOSED) return setState("broken");
         // EventSource does not retry after an HTTP error, so retry here. The server may be
         // starting, or the session may have expired.
-        void askSession();
-        const refusal = await refusalOf(url);
+        void reloadSession();
+        const failureState = await diagnoseFailure(url);
         if (source !== opened) return;
-        setState(refusal);
-        timer = setTimeout(connect, againMs);
+        setState(failureState);
+        timer = setTimeout(connect, retryMs);
       };
       for (const name of names.split(",")) {
         opened.addEventListener(name, (event) => {
@@ -67,7 +67,7 @@ export function useEvents(
  * Repeats the request with fetch to learn why it failed, because EventSource does not expose the
  * status.
  */
-async function refusalOf(url: string): Promise<LineState> {
+async function diagnoseFailure(url: string): Promise<ConnectionState> {
   const reply = await fetch(url).catch(() => undefined);
   if (reply?.ok) void reply.body?.cancel();
   const error = reply?.status === 403 ? await reply.json().catch(() => undefined) : undefined;

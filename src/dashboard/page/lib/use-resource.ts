@@ -3,12 +3,12 @@
 // is hidden.
 
 import { useCallback, useEffect, useRef, useState } from "preact/hooks";
-import { keepAnswer, keptAnswer } from "./kept-answers.ts";
+import { cachedResponse, cacheResponse } from "./kept-answers.ts";
 import { RequestFailure, request } from "./request.ts";
 
 const retryMs = 2_000;
 /** Delay before a reload that was requested while another load was in flight. */
-const gapMs = 300;
+const reloadDelayMs = 300;
 
 export interface Resource<Value> {
   readonly value: Value | undefined;
@@ -21,9 +21,9 @@ export interface Resource<Value> {
  * Describes how to load a growing resource incrementally: fetch only the new part, and merge it
  * into the cached value.
  */
-export interface Growing<Value> {
-  readonly addressAfter: (known: Value) => string;
-  readonly add: (known: Value, news: Value) => Value;
+export interface Incremental<Value> {
+  readonly urlAfter: (known: Value) => string;
+  readonly add: (known: Value, update: Value) => Value;
 }
 
 /**
@@ -33,7 +33,7 @@ export interface Growing<Value> {
 export function useResource<Value>(
   url: string | undefined,
   intervalMs = 0,
-  growing?: Growing<Value>,
+  incremental?: Incremental<Value>,
 ): Resource<Value> {
   const [, redraw] = useState(0);
   const [failure, setFailure] = useState<RequestFailure>();
@@ -44,22 +44,22 @@ export function useResource<Value>(
     const controller = new AbortController();
     const { signal } = controller;
     let timer: ReturnType<typeof setTimeout> | undefined;
-    let [isLoading, isOld] = [false, false];
+    let [isLoading, isReloadPending] = [false, false];
     const load = async () => {
       // Coalesce reloads that arrive during a load into one later load. If each one aborted the
       // previous request, a resource that changes constantly would never load.
-      isOld = isLoading;
+      isReloadPending = isLoading;
       if (isLoading || (document.hidden && shown.current === url)) return;
       clearTimeout(timer);
       isLoading = true;
-      const problem = await loadOnce<Value>(url, growing, signal);
+      const problem = await loadOnce<Value>(url, incremental, signal);
       isLoading = false;
       if (signal.aborted) return;
       shown.current = url;
       setFailure(problem);
       redraw((count) => count + 1);
-      const isPassing = problem?.code === "offline" || problem?.code === "unavailable";
-      const waitMs = isOld ? gapMs : intervalMs || (isPassing ? retryMs : 0);
+      const isTransient = problem?.code === "offline" || problem?.code === "unavailable";
+      const waitMs = isReloadPending ? reloadDelayMs : intervalMs || (isTransient ? retryMs : 0);
       if (waitMs > 0) timer = setTimeout(load, waitMs);
     };
     const onVisible = () => {
@@ -73,10 +73,10 @@ export function useResource<Value>(
       clearTimeout(timer);
       document.removeEventListener("visibilitychange", onVisible);
     };
-  }, [url, intervalMs, growing]);
+  }, [url, intervalMs, incremental]);
   const reload = useCallback(() => loadAgain.current(), []);
   return {
-    value: url === undefined ? undefined : keptAnswer<Value>(url),
+    value: url === undefined ? undefined : cachedResponse<Value>(url),
     failure: url === shown.current ? failure : undefined,
     reload,
   };
@@ -85,14 +85,14 @@ export function useResource<Value>(
 /** Fetches the resource into the cache. Resolves to the failure, if there is one. */
 async function loadOnce<Value>(
   url: string,
-  growing: Growing<Value> | undefined,
+  incremental: Incremental<Value> | undefined,
   signal: AbortSignal,
 ): Promise<RequestFailure | undefined> {
   try {
-    const known = growing && keptAnswer<Value>(url);
-    const address = known ? growing.addressAfter(known) : url;
-    const answer = await request<Value>("GET", address, undefined, signal);
-    if (!signal.aborted) keepAnswer(url, known ? growing.add(known, answer) : answer);
+    const known = incremental && cachedResponse<Value>(url);
+    const address = known ? incremental.urlAfter(known) : url;
+    const response = await request<Value>("GET", address, undefined, signal);
+    if (!signal.aborted) cacheResponse(url, known ? incremental.add(known, response) : response);
     return undefined;
   } catch (error) {
     if (signal.aborted || error instanceof RequestFailure) return error as RequestFailure;

@@ -10,14 +10,14 @@ import { useResource } from "./use-resource.ts";
 /** The localStorage key that holds the name of the signed-in user. */
 export const userKey = "portal-user";
 
-export interface Rights {
+export interface Permissions {
   /** The readable prefixes, or undefined while they are unknown. */
   readonly prefixes: readonly string[] | undefined;
   readonly mayWriteSome: boolean;
   mayWrite(key: string): boolean;
 }
 
-export function useRights(): Rights {
+export function usePermissions(): Permissions {
   const name = useStore(session)?.state === "signed-in" ? localStorage.getItem(userKey) : null;
   const url = name ? withQuery("/api/own-prefixes", { name }) : undefined;
   const { value, failure } = useResource<OwnPrefixesView>(url);
@@ -35,5 +35,5 @@ export function useRights(): Rights {
 }
 
 export function useMayChangeWorker(name = ""): boolean {
-  return useRights().mayWrite(`scheduler/workers/${name}`);
+  return usePermissions().mayWrite(`scheduler/workers/${name}`);
 }

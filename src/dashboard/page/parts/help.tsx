@@ -4,7 +4,7 @@ import { isHelpOpen, type Shortcut } from "../lib/shortcuts.ts";
 import { useStore } from "../lib/store.ts";
 import { Dialog } from "./dialog.tsx";
 
-const GENERAL: readonly Shortcut[] = [
+const generalShortcuts: readonly Shortcut[] = [
   { keys: "/", text: "Search this page" },
   { keys: "j k", text: "Next or previous row" },
   { keys: "Enter", text: "Open the row" },
@@ -19,7 +19,7 @@ export function Help({ pages }: { readonly pages: readonly Shortcut[] }) {
   return (
     <Dialog title="Shortcuts" onClose={() => isHelpOpen.set(false)}>
       <div class="shortcuts">
-        <ShortcutList shortcuts={GENERAL} />
+        <ShortcutList shortcuts={generalShortcuts} />
         <ShortcutList shortcuts={pages} />
       </div>
       <div class="dialog-buttons">

@@ -1,7 +1,7 @@
 // 16×16 line icons, drawn in the current text colour. They are decorative and hidden from screen
 // readers.
 
-const PATHS = {
+const paths = {
   cluster:
     "M8 2.5v3M3.8 11.5 6.6 8.8M12.2 11.5 9.4 8.8M8 9.5a2 2 0 1 0 0-4 2 2 0 0 0 0 4ZM3 14a1.5 1.5 0 1 0 0-3 1.5 1.5 0 0 0 0 3ZM13 14a1.5 1.5 0 1 0 0-3 1.5 1.5 0 0 0 0 3Z",
   keys: "M5.5 10.5a3 3 0 1 0 0-6 3 3 0 0 0 0 6ZM8.5 7.5H14M12 7.5V10",
@@ -26,12 +26,12 @@ const PATHS = {
   close: "M4 4l8 8M12 4l-8 8",
 } as const;
 
-export type IconName = keyof typeof PATHS;
+export type IconName = keyof typeof paths;
 
 export function Icon({ name }: { readonly name: IconName }) {
   return (
     <svg class="icon" viewBox="0 0 16 16" aria-hidden="true">
-      <path d={PATHS[name]} />
+      <path d={paths[name]} />
     </svg>
   );
 }

@@ -1,6 +1,6 @@
 // Portal's logo, an open door.
 
-export function Mark() {
+export function Logo() {
   return (
     <svg class="mark" viewBox="0 0 16 16" aria-hidden="true">
       <path d="M3 14.5V7a5 5 0 0 1 10 0v7.5Z" />

@@ -10,18 +10,18 @@ import { useStore } from "../lib/store.ts";
 import { switchTheme, theme } from "../lib/theme.ts";
 import { attempt } from "../lib/toasts.ts";
 import { userKey } from "../lib/use-rights.ts";
-import type { Place } from "../places.ts";
+import type { PageLink } from "../places.ts";
 import { Icon } from "./icon.tsx";
-import { Mark } from "./mark.tsx";
+import { Logo } from "./mark.tsx";
 
 interface MenuProps {
-  readonly places: readonly Place[];
+  readonly places: readonly PageLink[];
   readonly current: string;
   readonly session: SessionView;
 }
 
 /** Number of items that fit beside "More" on a phone. */
-const FIRST = 4;
+const maxPhoneItems = 4;
 
 export function Menu({ places, current, session: view }: MenuProps) {
   const [isOpen, setOpen] = useState(false);
@@ -29,11 +29,11 @@ export function Menu({ places, current, session: view }: MenuProps) {
   return (
     <nav class={`menu${isOpen ? " open" : ""}`} aria-label="Pages">
       <a class="brand" href={linkTo(["cluster"])}>
-        <Mark /> Portal
+        <Logo /> Portal
       </a>
       <ul>
         {places.map(({ id, label, letter, icon }, index) => (
-          <li key={id} class={index >= FIRST ? "later" : ""}>
+          <li key={id} class={index >= maxPhoneItems ? "later" : ""}>
             <a
               href={linkTo([id])}
               data-keys={`g ${letter}`}

@@ -1,6 +1,6 @@
 // A usage or progress bar with a text label.
 
-import { formatShare } from "../lib/format.ts";
+import { formatPercent } from "../lib/format.ts";
 
 interface MeterProps {
   /** The filled fraction, from 0 to 1. */
@@ -9,12 +9,12 @@ interface MeterProps {
   /**
    * Whether the bar shows progress. A progress bar has no warning colour when it is nearly full.
    */
-  readonly isGoal?: boolean;
+  readonly isProgress?: boolean;
 }
 
-export function Meter({ share, text = formatShare(share), isGoal = false }: MeterProps) {
+export function Meter({ share, text = formatPercent(share), isProgress = false }: MeterProps) {
   const value = Math.min(1, Math.max(0, share));
-  const tone = isGoal ? "" : value > 0.9 ? "bad" : value > 0.75 ? "warn" : "";
+  const tone = isProgress ? "" : value > 0.9 ? "bad" : value > 0.75 ? "warn" : "";
   return (
     <span class="meter">
       <span class="meter-bar" aria-hidden="true">

@@ -28,7 +28,7 @@ interface PlotProps {
   readonly leastSpanMs: number;
 }
 
-const HEIGHT = 118;
+const plotHeight = 118;
 
 export function Plot({ title, times, lines, format, atLeast, leastSpanMs }: PlotProps) {
   const box = useRef<HTMLDivElement>(null);
@@ -51,19 +51,19 @@ export function Plot({ title, times, lines, format, atLeast, leastSpanMs }: Plot
     const options = plotOptions(element.clientWidth, names, { atLeast, leastSpanMs }, (value) =>
       latest.current.format(value),
     );
-    const made = new uPlot(
+    const chart = new uPlot(
       { ...options, hooks: { setCursor: [({ cursor }) => setHovered(cursor.idx ?? null)] } },
       latest.current.data,
       element,
     );
-    plot.current = made;
+    plot.current = chart;
     const resized = new ResizeObserver(() => {
-      made.setSize({ width: element.clientWidth, height: HEIGHT });
+      chart.setSize({ width: element.clientWidth, height: plotHeight });
     });
     resized.observe(element);
     return () => {
       resized.disconnect();
-      made.destroy();
+      chart.destroy();
       plot.current = undefined;
     };
   }, [labels, atLeast, leastSpanMs, themeChange]);
@@ -104,7 +104,7 @@ function plotOptions(
   const axis = { stroke: muted, font: "11px system-ui", ticks: { show: false } };
   return {
     width,
-    height: HEIGHT,
+    height: plotHeight,
     padding: [6, 26, 0, 0],
     legend: { show: false },
     cursor: {
@@ -142,7 +142,7 @@ function plotOptions(
         stroke: colour(`line-${line % 6}`),
         ...(names.length === 1 && { fill: colour("line-fill") }),
         width: 1.5,
-        points: { show: false, filter: lonePoints, size: 4, fill: colour(`line-${line % 6}`) },
+        points: { show: false, filter: isolatedPoints, size: 4, fill: colour(`line-${line % 6}`) },
         spanGaps: false,
       })),
     ],
@@ -158,7 +158,7 @@ function timeLabels(seconds: readonly number[]): string[] {
  * Returns the indexes of values that have a gap on both sides. No line passes through them, so they
  * are drawn as points.
  */
-function lonePoints({ data }: uPlot, line: number): number[] {
+function isolatedPoints({ data }: uPlot, line: number): number[] {
   const has = (index: number) => typeof data[line]?.[index] === "number";
   return Array.from(data[0], (_, index) => index).filter(
     (at) => has(at) && !has(at - 1) && !has(at + 1),

@@ -15,7 +15,7 @@ import { reasonsOf } from "./troubles.ts";
 
 type Deployed = WorkerView & { readonly deployment: DeploymentView };
 
-const TONES: Readonly<Record<DeploymentView["state"], Tone>> = {
+const stateTones: Readonly<Record<DeploymentView["state"], Tone>> = {
   rolling: "busy",
   succeeded: "good",
   failed: "bad",
@@ -87,11 +87,15 @@ function DeploymentRow({ worker }: { readonly worker: Deployed }) {
           {generation}
         </td>
         <td data-label="State" class="state">
-          <Pill tone={TONES[state] ?? "quiet"}>{state.replace("-", " ")}</Pill>
+          <Pill tone={stateTones[state] ?? "quiet"}>{state.replace("-", " ")}</Pill>
         </td>
         <td data-label="Progress" class={isRolling ? undefined : "aside"}>
           {isRolling ? (
-            <Meter isGoal share={wanted === 0 ? 1 : done / wanted} text={`${done} of ${wanted}`} />
+            <Meter
+              isProgress
+              share={wanted === 0 ? 1 : done / wanted}
+              text={`${done} of ${wanted}`}
+            />
           ) : (
             <span class="muted">–</span>
           )}

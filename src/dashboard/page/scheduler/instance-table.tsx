@@ -1,10 +1,10 @@
 // The instances of a worker or an agent, with their state, resource usage and links to their logs.
 
 import type { InstanceView } from "../../../scheduler/transfer/api.ts";
-import { formatBytes, formatDuration, formatShare } from "../lib/format.ts";
+import { formatBytes, formatDuration, formatPercent } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
 import { Pill } from "../parts/pill.tsx";
-import { phaseTone, phaseWord } from "./phases.ts";
+import { phaseLabel, phaseTone } from "./phases.ts";
 import { ReasonRow } from "./reason-row.tsx";
 import { slotName } from "./slot-names.ts";
 import { messageOf } from "./troubles.ts";
@@ -61,8 +61,8 @@ function InstanceRow(props: { readonly instance: InstanceView; readonly of: "wor
         </th>
         <td data-label="State" class="state">
           <Pill tone={phaseTone(instance)}>
-            {phaseWord(instance)}
-            {progress !== undefined && ` ${formatShare(progress)}`}
+            {phaseLabel(instance)}
+            {progress !== undefined && ` ${formatPercent(progress)}`}
           </Pill>
         </td>
         {of === "worker" && <AgentCell agent={agent} />}
@@ -73,7 +73,7 @@ function InstanceRow(props: { readonly instance: InstanceView; readonly of: "wor
           {restarts}
         </td>
         <td data-label="CPU" class="number">
-          {isAlive ? formatShare(cpuUsed) : "–"}
+          {isAlive ? formatPercent(cpuUsed) : "–"}
         </td>
         <td data-label="Memory" class="number">
           {isAlive ? formatBytes(memoryBytes) : "–"}

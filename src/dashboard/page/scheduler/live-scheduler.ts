@@ -9,7 +9,7 @@ import type {
 } from "../../../scheduler/transfer/api.ts";
 import { session } from "../lib/request.ts";
 import { Store, useStore } from "../lib/store.ts";
-import { type LineState, useEvents } from "../lib/use-events.ts";
+import { type ConnectionState, useEvents } from "../lib/use-events.ts";
 
 export interface SchedulerState {
   readonly workers: ReadonlyMap<string, WorkerView>;
@@ -32,7 +32,10 @@ session.listen((view) => {
 });
 
 /** Subscribes to the scheduler's state, which is undefined until the first snapshot arrives. */
-export function useScheduler(): { readonly state: SchedulerState | undefined; line: LineState } {
+export function useScheduler(): {
+  readonly state: SchedulerState | undefined;
+  line: ConnectionState;
+} {
   const line = useEvents("/manage/watch", {
     snapshot: ({ workers, agents, events }: WatchEvents["snapshot"]) =>
       state.set({ workers: byName(workers), agents: byName(agents), events }),

@@ -3,7 +3,7 @@
 import type { AgentView, InstanceView, WorkerStatus } from "../../../scheduler/transfer/api.ts";
 import type { Tone } from "../parts/pill.tsx";
 
-const STATUS_TONES: Readonly<Record<WorkerStatus, Tone>> = {
+const statusTones: Readonly<Record<WorkerStatus, Tone>> = {
   running: "good",
   starting: "busy",
   updating: "busy",
@@ -16,7 +16,7 @@ const STATUS_TONES: Readonly<Record<WorkerStatus, Tone>> = {
   deleting: "quiet",
 };
 
-const PHASE_TONES: Readonly<Record<InstanceView["phase"], Tone>> = {
+const phaseTones: Readonly<Record<InstanceView["phase"], Tone>> = {
   starting: "busy",
   running: "good",
   backoff: "warn",
@@ -27,7 +27,7 @@ const PHASE_TONES: Readonly<Record<InstanceView["phase"], Tone>> = {
   lost: "bad",
 };
 
-const AGENT_TONES: Readonly<Record<AgentView["state"], Tone>> = {
+const agentTones: Readonly<Record<AgentView["state"], Tone>> = {
   ready: "good",
   draining: "busy",
   drained: "quiet",
@@ -38,13 +38,13 @@ const AGENT_TONES: Readonly<Record<AgentView["state"], Tone>> = {
  * Returns the colour for a worker status. An unknown status from a newer server gets the neutral
  * colour.
  */
-export const statusTone = (status: WorkerStatus): Tone => STATUS_TONES[status] ?? "quiet";
-export const agentTone = (state: AgentView["state"]): Tone => AGENT_TONES[state] ?? "quiet";
+export const statusTone = (status: WorkerStatus): Tone => statusTones[status] ?? "quiet";
+export const agentTone = (state: AgentView["state"]): Tone => agentTones[state] ?? "quiet";
 
 export function phaseTone({ phase, ready }: InstanceView): Tone {
-  return phase === "running" && !ready ? "busy" : (PHASE_TONES[phase] ?? "quiet");
+  return phase === "running" && !ready ? "busy" : (phaseTones[phase] ?? "quiet");
 }
 
-export function phaseWord({ phase, ready }: InstanceView): string {
+export function phaseLabel({ phase, ready }: InstanceView): string {
   return phase === "running" ? (ready ? "ready" : "not ready") : phase;
 }

@@ -19,7 +19,7 @@ export function ReasonRow({ columns, reasons, lastLines = [] }: ReasonRowProps) 
         <details>
           <summary>
             <Sentence text={first} />
-            {lastLines.length > 0 && <samp>{tellingLine(lastLines)}</samp>}
+            {lastLines.length > 0 && <samp>{mostRelevantLine(lastLines)}</samp>}
           </summary>
           {others.map((reason) => (
             <p key={reason}>
@@ -41,7 +41,7 @@ export function LastLines({ lines }: { readonly lines: readonly string[] }) {
  * Picks the log line that best explains a failure. The last line is often just a stack frame or a
  * version number.
  */
-function tellingLine(lines: readonly string[]): string | undefined {
+function mostRelevantLine(lines: readonly string[]): string | undefined {
   const texts = lines.map(terminalText).filter((line) => /^\S/.test(line));
   return texts.findLast((line) => /error|exception|fatal|panic/i.test(line)) ?? texts.at(-1);
 }

@@ -1,6 +1,6 @@
 // Explains why the scheduler's state is unavailable or may be stale.
 
-import type { LineState } from "../lib/use-events.ts";
+import type { ConnectionState } from "../lib/use-events.ts";
 import { Empty } from "../parts/empty.tsx";
 import { Loading } from "../parts/loading.tsx";
 import { Notice } from "../parts/notice.tsx";
@@ -8,7 +8,7 @@ import type { SchedulerState } from "./live-scheduler.ts";
 
 interface SchedulerNoticeProps {
   readonly state: SchedulerState | undefined;
-  readonly line: LineState;
+  readonly line: ConnectionState;
 }
 
 export function SchedulerNotice({ state, line }: SchedulerNoticeProps) {

@@ -8,13 +8,15 @@ import { withoutName } from "./slot-names.ts";
  * How long a restarted instance must run before it counts as stable. A crash-looping worker looks
  * healthy briefly after each start, and would otherwise jump around in the list.
  */
-const settledMs = 30_000;
+const stableAfterMs = 30_000;
 
-export function isTroubled(worker: WorkerView, now: number): boolean {
+export function isUnhealthy(worker: WorkerView, now: number): boolean {
   const { status, instances } = worker;
   if (worker.stopped) return false;
   if (status === "failed" || status === "degraded") return true;
-  return lastRunOf(worker)?.state === "failed" || instances.some((one) => isShaky(one, now));
+  return (
+    lastRunOf(worker)?.state === "failed" || instances.some((one) => hasRestartedRecently(one, now))
+  );
 }
 
 /** Returns descriptions of the worker's problems, most important first. */
@@ -32,9 +34,11 @@ function sentencesOf(worker: WorkerView, now: number): string[] {
   }
   const last = lastRunOf(worker);
   if (last?.state === "failed" && !worker.stopped) return [`The last run failed: ${last.message}`];
-  const shaky = instances.find((one) => isShaky(one, now));
-  return shaky
-    ? [`${shaky.id} restarted recently (${formatNumberOf(shaky.restarts, "restart")} so far)`]
+  const restarted = instances.find((one) => hasRestartedRecently(one, now));
+  return restarted
+    ? [
+        `${restarted.id} restarted recently (${formatNumberOf(restarted.restarts, "restart")} so far)`,
+      ]
     : [];
 }
 
@@ -57,6 +61,6 @@ export function lastRunOf({ runs }: WorkerView): RunView | undefined {
   return runs?.find(({ state }) => state === "succeeded" || state === "failed");
 }
 
-function isShaky({ restarts, startedAt }: InstanceView, now: number): boolean {
-  return restarts > 0 && now - (startedAt ?? now) < settledMs;
+function hasRestartedRecently({ restarts, startedAt }: InstanceView, now: number): boolean {
+  return restarts > 0 && now - (startedAt ?? now) < stableAfterMs;
 }

@@ -2,9 +2,9 @@
 
 import { useMemo, useState } from "preact/hooks";
 import type { UsageView } from "../../../scheduler/transfer/api.ts";
-import { formatBytes, formatShare } from "../lib/format.ts";
+import { formatBytes, formatPercent } from "../lib/format.ts";
 import { useResource } from "../lib/use-resource.ts";
-import { useRights } from "../lib/use-rights.ts";
+import { usePermissions } from "../lib/use-rights.ts";
 import { Choice } from "../parts/choice.tsx";
 import { Loading } from "../parts/loading.tsx";
 import { FailureNotice, Notice } from "../parts/notice.tsx";
@@ -26,12 +26,12 @@ interface UsagePlotsProps {
 }
 
 export function UsagePlots({ of, name, cores }: UsagePlotsProps) {
-  const mayAsk = useRights().mayWrite("scheduler/log-requests/");
+  const mayQuery = usePermissions().mayWrite("scheduler/log-requests/");
   const [span, setSpan] = useState<"hour" | "day">("hour");
   const url = `/manage/${of}/${encodeURIComponent(name)}/usage?span=${span}`;
-  const { value, failure } = useResource<UsageView>(mayAsk ? url : undefined, intervalMs);
+  const { value, failure } = useResource<UsageView>(mayQuery ? url : undefined, intervalMs);
   const plots = useMemo(() => value && <Plots usage={value} cores={cores} />, [value, cores]);
-  if (!mayAsk) return null;
+  if (!mayQuery) return null;
   return (
     <section aria-label="Usage">
       <header class="section-head">
@@ -73,7 +73,7 @@ function Plots({
       <Plot
         title={cores ? "CPU" : "CPU (% of one core)"}
         lines={line(cpuUsed.map((used) => used && used / (cores || 1)))}
-        format={formatShare}
+        format={formatPercent}
         atLeast={0.1}
         {...shared}
       />

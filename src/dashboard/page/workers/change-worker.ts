@@ -3,11 +3,11 @@
 
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
 import { request } from "../lib/request.ts";
-import { tell, tellWithUndo } from "../lib/toasts.ts";
+import { showToast, showUndoToast } from "../lib/toasts.ts";
 
 type Verb = "scale" | "restart" | "stop" | "start" | "roll-back" | "replace";
 
-export function addressOf(name: string): string {
+export function workerUrl(name: string): string {
   return `/manage/workers/${encodeURIComponent(name)}`;
 }
 
@@ -21,11 +21,11 @@ export async function changeWorker(
   const { name, spec } = before;
   const send = (what: Verb, fields: object) =>
     what === "replace"
-      ? request<WorkerView>("PUT", addressOf(name), fields)
-      : request<WorkerView>("POST", `${addressOf(name)}/${what}`, fields);
+      ? request<WorkerView>("PUT", workerUrl(name), fields)
+      : request<WorkerView>("POST", `${workerUrl(name)}/${what}`, fields);
   const { revision: expectedRevision } = await send(verb, body);
-  if (verb === "restart") return tell(done);
-  tellWithUndo(
+  if (verb === "restart") return showToast(done);
+  showUndoToast(
     done,
     `Reverted the change to ${name}`,
     () => {
@@ -34,6 +34,6 @@ export async function changeWorker(
       if (verb === "start") return send("stop", { expectedRevision });
       return send("replace", { ...spec, expectedRevision });
     },
-    addressOf(name),
+    workerUrl(name),
   );
 }

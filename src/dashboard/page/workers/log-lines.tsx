@@ -13,7 +13,7 @@ interface LogLinesProps {
   readonly placeholder: string;
 }
 
-const NEAR_END_PX = 40;
+const followThresholdPx = 40;
 
 export function LogLines({ name, lines, search, placeholder }: LogLinesProps) {
   const box = useRef<HTMLPreElement>(null);
@@ -38,7 +38,7 @@ export function LogLines({ name, lines, search, placeholder }: LogLinesProps) {
         role="log"
         aria-label={`Logs of ${name}`}
         onScroll={({ currentTarget: { scrollTop, scrollHeight, clientHeight } }) =>
-          setAtEnd(scrollHeight - scrollTop - clientHeight < NEAR_END_PX)
+          setAtEnd(scrollHeight - scrollTop - clientHeight < followThresholdPx)
         }
       >
         {lines.map(draw)}

@@ -5,9 +5,9 @@ import { useState } from "preact/hooks";
 import type { CreateRequest, WorkerView } from "../../../scheduler/transfer/api.ts";
 import { request } from "../lib/request.ts";
 import { goTo, linkTo } from "../lib/route.ts";
-import { tellWithUndo } from "../lib/toasts.ts";
+import { showUndoToast } from "../lib/toasts.ts";
 import { CreateDialog } from "../parts/create-dialog.tsx";
-import { addressOf } from "./change-worker.ts";
+import { workerUrl } from "./change-worker.ts";
 
 export function NewWorker({ onClose }: { readonly onClose: () => void }) {
   const [when, setWhen] = useState("always");
@@ -21,9 +21,9 @@ export function NewWorker({ onClose }: { readonly onClose: () => void }) {
       ...(when === "schedule" && { schedule: { cron: field("cron") } }),
     };
     const { revision } = await request<WorkerView>("POST", "/manage/create", body);
-    const address = addressOf(field("name"));
+    const address = workerUrl(field("name"));
     const stop = () => request("POST", `${address}/stop`, { expectedRevision: revision });
-    tellWithUndo(`Created ${body.name}`, `Stopped ${body.name}`, stop, address);
+    showUndoToast(`Created ${body.name}`, `Stopped ${body.name}`, stop, address);
     goTo(linkTo(["workers", field("name")]));
   };
   return (

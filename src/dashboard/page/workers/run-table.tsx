@@ -1,14 +1,14 @@
 // The runs of a job, newest first, with their timing, results and links to their logs.
 
 import type { RunView } from "../../../scheduler/transfer/api.ts";
-import { formatAgo, formatDuration, formatMs, formatShare } from "../lib/format.ts";
+import { formatAgo, formatDuration, formatMs, formatPercent } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
 import { Pill, type Tone } from "../parts/pill.tsx";
 import { AgentCell } from "../scheduler/instance-table.tsx";
 import { ReasonRow } from "../scheduler/reason-row.tsx";
 import { slotName } from "../scheduler/slot-names.ts";
 
-const TONES: Readonly<Record<RunView["state"], Tone>> = {
+const stateTones: Readonly<Record<RunView["state"], Tone>> = {
   waiting: "quiet",
   running: "busy",
   succeeded: "good",
@@ -69,9 +69,9 @@ function RunRow({ name, run }: { readonly name: string; readonly run: RunView })
       <tr>
         <th scope="row">{slotName(slot)}</th>
         <td data-label="Result" class="state">
-          <Pill tone={TONES[state]}>
+          <Pill tone={stateTones[state]}>
             {state}
-            {progress !== undefined && ` ${formatShare(progress)}`}
+            {progress !== undefined && ` ${formatPercent(progress)}`}
           </Pill>
         </td>
         <AgentCell agent={agent} />

@@ -5,10 +5,10 @@ import { useEffect, useState } from "preact/hooks";
 import type { ErrorReply } from "../../api.ts";
 import { failureOf } from "../lib/request.ts";
 
-const LINES_KEPT = 5_000;
+const maxLines = 5_000;
 const maxLineLength = 10_000;
-const drawMs = 100;
-const againMs = 2_000;
+const renderIntervalMs = 100;
+const retryMs = 2_000;
 
 export interface LogLine {
   readonly id: number;
@@ -21,15 +21,15 @@ export interface Log {
   readonly problem: string | undefined;
 }
 
-const NOTHING: Log = { lines: [], state: "connecting", problem: undefined };
+const emptyLog: Log = { lines: [], state: "connecting", problem: undefined };
 
 /**
  * Reads the log at `url`. With `follows`, the request is repeated whenever the stream ends. It also
  * restarts when `sources` changes.
  */
 export function useLog(url: string, follows: boolean, sources: string): Log {
-  const [log, setLog] = useState<Log>(NOTHING);
-  useEffect(() => setLog(NOTHING), [url]);
+  const [log, setLog] = useState<Log>(emptyLog);
+  useEffect(() => setLog(emptyLog), [url]);
   useEffect(() => {
     const controller = new AbortController();
     let timer: ReturnType<typeof setTimeout> | undefined;
@@ -41,7 +41,7 @@ export function useLog(url: string, follows: boolean, sources: string): Log {
         if (controller.signal.aborted) return;
         setLog((before) => ({ ...before, state: "ended", problem: (error as Error).message }));
       }
-      if (follows && !controller.signal.aborted) timer = setTimeout(read, againMs);
+      if (follows && !controller.signal.aborted) timer = setTimeout(read, retryMs);
     };
     void read();
     return () => {
@@ -71,15 +71,15 @@ async function follow(url: string, signal: AbortSignal, show: (log: Log) => void
   };
   // Delay the first render, so that after a reconnect the old lines stay visible until the new ones
   // arrive.
-  timer = setTimeout(draw, 3 * drawMs, "open");
+  timer = setTimeout(draw, 3 * renderIntervalMs, "open");
   for (;;) {
     const { value, done } = await reader.read();
     if (done) break;
     const texts = (rest + value).split("\n");
-    rest = shortened(texts.pop() ?? "");
-    const news = texts.slice(-LINES_KEPT).map((text) => ({ id: ++id, text: shortened(text) }));
-    lines = [...lines, ...news].slice(-LINES_KEPT);
-    timer ??= setTimeout(draw, drawMs, "open");
+    rest = truncateLine(texts.pop() ?? "");
+    const added = texts.slice(-maxLines).map((text) => ({ id: ++id, text: truncateLine(text) }));
+    lines = [...lines, ...added].slice(-maxLines);
+    timer ??= setTimeout(draw, renderIntervalMs, "open");
   }
   draw("ended");
 }
@@ -88,7 +88,7 @@ async function follow(url: string, signal: AbortSignal, show: (log: Log) => void
  * Truncates a long line. For a progress bar that redraws itself with carriage returns, keeps the
  * first and last states.
  */
-function shortened(line: string): string {
+function truncateLine(line: string): string {
   if (line.length <= maxLineLength) return line;
   const last = line.lastIndexOf("\r", line.length - 2);
   if (last < 0) return `${line.slice(0, maxLineLength)}…`;

@@ -5,16 +5,16 @@ import { useState } from "preact/hooks";
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
 import { formatNumberOf } from "../lib/format.ts";
 import { request } from "../lib/request.ts";
-import { attempt, tellWithUndo } from "../lib/toasts.ts";
+import { attempt, showUndoToast } from "../lib/toasts.ts";
 import { Confirm } from "../parts/confirm.tsx";
-import { addressOf, changeWorker } from "./change-worker.ts";
+import { changeWorker, workerUrl } from "./change-worker.ts";
 
-type Question = "restart" | "stop" | "delete";
+type Action = "restart" | "stop" | "delete";
 
 const progressLabels = { restart: "Restarting", stop: "Stopping", start: "Starting" } as const;
 
 export function WorkerActions({ worker }: { readonly worker: WorkerView }) {
-  const [question, setQuestion] = useState<Question>();
+  const [pendingAction, setPendingAction] = useState<Action>();
   const { name, stopped, spec } = worker;
   const change = (verb: "restart" | "stop" | "start") =>
     attempt(() => changeWorker(worker, verb, `${progressLabels[verb]} ${name}`));
@@ -44,24 +44,24 @@ export function WorkerActions({ worker }: { readonly worker: WorkerView }) {
         </button>
       ) : (
         <>
-          <button type="button" onClick={() => setQuestion("restart")}>
+          <button type="button" onClick={() => setPendingAction("restart")}>
             Restart
           </button>
-          <button type="button" onClick={() => setQuestion("stop")}>
+          <button type="button" onClick={() => setPendingAction("stop")}>
             Stop
           </button>
         </>
       )}
-      <button type="button" class="danger" onClick={() => setQuestion("delete")}>
+      <button type="button" class="danger" onClick={() => setPendingAction("delete")}>
         Delete
       </button>
-      {question && (
-        <ActionQuestion
+      {pendingAction && (
+        <ConfirmAction
           worker={worker}
-          question={question}
-          onClose={() => setQuestion(undefined)}
+          pendingAction={pendingAction}
+          onClose={() => setPendingAction(undefined)}
           onConfirm={() =>
-            question === "delete" ? attempt(() => remove(worker)) : change(question)
+            pendingAction === "delete" ? attempt(() => remove(worker)) : change(pendingAction)
           }
         />
       )}
@@ -70,7 +70,7 @@ export function WorkerActions({ worker }: { readonly worker: WorkerView }) {
 }
 
 async function remove({ name, spec, stopped }: WorkerView): Promise<void> {
-  const address = addressOf(name);
+  const address = workerUrl(name);
   await request("DELETE", address);
   const undo = async () => {
     // Recreate a stopped worker with no instances, so that nothing starts before it is stopped
@@ -80,16 +80,16 @@ async function remove({ name, spec, stopped }: WorkerView): Promise<void> {
     await request("POST", `${address}/stop`, {});
     await request("POST", `${address}/scale`, { count: spec.count });
   };
-  tellWithUndo(`Deleted ${name}`, `Restored ${name}`, undo, address);
+  showUndoToast(`Deleted ${name}`, `Restored ${name}`, undo, address);
 }
 
-function ActionQuestion(props: {
+function ConfirmAction(props: {
   readonly worker: WorkerView;
-  readonly question: Question;
+  readonly pendingAction: Action;
   readonly onConfirm: () => Promise<unknown>;
   readonly onClose: () => void;
 }) {
-  const { worker, question, onConfirm, onClose } = props;
+  const { worker, pendingAction, onConfirm, onClose } = props;
   const { name, running, spec } = worker;
   const what = formatNumberOf(running, "process", "processes");
   const [title, action, text] = {
@@ -110,7 +110,7 @@ function ActionQuestion(props: {
       "Delete",
       `${what} will be stopped, and the worker's history will be deleted.`,
     ],
-  }[question] as [string, string, string];
+  }[pendingAction] as [string, string, string];
   return (
     <Confirm title={title} action={action} onConfirm={onConfirm} onClose={onClose}>
       <p>{text}</p>

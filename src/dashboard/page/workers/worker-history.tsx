@@ -8,12 +8,12 @@ import { useResource } from "../lib/use-resource.ts";
 import { useMayChangeWorker } from "../lib/use-rights.ts";
 import { Confirm } from "../parts/confirm.tsx";
 import { FailureNotice } from "../parts/notice.tsx";
-import { addressOf, changeWorker } from "./change-worker.ts";
+import { changeWorker, workerUrl } from "./change-worker.ts";
 
 export function WorkerHistory({ worker }: { readonly worker: WorkerView }) {
   const mayChange = useMayChangeWorker(worker.name);
   const { value, failure, reload } = useResource<HistoryView>(
-    `${addressOf(worker.name)}/history`,
+    `${workerUrl(worker.name)}/history`,
     5_000,
   );
   const [target, setTarget] = useState<GenerationView>();

@@ -13,7 +13,7 @@ import { Notice } from "../parts/notice.tsx";
 import { Pill } from "../parts/pill.tsx";
 import { SearchField } from "../parts/search-field.tsx";
 import { slotName } from "../scheduler/slot-names.ts";
-import { addressOf } from "./change-worker.ts";
+import { workerUrl } from "./change-worker.ts";
 import { LogLines } from "./log-lines.tsx";
 import { type Log, useLog } from "./use-log.ts";
 
@@ -24,13 +24,13 @@ interface WorkerLogsProps {
   readonly query: Route["query"];
 }
 
-const LINES = 500;
+const maxLines = 500;
 /**
  * Debounce delay for the search field. A search makes the agents read all of the worker's log
  * files.
  */
-const typingMs = 400;
-const STREAMS: Readonly<Record<string, string>> = {
+const debounceMs = 400;
+const streamLabels: Readonly<Record<string, string>> = {
   "": "Both",
   stdout: "stdout",
   stderr: "stderr",
@@ -45,22 +45,28 @@ export function WorkerLogs({ name, worker, query }: WorkerLogsProps) {
   // back to the previous route.
   useLayoutEffect(() => {
     if (typed === search) return;
-    const timer = setTimeout(show, typingMs, { search: typed });
+    const timer = setTimeout(show, debounceMs, { search: typed });
     return () => clearTimeout(timer);
   }, [typed, query]);
-  const { value } = useResource<LogSourceList>(`${addressOf(name)}/log-sources`, 10_000);
+  const { value } = useResource<LogSourceList>(`${workerUrl(name)}/log-sources`, 10_000);
   const sources = value?.sources ?? [];
-  const address = `${addressOf(name)}/logs`;
+  const address = `${workerUrl(name)}/logs`;
   const follows = search === "";
-  const url = withQuery(address, { slot, stream, search, lines: LINES, follow: String(follows) });
+  const url = withQuery(address, {
+    slot,
+    stream,
+    search,
+    lines: maxLines,
+    follow: String(follows),
+  });
   // The server follows only the instances that existed at the time of the request, so reconnect
   // when they change.
-  const places = worker?.instances.map(({ id, agent }) => `${id} ${agent}`);
-  const log = useLog(url, follows, follows ? String(places) : "");
+  const placements = worker?.instances.map(({ id, agent }) => `${id} ${agent}`);
+  const log = useLog(url, follows, follows ? String(placements) : "");
   const lost = sources.find((source) => source.isTailOnly && source.slot === (slot ?? source.slot));
   const slots = new Set([...sources.map((source) => source.slot), ...(slot ? [slot] : [])]);
-  const isThere = (one: string) => worker?.instances.some((instance) => instance.slot === one);
-  const nothing = follows ? "No output yet." : "No matching lines.";
+  const hasInstance = (one: string) => worker?.instances.some((instance) => instance.slot === one);
+  const emptyText = follows ? "No output yet." : "No matching lines.";
   return (
     <div class="logs">
       <div class="logs-bar">
@@ -73,20 +79,24 @@ export function WorkerLogs({ name, worker, query }: WorkerLogsProps) {
           {[...slots].map((one) => (
             <option key={one} value={one}>
               {slotName(one)}
-              {isThere(one) ? "" : " (exited)"}
+              {hasInstance(one) ? "" : " (exited)"}
             </option>
           ))}
         </select>
         {worker?.spec.logs.stderrApart && (
           <Choice
             label="Stream"
-            options={STREAMS}
+            options={streamLabels}
             value={stream}
             onChange={(to) => show({ stream: to })}
           />
         )}
         <SearchField value={typed} onInput={setTyped} label="Search all logs" />
-        <State log={log} follows={follows} isRunning={slot ? isThere(slot) : !!worker?.running} />
+        <State
+          log={log}
+          follows={follows}
+          isRunning={slot ? hasInstance(slot) : !!worker?.running}
+        />
         <a class="button" href={withQuery(address, { slot, stream, download: "true" })} download>
           <Icon name="download" /> <span class="roomy">Download</span>
         </a>
@@ -100,7 +110,7 @@ export function WorkerLogs({ name, worker, query }: WorkerLogsProps) {
         name={name}
         search={search}
         lines={log.lines}
-        placeholder={log.state === "connecting" || log.problem ? "" : nothing}
+        placeholder={log.state === "connecting" || log.problem ? "" : emptyText}
       />
       {worker && !worker.spec.logs.stderrApart && (
         <p class="hint">
@@ -125,7 +135,7 @@ function State(props: {
   if (state !== "ended") return <Pill tone="busy">Searching</Pill>;
   return (
     <Pill tone="quiet">
-      {lines.length >= LINES && "Last "}
+      {lines.length >= maxLines && "Last "}
       {formatNumberOf(lines.length, "line")}
     </Pill>
   );

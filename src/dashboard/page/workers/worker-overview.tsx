@@ -1,7 +1,7 @@
 // The overview tab of a worker: its main settings, and its instances or runs.
 
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
-import { formatAgo, formatBytes, formatDate, formatShare } from "../lib/format.ts";
+import { formatAgo, formatBytes, formatDate, formatPercent } from "../lib/format.ts";
 import { Empty } from "../parts/empty.tsx";
 import { InstanceTable } from "../scheduler/instance-table.tsx";
 import { RunTable } from "./run-table.tsx";
@@ -39,7 +39,7 @@ function Facts({ worker }: { readonly worker: WorkerView }) {
       </code>
     ),
     "Next run": nextRunAt && formatDate(nextRunAt),
-    "CPU limit": resources.cpuMax && formatShare(resources.cpuMax),
+    "CPU limit": resources.cpuMax && formatPercent(resources.cpuMax),
     "Memory limit": resources.memoryBytesMax && formatBytes(resources.memoryBytesMax),
     "Depends on": dependsOn.join(", "),
     Generation: generation,

@@ -27,7 +27,7 @@ interface WorkerPageProps {
   readonly query: Route["query"];
 }
 
-const TABS = {
+const tabLabels = {
   instances: "Overview",
   logs: "Logs",
   history: "History",
@@ -41,7 +41,7 @@ export function WorkerPage({ name, query }: WorkerPageProps) {
   useNow();
   const { state, line } = useScheduler();
   const worker = state?.workers.get(name);
-  const wasThere = useWasThere(worker);
+  const hasExisted = useHasExisted(worker);
   if (!worker) {
     return (
       <>
@@ -56,7 +56,7 @@ export function WorkerPage({ name, query }: WorkerPageProps) {
           </section>
         )}
         {state && tab !== "logs" && (
-          <Empty title={wasThere ? "This worker has been deleted" : "Worker not found"}>
+          <Empty title={hasExisted ? "This worker has been deleted" : "Worker not found"}>
             <a href={linkTo(["workers"])}>All workers</a> ·{" "}
             <a href={linkTo(["workers", name], { tab: "logs" })}>Remaining logs</a>
           </Empty>
@@ -73,7 +73,7 @@ export function WorkerPage({ name, query }: WorkerPageProps) {
       <WorkerProblems worker={worker} isBrief={tab !== "instances"} />
       <section class="card" aria-label={name}>
         <nav class="tabs" aria-label="Worker details">
-          {Object.entries(TABS).map(([id, label]) => (
+          {Object.entries(tabLabels).map(([id, label]) => (
             <a
               key={id}
               href={linkTo(["workers", name], { tab: id })}
@@ -122,10 +122,10 @@ function Lead({ worker: { status, ready, wanted, nextRunAt } }: { readonly worke
  * Returns whether the worker has existed while this page was open, which distinguishes "deleted"
  * from "not found".
  */
-function useWasThere(worker: WorkerView | undefined): boolean {
-  const [wasThere, setWasThere] = useState(false);
+function useHasExisted(worker: WorkerView | undefined): boolean {
+  const [hasExisted, setHasExisted] = useState(false);
   useEffect(() => {
-    if (worker) setWasThere(true);
+    if (worker) setHasExisted(true);
   }, [worker]);
-  return wasThere;
+  return hasExisted;
 }

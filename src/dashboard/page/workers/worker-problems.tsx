@@ -7,9 +7,9 @@ import { useResource } from "../lib/use-resource.ts";
 import { Sentence } from "../parts/sentence.tsx";
 import { LastLines } from "../scheduler/reason-row.tsx";
 import { reasonsOf } from "../scheduler/troubles.ts";
-import { addressOf } from "./change-worker.ts";
+import { workerUrl } from "./change-worker.ts";
 
-const IN_ORDER = new Set<WorkerView["status"]>([
+const settledStatuses = new Set<WorkerView["status"]>([
   "running",
   "stopped",
   "done",
@@ -26,8 +26,8 @@ export function WorkerProblems({
 }) {
   const { name, status, lastWords } = worker;
   const problems = reasonsOf(worker, Date.now());
-  const isUnexplained = problems.length === 0 && !IN_ORDER.has(status);
-  const address = `${addressOf(name)}/why`;
+  const isUnexplained = problems.length === 0 && !settledStatuses.has(status);
+  const address = `${workerUrl(name)}/why`;
   const why = useResource<WhyView>(isUnexplained ? address : undefined, 3_000);
   const reasons = why.value?.status === status ? why.value.reasons : [];
   const [first, ...others] = [...problems, ...reasons].map((text) => (

@@ -2,16 +2,16 @@
 
 import { useState } from "preact/hooks";
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
-import { formatAgo, formatBytes, formatDuration, formatShare } from "../lib/format.ts";
+import { formatAgo, formatBytes, formatDuration, formatPercent } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
 import { Pill } from "../parts/pill.tsx";
 import { statusTone } from "../scheduler/phases.ts";
 import { ReasonRow } from "../scheduler/reason-row.tsx";
-import { isTroubled, lastRunOf, reasonsOf } from "../scheduler/troubles.ts";
+import { isUnhealthy, lastRunOf, reasonsOf } from "../scheduler/troubles.ts";
 import { RunMarks } from "./run-table.tsx";
 
-const FIGURES = { restarts: "Restarts", cpuUsed: "CPU", memoryBytes: "Memory" } as const;
-type Figure = keyof typeof FIGURES;
+const metricLabels = { restarts: "Restarts", cpuUsed: "CPU", memoryBytes: "Memory" } as const;
+type Metric = keyof typeof metricLabels;
 
 /** How long a row shows the "changed" tag after its worker is changed. */
 const freshMs = 15_000;
@@ -23,7 +23,7 @@ export function WorkerTable({
   readonly workers: readonly WorkerView[];
   readonly now: number;
 }) {
-  const [order, setOrder] = useState<Figure>();
+  const [order, setOrder] = useState<Metric>();
   const weight = (worker: WorkerView) => (order ? sum(worker, order) : urgency(worker, now));
   return (
     <section class="card table-box">
@@ -33,17 +33,17 @@ export function WorkerTable({
             <th>Worker</th>
             <th>State</th>
             <th>Ready</th>
-            {(Object.keys(FIGURES) as Figure[]).map((figure) => (
+            {(Object.keys(metricLabels) as Metric[]).map((metric) => (
               <th
-                key={figure}
+                key={metric}
                 class="number"
-                aria-sort={figure === order ? "descending" : undefined}
+                aria-sort={metric === order ? "descending" : undefined}
               >
                 <button
                   type="button"
-                  onClick={() => setOrder(figure === order ? undefined : figure)}
+                  onClick={() => setOrder(metric === order ? undefined : metric)}
                 >
-                  {FIGURES[figure]}
+                  {metricLabels[metric]}
                 </button>
               </th>
             ))}
@@ -73,7 +73,7 @@ function WorkerRow({ worker, now }: RowProps) {
   const isIdle = worker.instances.length === 0;
   return (
     <>
-      <tr class={isTroubled(worker, now) ? "troubled" : undefined}>
+      <tr class={isUnhealthy(worker, now) ? "troubled" : undefined}>
         <th scope="row" class="named">
           <span>
             <a data-row href={linkTo(["workers", name])} title={name}>
@@ -94,14 +94,14 @@ function WorkerRow({ worker, now }: RowProps) {
         <td data-label="State" class="state">
           <Pill tone={statusTone(status)}>{status}</Pill>
         </td>
-        {isIdle ? <Idle worker={worker} now={now} /> : <Figures worker={worker} />}
+        {isIdle ? <Idle worker={worker} now={now} /> : <MetricCells worker={worker} />}
       </tr>
       <ReasonRow columns={7} reasons={reasonsOf(worker, now)} lastLines={worker.lastWords?.lines} />
     </>
   );
 }
 
-function Figures({ worker }: { readonly worker: WorkerView }) {
+function MetricCells({ worker }: { readonly worker: WorkerView }) {
   const { ready, wanted, running, instances } = worker;
   const agents = [...new Set(instances.flatMap(({ agent }) => agent ?? []))].sort();
   return (
@@ -113,7 +113,7 @@ function Figures({ worker }: { readonly worker: WorkerView }) {
         {sum(worker, "restarts")}
       </td>
       <td data-label="CPU" class="number">
-        {running === 0 ? "–" : formatShare(sum(worker, "cpuUsed"))}
+        {running === 0 ? "–" : formatPercent(sum(worker, "cpuUsed"))}
       </td>
       <td data-label="Memory" class="number">
         {running === 0 ? "–" : formatBytes(sum(worker, "memoryBytes"))}
@@ -146,10 +146,10 @@ function Idle({ worker, now }: RowProps) {
 }
 
 function urgency(worker: WorkerView, now: number): number {
-  if (isTroubled(worker, now)) return 2;
+  if (isUnhealthy(worker, now)) return 2;
   return worker.problems.length > 0 ? 1 : 0;
 }
 
-function sum({ instances }: WorkerView, figure: Figure): number {
-  return instances.reduce((total, instance) => total + instance[figure], 0);
+function sum({ instances }: WorkerView, metric: Metric): number {
+  return instances.reduce((total, instance) => total + instance[metric], 0);
 }

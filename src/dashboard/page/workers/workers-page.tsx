@@ -13,7 +13,7 @@ import { Pill } from "../parts/pill.tsx";
 import { SearchField } from "../parts/search-field.tsx";
 import { useScheduler } from "../scheduler/live-scheduler.ts";
 import { SchedulerNotice } from "../scheduler/scheduler-notice.tsx";
-import { isTroubled } from "../scheduler/troubles.ts";
+import { isUnhealthy } from "../scheduler/troubles.ts";
 import { NewWorker } from "./new-worker.tsx";
 import { WorkerTable } from "./worker-table.tsx";
 
@@ -60,10 +60,10 @@ export function WorkersPage() {
 
 function Summary({ workers }: { readonly workers: readonly WorkerView[] }) {
   const ready = workers.reduce((sum, worker) => sum + worker.ready, 0);
-  const troubled = workers.filter((worker) => isTroubled(worker, Date.now())).length;
+  const unhealthy = workers.filter((worker) => isUnhealthy(worker, Date.now())).length;
   return (
     <>
-      {troubled > 0 && <Pill tone="warn">{troubled} unhealthy</Pill>}{" "}
+      {unhealthy > 0 && <Pill tone="warn">{unhealthy} unhealthy</Pill>}{" "}
       {formatNumberOf(workers.length, "worker")}, {formatNumberOf(ready, "instance")} ready
     </>
   );
