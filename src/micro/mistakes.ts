@@ -4,12 +4,12 @@
 
 import { Status, StatusError } from "../base/status.ts";
 
-export function mistake(text: string): StatusError {
+export function usageError(text: string): StatusError {
   return new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
 }
 
 /** Returns a StatusError marked as `notExecuted`. Other errors are returned unchanged. */
-export function asMistake(error: unknown): unknown {
+export function asUsageError(error: unknown): unknown {
   if (!(error instanceof StatusError) || error.notExecuted) return error;
   return new StatusError(error.code, error.message, { cause: error, notExecuted: true });
 }

@@ -13,12 +13,12 @@ import {
 import type { Clock } from "../io/time/clock.ts";
 
 /** Options that every component accepts, even if it does not use them. */
-export interface Surroundings {
+export interface CommonOptions {
   readonly clock?: Clock;
   readonly log?: Logger;
 }
 
-export const surroundings = { clock: Kind.object, log: Kind.object };
+export const commonKinds = { clock: Kind.object, log: Kind.object };
 
 /**
  * A positive limit. Other libraries use 0 or -1 for "no limit", but here those would allow nothing.
@@ -29,12 +29,12 @@ export const aboveZero: OptionKind = {
 };
 
 /** A registry. This catches the common mistake of passing the store's client instead. */
-export const aRegistry: OptionKind = {
+export const registryKind: OptionKind = {
   wanted: "a registry, such as new PortalRegistry(client)",
   accepts: (value) => "getService" in Object(value) || "register" in Object(value),
 };
 
-export class PartRules<Options extends object> extends LenientRules<Options> {
+export class ComponentRules<Options extends object> extends LenientRules<Options> {
   readonly #limits: readonly string[];
 
   constructor(
@@ -55,7 +55,7 @@ export class PartRules<Options extends object> extends LenientRules<Options> {
         throw this.createError(`The option ${name} must be ${aboveZero.wanted}, not 0`);
     }
     const read = withoutNullish(super.read(options));
-    const { log } = read as Surroundings;
+    const { log } = read as CommonOptions;
     return !log || "named" in log ? read : { ...read, log: asLogger(log) };
   }
 }

@@ -11,17 +11,17 @@ const methodOf = { client: "namespace", registry: "getService" } as const;
  * Merges the arguments of either form into one object. Throws INVALID_ARGUMENT if the required
  * dependency is missing.
  */
-export function requiredFirst<Given>(
+export function readConstructorArguments<Arguments>(
   name: keyof typeof methodOf,
   first: object,
   second: object | undefined,
   rules: { read(options: object): object },
-): Given {
+): Arguments {
   if (methodOf[name] in Object(first))
-    return { ...rules.read(second ?? {}), [name]: first } as Given;
+    return { ...rules.read(second ?? {}), [name]: first } as Arguments;
   if (name in Object(second)) {
     const { [name]: required, ...options }: Record<string, unknown> = { ...first, ...second };
-    return { ...rules.read(options), [name]: required } as Given;
+    return { ...rules.read(options), [name]: required } as Arguments;
   }
   const text = `The first argument must be the ${name}, not ${typeName(first)}: pass (${name}, options)`;
   throw new StatusError(Status.INVALID_ARGUMENT, text);

@@ -24,14 +24,14 @@ beforeAll(async () => {
 });
 afterAll(() => portal.close());
 
-const endings: (() => Promise<void>)[] = [];
+const cleanups: (() => Promise<void>)[] = [];
 afterEach(async () => {
-  for (const end of endings.splice(0).reverse()) await end();
+  for (const end of cleanups.splice(0).reverse()) await end();
 });
 
 function openRegistry(): PortalRegistry {
   const registry = new PortalRegistry(portal.client);
-  endings.push(() => registry.close());
+  cleanups.push(() => registry.close());
   return registry;
 }
 
@@ -42,7 +42,7 @@ async function startInstance(id: string, options: ServiceOptions = {}) {
   };
   const service = new Service(contract, { hello }, { registry: openRegistry(), id, ...options });
   await service.start();
-  endings.push(() => service.stop());
+  cleanups.push(() => service.stop());
   return service;
 }
 
@@ -80,9 +80,9 @@ test("replaces five instances under load without a failed call", async () => {
   const services = new Map<string, Awaited<ReturnType<typeof startInstance>>>();
   for (const id of ids) services.set(id, await startInstance(`${id}1`));
   const client = createClient(contract, { registry: openRegistry() });
-  endings.push(() => client.close());
+  cleanups.push(() => client.close());
   const load = callUnderLoad(client, 20);
-  endings.push(() => load.stop());
+  cleanups.push(() => load.stop());
   await vi.waitFor(() => expect(load.answers.size).toBe(5), patience);
   for (const id of ids) {
     await services.get(id)?.stop();
@@ -107,13 +107,13 @@ test("registers an instance again after it loses its lease", async () => {
 });
 
 test("deregisters an unhealthy instance until it recovers", async () => {
-  let isWell = true;
-  await startInstance("a", { check: () => isWell, checkMs: 20 });
+  let isHealthy = true;
+  await startInstance("a", { check: () => isHealthy, checkMs: 20 });
   const registry = openRegistry();
   const found = async () => (await registry.getService("greeter")).length;
   expect(await found()).toBe(1);
-  isWell = false;
+  isHealthy = false;
   await vi.waitFor(async () => expect(await found()).toBe(0), patience);
-  isWell = true;
+  isHealthy = true;
   await vi.waitFor(async () => expect(await found()).toBe(1), patience);
 });

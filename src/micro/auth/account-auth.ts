@@ -20,12 +20,12 @@ import {
   accountSchema,
   credentialsSchema,
   nameSchema,
+  parseOrThrow,
   ruleSchema,
   secretSchema,
-  valid,
 } from "./auth-schemas.ts";
 import type { RuleTable } from "./rule-table.ts";
-import { Secrets } from "./secrets.ts";
+import { SecretHasher } from "./secrets.ts";
 import { tokenKeys } from "./token-keys.ts";
 
 export interface AuthOptions extends TokenTimes {
@@ -65,7 +65,7 @@ export class AccountAuth implements Auth {
   readonly name: string;
   readonly #records: AuthRecords;
   readonly #tokens: AccountTokens;
-  readonly #secrets = new Secrets();
+  readonly #secrets = new SecretHasher();
 
   /** @internal */
   constructor(
@@ -81,8 +81,8 @@ export class AccountAuth implements Auth {
 
   async generate(id: string, options: AccountOptions = {}): Promise<NewAccount> {
     const { secret = this.#secrets.random(), ...rest } = options;
-    const account = await valid(accountSchema, { ...rest, id }, "The account");
-    await valid(secretSchema, secret, "The account's secret");
+    const account = await parseOrThrow(accountSchema, { ...rest, id }, "The account");
+    await parseOrThrow(secretSchema, secret, "The account's secret");
     const secretHash = await this.#secrets.hash(secret);
     const serial = randomBytes(8).toString("hex");
     if (await this.#records.addAccount({ ...account, secretHash, serial })) {
@@ -93,13 +93,15 @@ export class AccountAuth implements Auth {
   }
 
   async deleteAccount(id: string): Promise<void> {
-    await this.#records.deleteAccount(await valid(nameSchema, id, "The account's id"));
+    await this.#records.deleteAccount(await parseOrThrow(nameSchema, id, "The account's id"));
   }
 
   async token(credentials: Credentials): Promise<Token> {
-    const given = await valid(credentialsSchema, credentials, "The token request");
+    const request = await parseOrThrow(credentialsSchema, credentials, "The token request");
     const account =
-      "secret" in given ? await this.#bySecret(given) : await this.#byToken(given.refreshToken);
+      "secret" in request
+        ? await this.#bySecret(request)
+        : await this.#byToken(request.refreshToken);
     return this.#tokens.issue(account, account.serial);
   }
 
@@ -107,7 +109,7 @@ export class AccountAuth implements Auth {
     const account = await this.#tokens.accountOf(accessToken);
     if (account !== undefined) return account;
     const text = "The access token is not valid, or has expired: get a new one";
-    const expiry = await this.#tokens.expiryOf(accessToken);
+    const expiry = await this.#tokens.describeExpiry(accessToken);
     throw new StatusError(
       Status.UNAUTHENTICATED,
       expiry === undefined ? text : `${text}. ${expiry}`,
@@ -127,11 +129,11 @@ export class AccountAuth implements Auth {
   }
 
   async setRule(rule: Rule): Promise<void> {
-    await this.#records.setRule(await valid(ruleSchema, rule, "The rule"));
+    await this.#records.setRule(await parseOrThrow(ruleSchema, rule, "The rule"));
   }
 
   async deleteRule(id: string): Promise<void> {
-    await this.#records.deleteRule(await valid(nameSchema, id, "The rule's id"));
+    await this.#records.deleteRule(await parseOrThrow(nameSchema, id, "The rule's id"));
   }
 
   async rules(): Promise<readonly Rule[]> {
@@ -146,16 +148,19 @@ export class AccountAuth implements Auth {
     return this.close();
   }
 
-  async #bySecret(given: { readonly id: string; readonly secret: string }): Promise<AccountRecord> {
-    const account = await this.#records.account(given.id);
-    const isRight = await this.#secrets.isMatch(given.secret, account?.secretHash);
+  async #bySecret(request: {
+    readonly id: string;
+    readonly secret: string;
+  }): Promise<AccountRecord> {
+    const account = await this.#records.account(request.id);
+    const isRight = await this.#secrets.isMatch(request.secret, account?.secretHash);
     if (account !== undefined && isRight) return account;
     // The message does not say which one is wrong, because that would reveal which accounts exist.
     throw new StatusError(Status.UNAUTHENTICATED, "The account's id or secret is wrong");
   }
 
   async #byToken(refreshToken: string): Promise<AccountRecord> {
-    const found = await this.#tokens.refreshOf(refreshToken);
+    const found = await this.#tokens.readRefreshToken(refreshToken);
     const account = found && (await this.#records.account(found.id));
     if (account !== undefined && account.serial === found?.serial) return account;
     const text = "The refresh token is not valid, or has expired: use the account's secret";

@@ -86,7 +86,7 @@ export class AccountTokens {
    * Describes when an otherwise valid access token expired. The text includes the local time, to
    * expose clock skew.
    */
-  async expiryOf(token: string): Promise<string | undefined> {
+  async describeExpiry(token: string): Promise<string | undefined> {
     const read = await this.#read(token, "access", 0);
     const nowMs = this.#clock.wallNow();
     if (read === undefined || nowMs < read.expiresWallMs) return undefined;
@@ -98,7 +98,7 @@ export class AccountTokens {
    * Returns the account that a refresh token identifies, or undefined if the token is invalid or
    * expired.
    */
-  async refreshOf(
+  async readRefreshToken(
     token: string,
   ): Promise<{ readonly id: string; readonly serial: string } | undefined> {
     const { sub: id, serial } = (await this.#read(token, "refresh"))?.claims ?? {};

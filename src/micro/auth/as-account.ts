@@ -5,7 +5,7 @@ import { inRootContext } from "../../base/async/call-context.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { type Middleware, untilEnded } from "../call/middleware.ts";
-import { asMistake } from "../mistakes.ts";
+import { asUsageError } from "../mistakes.ts";
 import type { Auth, Token } from "./auth.ts";
 
 export interface AsAccountOptions {
@@ -21,25 +21,25 @@ export interface AsAccountOptions {
  * has an `authorization` header keeps it.
  */
 export function asAccount(options: AsAccountOptions): Middleware {
-  const tokens = new OwnTokens(options);
+  const tokens = new TokenCache(options);
   return async (call, next) => {
     if (call.headers.authorization !== undefined) return next();
     const token = await tokens.get().catch((error: unknown) => {
-      throw isRefusal(error) ? asMistake(error) : error;
+      throw isUnauthenticated(error) ? asUsageError(error) : error;
     });
     call.headers.authorization = `Bearer ${token}`;
     return untilEnded(call, next, (error) => {
       // The signing key may have been rotated, so the next call requests a new token.
-      if (isRefusal(error)) tokens.forget(token);
+      if (isUnauthenticated(error)) tokens.forget(token);
     });
   };
 }
 
-class OwnTokens {
+class TokenCache {
   readonly #options: AsAccountOptions;
   readonly #clock: Clock;
   #token: Token | undefined;
-  #gotMs = 0;
+  #issuedAtMs = 0;
   /** The token request in flight, shared by concurrent calls. */
   #pending: Promise<Token> | undefined;
 
@@ -50,7 +50,7 @@ class OwnTokens {
 
   async get(): Promise<string> {
     const token = this.#token;
-    const ageMs = this.#clock.now() - this.#gotMs;
+    const ageMs = this.#clock.now() - this.#issuedAtMs;
     if (token === undefined || ageMs >= token.expiresInMs * 0.9)
       return (await this.#renew()).accessToken;
     // Renew in the background, early enough that no call has to wait. If this fails, the next call
@@ -66,29 +66,29 @@ class OwnTokens {
   #renew(): Promise<Token> {
     // Several calls share this request, so it must not inherit the deadline or cancellation of the
     // current one.
-    this.#pending ??= inRootContext(() => this.#ask()).finally(() => {
+    this.#pending ??= inRootContext(() => this.#requestToken()).finally(() => {
       this.#pending = undefined;
     });
     return this.#pending;
   }
 
-  async #ask(): Promise<Token> {
+  async #requestToken(): Promise<Token> {
     const { auth, id, secret } = this.#options;
     const refreshToken = this.#token?.refreshToken;
-    const askedMs = this.#clock.now();
+    const requestedAtMs = this.#clock.now();
     let token: Token | undefined;
     if (refreshToken !== undefined) {
       token = await auth.token({ refreshToken }).catch((error: unknown) => {
-        if (isRefusal(error)) return undefined;
+        if (isUnauthenticated(error)) return undefined;
         throw error;
       });
     }
     this.#token = token ?? (await auth.token({ id, secret }));
-    this.#gotMs = askedMs;
+    this.#issuedAtMs = requestedAtMs;
     return this.#token;
   }
 }
 
-function isRefusal(error: unknown): boolean {
+function isUnauthenticated(error: unknown): boolean {
   return error instanceof StatusError && error.code === Status.UNAUTHENTICATED;
 }

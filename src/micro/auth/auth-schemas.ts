@@ -63,7 +63,7 @@ export const tokenSchema = z.object({
 });
 
 /** Validates `value` and returns it with defaults applied. Rejects with INVALID_ARGUMENT. */
-export async function valid<Schema extends z.ZodType>(
+export async function parseOrThrow<Schema extends z.ZodType>(
   schema: Schema,
   value: unknown,
   what: string,

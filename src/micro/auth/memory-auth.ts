@@ -3,7 +3,7 @@
 
 import { Status, StatusError } from "../../base/status.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import { PartRules } from "../part-rules.ts";
+import { ComponentRules } from "../part-rules.ts";
 import {
   AccountAuth,
   type AccountRecord,
@@ -17,7 +17,7 @@ import { RuleTable } from "./rule-table.ts";
 const maxAccounts = 100_000;
 const maxRules = 10_000;
 
-const rules = new PartRules<AuthOptions>("a MemoryAuth", { ...authKinds });
+const rules = new ComponentRules<AuthOptions>("a MemoryAuth", { ...authKinds });
 
 export class MemoryAuth extends AccountAuth {
   constructor(options: AuthOptions, { clock }: { readonly clock?: Clock } = {}) {

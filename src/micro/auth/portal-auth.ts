@@ -11,8 +11,8 @@ import { ClientKeySource, type KeyChange } from "../../client/watch/key-source.t
 import { LiveView } from "../../client/watch/live-view.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { waitAtMost } from "../../io/time/delay.ts";
-import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
-import { requiredFirst } from "../required-first.ts";
+import { type CommonOptions, ComponentRules, commonKinds } from "../part-rules.ts";
+import { readConstructorArguments } from "../required-first.ts";
 import {
   AccountAuth,
   type AccountRecord,
@@ -43,10 +43,10 @@ const maxRulesBytes = 16 * 1024 * 1024;
 /** How long an access decision waits for the initial load of the rules. */
 const firstReadMs = 5_000;
 
-const rules = new PartRules<PortalAuthOptions & Surroundings>("a PortalAuth", {
+const rules = new ComponentRules<PortalAuthOptions & CommonOptions>("a PortalAuth", {
   prefix: Kind.bytes,
   ...authKinds,
-  ...surroundings,
+  ...commonKinds,
 });
 
 export class PortalAuth extends AccountAuth {
@@ -57,7 +57,7 @@ export class PortalAuth extends AccountAuth {
   /** @deprecated Use `new PortalAuth(client, options)`. */
   constructor(options: PortalAuthOptions, dependencies: PortalAuthDependencies);
   constructor(first: object, second?: object) {
-    const options = requiredFirst<PortalAuthOptions & PortalAuthDependencies>(
+    const options = readConstructorArguments<PortalAuthOptions & PortalAuthDependencies>(
       "client",
       first,
       second,
@@ -112,7 +112,7 @@ class PortalRecords implements AuthRecords {
   }
 
   async rules(): Promise<RuleTable> {
-    this.#view ??= this.#follow();
+    this.#view ??= this.#watchRules();
     if (this.#view.revision > 0) return this.#rules;
     await waitAtMost(this.#clock, firstReadMs, this.#view.ready);
     if (this.#view.revision > 0) return this.#rules;
@@ -126,25 +126,25 @@ class PortalRecords implements AuthRecords {
     await this.#view?.close();
   }
 
-  #follow(): LiveView {
+  #watchRules(): LiveView {
     return new LiveView(
       {
         prefixes: [ruleKey("")],
         bytesMax: maxRulesBytes,
         onChange: (changes) => {
-          for (const change of changes) this.#take(change);
+          for (const change of changes) this.#applyChange(change);
         },
       },
       { store: new ClientKeySource(this.#client), clock: this.#clock, log: this.#log },
     );
   }
 
-  #take({ type, entry: { key, value } }: KeyChange): void {
+  #applyChange({ type, entry: { key, value } }: KeyChange): void {
     const rule = type === "put" ? parseRule(toText(value)) : undefined;
-    const isKnown = rule !== undefined && ruleKey(rule.id) === key;
-    if (isKnown) this.#rules.set(key, rule);
+    const isValid = rule !== undefined && ruleKey(rule.id) === key;
+    if (isValid) this.#rules.set(key, rule);
     else this.#rules.delete(key);
-    if (type === "put" && !isKnown) {
+    if (type === "put" && !isValid) {
       this.#log.error("ignoring a malformed access rule", { key });
     }
   }

@@ -36,14 +36,14 @@ export class RuleTable {
   }
 
   allows(account: Account | undefined, resource: Resource): boolean {
-    const decisive = this.#about(resource).find(({ scope }) => {
+    const decisive = this.#matchingRules(resource).find(({ scope }) => {
       if (scope === null) return true;
       return account !== undefined && (scope === "*" || account.scopes.includes(scope));
     });
     return decisive !== undefined && !isDenial(decisive);
   }
 
-  #about({ service, endpoint }: Resource): readonly Rule[] {
+  #matchingRules({ service, endpoint }: Resource): readonly Rule[] {
     const key = `${service}/${endpoint}`;
     let rules = this.#byEndpoint.get(key);
     if (rules === undefined) {

@@ -10,39 +10,39 @@ import { Status, StatusError } from "../../base/status.ts";
 const cost = 10;
 const maxWaiting = 100;
 
-export class Secrets {
-  readonly #turns = new SerialQueue();
+export class SecretHasher {
+  readonly #queue = new SerialQueue();
   #waiting = 0;
   /**
    * The hash to compare with when the account does not exist, so that timing does not reveal which
    * accounts exist.
    */
-  #nobody: string | undefined;
+  #dummyHash: string | undefined;
 
   random(): string {
     return randomBytes(24).toString("base64url");
   }
 
   hash(secret: string): Promise<string> {
-    return this.#inTurn(() => hash(secret, cost));
+    return this.#enqueue(() => hash(secret, cost));
   }
 
   /** Checks `secret` against a hash. Resolves to false if `hashed` is undefined. */
   isMatch(secret: string, hashed: string | undefined): Promise<boolean> {
-    return this.#inTurn(async () => {
-      this.#nobody ??= await hash(this.random(), cost);
-      const isRight = await verify(secret, hashed ?? this.#nobody);
+    return this.#enqueue(async () => {
+      this.#dummyHash ??= await hash(this.random(), cost);
+      const isRight = await verify(secret, hashed ?? this.#dummyHash);
       return isRight && hashed !== undefined;
     });
   }
 
-  async #inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
+  async #enqueue<Result>(work: () => Promise<Result>): Promise<Result> {
     if (this.#waiting >= maxWaiting) {
       const text = `Too many secret checks are queued (${maxWaiting}): try again later`;
       throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
     }
     this.#waiting++;
-    return this.#turns.run(work).finally(() => {
+    return this.#queue.run(work).finally(() => {
       this.#waiting--;
     });
   }

@@ -15,8 +15,8 @@ import { decodeMessage } from "../events/message-bytes.ts";
 import type { CallHandler, CallHead, Reply } from "../transport/transport.ts";
 import type { BrokerEvent, SubscribeOptions } from "./broker.ts";
 import { type DirectMessage, type DirectSender, directService } from "./direct-sender.ts";
-import { tellOfFailure } from "./handler-errors.ts";
-import { LostMessages } from "./lost-messages.ts";
+import { reportHandlerError } from "./handler-errors.ts";
+import { LossReporter } from "./lost-messages.ts";
 import { type EventHandler, TopicBroker } from "./topic-broker.ts";
 
 export interface DirectInboxDependencies {
@@ -33,7 +33,7 @@ export interface DirectSubscription {
   close(): Promise<void>;
 }
 
-interface Place {
+interface SubscriptionTarget {
   readonly id: string;
   readonly topic: string;
 }
@@ -43,13 +43,13 @@ const maxWaiting = 1_000;
 const maxWaitingBytes = 32 * 1024 * 1024;
 /** The header that links an entry in a subscription's local topic to the buffered message. */
 const keyHeader = "key";
-const nothing: Reply = { headers: {}, body: new Uint8Array(0) };
+const emptyReply: Reply = { headers: {}, body: new Uint8Array(0) };
 
 export class DirectInbox implements CallHandler {
   readonly #sender: DirectSender;
   readonly #maxAttempts: number;
   readonly #log: Logger | undefined;
-  readonly #lost: LostMessages;
+  readonly #lost: LossReporter;
   readonly #subscribers = new Map<string, Subscriber>();
   /** Holds one local topic per subscription, named after the subscription's id. */
   readonly #topics = new MemoryTopics({ messagesMax: maxWaiting });
@@ -59,7 +59,7 @@ export class DirectInbox implements CallHandler {
     this.#sender = sender;
     this.#maxAttempts = options.attemptsMax ?? 10;
     this.#log = log;
-    this.#lost = new LostMessages(clock, log);
+    this.#lost = new LossReporter(clock, log);
     this.#local = new TopicBroker(options, {
       topics: this.#topics,
       clock,
@@ -68,7 +68,7 @@ export class DirectInbox implements CallHandler {
   }
 
   async add(
-    place: Place,
+    place: SubscriptionTarget,
     handler: EventHandler,
     options: SubscribeOptions,
   ): Promise<DirectSubscription> {
@@ -94,13 +94,13 @@ export class DirectInbox implements CallHandler {
 
         let lost = 0;
         for (const message of subscriber.waiting()) {
-          if (queue === undefined || !(await this.#passOn(place, queue, message))) lost++;
+          if (queue === undefined || !(await this.#forward(place, queue, message))) lost++;
         }
         const reason =
           queue === undefined
             ? "the subscription was closed before they were handled"
             : `no other subscriber of queue ${queue} accepted the buffered messages`;
-        if (lost > 0) this.#lost.tell(place.topic, reason, lost);
+        if (lost > 0) this.#lost.report(place.topic, reason, lost);
       },
     };
   }
@@ -121,9 +121,9 @@ export class DirectInbox implements CallHandler {
     const id = headers["message-id"] ?? "";
     const attempt = Number(headers["message-attempt"]) || 1;
     const refusal = await subscriber.receive({ ...message, id, attempt });
-    if (refusal === undefined) return nothing;
+    if (refusal === undefined) return emptyReply;
     // With a queue group nothing is lost: another member takes the message, or the publish fails.
-    if (subscriber.queue === undefined) this.#lost.tell(subscriber.place.topic, refusal);
+    if (subscriber.queue === undefined) this.#lost.report(subscriber.target.topic, refusal);
     throw new StatusError(Status.RESOURCE_EXHAUSTED, refusal);
   }
 
@@ -140,7 +140,7 @@ export class DirectInbox implements CallHandler {
     const key = event.headers[keyHeader] as string;
     const message = subscriber.begin(key);
     if (message === undefined) return;
-    const { topic } = subscriber.place;
+    const { topic } = subscriber.target;
     const { id } = message;
     // Copy the message so that the handler's changes are not forwarded to other members of the
     // queue group.
@@ -148,26 +148,30 @@ export class DirectInbox implements CallHandler {
     const body = new Uint8Array(message.body);
     const attempt = message.attempt + event.attempt - 1;
     // This broker does not store messages, so `ack` does nothing.
-    const given: BrokerEvent = { topic, id, attempt, headers, body, ack: async () => {} };
+    const delivered: BrokerEvent = { topic, id, attempt, headers, body, ack: async () => {} };
     try {
-      await handler(given);
+      await handler(delivered);
       subscriber.forget(key);
     } catch (error) {
-      tellOfFailure(error, given, options, this.#log);
+      reportHandlerError(error, delivered, options, this.#log);
       const next = { ...message, attempt: attempt + 1 };
       const { queue } = options;
       const isLast = attempt >= this.#maxAttempts;
-      const isTaken =
-        !isLast && queue !== undefined && (await this.#passOn(subscriber.place, queue, next));
-      if (isLast || isTaken) subscriber.forget(key);
+      const isForwarded =
+        !isLast && queue !== undefined && (await this.#forward(subscriber.target, queue, next));
+      if (isLast || isForwarded) subscriber.forget(key);
       else subscriber.end(key);
-      if (!isTaken) throw error; // Rethrowing makes the local broker retry the message.
+      if (!isForwarded) throw error; // Rethrowing makes the local broker retry the message.
     }
   }
 
-  async #passOn({ id, topic }: Place, queue: string, message: DirectMessage): Promise<boolean> {
+  async #forward(
+    { id, topic }: SubscriptionTarget,
+    queue: string,
+    message: DirectMessage,
+  ): Promise<boolean> {
     try {
-      return await this.#sender.passOn(topic, queue, id, message);
+      return await this.#sender.forward(topic, queue, id, message);
     } catch (error) {
       this.#log?.warn("cannot look up the other subscribers of the queue", { topic, queue, error });
       return false;
@@ -176,15 +180,15 @@ export class DirectInbox implements CallHandler {
 }
 
 class Subscriber {
-  readonly place: Place;
+  readonly target: SubscriptionTarget;
   readonly queue: string | undefined;
   readonly #topics: MemoryTopics;
   readonly #messages = new Map<string, DirectMessage>();
   readonly #running = new Set<string>();
   #bytes = 0;
 
-  constructor(place: Place, queue: string | undefined, topics: MemoryTopics) {
-    this.place = place;
+  constructor(target: SubscriptionTarget, queue: string | undefined, topics: MemoryTopics) {
+    this.target = target;
     this.queue = queue;
     this.#topics = topics;
   }
@@ -215,8 +219,8 @@ class Subscriber {
     }
     this.#bytes = bytes;
     this.#messages.set(key, message);
-    const place = { headers: { [keyHeader]: key }, body: new Uint8Array(0) };
-    await this.#topics.publish(this.place.id, place);
+    const target = { headers: { [keyHeader]: key }, body: new Uint8Array(0) };
+    await this.#topics.publish(this.target.id, target);
     return undefined;
   }
 

@@ -59,7 +59,7 @@ export class DirectSender {
     const sending: Promise<void>[] = [];
     for (const node of await this.#subscribers(topic)) {
       const { queue } = node.metadata;
-      if (queue === undefined) sending.push(this.#sendAnyway(topic, node, message));
+      if (queue === undefined) sending.push(this.#sendBestEffort(topic, node, message));
       else queues.set(queue, [...(queues.get(queue) ?? []), node]);
     }
     for (const [queue, nodes] of queues) {
@@ -79,7 +79,7 @@ export class DirectSender {
    * Forwards a message to a member of the queue group other than `self`. Resolves to false if none
    * accepts it.
    */
-  async passOn(
+  async forward(
     topic: string,
     queue: string,
     self: string,
@@ -118,7 +118,7 @@ export class DirectSender {
   /**
    * Sends a message and logs any failure, so that one dead subscriber does not fail the publish.
    */
-  async #sendAnyway(topic: string, node: ServiceNode, message: DirectMessage): Promise<void> {
+  async #sendBestEffort(topic: string, node: ServiceNode, message: DirectMessage): Promise<void> {
     try {
       await this.#send(node, message);
     } catch (error) {

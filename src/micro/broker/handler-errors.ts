@@ -8,7 +8,7 @@ import type { Logger } from "../../base/log/logger.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { BrokerEvent } from "./broker.ts";
 
-export function tellOfFailure<Event extends Pick<BrokerEvent, "topic" | "id" | "attempt">>(
+export function reportHandlerError<Event extends Pick<BrokerEvent, "topic" | "id" | "attempt">>(
   error: unknown,
   event: Event,
   { onError }: { readonly onError?: (error: unknown, event: Event) => void },

@@ -14,9 +14,9 @@ import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { ConsumerOptions } from "../events/consumer.ts";
 import { consumerKinds } from "../events/consumer.ts";
 import { checkMessage, checkName } from "../events/topics.ts";
-import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
+import { type CommonOptions, ComponentRules, commonKinds } from "../part-rules.ts";
 import type { Registry } from "../registry/registry.ts";
-import { requiredFirst } from "../required-first.ts";
+import { readConstructorArguments } from "../required-first.ts";
 import { advertised } from "../transport/calls/address.ts";
 import { HttpTransport } from "../transport/http-transport.ts";
 import type { Transport, TransportListener, TransportTls } from "../transport/transport.ts";
@@ -24,7 +24,7 @@ import type { Broker, BrokerMessage, SubscribeOptions, Subscription } from "./br
 import { DirectInbox, type DirectSubscription } from "./direct-inbox.ts";
 import { DirectSender, serviceOf } from "./direct-sender.ts";
 import { checkHandler } from "./handler-errors.ts";
-import { refuseLate } from "./late-calls.ts";
+import { rejectClosed } from "./late-calls.ts";
 import { subscribeRules } from "./subscribe-rules.ts";
 import type { EventHandler } from "./topic-broker.ts";
 
@@ -57,7 +57,7 @@ export interface HttpBrokerDependencies {
   readonly log?: Logger;
 }
 
-const rules = new PartRules<HttpBrokerOptions & { transport?: Transport } & Surroundings>(
+const rules = new ComponentRules<HttpBrokerOptions & { transport?: Transport } & CommonOptions>(
   "an HttpBroker",
   {
     listen: Kind.text,
@@ -66,7 +66,7 @@ const rules = new PartRules<HttpBrokerOptions & { transport?: Transport } & Surr
     timeoutMs: Kind.timeout,
     transport: Kind.object,
     ...consumerKinds,
-    ...surroundings,
+    ...commonKinds,
   },
   { address: hint("use listen") },
 );
@@ -90,7 +90,7 @@ export class HttpBroker implements Broker {
   /** @deprecated Use `new HttpBroker(registry, options)`. */
   constructor(options: HttpBrokerOptions, dependencies: HttpBrokerDependencies);
   constructor(first: object, second?: object) {
-    const options = requiredFirst<HttpBrokerOptions & HttpBrokerDependencies>(
+    const options = readConstructorArguments<HttpBrokerOptions & HttpBrokerDependencies>(
       "registry",
       first,
       second,
@@ -102,8 +102,8 @@ export class HttpBroker implements Broker {
     this.#transport = options.transport ?? new HttpTransport(clock);
     this.#log = (options.log ?? warningLog(clock)).named("broker");
     const { timeoutMs = 5_000, tls } = options;
-    const world = { registry, transport: this.#transport, log: this.#log };
-    this.#sender = new DirectSender({ timeoutMs, ...(tls && { tls }) }, world);
+    const senderDependencies = { registry, transport: this.#transport, log: this.#log };
+    this.#sender = new DirectSender({ timeoutMs, ...(tls && { tls }) }, senderDependencies);
     this.#inbox = new DirectInbox(options, {
       sender: this.#sender,
       clock,
@@ -118,7 +118,7 @@ export class HttpBroker implements Broker {
    * Other subscribers may still have received it.
    */
   publish(topic: string, message: BrokerMessage): Promise<void> {
-    return this.#isClosed ? refuseLate(`publish to ${topic}`) : this.#publish(topic, message);
+    return this.#isClosed ? rejectClosed(`publish to ${topic}`) : this.#publish(topic, message);
   }
 
   async #publish(topic: string, message: BrokerMessage): Promise<void> {
@@ -131,17 +131,17 @@ export class HttpBroker implements Broker {
     handler: EventHandler,
     options: SubscribeOptions = {},
   ): Promise<Subscription> {
-    if (this.#isClosed) return refuseLate(`subscribe to ${topic}`);
+    if (this.#isClosed) return rejectClosed(`subscribe to ${topic}`);
     return this.#subscribe(topic, handler, options);
   }
 
   async #subscribe(
     topic: string,
     handler: EventHandler,
-    given: SubscribeOptions,
+    rawOptions: SubscribeOptions,
   ): Promise<Subscription> {
     checkHandler(topic, handler);
-    const options = subscribeRules.read(given);
+    const options = subscribeRules.read(rawOptions);
     checkName("topic", topic);
     if (options.queue !== undefined) checkName("group", options.queue);
     this.#listening ??= inRootContext(() => this.#listen());

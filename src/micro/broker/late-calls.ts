@@ -7,7 +7,7 @@ import { Status, StatusError } from "../../base/status.ts";
  * Rejects with CANCELLED. The promise is marked as handled, so a late publish that is not awaited
  * does not crash the process.
  */
-export function refuseLate(action: string): Promise<never> {
+export function rejectClosed(action: string): Promise<never> {
   const error = new StatusError(Status.CANCELLED, `Cannot ${action}: the broker is closed`);
   return markHandled(Promise.reject(error));
 }

@@ -5,7 +5,7 @@ import type { Logger } from "../../base/log/logger.ts";
 import { RateLimitedLogger } from "../../base/log/rate-limited-logger.ts";
 import type { Clock } from "../../io/time/clock.ts";
 
-export class LostMessages {
+export class LossReporter {
   readonly #limited: RateLimitedLogger;
   readonly #log: Logger | undefined;
 
@@ -14,7 +14,7 @@ export class LostMessages {
     this.#log = log;
   }
 
-  tell(topic: string, reason: string, messages = 1): void {
+  report(topic: string, reason: string, messages = 1): void {
     this.#limited.log((suppressed) => {
       const count = suppressed + messages;
       if (this.#log) this.#log.warn("messages were lost", { topic, count, reason });

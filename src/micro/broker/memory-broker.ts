@@ -6,7 +6,7 @@ import type { Clock } from "../../io/time/clock.ts";
 import type { ConsumerOptions } from "../events/consumer.ts";
 import { consumerKinds } from "../events/consumer.ts";
 import { MemoryTopics } from "../events/memory-topics.ts";
-import { PartRules, surroundings } from "../part-rules.ts";
+import { ComponentRules, commonKinds } from "../part-rules.ts";
 import { TopicBroker } from "./topic-broker.ts";
 
 export interface MemoryBrokerDependencies {
@@ -16,10 +16,10 @@ export interface MemoryBrokerDependencies {
   readonly log?: Logger;
 }
 
-const rules = new PartRules<ConsumerOptions & MemoryBrokerDependencies>("a MemoryBroker", {
+const rules = new ComponentRules<ConsumerOptions & MemoryBrokerDependencies>("a MemoryBroker", {
   topics: Kind.object,
   ...consumerKinds,
-  ...surroundings,
+  ...commonKinds,
 });
 
 /**
@@ -31,10 +31,10 @@ const rules = new PartRules<ConsumerOptions & MemoryBrokerDependencies>("a Memor
  */
 export class MemoryBroker extends TopicBroker {
   constructor(
-    given: ConsumerOptions & MemoryBrokerDependencies = {},
+    rawOptions: ConsumerOptions & MemoryBrokerDependencies = {},
     dependencies: MemoryBrokerDependencies = {},
   ) {
-    const options = { ...rules.read(given), ...dependencies };
+    const options = { ...rules.read(rawOptions), ...dependencies };
     const topics = options.topics ?? new MemoryTopics({}, options);
     super(options, { ...options, topics });
   }

@@ -9,16 +9,16 @@ import {
   type PortalTopicsOptions,
   topicsKinds,
 } from "../events/portal/portal-topics.ts";
-import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
-import { requiredFirst } from "../required-first.ts";
+import { type CommonOptions, ComponentRules, commonKinds } from "../part-rules.ts";
+import { readConstructorArguments } from "../required-first.ts";
 import { TopicBroker } from "./topic-broker.ts";
 
 export type PortalBrokerOptions = PortalTopicsOptions & ConsumerOptions;
 
-const rules = new PartRules<PortalBrokerOptions & Surroundings>("a PortalBroker", {
+const rules = new ComponentRules<PortalBrokerOptions & CommonOptions>("a PortalBroker", {
   ...topicsKinds,
   ...consumerKinds,
-  ...surroundings,
+  ...commonKinds,
 });
 
 export class PortalBroker extends TopicBroker {
@@ -31,14 +31,14 @@ export class PortalBroker extends TopicBroker {
   /** @deprecated Use `new PortalBroker(client, options)`. */
   constructor(options: PortalBrokerOptions, dependencies: PortalTopicsDependencies);
   constructor(first: object, second?: object) {
-    const options = requiredFirst<PortalBrokerOptions & PortalTopicsDependencies>(
+    const options = readConstructorArguments<PortalBrokerOptions & PortalTopicsDependencies>(
       "client",
       first,
       second,
       rules,
     );
     const ofTopics = Object.entries(options).filter(
-      ([name]) => name in topicsKinds || name in surroundings,
+      ([name]) => name in topicsKinds || name in commonKinds,
     );
     const topics = new PortalTopics(options.client, Object.fromEntries(ofTopics));
     super(options, { ...options, topics });

@@ -3,10 +3,10 @@
 
 import { hint } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
-import { PartRules } from "../part-rules.ts";
+import { ComponentRules } from "../part-rules.ts";
 import type { SubscribeOptions } from "./broker.ts";
 
-export const subscribeRules = new PartRules<SubscribeOptions>(
+export const subscribeRules = new ComponentRules<SubscribeOptions>(
   "subscribe",
   { queue: Kind.any, manualAck: Kind.any, handlersMax: Kind.number, onError: Kind.function },
   { group: hint("use queue, or each subscriber gets every message") },

@@ -15,8 +15,8 @@ import type {
   SubscribeOptions,
   Subscription,
 } from "./broker.ts";
-import { checkHandler, tellOfFailure } from "./handler-errors.ts";
-import { refuseLate } from "./late-calls.ts";
+import { checkHandler, reportHandlerError } from "./handler-errors.ts";
+import { rejectClosed } from "./late-calls.ts";
 import { subscribeRules } from "./subscribe-rules.ts";
 
 export interface TopicBrokerDependencies {
@@ -46,7 +46,7 @@ export class TopicBroker implements Broker {
   }
 
   publish(topic: string, message: BrokerMessage): Promise<void> {
-    return this.#isClosed ? refuseLate(`publish to ${topic}`) : this.#publish(topic, message);
+    return this.#isClosed ? rejectClosed(`publish to ${topic}`) : this.#publish(topic, message);
   }
 
   async #publish(topic: string, message: BrokerMessage): Promise<void> {
@@ -58,30 +58,30 @@ export class TopicBroker implements Broker {
     handler: EventHandler,
     options: SubscribeOptions = {},
   ): Promise<Subscription> {
-    if (this.#isClosed) return refuseLate(`subscribe to ${topic}`);
+    if (this.#isClosed) return rejectClosed(`subscribe to ${topic}`);
     return this.#subscribe(topic, handler, options);
   }
 
   async #subscribe(
     topic: string,
     handler: EventHandler,
-    given: SubscribeOptions,
+    rawOptions: SubscribeOptions,
   ): Promise<Subscription> {
     checkHandler(topic, handler);
-    const options = subscribeRules.read(given);
+    const options = subscribeRules.read(rawOptions);
     const group = options.queue === undefined ? {} : { group: options.queue };
     const reader = await this.#topics.open(topic, { ...group, from: "new" });
-    const world = { clock: this.#clock, ...(this.#log && { log: this.#log }) };
+    const environment = { clock: this.#clock, ...(this.#log && { log: this.#log }) };
     // With automatic acknowledgement, a message is not redelivered while its handler is still
     // running.
     const ackWaitMs = options.manualAck ? this.#options.ackWaitMs : Number.POSITIVE_INFINITY;
     const consumer = new Consumer(
       { topic, ...group, reader },
       { ...this.#options, ...(ackWaitMs !== undefined && { ackWaitMs }) },
-      { topics: this.#topics, ...world },
+      { topics: this.#topics, ...environment },
     );
     const subscription = new TopicSubscription(consumer, handler, options, {
-      ...world,
+      ...environment,
       onClosed: () => this.#subscriptions.delete(subscription),
     });
     this.#subscriptions.add(subscription);
@@ -123,7 +123,7 @@ class TopicSubscription implements Subscription {
       if (!options.manualAck) await delivery.ack();
     };
     const onError = (error: unknown, delivery: Delivery) =>
-      tellOfFailure(error, eventOf(delivery), options, dependencies.log);
+      reportHandlerError(error, eventOf(delivery), options, dependencies.log);
     const { handlersMax = 1 } = options;
     this.#loop = new DeliveryLoop(consumer, { handlersMax, handle, onError }, dependencies);
   }

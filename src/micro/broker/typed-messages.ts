@@ -31,7 +31,7 @@ export async function publishTo<Value>(
 ): Promise<void> {
   const { name } = topicOf(topic);
   const message = writeMessage(value, { "content-type": defaultType, ...headers });
-  await needBroker(broker, name).publish(name, message);
+  await requireBroker(broker, name).publish(name, message);
 }
 
 /**
@@ -56,7 +56,7 @@ function codecOf({ "content-type": given = defaultType }: Headers): Codec {
   return /^text\//i.test(type) ? textCodec : bytesCodec;
 }
 
-export function needBroker(broker: Broker | undefined, topic: string): Broker {
+export function requireBroker(broker: Broker | undefined, topic: string): Broker {
   if (broker !== undefined) return broker;
   const text = `Cannot publish or subscribe to ${topic}: the broker option is not set`;
   throw new StatusError(Status.FAILED_PRECONDITION, text, { notExecuted: true });

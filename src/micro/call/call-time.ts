@@ -5,7 +5,7 @@ import { orAborted } from "../../base/async/or-aborted.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
 
-export interface CallTimeOptions {
+export interface CallDeadlineOptions {
   /** The call's name in error messages, such as "greeter/hello". */
   readonly what: string;
   /** The timeout, or Infinity for no limit. */
@@ -15,7 +15,7 @@ export interface CallTimeOptions {
 }
 
 /** The deadline of one call. Dispose of it when the call ends. */
-export class CallTime implements Disposable {
+export class CallDeadline implements Disposable {
   /** Describes what the call is currently waiting for. The timeout error includes it. */
   waitingFor = "";
   readonly #controller = new AbortController();
@@ -23,30 +23,30 @@ export class CallTime implements Disposable {
   readonly #deadlineMs: number;
   readonly #timer: Timer | undefined;
   readonly #parents: readonly AbortSignal[];
-  readonly #onParent: () => void;
-  readonly #onLate: () => void;
+  readonly #onParentAbort: () => void;
+  readonly #onTimeout: () => void;
 
-  constructor({ what, timeoutMs, signals }: CallTimeOptions, clock: Clock = systemClock) {
+  constructor({ what, timeoutMs, signals }: CallDeadlineOptions, clock: Clock = systemClock) {
     this.#clock = clock;
     this.#deadlineMs = clock.now() + timeoutMs;
     this.#parents = signals.filter((signal) => signal !== undefined);
-    this.#onParent = () => {
+    this.#onParentAbort = () => {
       const cause = this.#parents.find((parent) => parent.aborted)?.reason;
       // A StatusError comes from a parent call and already explains why it ended.
       const isOurs = cause instanceof StatusError;
       const text = `The call of ${what} was cancelled`;
       this.#controller.abort(isOurs ? cause : new StatusError(Status.CANCELLED, text, { cause }));
     };
-    this.#onLate = () => {
+    this.#onTimeout = () => {
       const text = `The call of ${what} took longer than its ${Math.round(timeoutMs)} ms`;
       const reason = this.waitingFor === "" ? "" : `, waiting for ${this.waitingFor}`;
       this.#controller.abort(new StatusError(Status.DEADLINE_EXCEEDED, `${text}${reason}`));
     };
-    for (const parent of this.#parents) listenForAbort(parent, this.#onParent);
-    if (this.#parents.some((parent) => parent.aborted)) this.#onParent();
-    else if (timeoutMs <= 0) this.#onLate();
+    for (const parent of this.#parents) listenForAbort(parent, this.#onParentAbort);
+    if (this.#parents.some((parent) => parent.aborted)) this.#onParentAbort();
+    else if (timeoutMs <= 0) this.#onTimeout();
     else if (timeoutMs !== Number.POSITIVE_INFINITY) {
-      this.#timer = clock.setTimer(timeoutMs, this.#onLate);
+      this.#timer = clock.setTimer(timeoutMs, this.#onTimeout);
     }
   }
 
@@ -62,7 +62,7 @@ export class CallTime implements Disposable {
   /** Throws if the call has timed out or been cancelled. */
   check(): void {
     // Another timer for the same deadline may have fired just before this one.
-    if (this.leftMs() === 0) this.#onLate();
+    if (this.leftMs() === 0) this.#onTimeout();
     if (this.signal.aborted) throw this.signal.reason;
   }
 
@@ -73,7 +73,7 @@ export class CallTime implements Disposable {
 
   [Symbol.dispose](): void {
     this.#timer?.cancel();
-    for (const parent of this.#parents) parent.removeEventListener("abort", this.#onParent);
+    for (const parent of this.#parents) parent.removeEventListener("abort", this.#onParentAbort);
   }
 }
 

@@ -2,7 +2,7 @@
 
 import { AsyncResource } from "node:async_hooks";
 import { typeName } from "../../base/encoding/to-bytes.ts";
-import { mistake } from "../mistakes.ts";
+import { usageError } from "../mistakes.ts";
 import { type Call, runWithin } from "./call.ts";
 import { abortReason } from "./call-time.ts";
 
@@ -18,16 +18,18 @@ export function iterateWithin<Message>(
   call: Call,
   messages: AsyncIterable<Message>,
 ): AsyncIterable<Message> {
-  return runWithin(call, () => iterateHere(messages));
+  return runWithin(call, () => bindToCurrentContext(messages));
 }
 
 /**
  * Wraps `messages` so that its producer runs in the current async context instead of the reader's.
  */
-export function iterateHere<Message>(messages: AsyncIterable<Message>): AsyncIterable<Message> {
+export function bindToCurrentContext<Message>(
+  messages: AsyncIterable<Message>,
+): AsyncIterable<Message> {
   if (!(Symbol.asyncIterator in Object(messages) || Symbol.iterator in Object(messages))) {
     const advice = "pass an array or an async iterable, such as the result of an async function*";
-    throw mistake(`Cannot stream ${typeName(messages)}: ${advice}`);
+    throw usageError(`Cannot stream ${typeName(messages)}: ${advice}`);
   }
   const context = new AsyncResource("PortalMessages", { requireManualDestroy: true });
   return {

@@ -12,7 +12,7 @@ import { type Call, repliesAreStreamed } from "./call.ts";
 export type Middleware = (call: Call, next: () => Promise<unknown>) => Promise<unknown>;
 
 /** Runs `call` through `middleware`, outermost first. `last` performs the call itself. */
-export function runThrough(
+export function runMiddleware(
   middleware: readonly Middleware[],
   call: Call,
   last: () => Promise<unknown>,
@@ -40,12 +40,12 @@ export async function untilEnded(
     onEnd(error);
     throw error;
   }
-  if (repliesAreStreamed(call.kind)) return tellEnd(reply as AsyncIterable<unknown>, onEnd);
+  if (repliesAreStreamed(call.kind)) return notifyOnEnd(reply as AsyncIterable<unknown>, onEnd);
   onEnd(undefined);
   return reply;
 }
 
-async function* tellEnd(messages: AsyncIterable<unknown>, onEnd: (error: unknown) => void) {
+async function* notifyOnEnd(messages: AsyncIterable<unknown>, onEnd: (error: unknown) => void) {
   let failure: unknown;
   try {
     yield* messages;

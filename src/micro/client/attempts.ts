@@ -9,11 +9,11 @@ import { Status, type StatusCode, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { Retries, type RetryRule } from "../../rpc/retry/retries.ts";
 import type { Call } from "../call/call.ts";
-import type { CallTime } from "../call/call-time.ts";
-import { asMistake } from "../mistakes.ts";
+import type { CallDeadline } from "../call/call-time.ts";
+import { asUsageError } from "../mistakes.ts";
 import type { ServiceNode } from "../registry/registry.ts";
 import type { Selector } from "../selector/selector.ts";
-import { asBegun } from "../transport/calls/call-error.ts";
+import { asPossiblyExecuted } from "../transport/calls/call-error.ts";
 import type { CircuitBreakers } from "./circuit-breakers.ts";
 import type { StreamOptions } from "./client.ts";
 import type { Connections, Route } from "./connections.ts";
@@ -34,7 +34,7 @@ export interface AttemptsDependencies {
    * Describes the selector's source for error messages, such as "the portal registry at
    * 127.0.0.1:2379".
    */
-  readonly place: string;
+  readonly registryName: string;
   readonly direct: DirectNodes;
   readonly connections: Connections;
   /** Undefined if circuit breakers are disabled. */
@@ -65,7 +65,7 @@ export class Attempts {
   readonly #rule: RetryRule;
   readonly #direct: DirectNodes;
   readonly #selector: Selector | undefined;
-  readonly #place: string;
+  readonly #registryName: string;
   readonly #connections: Connections;
   readonly #breakers: CircuitBreakers | undefined;
   readonly #clock: Clock;
@@ -74,7 +74,7 @@ export class Attempts {
     this.#rule = { maxAttempts: 1 + (options.retries ?? 5), codes: retryableCodes, backoff };
     this.#direct = dependencies.direct;
     this.#selector = dependencies.selector;
-    this.#place = dependencies.place;
+    this.#registryName = dependencies.registryName;
     this.#connections = dependencies.connections;
     this.#breakers = dependencies.breakers;
     this.#clock = dependencies.clock ?? systemClock;
@@ -86,7 +86,7 @@ export class Attempts {
    */
   async run<Result>(
     call: Call,
-    time: CallTime,
+    time: CallDeadline,
     options: StreamOptions & { readonly isIdempotent: boolean },
     attempt: Attempt<Result>,
     canRepeat: () => boolean = () => true,
@@ -94,18 +94,18 @@ export class Attempts {
     let retries: Retries | undefined;
     const pause = async (failure: StatusError) => {
       time.waitingFor = `another attempt after this failure: ${failure.message}`;
-      const goesOn = await retries?.pause({ signal: call.signal });
+      const shouldRetry = await retries?.pause({ signal: call.signal });
       time.check();
-      if (!goesOn) throw failure;
+      if (!shouldRetry) throw failure;
     };
     const findNodes = () => {
-      time.waitingFor = this.#place;
+      time.waitingFor = this.#registryName;
       return this.#nodesFor(call, options);
     };
     let nodes = await findNodes();
     let failure: StatusError | undefined;
     let hasPaused = false;
-    let isBegun = false;
+    let mayHaveExecuted = false;
     for (;;) {
       const node = nodes();
       if (node === undefined) {
@@ -113,7 +113,7 @@ export class Attempts {
         if (!hasPaused) await pause(failure);
         hasPaused = false;
         nodes = await findNodes().catch((error: unknown) => {
-          throw isBegun ? asBegun(error) : error;
+          throw mayHaveExecuted ? asPossiblyExecuted(error) : error;
         });
         continue;
       }
@@ -123,11 +123,11 @@ export class Attempts {
       time.check();
       const { error, notExecuted } = outcome;
       if (options.address !== undefined && notExecuted && isMalformed(error.cause))
-        throw asMistake(error.cause);
-      failure = isBegun ? asBegun(error) : error;
-      isBegun ||= !notExecuted;
-      const foundNobody = notExecuted || error.code === Status.UNIMPLEMENTED;
-      if (foundNobody) this.#direct.doubt(node.address);
+        throw asUsageError(error.cause);
+      failure = mayHaveExecuted ? asPossiblyExecuted(error) : error;
+      mayHaveExecuted ||= !notExecuted;
+      const isServiceAbsent = notExecuted || error.code === Status.UNIMPLEMENTED;
+      if (isServiceAbsent) this.#direct.markStale(node.address);
       retries ??= new Retries(this.#rule, { clock: this.#clock });
       // A custom transport may use any code for a call that it could not start.
       const code = notExecuted ? Status.UNAVAILABLE : error.code;
@@ -144,12 +144,12 @@ export class Attempts {
    */
   async #nodesFor(call: Call, options: StreamOptions): Promise<() => ServiceNode | undefined> {
     const next = await this.#select(call, options);
-    const given = new Set<string>();
+    const tried = new Set<string>();
     return () => {
       for (;;) {
         const node = next();
-        if (given.has(node.id)) return undefined;
-        given.add(node.id);
+        if (tried.has(node.id)) return undefined;
+        tried.add(node.id);
         if (this.#breakers?.allows(circuitOf(call, node)) ?? true) return node;
       }
     };

@@ -2,10 +2,10 @@
 
 import { hint, insteadOf } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
-import { PartRules } from "../part-rules.ts";
+import { ComponentRules } from "../part-rules.ts";
 import type { CallOptions, PublishOptions } from "./client.ts";
 
-export const callRules = new PartRules<CallOptions>(
+export const callRules = new ComponentRules<CallOptions>(
   "a call",
   {
     signal: Kind.signal,
@@ -26,4 +26,4 @@ export const callRules = new PartRules<CallOptions>(
   },
 );
 
-export const publishRules = new PartRules<PublishOptions>("publish", { headers: Kind.any });
+export const publishRules = new ComponentRules<PublishOptions>("publish", { headers: Kind.any });

@@ -5,7 +5,7 @@
 import { Kind } from "../../base/options/option-rules.ts";
 import { Status, type StatusCode, type StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { PartRules } from "../part-rules.ts";
+import { ComponentRules } from "../part-rules.ts";
 
 export interface BreakerOptions {
   /** The fraction of failed calls, from 0 to 1, that opens the circuit. Default 0.5. */
@@ -29,11 +29,11 @@ const failureCodes: ReadonlySet<StatusCode> = new Set([
 ]);
 
 /** Number of buckets in the sliding window. Counts expire one bucket at a time. */
-const parts = 6;
+const windowBuckets = 6;
 /** Maximum number of breakers. The least recently used one is evicted. */
 const maxBreakers = 10_000;
 
-const rules = new PartRules<BreakerOptions>("breaker", {
+const rules = new ComponentRules<BreakerOptions>("breaker", {
   failures: Kind.number,
   callsMin: Kind.number,
   windowMs: Kind.timeout,
@@ -93,8 +93,8 @@ class Breaker {
     return true;
   }
 
-  ended(hasFailed: boolean, provesNothing: boolean, nowMs: number): void {
-    if (provesNothing) return;
+  ended(hasFailed: boolean, isCancelled: boolean, nowMs: number): void {
+    if (isCancelled) return;
     if (this.#state !== "closed") {
       // Ignore calls that started before the circuit opened.
       if (this.#state === "open") return;
@@ -106,7 +106,7 @@ class Breaker {
     const { windowMs, callsMin, failures } = this.#options;
     this.#counts = this.#counts.filter(({ sinceMs }) => nowMs - sinceMs < windowMs);
     let last = this.#counts.at(-1);
-    if (last === undefined || nowMs - last.sinceMs >= windowMs / parts) {
+    if (last === undefined || nowMs - last.sinceMs >= windowMs / windowBuckets) {
       last = { sinceMs: nowMs, calls: 0, failures: 0 };
       this.#counts.push(last);
     }

@@ -9,7 +9,7 @@ import { waitAtMost } from "../../io/time/delay.ts";
 import type { Registry, ServiceNode } from "../registry/registry.ts";
 
 const maxAddresses = 10_000;
-const answerMs = 1_000;
+const lookupTimeoutMs = 1_000;
 /**
  * Maximum number of services to search for an address when the called service is not in the
  * registry.
@@ -18,9 +18,9 @@ const maxServices = 1_000;
 
 interface Entry {
   node: ServiceNode;
-  isInDoubt: boolean;
+  isStale: boolean;
   /** The pending registry lookup. Cleared once a call has waited for it. */
-  answer: Promise<void> | undefined;
+  lookup: Promise<void> | undefined;
 }
 
 export class DirectNodes {
@@ -47,26 +47,26 @@ export class DirectNodes {
     const node = { id: address, address, metadata: {} };
     const registry = this.#registry;
     if (registry === undefined) return node;
-    const entry = this.#entries.get(address) ?? { node, isInDoubt: true, answer: undefined };
-    if (entry.isInDoubt) {
+    const entry = this.#entries.get(address) ?? { node, isStale: true, lookup: undefined };
+    if (entry.isStale) {
       this.#entries.set(address, entry);
-      entry.isInDoubt = false;
-      entry.answer = inRootContext(() => this.#ask(registry, service, entry));
+      entry.isStale = false;
+      entry.lookup = inRootContext(() => this.#lookUp(registry, service, entry));
     }
-    if (entry.answer !== undefined) {
-      await waitAtMost(this.#clock, Math.min(answerMs, timeLeftMs / 2), entry.answer);
-      entry.answer = undefined;
+    if (entry.lookup !== undefined) {
+      await waitAtMost(this.#clock, Math.min(lookupTimeoutMs, timeLeftMs / 2), entry.lookup);
+      entry.lookup = undefined;
     }
     return entry.node;
   }
 
   /** Marks the cached transport as stale, because another process may now own the address. */
-  doubt(address: string): void {
+  markStale(address: string): void {
     const entry = this.#entries.peek(address);
-    if (entry !== undefined) entry.isInDoubt = true;
+    if (entry !== undefined) entry.isStale = true;
   }
 
-  async #ask(registry: Registry, service: string, entry: Entry): Promise<void> {
+  async #lookUp(registry: Registry, service: string, entry: Entry): Promise<void> {
     // If the lookup fails, the call tries the first transport and reports its own error.
     const found = await findNode(registry, service, entry.node.address).catch(() => undefined);
     const { transport = "" } = found?.metadata ?? {};
@@ -82,17 +82,18 @@ async function findNode(
 ): Promise<ServiceNode | undefined> {
   const nodesOf = async (name: string) =>
     (await registry.getService(name)).flatMap(({ nodes }) => nodes);
-  const isThere = (node: ServiceNode) => plain(node.address) === plain(address);
+  const hasAddress = (node: ServiceNode) =>
+    normalizeAddress(node.address) === normalizeAddress(address);
   const nodes = await nodesOf(service);
-  if (nodes.length > 0) return nodes.find(isThere);
+  if (nodes.length > 0) return nodes.find(hasAddress);
   // The health and debug services are not registered. Instances of other services serve them.
   for (const name of (await registry.listServices()).slice(0, maxServices)) {
-    const found = (await nodesOf(name)).find(isThere);
+    const found = (await nodesOf(name)).find(hasAddress);
     if (found !== undefined) return found;
   }
   return undefined;
 }
 
-function plain(address: string): string {
+function normalizeAddress(address: string): string {
   return address.toLowerCase().replace(/^localhost:/, "127.0.0.1:");
 }

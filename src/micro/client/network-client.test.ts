@@ -21,14 +21,14 @@ const contract = defineService("jobs", {
   collect: { request: z.string(), response: z.string(), stream: "both" },
 });
 
-const endings: (() => Promise<void>)[] = [];
+const cleanups: (() => Promise<void>)[] = [];
 afterEach(async () => {
-  for (const end of endings.splice(0).reverse()) await end();
+  for (const end of cleanups.splice(0).reverse()) await end();
 });
 
 type Answer = (name: string, call: Call) => string | Promise<string>;
 
-function enter() {
+function setUp() {
   const registry = new MemoryRegistry();
   const transport = new MemoryTransport();
   const calls: string[] = [];
@@ -57,12 +57,12 @@ function enter() {
         },
       });
       await server.start();
-      endings.push(() => server.stop());
+      cleanups.push(() => server.stop());
       return server;
     },
     client(options: NetworkClientOptions = {}) {
       const client = createClient(contract, { registry, transports: [transport], ...options });
-      endings.push(() => client.close());
+      cleanups.push(() => client.close());
       return client;
     },
   };
@@ -75,7 +75,7 @@ function failing(code: (typeof Status)[keyof typeof Status]): Answer {
 }
 
 test("skips a node that refuses the connection, even with retries disabled", async () => {
-  const { serve, client, transport, calls } = enter();
+  const { serve, client, transport, calls } = setUp();
   const dead = await serve("a");
   await serve("b");
   transport.cut(dead.address);
@@ -85,7 +85,7 @@ test("skips a node that refuses the connection, even with retries disabled", asy
 });
 
 test("retries a call with an unknown outcome only if it is idempotent", async () => {
-  const { serve, client, calls } = enter();
+  const { serve, client, calls } = setUp();
   await serve("a", failing(Status.UNAVAILABLE));
   const { who, look } = client({ retries: 1 });
   await expect(who()).rejects.toMatchObject({ code: Status.UNAVAILABLE });
@@ -98,14 +98,14 @@ test("retries a call with an unknown outcome only if it is idempotent", async ()
 });
 
 test("does not retry a permanent error", async () => {
-  const { serve, client, calls } = enter();
+  const { serve, client, calls } = setUp();
   await serve("a", failing(Status.NOT_FOUND));
   await expect(client().look()).rejects.toMatchObject({ code: Status.NOT_FOUND });
   expect(calls.length).toBe(1);
 });
 
 test("interrupts the backoff on cancellation or timeout", async () => {
-  const { serve, client, calls } = enter();
+  const { serve, client, calls } = setUp();
   await serve("a", failing(Status.UNAVAILABLE));
   const caller = new AbortController();
   const call = client({ retries: 1_000 }).look(undefined, { signal: caller.signal });
@@ -117,7 +117,7 @@ test("interrupts the backoff on cancellation or timeout", async () => {
 });
 
 test("fails over from a hung instance after attemptMs", async () => {
-  const { serve, client } = enter();
+  const { serve, client } = setUp();
   await serve("a", (_, { signal }) => {
     const hanging = new Promise<string>((_resolve, reject) => {
       signal.addEventListener("abort", () => reject(signal.reason));
@@ -130,7 +130,7 @@ test("fails over from a hung instance after attemptMs", async () => {
 });
 
 test("says in a timeout error what the call was waiting for", async () => {
-  const { serve, client, registry } = enter();
+  const { serve, client, registry } = setUp();
   const { address } = await serve("hangs", () => new Promise(() => {}));
   const { who } = client({ timeoutMs: 50 });
   await expect(who()).rejects.toThrow(`took longer than its 50 ms, waiting for ${address}`);
@@ -141,7 +141,7 @@ test("says in a timeout error what the call was waiting for", async () => {
 });
 
 test("replays a stream's requests on another node", async () => {
-  const { serve, client, transport } = enter();
+  const { serve, client, transport } = setUp();
   const dead = await serve("a");
   await serve("b");
   const { collect } = client({ selector: "roundRobin" });
@@ -158,7 +158,7 @@ test("replays a stream's requests on another node", async () => {
 });
 
 test("propagates an error from the request stream to the caller", async () => {
-  const { serve, client } = enter();
+  const { serve, client } = setUp();
   await serve("a");
   async function* words() {
     yield "one";
@@ -170,7 +170,7 @@ test("propagates an error from the request stream to the caller", async () => {
 });
 
 test("opens the circuit when most calls fail and closes it after a success", async () => {
-  const { serve, client, calls } = enter();
+  const { serve, client, calls } = setUp();
   let isBroken = true;
   await serve("a", () => {
     if (isBroken) throw new StatusError(Status.INTERNAL, "broken");
@@ -189,7 +189,7 @@ test("opens the circuit when most calls fail and closes it after a success", asy
 });
 
 test("serves an identical request from the cache", async () => {
-  const { serve, client, calls } = enter();
+  const { serve, client, calls } = setUp();
   await serve("a");
   const { who } = client();
   const cacheMs = 60_000;
@@ -207,7 +207,7 @@ test("serves an identical request from the cache", async () => {
 });
 
 test("routes a call by address, label or key", async () => {
-  const { serve, client } = enter();
+  const { serve, client } = setUp();
   const servers = [await serve("a"), await serve("b"), await serve("c")];
   const { who } = client({ selector: "hash" });
   expect(await who(undefined, { address: servers[2]?.address ?? "" })).toBe("c");
@@ -217,7 +217,7 @@ test("routes a call by address, label or key", async () => {
 });
 
 test("lets many calls share a signal without a listener warning", async () => {
-  const { serve, client } = enter();
+  const { serve, client } = setUp();
   await serve("a", async (name, call) => {
     if (call.headers.depth === "2") return name;
     // These nested calls all listen to the parent call's signal.
@@ -238,7 +238,7 @@ test("lets many calls share a signal without a listener warning", async () => {
 });
 
 test("rejects calls when the client is closed or has no registry", async () => {
-  const closed = enter().client();
+  const closed = setUp().client();
   await closed.close();
   await expect(closed.who()).rejects.toMatchObject({ code: Status.CANCELLED });
   const lost = createClient(contract);

@@ -7,13 +7,13 @@ import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { Broker } from "../broker/broker.ts";
 import { publishTo } from "../broker/typed-messages.ts";
 import { type Call, requestsAreStreamed } from "../call/call.ts";
-import { CallTime } from "../call/call-time.ts";
+import { CallDeadline } from "../call/call-time.ts";
 import { mapEach } from "../call/message-streams.ts";
 import { type Codecs, standardCodecs } from "../codec/codecs.ts";
 import type { Endpoint } from "../contract/contract.ts";
 import type { Topic } from "../contract/topic.ts";
-import { aRegistry, PartRules } from "../part-rules.ts";
-import { nameOf } from "../registry/not-found.ts";
+import { ComponentRules, registryKind } from "../part-rules.ts";
+import { describeRegistry } from "../registry/not-found.ts";
 import type { Registry } from "../registry/registry.ts";
 import { NodeSelector } from "../selector/node-selector.ts";
 import type { Selector } from "../selector/selector.ts";
@@ -65,12 +65,12 @@ export interface NetworkClientOptions extends OutgoingOptions {
  * Headers that are left out of the cache key, because they differ for every call and do not affect
  * the reply.
  */
-const unlikeHeaders: ReadonlySet<string> = new Set(["traceparent", "tracestate"]);
+const perCallHeaders: ReadonlySet<string> = new Set(["traceparent", "tracestate"]);
 
-const clientRules = new PartRules<NetworkClientOptions>(
+const clientRules = new ComponentRules<NetworkClientOptions>(
   "a client",
   {
-    registry: aRegistry,
+    registry: registryKind,
     selector: Kind.either(Kind.oneOf(...Object.keys(strategies)), Kind.object),
     transports: Kind.listOf(Kind.object),
     codecs: Kind.object,
@@ -98,8 +98,8 @@ export class NetworkClient implements Client {
   readonly #clock: Clock;
   #isClosed = false;
 
-  constructor(given: NetworkClientOptions = {}) {
-    const options = clientRules.read(given);
+  constructor(rawOptions: NetworkClientOptions = {}) {
+    const options = clientRules.read(rawOptions);
     const { breaker = {}, transports = standardTransports(), clock = systemClock } = options;
     this.#clock = clock;
     this.#calls = new OutgoingCalls(options, clock);
@@ -107,7 +107,8 @@ export class NetworkClient implements Client {
     this.#selector = selectorOf(options, clock);
     this.#attempts = new Attempts(options, {
       selector: this.#selector,
-      place: options.registry === undefined ? "the selector" : nameOf(options.registry),
+      registryName:
+        options.registry === undefined ? "the selector" : describeRegistry(options.registry),
       direct: new DirectNodes(
         options.registry,
         transports.map(({ name }) => name),
@@ -122,12 +123,12 @@ export class NetworkClient implements Client {
     this.#cache = new ReplyCache(clock);
   }
 
-  async call(endpoint: Endpoint, request: unknown, given: CallOptions = {}): Promise<unknown> {
-    const options = callRules.read(given);
+  async call(endpoint: Endpoint, request: unknown, rawOptions: CallOptions = {}): Promise<unknown> {
+    const options = callRules.read(rawOptions);
     this.#checkOpen();
     return this.#calls.call(endpoint, request, options, (call, time) =>
       endpoint.kind === "unary"
-        ? this.#callOnce(endpoint, call, time, options)
+        ? this.#callUnary(endpoint, call, time, options)
         : this.#sendStream(endpoint, call, time, options),
     );
   }
@@ -135,9 +136,9 @@ export class NetworkClient implements Client {
   async *stream(
     endpoint: Endpoint,
     request: unknown,
-    given: StreamOptions = {},
+    rawOptions: StreamOptions = {},
   ): AsyncGenerator<unknown> {
-    const options = callRules.read(given);
+    const options = callRules.read(rawOptions);
     this.#checkOpen();
     yield* this.#calls.stream(endpoint, request, options, (call, time) =>
       this.#openStream(endpoint, call, time, options),
@@ -168,10 +169,10 @@ export class NetworkClient implements Client {
     return this.close();
   }
 
-  async #callOnce(
+  async #callUnary(
     endpoint: Endpoint,
     call: Call,
-    time: CallTime,
+    time: CallDeadline,
     options: CallOptions,
   ): Promise<unknown> {
     const codec = this.#codecs.of(endpoint.contentType);
@@ -180,10 +181,11 @@ export class NetworkClient implements Client {
     // key.
     const cacheMs = options.filters === undefined ? (options.cacheMs ?? 0) : 0;
     const key = cacheMs > 0 ? keyOf(call, body, options.address) : "";
-    const kept = cacheMs > 0 ? this.#cache.get(key) : undefined;
+    const cached = cacheMs > 0 ? this.#cache.get(key) : undefined;
     const { attemptMs } = options;
     const attempt: Attempt<Reply> = async ({ connection }, ended) => {
-      using own = attemptMs === undefined ? undefined : this.#timeOfAttempt(call, time, attemptMs);
+      using own =
+        attemptMs === undefined ? undefined : this.#attemptDeadline(call, time, attemptMs);
       const limit = own ?? time;
       const { signal } = limit;
       const reply = connection.call(headOf(endpoint, call, limit), body, { signal });
@@ -192,23 +194,23 @@ export class NetworkClient implements Client {
       return { result };
     };
     const reply =
-      kept ?? (await this.#attempts.run(call, time, withHarm(endpoint, options), attempt));
-    if (kept === undefined && cacheMs > 0) this.#cache.set(key, reply, cacheMs);
+      cached ?? (await this.#attempts.run(call, time, withIdempotence(endpoint, options), attempt));
+    if (cached === undefined && cacheMs > 0) this.#cache.set(key, reply, cacheMs);
     Object.assign(call.replyHeaders, reply.headers);
     // Decode a copy, because the decoded message may share memory with the cached body.
     return codec.decode(cacheMs > 0 ? Buffer.from(reply.body) : reply.body, endpoint.responseType);
   }
 
-  #timeOfAttempt(call: Call, time: CallTime, attemptMs: number): CallTime {
+  #attemptDeadline(call: Call, time: CallDeadline, attemptMs: number): CallDeadline {
     const timeoutMs = Math.min(attemptMs, time.leftMs());
     const what = `${call.service}/${call.endpoint} at ${call.peer}`;
-    return new CallTime({ what, timeoutMs, signals: [time.signal] }, this.#clock);
+    return new CallDeadline({ what, timeoutMs, signals: [time.signal] }, this.#clock);
   }
 
   async #sendStream(
     endpoint: Endpoint,
     call: Call,
-    time: CallTime,
+    time: CallDeadline,
     options: CallOptions,
   ): Promise<unknown> {
     const replies: unknown[] = [];
@@ -224,7 +226,7 @@ export class NetworkClient implements Client {
   async *#openStream(
     endpoint: Endpoint,
     call: Call,
-    time: CallTime,
+    time: CallDeadline,
     options: StreamOptions,
   ): AsyncGenerator<unknown> {
     const codec = this.#codecs.of(endpoint.contentType);
@@ -237,7 +239,7 @@ export class NetworkClient implements Client {
       const replies = await this.#attempts.run(
         call,
         time,
-        withHarm(endpoint, options),
+        withIdempotence(endpoint, options),
         (route, ended) =>
           attempt.open(route.connection, headOf(endpoint, call, time), time.signal, ended),
         () => attempt.canRepeat,
@@ -267,11 +269,11 @@ async function* justOne(message: unknown): AsyncGenerator<unknown> {
   yield message;
 }
 
-function withHarm(endpoint: Endpoint, options: StreamOptions) {
+function withIdempotence(endpoint: Endpoint, options: StreamOptions) {
   return { ...options, isIdempotent: options.idempotent ?? endpoint.idempotent };
 }
 
-function headOf(endpoint: Endpoint, call: Call, time: CallTime): CallHead {
+function headOf(endpoint: Endpoint, call: Call, time: CallDeadline): CallHead {
   return {
     service: endpoint.service,
     endpoint: endpoint.name,
@@ -282,7 +284,7 @@ function headOf(endpoint: Endpoint, call: Call, time: CallTime): CallHead {
 }
 
 function keyOf(call: Call, body: Uint8Array, address = ""): string {
-  const headers = Object.entries(call.headers).filter(([name]) => !unlikeHeaders.has(name));
+  const headers = Object.entries(call.headers).filter(([name]) => !perCallHeaders.has(name));
   const head = JSON.stringify([call.service, call.endpoint, address, headers.sort()]);
   return `${head}${Buffer.from(body.buffer, body.byteOffset, body.length).toString("latin1")}`;
 }

@@ -5,9 +5,9 @@ import { inOwnContext } from "../../base/async/call-context.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { type Call, currentCall, requestsAreStreamed } from "../call/call.ts";
-import { CallTime } from "../call/call-time.ts";
-import { iterateHere, mapEach, untilAborted } from "../call/message-streams.ts";
-import { type Middleware, runThrough } from "../call/middleware.ts";
+import { CallDeadline } from "../call/call-time.ts";
+import { bindToCurrentContext, mapEach, untilAborted } from "../call/message-streams.ts";
+import { type Middleware, runMiddleware } from "../call/middleware.ts";
 import { jsonCodec } from "../codec/json-codec.ts";
 import { checkReceived } from "../contract/check-received.ts";
 import type { Endpoint } from "../contract/contract.ts";
@@ -57,18 +57,20 @@ export class OutgoingCalls {
     endpoint: Endpoint,
     request: unknown,
     options: CallOptions,
-    send: (call: Call, time: CallTime) => Promise<unknown>,
+    send: (call: Call, time: CallDeadline) => Promise<unknown>,
   ): Promise<unknown> {
-    using time = this.#timeOf(endpoint, options, this.#timeoutMs);
+    using time = this.#deadlineOf(endpoint, options, this.#timeoutMs);
     const call = this.#callOf(endpoint, request, options, time);
     const last = async () => this.#check(endpoint, await send(call, time));
     try {
-      return await time.limit(inOwnContext(runThrough, undefined, this.#middleware, call, last));
+      return await time.limit(inOwnContext(runMiddleware, undefined, this.#middleware, call, last));
     } catch (error) {
       const { fallback, signal } = options;
       const canFallBack = error instanceof StatusError && signal?.aborted !== true;
       if (fallback === undefined || !canFallBack) {
-        throw currentCall() === undefined ? error : await markRefused(endpoint, call, error);
+        throw currentCall() === undefined
+          ? error
+          : await markIfInvalidRequest(endpoint, call, error);
       }
       return fallback(error);
     }
@@ -78,33 +80,33 @@ export class OutgoingCalls {
     endpoint: Endpoint,
     request: unknown,
     options: StreamOptions,
-    open: (call: Call, time: CallTime) => AsyncIterable<unknown>,
+    open: (call: Call, time: CallDeadline) => AsyncIterable<unknown>,
   ): AsyncGenerator<unknown> {
-    using time = this.#timeOf(endpoint, options, Number.POSITIVE_INFINITY);
+    using time = this.#deadlineOf(endpoint, options, Number.POSITIVE_INFINITY);
     const call = this.#callOf(endpoint, request, options, time);
     const last = async () => mapEach(open(call, time), (message) => this.#check(endpoint, message));
-    const running = inOwnContext(runThrough, undefined, this.#middleware, call, last);
+    const running = inOwnContext(runMiddleware, undefined, this.#middleware, call, last);
     try {
       const replies = await time.limit(running);
       yield* untilAborted(replies as AsyncIterable<unknown>, time.signal);
     } catch (error) {
-      throw currentCall() === undefined ? error : await markRefused(endpoint, call, error);
+      throw currentCall() === undefined ? error : await markIfInvalidRequest(endpoint, call, error);
     }
   }
 
   /** Returns the outgoing headers, including the ones forwarded from the call being handled. */
-  headersFor(given: Headers = {}): Record<string, string> {
+  headersFor(explicit: Headers = {}): Record<string, string> {
     const headers: Record<string, string> = {};
     const handled = currentCall()?.headers;
     for (const name of this.#forwarded) {
       const value = handled?.[name];
       if (value !== undefined) headers[name] = value;
     }
-    for (const [name, value] of headerEntries(given)) headers[name.toLowerCase()] = value;
+    for (const [name, value] of headerEntries(explicit)) headers[name.toLowerCase()] = value;
     return headers;
   }
 
-  #timeOf(endpoint: Endpoint, options: StreamOptions, defaultMs: number): CallTime {
+  #deadlineOf(endpoint: Endpoint, options: StreamOptions, defaultMs: number): CallDeadline {
     const handled = currentCall();
     const leftMs = handled?.timeLeftMs() ?? Number.POSITIVE_INFINITY;
     const what = `${endpoint.service}/${endpoint.name}`;
@@ -114,17 +116,17 @@ export class OutgoingCalls {
       throw new StatusError(Status.INVALID_ARGUMENT, text);
     }
     const signals = [options.signal, handled?.signal];
-    return new CallTime({ what, timeoutMs, signals }, this.#clock);
+    return new CallDeadline({ what, timeoutMs, signals }, this.#clock);
   }
 
-  #callOf(endpoint: Endpoint, request: unknown, options: StreamOptions, time: CallTime): Call {
+  #callOf(endpoint: Endpoint, request: unknown, options: StreamOptions, time: CallDeadline): Call {
     const isStreamed = requestsAreStreamed(endpoint.kind);
     return {
       side: "client",
       service: endpoint.service,
       endpoint: endpoint.name,
       kind: endpoint.kind,
-      request: isStreamed ? iterateHere(request as AsyncIterable<unknown>) : request,
+      request: isStreamed ? bindToCurrentContext(request as AsyncIterable<unknown>) : request,
       headers: this.headersFor(options.headers),
       replyHeaders: {},
       signal: time.signal,
@@ -144,7 +146,11 @@ export class OutgoingCalls {
  * Marks the error as `notExecuted` if the request violates the contract, since no handler can have
  * run. The server does not send that flag, so the request is validated again locally.
  */
-async function markRefused(endpoint: Endpoint, call: Call, error: unknown): Promise<unknown> {
+async function markIfInvalidRequest(
+  endpoint: Endpoint,
+  call: Call,
+  error: unknown,
+): Promise<unknown> {
   const isRefusal = error instanceof StatusError && error.code === Status.INVALID_ARGUMENT;
   if (!isRefusal || error.notExecuted || requestsAreStreamed(endpoint.kind) || !endpoint.request)
     return error;

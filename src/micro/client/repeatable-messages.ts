@@ -1,22 +1,22 @@
 // Buffers a request stream until the first reply arrives, so that the call can be replayed on
-// another node. A stream that exceeds `maxKeptBytes` cannot be replayed.
+// another node. A stream that exceeds `maxBufferedBytes` cannot be replayed.
 
-const maxKeptBytes = 256 * 1024;
+const maxBufferedBytes = 256 * 1024;
 
-export class RepeatableMessages {
+export class ReplayBuffer {
   readonly #source: AsyncIterator<Uint8Array>;
-  #kept: Uint8Array[] = [];
-  #keptBytes = 0;
+  #buffer: Uint8Array[] = [];
+  #bufferedBytes = 0;
   /** Number of messages dropped from the front of the buffer. */
   #dropped = 0;
-  #isKeeping = true;
+  #isBuffering = true;
   #hasEnded = false;
   #failure: unknown;
   /**
    * The pending read from the source. It is shared because a failed attempt may have left it in
    * flight.
    */
-  #coming: Promise<void> | undefined;
+  #pendingRead: Promise<void> | undefined;
 
   constructor(source: AsyncIterable<Uint8Array>) {
     this.#source = source[Symbol.asyncIterator]();
@@ -32,24 +32,24 @@ export class RepeatableMessages {
   }
 
   /** Stops buffering, so that messages are dropped once they have been read. */
-  stopKeeping(): void {
-    this.#isKeeping = false;
+  stopBuffering(): void {
+    this.#isBuffering = false;
   }
 
   /** Yields the messages from the beginning. Any previous reader must have stopped. */
   async *read(): AsyncGenerator<Uint8Array> {
     for (let at = 0; ; at++) {
-      while (at >= this.#dropped + this.#kept.length) {
+      while (at >= this.#dropped + this.#buffer.length) {
         if (this.#failure !== undefined) throw this.#failure;
         if (this.#hasEnded) return;
-        this.#coming ??= this.#take();
-        await this.#coming;
+        this.#pendingRead ??= this.#readNext();
+        await this.#pendingRead;
       }
-      yield this.#kept[at - this.#dropped] as Uint8Array;
-      if (this.#isKeeping && this.#keptBytes <= maxKeptBytes) continue;
-      this.#isKeeping = false;
+      yield this.#buffer[at - this.#dropped] as Uint8Array;
+      if (this.#isBuffering && this.#bufferedBytes <= maxBufferedBytes) continue;
+      this.#isBuffering = false;
       const count = at + 1 - this.#dropped;
-      this.#kept.splice(0, count);
+      this.#buffer.splice(0, count);
       this.#dropped += count;
     }
   }
@@ -60,20 +60,20 @@ export class RepeatableMessages {
     if (!this.#hasEnded) this.#source.return?.()?.catch(() => undefined);
   }
 
-  async #take(): Promise<void> {
+  async #readNext(): Promise<void> {
     try {
       const { done, value } = await this.#source.next();
       if (done) {
         this.#hasEnded = true;
       } else {
-        this.#kept.push(value);
-        this.#keptBytes += value.length;
+        this.#buffer.push(value);
+        this.#bufferedBytes += value.length;
       }
     } catch (error) {
       this.#hasEnded = true;
       this.#failure = error ?? new TypeError("The request stream failed without an error value");
     } finally {
-      this.#coming = undefined;
+      this.#pendingRead = undefined;
     }
   }
 }

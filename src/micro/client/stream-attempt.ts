@@ -1,15 +1,15 @@
 // Runs the attempts of a streaming call. The call can move to another node until the first reply
 // arrives.
 
-import { asBegun } from "../transport/calls/call-error.ts";
+import { asPossiblyExecuted } from "../transport/calls/call-error.ts";
 import type { CallHead, Connection, Socket } from "../transport/transport.ts";
-import { RepeatableMessages } from "./repeatable-messages.ts";
+import { ReplayBuffer } from "./repeatable-messages.ts";
 
 export class StreamAttempt {
-  readonly #requests: RepeatableMessages;
+  readonly #requests: ReplayBuffer;
 
   constructor(requests: AsyncIterable<Uint8Array>) {
-    this.#requests = new RepeatableMessages(requests);
+    this.#requests = new ReplayBuffer(requests);
   }
 
   get canRepeat(): boolean {
@@ -40,9 +40,9 @@ export class StreamAttempt {
       first = await replies.next();
     } catch (error) {
       sending.isOver = true;
-      throw asBegun(this.#requests.failure) ?? error;
+      throw asPossiblyExecuted(this.#requests.failure) ?? error;
     }
-    this.#requests.stopKeeping();
+    this.#requests.stopBuffering();
     return { result: this.#rest(first, replies, socket, sending, ended) };
   }
 
@@ -73,7 +73,7 @@ export class StreamAttempt {
       hasAll = true;
       ended();
     } catch (error) {
-      const cause = asBegun(this.#requests.failure) ?? error;
+      const cause = asPossiblyExecuted(this.#requests.failure) ?? error;
       ended(cause);
       throw cause;
     } finally {

@@ -32,7 +32,7 @@ export function isTree(value: unknown): value is ConfigTree {
  * Returns the reason why `value` is not valid configuration, if any. Nested class instances, such
  * as a logger or a pool, are not inspected.
  */
-export function flawIn(
+export function findProblem(
   value: unknown,
   path = "",
   above: readonly unknown[] = [],
@@ -43,7 +43,7 @@ export function flawIn(
   const prototype: unknown = Object.getPrototypeOf(value);
   if (above.length > 0 && prototype !== null && prototype !== Object.prototype) return undefined;
   for (const [name, inner] of Object.entries(value)) {
-    const flaw = flawIn(inner, path === "" ? name : `${path}.${name}`, [...above, value]);
+    const flaw = findProblem(inner, path === "" ? name : `${path}.${name}`, [...above, value]);
     if (flaw !== undefined) return flaw;
   }
   return undefined;
@@ -112,8 +112,10 @@ function findPath(below: ConfigTree, words: readonly string[]): string[] {
     let found: string | undefined;
     let end = words.length;
     for (; end > at && found === undefined; end--) {
-      const wanted = plain(words.slice(at, end).join(""));
-      found = isTree(node) ? Object.keys(node).find((name) => plain(name) === wanted) : undefined;
+      const wanted = normalizeName(words.slice(at, end).join(""));
+      found = isTree(node)
+        ? Object.keys(node).find((name) => normalizeName(name) === wanted)
+        : undefined;
     }
     const name = found ?? (words[at] as string);
     at = found === undefined ? at + 1 : end + 1;
@@ -159,6 +161,6 @@ function childOf(node: unknown, name: string): unknown {
   return isTree(node) && Object.hasOwn(node, name) ? node[name] : undefined;
 }
 
-function plain(name: string): string {
+function normalizeName(name: string): string {
   return name.toLowerCase().replaceAll(/[-_. ]/g, "");
 }

@@ -12,8 +12,8 @@ import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { systemClock } from "../../io/time/clock.ts";
 import { checkMessage, checkSchema, validValue } from "../contract/check-message.ts";
-import { asMistake, mistake } from "../mistakes.ts";
-import { PartRules } from "../part-rules.ts";
+import { asUsageError, usageError } from "../mistakes.ts";
+import { ComponentRules } from "../part-rules.ts";
 import { type ConfigLayer, type ConfigTree, isTree, mergeAll, valueAt } from "./config-tree.ts";
 import { type ConfigSource, fromObject } from "./sources.ts";
 
@@ -27,7 +27,10 @@ export interface ConfigOptions {
 /** Maximum number of paths whose last valid value is remembered. */
 const maxPaths = 10_000;
 
-const rules = new PartRules<ConfigOptions>("Config.open", { schema: Kind.any, log: Kind.object });
+const rules = new ComponentRules<ConfigOptions>("Config.open", {
+  schema: Kind.any,
+  log: Kind.object,
+});
 
 /**
  * Layered configuration that follows changes in its sources.
@@ -46,7 +49,7 @@ export class Config implements AsyncDisposable {
   readonly #stop = new AbortController();
   readonly #changed = new Wakeup();
   /** The last valid value of each path, before the schema transformed it. */
-  readonly #good = new Map<string, unknown>();
+  readonly #lastValid = new Map<string, unknown>();
   #layers: ConfigLayer[] = [];
   #tree: ConfigTree = {};
   #version = 0;
@@ -63,22 +66,22 @@ export class Config implements AsyncDisposable {
    */
   static async open(
     sources: readonly (ConfigSource | ConfigTree)[],
-    given: ConfigOptions = {},
+    rawOptions: ConfigOptions = {},
     dependencies: { readonly log?: Logger } = {},
   ): Promise<Config> {
     if (!Array.isArray(sources)) {
-      throw mistake(
+      throw usageError(
         `Cannot use ${typeName(sources)} as the sources of a configuration: pass an array`,
       );
     }
-    const options = rules.read(given);
+    const options = rules.read(rawOptions);
     checkSchema("The schema of the configuration", options.schema);
     const log = (options.log ?? dependencies.log ?? warningLog(systemClock)).named("config");
     const config = new Config(options, log);
     try {
       // Skip absent sources, as in `isLive ? fromKeys(...) : undefined`.
-      const there = sources.filter(Boolean);
-      await config.#read(there.map((source) => (isSource(source) ? source : fromObject(source))));
+      const present = sources.filter(Boolean);
+      await config.#read(present.map((source) => (isSource(source) ? source : fromObject(source))));
       return config;
     } catch (error) {
       await config.close();
@@ -102,12 +105,12 @@ export class Config implements AsyncDisposable {
     checkSchema(`The schema for ${path}`, schema);
     try {
       const valid = validate(path, schema, value);
-      this.#note(path, value);
+      this.#rememberValid(path, value);
       return valid;
     } catch (error) {
-      if (!this.#good.has(path) || !(error instanceof StatusError)) throw asMistake(error);
+      if (!this.#lastValid.has(path) || !(error instanceof StatusError)) throw asUsageError(error);
       this.#log.error("invalid value, keeping the last valid one", { path, error });
-      return validate(path, schema, this.#good.get(path));
+      return validate(path, schema, this.#lastValid.get(path));
     }
   }
 
@@ -122,7 +125,7 @@ export class Config implements AsyncDisposable {
   ): AsyncGenerator<StandardSchemaV1.InferOutput<Schema>, void> {
     checkSchema(`The schema for ${path}`, schema);
     const { signal } = options;
-    let told: { readonly value: unknown } | undefined;
+    let previous: { readonly value: unknown } | undefined;
     let version = -1;
     while (!signal?.aborted && !this.#stop.signal.aborted) {
       if (version === this.#version) {
@@ -131,8 +134,9 @@ export class Config implements AsyncDisposable {
       }
       version = this.#version;
       const value = await this.#valid(path, schema);
-      if (value === undefined || (told && isDeepStrictEqual(told.value, value.value))) continue;
-      told = value;
+      if (value === undefined || (previous && isDeepStrictEqual(previous.value, value.value)))
+        continue;
+      previous = value;
       yield value.value as StandardSchemaV1.InferOutput<Schema>;
     }
   }
@@ -202,7 +206,7 @@ export class Config implements AsyncDisposable {
     try {
       const code = Status.FAILED_PRECONDITION;
       const valid = await checkMessage(schema, value, code, describe(path));
-      if (schema) this.#note(path, value);
+      if (schema) this.#rememberValid(path, value);
       return { value: valid };
     } catch (error) {
       this.#log.error("invalid value, keeping the last valid one", { path, error });
@@ -210,8 +214,9 @@ export class Config implements AsyncDisposable {
     }
   }
 
-  #note(path: string, value: unknown): void {
-    if (this.#good.size < maxPaths || this.#good.has(path)) this.#good.set(path, value);
+  #rememberValid(path: string, value: unknown): void {
+    if (this.#lastValid.size < maxPaths || this.#lastValid.has(path))
+      this.#lastValid.set(path, value);
   }
 }
 

@@ -17,13 +17,13 @@ import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import { readSmallFile } from "../../io/disk/text-file.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { waitAtMost } from "../../io/time/delay.ts";
-import { mistake } from "../mistakes.ts";
-import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
-import { requiredFirst } from "../required-first.ts";
+import { usageError } from "../mistakes.ts";
+import { type CommonOptions, ComponentRules, commonKinds } from "../part-rules.ts";
+import { readConstructorArguments } from "../required-first.ts";
 import {
   type ConfigLayer,
   type ConfigTree,
-  flawIn,
+  findProblem,
   isTree,
   layerOf,
   type NamedText,
@@ -52,7 +52,7 @@ export interface FileSourceOptions {
   readonly checkMs?: number;
 }
 
-const fileRules = new PartRules<FileSourceOptions>("fromFile", {
+const fileRules = new ComponentRules<FileSourceOptions>("fromFile", {
   isOptional: Kind.any,
   checkMs: Kind.timeout,
 });
@@ -68,7 +68,7 @@ export function fromFile(
 ): ConfigSource {
   const path = file instanceof URL ? fileURLToPath(file) : file;
   if (typeof path !== "string")
-    throw mistake(`Cannot use ${typeName(path)} as a configuration file: pass its path`);
+    throw usageError(`Cannot use ${typeName(path)} as a configuration file: pass its path`);
   const options = fileRules.read(given);
   const { disk = systemDisk, clock = systemClock } = dependencies;
   const read = async () => {
@@ -85,30 +85,30 @@ export function fromFile(
   const open = async (listener: SourceListener, signal: AbortSignal) => {
     let last = await read();
     const layer = parseFile(path, last, listener);
-    let told: string | undefined;
-    let isLooking = false;
+    let reportedError: string | undefined;
+    let isPolling = false;
     let wasEmpty = false;
-    const look = async () => {
-      if (isLooking) return;
-      isLooking = true;
+    const poll = async () => {
+      if (isPolling) return;
+      isPolling = true;
       try {
         const bytes = await read();
         // A file is briefly empty or missing while an editor saves it.
-        const mayBeSaved = bytes.length === 0 && !wasEmpty;
+        const mayBeMidSave = bytes.length === 0 && !wasEmpty;
         wasEmpty = bytes.length === 0;
-        if (mayBeSaved) return;
-        const isNews = !bytes.equals(last) && !signal.aborted;
+        if (mayBeMidSave) return;
+        const hasChanged = !bytes.equals(last) && !signal.aborted;
         last = bytes; // Remember invalid content too, so that it is reported only once.
-        if (isNews) listener.changed(parseFile(path, bytes, listener));
-        told = undefined;
+        if (hasChanged) listener.changed(parseFile(path, bytes, listener));
+        reportedError = undefined;
       } catch (error) {
-        if (told !== String(error)) listener.failed(error);
-        told = String(error);
+        if (reportedError !== String(error)) listener.failed(error);
+        reportedError = String(error);
       } finally {
-        isLooking = false;
+        isPolling = false;
       }
     };
-    const timer = repeat(clock, options.checkMs ?? 5_000, () => void look());
+    const timer = repeat(clock, options.checkMs ?? 5_000, () => void poll());
     signal.addEventListener("abort", () => timer.cancel(), { once: true });
     return layer;
   };
@@ -124,7 +124,7 @@ export function fromEnvironment(
   variables: Readonly<Record<string, string | undefined>> = process.env,
 ): ConfigSource {
   if (typeof prefix !== "string")
-    throw mistake(
+    throw usageError(
       `Cannot use ${typeName(prefix)} as the prefix of environment variables: pass a string such as "APP_"`,
     );
   const texts: NamedText[] = [];
@@ -166,10 +166,10 @@ export interface KeySourceOptions {
   readonly clock?: Clock;
 }
 
-const rules = new PartRules<KeySourceOptions & Surroundings>("fromKeys", {
+const rules = new ComponentRules<KeySourceOptions & CommonOptions>("fromKeys", {
   prefix: Kind.text,
   timeoutMs: Kind.timeout,
-  ...surroundings,
+  ...commonKinds,
 });
 
 /**
@@ -183,7 +183,7 @@ export function fromKeys(
   dependencies: { readonly client: KeyspaceClient; readonly clock?: Clock },
 ): ConfigSource;
 export function fromKeys(first: object, second: object): ConfigSource {
-  const options = requiredFirst<KeySourceOptions & { readonly client: KeyspaceClient }>(
+  const options = readConstructorArguments<KeySourceOptions & { readonly client: KeyspaceClient }>(
     "client",
     first,
     second,
@@ -260,8 +260,8 @@ export function fromObject(tree: ConfigTree): ConfigSource {
     const text = `Cannot use ${typeName(tree)} as configuration: pass an object, or a source such as fromFile(path)`;
     throw new StatusError(Status.INVALID_ARGUMENT, text);
   }
-  const flaw = flawIn(tree);
-  if (flaw !== undefined) throw mistake(`Cannot use the object as configuration: ${flaw}`);
+  const flaw = findProblem(tree);
+  if (flaw !== undefined) throw usageError(`Cannot use the object as configuration: ${flaw}`);
   return { name: "the defaults", open: async () => tree };
 }
 
@@ -290,7 +290,7 @@ function parseFile(path: string, bytes: Buffer, listener: SourceListener): Confi
   }
   if (tree === null || tree === undefined) return {};
   const flaw = isTree(tree)
-    ? flawIn(tree)
+    ? findProblem(tree)
     : `expected an object at the top level, but found ${typeName(tree)}`;
   if (flaw === undefined) return tree as ConfigTree;
   const what = `Cannot use the configuration file ${path}: ${flaw}${formatAdvice}`;

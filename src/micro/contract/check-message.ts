@@ -36,10 +36,10 @@ export function validValue<Value>(
   what: string,
 ): Value {
   if (result.issues === undefined) return result.value;
-  const told = result.issues.slice(0, maxIssues).map(describe);
-  const more = result.issues.length - told.length;
-  if (more > 0) told.push(`${more} more`);
-  throw new StatusError(code, `${what}: ${told.join("; ")}`);
+  const lines = result.issues.slice(0, maxIssues).map(describe);
+  const more = result.issues.length - lines.length;
+  if (more > 0) lines.push(`${more} more`);
+  throw new StatusError(code, `${what}: ${lines.join("; ")}`);
 }
 
 /** Formats an issue, for example "address.lines[2]: expected string". */

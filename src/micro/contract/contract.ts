@@ -12,7 +12,7 @@ import type {
   ServiceDefinition,
 } from "../../rpc/grpc/types.ts";
 import type { ProtoType } from "../codec/codec.ts";
-import { PartRules } from "../part-rules.ts";
+import { ComponentRules } from "../part-rules.ts";
 import { checkSchema } from "./check-message.ts";
 
 /** Describes an endpoint with schemas from zod, valibot or any other Standard Schema library. */
@@ -146,7 +146,7 @@ export function defineService(
   return { name, endpoints };
 }
 
-const specRules = new PartRules<EndpointSpec>("an endpoint", {
+const specRules = new ComponentRules<EndpointSpec>("an endpoint", {
   request: Kind.any,
   response: Kind.any,
   stream: Kind.any,
@@ -161,8 +161,8 @@ function fromSpec(service: string, name: string, spec: EndpointSpec): Endpoint {
   }
   checkSchema(`The request of ${service}/${name}`, spec.request);
   checkSchema(`The response of ${service}/${name}`, spec.response);
-  const stranger = ["input", "output", "~standard"].find((key) => key in spec);
-  if (stranger !== undefined && !spec.request && !spec.response) {
+  const foreignKey = ["input", "output", "~standard"].find((key) => key in spec);
+  if (foreignKey !== undefined && !spec.request && !spec.response) {
     throw new TypeError(
       `${service}/${name} has no request or response schema and would drop its messages: pass { request, response }`,
     );

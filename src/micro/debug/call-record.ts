@@ -5,20 +5,20 @@ import type { Clock } from "../../io/time/clock.ts";
 import type { Call } from "../call/call.ts";
 import { codeNameOf, type Middleware, untilEnded } from "../call/middleware.ts";
 import type { DebugSpan } from "./debug-contract.ts";
-import { Recent } from "./recent.ts";
+import { RingBuffer } from "./recent.ts";
 
 /** Monitoring calls are not recorded, because they would clutter the results. */
 const unrecorded: ReadonlySet<string> = new Set(["debug", "grpc.health.v1.Health"]);
 
-export class CallRecord {
+export class CallRecorder {
   requests = 0;
   errors = 0;
   running = 0;
-  readonly spans: Recent<DebugSpan>;
+  readonly spans: RingBuffer<DebugSpan>;
   readonly #clock: Clock;
 
   constructor(maxSpans: number, clock: Clock) {
-    this.spans = new Recent(maxSpans);
+    this.spans = new RingBuffer(maxSpans);
     this.#clock = clock;
   }
 
@@ -36,12 +36,12 @@ export class CallRecord {
       this.requests++;
       if (error !== undefined) this.errors++;
       const durationMs = Math.round((this.#clock.now() - startedMs) * 1_000) / 1_000;
-      this.spans.push({ ...whatOf(call), startedAt, durationMs, code: codeNameOf(error) });
+      this.spans.push({ ...describeCall(call), startedAt, durationMs, code: codeNameOf(error) });
     });
   };
 }
 
-function whatOf(call: Call) {
+function describeCall(call: Call) {
   const { service, endpoint, peer, account, headers } = call;
   const parent = parseTraceParent(headers.traceparent);
   return {

@@ -17,7 +17,7 @@ const greeter = defineService("greeter", {
   hello: { request: z.string(), response: z.string() },
 });
 
-async function enter(options: ServiceOptions) {
+async function setUp(options: ServiceOptions) {
   const hello = (name: string) => {
     if (name === "nobody") throw new StatusError(Status.NOT_FOUND, "who?");
     if (name === "all") throw new Error("a secret of the service");
@@ -39,38 +39,38 @@ test("reports a service's statistics, recent calls and log", async () => {
   const written: string[] = [];
   const broker = new MemoryBroker();
   const debug = new Debug({ spansMax: 3, write: (line) => written.push(line) });
-  const world = await enter({ debug, broker });
-  const { address } = world;
+  const fixture = await setUp({ debug, broker });
+  const { address } = fixture;
   const traceparent = `00-${"a".repeat(32)}-${"b".repeat(16)}-01`;
-  await world.greeter.hello("Ann", { address });
-  await world.greeter.hello("Bob", { address, headers: { traceparent } });
-  await world.greeter.hello("nobody", { address }).catch(() => undefined);
-  await world.greeter.hello("all", { address }).catch(() => undefined);
+  await fixture.greeter.hello("Ann", { address });
+  await fixture.greeter.hello("Bob", { address, headers: { traceparent } });
+  await fixture.greeter.hello("nobody", { address }).catch(() => undefined);
+  await fixture.greeter.hello("all", { address }).catch(() => undefined);
 
-  const stats = await world.debug.stats(undefined, { address });
+  const stats = await fixture.debug.stats(undefined, { address });
   expect(stats).toMatchObject({ requests: 4, errors: 2, running: 0 });
   expect(stats.memoryBytes).toBeGreaterThan(stats.heapBytes / 2);
   expect(stats.gcSeconds).toBeGreaterThanOrEqual(0);
 
-  const calls = await world.debug.trace({}, { address });
+  const calls = await fixture.debug.trace({}, { address });
   expect(calls.map(({ name, code }) => `${name} ${code}`)).toEqual([
     "greeter/hello OK",
     "greeter/hello NOT_FOUND",
     "greeter/hello INTERNAL",
   ]);
   expect(calls[0]).toMatchObject({ traceId: "a".repeat(32), parentId: "b".repeat(16) });
-  expect(await world.debug.trace({ count: 1 }, { address })).toEqual(calls.slice(2));
+  expect(await fixture.debug.trace({ count: 1 }, { address })).toEqual(calls.slice(2));
 
   debug.log.info("the menu has changed", { dishes: 12 });
   const lines: string[] = [];
-  for await (const line of world.debug.log({}, { address })) lines.push(line);
+  for await (const line of fixture.debug.log({}, { address })) lines.push(line);
   expect(lines.map((line) => line.split("\t")[3])).toEqual([
     "serving",
     "a handler failed",
     "the menu has changed",
   ]);
   expect(written.join("")).toBe(`${lines.join("\n")}\n`);
-  await world.close();
+  await fixture.close();
 });
 
 test("filters the log by age and count, and follows new lines", async () => {
@@ -113,17 +113,17 @@ test("filters the log by age and count, and follows new lines", async () => {
 
 test("does not delay shutdown for a log follower that has left", async () => {
   // The drain timeout is longer than the test's timeout.
-  const world = await enter({ debug: new Debug(), drainMs: 3_600_000 });
-  const { address } = world;
-  for await (const line of world.debug.log({ follow: true }, { address })) {
+  const fixture = await setUp({ debug: new Debug(), drainMs: 3_600_000 });
+  const { address } = fixture;
+  for await (const line of fixture.debug.log({ follow: true }, { address })) {
     expect(line).toContain("serving");
     break;
   }
-  await world.close();
+  await fixture.close();
 });
 
 test("exposes debug data only if enabled, and only to authorized callers", async () => {
-  const silent = await enter({});
+  const silent = await setUp({});
   const asking = silent.debug.stats(undefined, { address: silent.address });
   await expect(asking).rejects.toMatchObject({ code: Status.UNIMPLEMENTED });
   await silent.close();
@@ -131,7 +131,7 @@ test("exposes debug data only if enabled, and only to authorized callers", async
   const auth = new MemoryAuth({ key: "a key of at least thirty-two bytes" });
   await auth.setRule({ id: "greeted", scope: null, service: "greeter" });
   await auth.setRule({ id: "operators", scope: "operator", service: "debug" });
-  const guarded = await enter({ debug: new Debug(), middleware: [requireAccount({ auth })] });
+  const guarded = await setUp({ debug: new Debug(), middleware: [requireAccount({ auth })] });
   const { address } = guarded;
   expect(await guarded.greeter.hello("Ann", { address })).toBe("Hello Ann");
   const refused = guarded.debug.trace({}, { address });

@@ -7,8 +7,8 @@ import { readProcessStats } from "../../io/runtime/process-stats.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { Call } from "../call/call.ts";
 import type { Middleware } from "../call/middleware.ts";
-import { PartRules } from "../part-rules.ts";
-import { CallRecord } from "./call-record.ts";
+import { ComponentRules } from "../part-rules.ts";
+import { CallRecorder } from "./call-record.ts";
 import type { DebugSpan, DebugStats, LogRequest } from "./debug-contract.ts";
 import { RecentLines } from "./recent-lines.ts";
 
@@ -23,7 +23,7 @@ export interface DebugOptions {
   readonly write?: (line: string) => void;
 }
 
-const rules = new PartRules<DebugOptions>("a Debug", {
+const rules = new ComponentRules<DebugOptions>("a Debug", {
   linesMax: Kind.number,
   spansMax: Kind.number,
   write: Kind.function,
@@ -43,7 +43,7 @@ export class Debug {
    * The logger for the application's own lines. Services without a `log` option also write to it.
    */
   readonly log: Logger;
-  readonly #calls: CallRecord;
+  readonly #calls: CallRecorder;
   readonly #lines: RecentLines;
   readonly #gc = observeGc();
 
@@ -52,7 +52,7 @@ export class Debug {
     { clock = systemClock }: { readonly clock?: Clock } = {},
   ) {
     const { linesMax = 1_000, spansMax = 1_000, write } = rules.read(options);
-    this.#calls = new CallRecord(spansMax, clock);
+    this.#calls = new CallRecorder(spansMax, clock);
     this.#lines = new RecentLines(linesMax, clock);
     this.log = createLogger(
       {

@@ -4,7 +4,7 @@
 import { Status, StatusError } from "../../base/status.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import type { LogRequest } from "./debug-contract.ts";
-import { Recent } from "./recent.ts";
+import { RingBuffer } from "./recent.ts";
 
 const maxLineCharacters = 4_096;
 const maxReaders = 100;
@@ -15,13 +15,13 @@ interface Line {
 }
 
 export class RecentLines {
-  readonly #lines: Recent<Line>;
+  readonly #lines: RingBuffer<Line>;
   readonly #clock: Clock;
   /** Callbacks that wake the readers waiting for a new line. */
   readonly #waiting = new Set<() => void>();
 
   constructor(maxLines: number, clock: Clock) {
-    this.#lines = new Recent(maxLines);
+    this.#lines = new RingBuffer(maxLines);
     this.#clock = clock;
   }
 

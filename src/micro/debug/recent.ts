@@ -2,7 +2,7 @@
 
 import { BoundedQueue } from "../../base/collections/bounded-queue.ts";
 
-export class Recent<Item> {
+export class RingBuffer<Item> {
   readonly #items: BoundedQueue<Item>;
   /** Total number of items pushed, which is the next item's sequence number. */
   #end = 0;

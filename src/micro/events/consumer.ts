@@ -11,7 +11,7 @@ import { warningLog } from "../../base/log/text-log.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { ProcessKeepAlive } from "../../io/runtime/process-keep-alive.ts";
 import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
-import { aboveZero, PartRules } from "../part-rules.ts";
+import { aboveZero, ComponentRules } from "../part-rules.ts";
 import { deadLetter } from "./dead-letters.ts";
 import type { StoredMessage, TakenMessage, TopicReader, Topics } from "./topics.ts";
 import { isDeadLetterTopic } from "./topics.ts";
@@ -67,7 +67,7 @@ export const consumerKinds = {
   pendingMax: aboveZero,
 };
 
-const delayRules = new PartRules<{ minMs?: number; maxMs?: number }>("retryDelay", {
+const delayRules = new ComponentRules<{ minMs?: number; maxMs?: number }>("retryDelay", {
   minMs: Kind.timeout,
   maxMs: Kind.timeout,
 });
@@ -83,8 +83,8 @@ export class Consumer implements AsyncDisposable {
   readonly #stop = new AbortController();
   readonly #pending = new Map<TakenMessage, Timer>();
   readonly #processHold = new ProcessKeepAlive();
-  readonly #room = new Wakeup();
-  readonly #turns = new SerialQueue();
+  readonly #capacityFreed = new Wakeup();
+  readonly #nextQueue = new SerialQueue();
   #closing: Promise<void> | undefined;
 
   constructor(
@@ -110,18 +110,18 @@ export class Consumer implements AsyncDisposable {
 
   /** Waits for the next message. Resolves to undefined once the consumer is stopped. */
   next(): Promise<Delivery | undefined> {
-    return this.#turns.run(() => this.#next());
+    return this.#nextQueue.run(() => this.#next());
   }
 
   /** Disables the acknowledgement timeout for subsequent deliveries. */
-  waitWithoutLimit(): void {
+  disableAckTimeout(): void {
     this.#options = { ...this.#options, ackWaitMs: Number.POSITIVE_INFINITY };
   }
 
   /** Stops delivering messages. Delivered messages can still be acknowledged until `close`. */
   stop(): void {
     this.#stop.abort();
-    this.#room.wake();
+    this.#capacityFreed.wake();
   }
 
   /**
@@ -139,7 +139,7 @@ export class Consumer implements AsyncDisposable {
 
   async #close(): Promise<void> {
     this.stop();
-    await this.#turns.whenIdle();
+    await this.#nextQueue.whenIdle();
     for (const timer of this.#pending.values()) timer.cancel();
     this.#pending.clear();
     await this.#reader.close();
@@ -150,13 +150,14 @@ export class Consumer implements AsyncDisposable {
     while (!signal.aborted) {
       if (this.#pending.size >= this.#options.pendingMax) {
         // No read is in flight during this wait, so nothing else keeps the process alive.
-        await this.#processHold.during(this.#room.wait());
+        await this.#processHold.during(this.#capacityFreed.wait());
         continue;
       }
       const taken = await this.#take(signal);
       // The last allowed attempt was never acknowledged. The message may be crashing its consumers,
       // so stop delivering it.
-      if (taken && this.#isLast(taken.attempt - 1)) await this.#bury(taken, "never acknowledged");
+      if (taken && this.#isLast(taken.attempt - 1))
+        await this.#deadLetter(taken, "never acknowledged");
       else if (taken) return this.#deliver(taken);
     }
     return undefined;
@@ -174,7 +175,7 @@ export class Consumer implements AsyncDisposable {
   #deliver(taken: TakenMessage): Delivery {
     this.#hold(taken, this.#options.ackWaitMs, () => {
       this.#log.warn("a message was not acknowledged in time", { id: taken.message.id });
-      void this.#giveBack(taken);
+      void this.#redeliver(taken);
     });
     const { id, headers, body, publishedAtMs } = taken.message;
     // This consumer keeps the message during the backoff. An `ack` in a `finally` block must not
@@ -196,7 +197,7 @@ export class Consumer implements AsyncDisposable {
         if (this.#release(taken)) await this.#retry(taken, error);
       },
       reject: async (error) => {
-        if (this.#release(taken)) await this.#bury(taken, error);
+        if (this.#release(taken)) await this.#deadLetter(taken, error);
       },
     };
   }
@@ -206,16 +207,16 @@ export class Consumer implements AsyncDisposable {
   }
 
   async #retry(taken: TakenMessage, error: unknown): Promise<void> {
-    if (this.#isLast(taken.attempt)) return this.#bury(taken, error);
+    if (this.#isLast(taken.attempt)) return this.#deadLetter(taken, error);
     // Keep the claim during the backoff, so that no other consumer retries the message early.
-    this.#hold(taken, this.#delayMs(taken.attempt), () => void this.#giveBack(taken));
+    this.#hold(taken, this.#delayMs(taken.attempt), () => void this.#redeliver(taken));
   }
 
   #isLast(attempt: number): boolean {
     return attempt >= this.#options.attemptsMax && !isDeadLetterTopic(this.topic);
   }
 
-  async #bury(taken: TakenMessage, error: unknown): Promise<void> {
+  async #deadLetter(taken: TakenMessage, error: unknown): Promise<void> {
     this.#log.error("giving up on a message", {
       group: this.#group,
       id: taken.message.id,
@@ -230,7 +231,7 @@ export class Consumer implements AsyncDisposable {
       await taken.settle();
     } catch (failure) {
       this.#log.warn("cannot write a dead letter, trying again", { error: failure });
-      this.#hold(taken, this.#options.retryDelay.maxMs, () => void this.#giveBack(taken));
+      this.#hold(taken, this.#options.retryDelay.maxMs, () => void this.#redeliver(taken));
     }
   }
 
@@ -238,18 +239,18 @@ export class Consumer implements AsyncDisposable {
     try {
       return await taken.settle();
     } catch (error) {
-      this.#hold(taken, this.#delayMs(taken.attempt), () => void this.#giveBack(taken));
+      this.#hold(taken, this.#delayMs(taken.attempt), () => void this.#redeliver(taken));
       throw error;
     }
   }
 
-  async #giveBack(taken: TakenMessage): Promise<void> {
+  async #redeliver(taken: TakenMessage): Promise<void> {
     if (!this.#release(taken)) return;
     try {
       await taken.giveBack();
     } catch (error) {
       this.#log.warn("cannot release a message for redelivery, trying again", { error });
-      this.#hold(taken, this.#options.retryDelay.maxMs, () => void this.#giveBack(taken));
+      this.#hold(taken, this.#options.retryDelay.maxMs, () => void this.#redeliver(taken));
     }
   }
 
@@ -270,14 +271,14 @@ export class Consumer implements AsyncDisposable {
     const timer = this.#pending.get(taken);
     timer?.cancel();
     this.#pending.delete(taken);
-    this.#room.wake();
+    this.#capacityFreed.wake();
     return timer !== undefined;
   }
 }
 
 /** Normalizes `retryDelay`. JavaScript callers may pass only one bound, or one number for both. */
-function delaysOf(given: number | { readonly minMs?: number; readonly maxMs?: number }) {
-  if (typeof given === "number") return { minMs: given, maxMs: given };
-  const { minMs = 200, maxMs = Math.max(minMs, 60_000) } = delayRules.read(given);
+function delaysOf(retryDelay: number | { readonly minMs?: number; readonly maxMs?: number }) {
+  if (typeof retryDelay === "number") return { minMs: retryDelay, maxMs: retryDelay };
+  const { minMs = 200, maxMs = Math.max(minMs, 60_000) } = delayRules.read(retryDelay);
   return { minMs, maxMs };
 }

@@ -8,7 +8,7 @@ import type { Logger } from "../../base/log/logger.ts";
 import { Kind, OptionRules, withoutNullish } from "../../base/options/option-rules.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { waitAtMost } from "../../io/time/delay.ts";
-import { checkHandler, tellOfFailure } from "../broker/handler-errors.ts";
+import { checkHandler, reportHandlerError } from "../broker/handler-errors.ts";
 import { readMessage, topicOf } from "../broker/typed-messages.ts";
 import type { Topic } from "../contract/topic.ts";
 import { untilSignal } from "../service/until-signal.ts";
@@ -133,8 +133,8 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
     if (this.#stopRun !== undefined)
       throw new TypeError("run() was already called on this consumer: create a new one");
     const stop = new AbortController();
-    const ending = untilSignal(stop.signal, options.signal);
-    const running = this.#runUntil(ending, handler, options).finally(() => stop.abort());
+    const stopRequested = untilSignal(stop.signal, options.signal);
+    const running = this.#runUntil(stopRequested, handler, options).finally(() => stop.abort());
     this.#stopRun = () => {
       stop.abort();
       // A handler that closes its own stream would deadlock if it waited.
@@ -166,34 +166,34 @@ export class EventStream<Value> implements AsyncIterable<ConsumedEvent<Value>>, 
   }
 
   async #runUntil(
-    ending: Promise<unknown>,
+    stopRequested: Promise<unknown>,
     handler: ConsumeHandler<Value>,
     options: RunOptions,
   ): Promise<void> {
     const { handlersMax = 1, drainMs = 5_000 } = withoutNullish(options);
     const { clock = systemClock, log } = this.#dependencies;
-    await using consumer = await Promise.race([this.#opening, ending.then(() => undefined)]);
+    await using consumer = await Promise.race([this.#opening, stopRequested.then(() => undefined)]);
     if (consumer === undefined) {
       // An unresponsive store must not block the stop.
       await waitAtMost(clock, openingMs, this.#closeConsumer());
       return;
     }
     // By default, an event is not redelivered while its handler is still running.
-    if (!this.#hasAckWait) consumer.waitWithoutLimit();
-    const late = callAbortController();
-    setMaxListeners(0, late.signal);
+    if (!this.#hasAckWait) consumer.disableAckTimeout();
+    const drainTimeout = callAbortController();
+    setMaxListeners(0, drainTimeout.signal);
     const handle = async (delivery: Delivery) => {
       const event = await this.#read(delivery);
       if (event === undefined) return;
-      await handling.run(this, handler, event, { signal: late.signal });
-      if (!late.signal.aborted) await event.ack();
+      await handling.run(this, handler, event, { signal: drainTimeout.signal });
+      if (!drainTimeout.signal.aborted) await event.ack();
     };
     const onError = (error: unknown, delivery: Delivery) =>
-      tellOfFailure(error, delivery, options, log);
+      reportHandlerError(error, delivery, options, log);
     const loop = new DeliveryLoop(consumer, { handlersMax, handle, onError }, this.#dependencies);
-    const failure = await Promise.race([ending.then(() => undefined), loop.ended]);
+    const failure = await Promise.race([stopRequested.then(() => undefined), loop.ended]);
     await waitAtMost(clock, drainMs, loop.stop());
-    late.abort();
+    drainTimeout.abort();
     this.#signal?.removeEventListener("abort", this.#onAbort);
     if (failure !== undefined) throw failure;
   }

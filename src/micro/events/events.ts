@@ -9,7 +9,7 @@ import { Status, StatusError } from "../../base/status.ts";
 import { topicOf, writeMessage } from "../broker/typed-messages.ts";
 import { bytesCodec } from "../codec/bytes-codec.ts";
 import type { Topic } from "../contract/topic.ts";
-import { PartRules, surroundings } from "../part-rules.ts";
+import { ComponentRules, commonKinds } from "../part-rules.ts";
 import { headerEntries } from "../transport/calls/call-head.ts";
 import type { Headers } from "../transport/transport.ts";
 import { consumerKinds } from "./consumer.ts";
@@ -18,7 +18,7 @@ import { type ConsumeOptions, EventStream, type EventsDependencies } from "./eve
 import type { StartAt, StoredMessage } from "./topics.ts";
 import { checkName, deadLetterTopic } from "./topics.ts";
 
-const consumeRules = new PartRules<ConsumeOptions>(
+const consumeRules = new ComponentRules<ConsumeOptions>(
   "consume",
   {
     group: Kind.any,
@@ -33,7 +33,10 @@ const consumeRules = new PartRules<ConsumeOptions>(
   },
 );
 
-const rules = new PartRules<EventsDependencies>("Events", { topics: Kind.object, ...surroundings });
+const rules = new ComponentRules<EventsDependencies>("Events", {
+  topics: Kind.object,
+  ...commonKinds,
+});
 
 /**
  * Publishes and consumes durable events.

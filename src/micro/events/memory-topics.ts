@@ -6,7 +6,7 @@ import type { Logger } from "../../base/log/logger.ts";
 import { warningLog } from "../../base/log/text-log.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { aboveZero, PartRules, type Surroundings, surroundings } from "../part-rules.ts";
+import { aboveZero, type CommonOptions, ComponentRules, commonKinds } from "../part-rules.ts";
 import {
   checkMessage,
   checkName,
@@ -34,19 +34,19 @@ export interface MemoryTopicsOptions {
   readonly topicsMax?: number;
 }
 
-interface Kept extends StoredMessage {
+interface RetainedMessage extends StoredMessage {
   readonly sequence: number;
   /** The monotonic time when the message was stored, used to compute its age. */
   readonly keptAtMs: number;
   readonly group: string | undefined;
 }
 
-const rules = new PartRules<MemoryTopicsOptions & Surroundings>("MemoryTopics", {
+const rules = new ComponentRules<MemoryTopicsOptions & CommonOptions>("MemoryTopics", {
   messagesMax: aboveZero,
   bytesMax: aboveZero,
   ageMsMax: aboveZero,
   topicsMax: aboveZero,
-  ...surroundings,
+  ...commonKinds,
 });
 
 export class MemoryTopics implements Topics {
@@ -57,10 +57,10 @@ export class MemoryTopics implements Topics {
   readonly #topics = new Map<string, MemoryTopic>();
 
   constructor(
-    given: MemoryTopicsOptions & { readonly clock?: Clock; readonly log?: Logger } = {},
+    rawOptions: MemoryTopicsOptions & { readonly clock?: Clock; readonly log?: Logger } = {},
     dependencies: { readonly clock?: Clock; readonly log?: Logger } = {},
   ) {
-    const options = rules.read(given);
+    const options = rules.read(rawOptions);
     this.#options = {
       messagesMax: options.messagesMax ?? 10_000,
       bytesMax: options.bytesMax ?? 16 * 1024 * 1024,
@@ -131,7 +131,7 @@ class MemoryTopic {
   readonly #clock: Clock;
   readonly #log: Logger;
   /** The messages by sequence number, oldest first. */
-  readonly #messages = new Map<number, Kept>();
+  readonly #messages = new Map<number, RetainedMessage>();
   readonly #groups = new Map<string, MemoryGroup>();
   readonly #waiting = new Set<() => void>();
   #bytes = 0;
@@ -179,9 +179,9 @@ class MemoryTopic {
     this.#groups.delete(name);
   }
 
-  read(from: StartAt, limit: number): Kept[] {
+  read(from: StartAt, limit: number): RetainedMessage[] {
     this.#trim();
-    const found: Kept[] = [];
+    const found: RetainedMessage[] = [];
     const before = this.#before(from);
     for (const message of this.#messages.values()) {
       if (found.length >= limit) break;
@@ -210,7 +210,7 @@ class MemoryTopic {
   }
 
   /** Returns the first retained message after `sequence` that `group` should receive. */
-  after(sequence: number, group: string | undefined): Kept | undefined {
+  after(sequence: number, group: string | undefined): RetainedMessage | undefined {
     const [first] = this.#messages.keys();
     for (let next = Math.max(sequence + 1, first ?? 0); next <= this.#last; next++) {
       const message = this.#messages.get(next);
@@ -261,13 +261,13 @@ class MemoryTopic {
     }
   }
 
-  #drop(message: Kept | undefined): void {
+  #drop(message: RetainedMessage | undefined): void {
     if (message && this.#messages.delete(message.sequence)) this.#bytes -= message.body.length;
   }
 }
 
 /** Copies a message, so that a reader cannot modify the stored one. */
-function copyOf({ id, headers, body, publishedAtMs }: Kept): StoredMessage {
+function copyOf({ id, headers, body, publishedAtMs }: RetainedMessage): StoredMessage {
   return { id, headers: { ...headers }, body: new Uint8Array(body), publishedAtMs };
 }
 
@@ -275,32 +275,34 @@ function copyOf({ id, headers, body, publishedAtMs }: Kept): StoredMessage {
 class MemoryGroup {
   readonly #topic: MemoryTopic;
   readonly #name: string | undefined;
-  readonly #again: { readonly message: Kept; readonly attempt: number }[] = [];
-  #at: number;
+  readonly #redeliveries: { readonly message: RetainedMessage; readonly attempt: number }[] = [];
+  #position: number;
 
   constructor(topic: MemoryTopic, name: string | undefined, at: number) {
     this.#topic = topic;
     this.#name = name;
-    this.#at = at;
+    this.#position = at;
   }
 
-  async take(signal: AbortSignal): Promise<{ readonly message: Kept; readonly attempt: number }> {
+  async take(
+    signal: AbortSignal,
+  ): Promise<{ readonly message: RetainedMessage; readonly attempt: number }> {
     for (;;) {
       signal.throwIfAborted();
-      const again = this.#again.shift();
+      const again = this.#redeliveries.shift();
       if (again) return { message: again.message, attempt: again.attempt + 1 };
-      this.#at = this.#topic.catchUp(this.#at, this.#name);
-      const message = this.#topic.after(this.#at, this.#name);
+      this.#position = this.#topic.catchUp(this.#position, this.#name);
+      const message = this.#topic.after(this.#position, this.#name);
       if (message) {
-        this.#at = message.sequence;
+        this.#position = message.sequence;
         return { message, attempt: 1 };
       }
       await this.#topic.changed(signal);
     }
   }
 
-  giveBack(message: Kept, attempt: number): void {
-    this.#again.push({ message, attempt });
+  giveBack(message: RetainedMessage, attempt: number): void {
+    this.#redeliveries.push({ message, attempt });
     this.#topic.wake();
   }
 }

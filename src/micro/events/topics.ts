@@ -6,7 +6,7 @@ import { inspect } from "node:util";
 import { toBytes, typeName } from "../../base/encoding/to-bytes.ts";
 import { validateText } from "../../base/options/validate-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { mistake } from "../mistakes.ts";
+import { usageError } from "../mistakes.ts";
 import { headerEntries } from "../transport/calls/call-head.ts";
 import type { Headers } from "../transport/transport.ts";
 
@@ -114,14 +114,14 @@ export function checkMessage(topic: string, message: TopicMessage): TopicMessage
   const { headers = {} } = message ?? {};
   if (message?.body === undefined) {
     const text = `Cannot publish to ${topic}: pass { headers, body }, or publish values with Events or a client`;
-    throw mistake(text);
+    throw usageError(text);
   }
   const body = toBytes(message.body, `Cannot publish to ${topic}`);
   let headerBytes = 0;
   for (const [name, value] of headerEntries(headers)) {
     if (typeof value !== "string") {
       const text = `Cannot publish to ${topic}: its header ${name} is ${typeName(value)}; pass a string`;
-      throw mistake(text);
+      throw usageError(text);
     }
     headerBytes += name.length + value.length;
   }
@@ -141,7 +141,7 @@ export function checkStart(from: StartAt): void {
   if (from === "new" || from === "beginning") return;
   if (from instanceof Date ? !Number.isNaN(from.getTime()) : /^\d/.test(from?.after)) return;
   const text = `Cannot read from ${inspect(from)}: pass "new", "beginning", a Date, or { after } with the id of an event`;
-  throw mistake(text);
+  throw usageError(text);
 }
 
 /** Returns the name of a group's dead-letter topic. */

@@ -12,13 +12,13 @@ import type { Registry, ServiceRecord } from "../registry/registry.ts";
 const maxServices = 10_000;
 const retryMs = 1_000;
 
-export interface CatalogueDependencies {
+export interface EndpointCatalogDependencies {
   readonly registry: Registry;
   readonly clock?: Clock;
   readonly log?: Logger;
 }
 
-export class Catalogue {
+export class EndpointCatalog {
   readonly #registry: Registry;
   readonly #clock: Clock;
   readonly #log: Logger;
@@ -26,7 +26,7 @@ export class Catalogue {
   readonly #stopping = new AbortController();
   #following: Promise<void> = Promise.resolve();
 
-  constructor({ registry, clock = systemClock, log = silentLogger }: CatalogueDependencies) {
+  constructor({ registry, clock = systemClock, log = silentLogger }: EndpointCatalogDependencies) {
     this.#registry = registry;
     this.#clock = clock;
     this.#log = log;

@@ -17,14 +17,14 @@ const greeter = defineService("greeter", {
   count: { request: z.int(), response: z.int(), stream: "response" },
 });
 
-const endings: (() => Promise<void>)[] = [];
+const cleanups: (() => Promise<void>)[] = [];
 afterEach(async () => {
-  for (const end of endings.splice(0).reverse()) await end();
+  for (const end of cleanups.splice(0).reverse()) await end();
 });
 
-async function enter(options: Partial<GatewayOptions> = {}) {
+async function setUp(options: Partial<GatewayOptions> = {}) {
   const registry = new MemoryRegistry();
-  endings.push(() => registry.close());
+  cleanups.push(() => registry.close());
   const serve = async () => {
     const hello = ({ name }: { name: string }) => ({ text: `Hello ${name}` });
     async function* count(to: number) {
@@ -32,13 +32,13 @@ async function enter(options: Partial<GatewayOptions> = {}) {
     }
     const service = new Service(greeter, { hello, count }, { registry, propagateMs: 1 });
     await service.start();
-    endings.push(() => service.stop());
+    cleanups.push(() => service.stop());
     return service;
   };
   const service = await serve();
   const gateway = new Gateway({ registry, ...options });
   await gateway.start();
-  endings.push(() => gateway.close());
+  cleanups.push(() => gateway.close());
   const post = async (path: string, body: string, headers: Record<string, string> = {}) => {
     const reply = await fetch(`http://${gateway.address}${path}`, {
       method: "POST",
@@ -51,7 +51,7 @@ async function enter(options: Partial<GatewayOptions> = {}) {
 }
 
 test("turns a JSON POST into a call and maps errors to HTTP statuses", async () => {
-  const { post } = await enter();
+  const { post } = await setUp();
   expect(await post("/greeter/hello", '{"name": "Ann"}')).toEqual({
     status: 200,
     body: { text: "Hello Ann" },
@@ -65,7 +65,7 @@ test("turns a JSON POST into a call and maps errors to HTTP statuses", async () 
 });
 
 test("follows services as they register and deregister", async () => {
-  const { post, service, serve } = await enter();
+  const { post, service, serve } = await setUp();
   await service.stop();
   const status = async () => (await post("/greeter/hello", '{"name": "Ann"}')).status;
   await vi.waitFor(async () => expect(await status()).toBe(404), patience);
@@ -74,19 +74,19 @@ test("follows services as they register and deregister", async () => {
 });
 
 test("proxies streams", async () => {
-  const { gateway } = await enter();
+  const { gateway } = await setUp();
   const { address } = gateway;
   const { count, close } = createClient(greeter, { transports: [new HttpTransport()] });
-  endings.push(close);
+  cleanups.push(close);
   const numbers: number[] = [];
   for await (const number of count(4, { address })) numbers.push(number);
   expect(numbers).toEqual([1, 2, 3, 4]);
 });
 
 test("hides services that are not exposed and applies middleware to the rest", async () => {
-  const hidden = await enter({ expose: (service) => service !== "greeter" });
+  const hidden = await setUp({ expose: (service) => service !== "greeter" });
   expect((await hidden.post("/greeter/hello", '{"name": "Ann"}')).status).toBe(404);
-  const { post } = await enter({
+  const { post } = await setUp({
     middleware: [
       (call, next) => {
         if (call.headers.authorization === "Bearer me") return next();
@@ -101,7 +101,7 @@ test("hides services that are not exposed and applies middleware to the rest", a
 
 test("shows all headers to middleware but forwards only valid ones", async () => {
   const seen: Record<string, string>[] = [];
-  const { post, registry } = await enter({
+  const { post, registry } = await setUp({
     middleware: [
       (call, next) => {
         seen.push({ ...call.headers });
@@ -115,7 +115,7 @@ test("shows all headers to middleware but forwards only valid ones", async () =>
   const look = (_: undefined, call: Call) => arrived.push(call.headers);
   const service = new Service(mirror, { look }, { registry, propagateMs: 1 });
   await service.start();
-  endings.push(() => service.stop());
+  cleanups.push(() => service.stop());
   const long = "x".repeat(9_000);
   const headers = { cookie: "n=é", "x-name": "é", "x-long": long, "x-user": "eve", "x-short": "1" };
   await vi.waitFor(
@@ -132,7 +132,7 @@ test("enforces access rules with requireAccount", async () => {
   await auth.setRule({ id: "members", scope: "*", endpoint: "hello" });
   const { id, secret } = await auth.generate("ann");
   const { accessToken } = await auth.token({ id, secret });
-  const { post } = await enter({ middleware: [requireAccount({ auth })] });
+  const { post } = await setUp({ middleware: [requireAccount({ auth })] });
   const headers = { authorization: `Bearer ${accessToken}` };
   expect((await post("/greeter/hello", '{"name": "Ann"}')).status).toBe(401);
   expect((await post("/greeter/hello", '{"name": "Ann"}', headers)).status).toBe(200);

@@ -14,7 +14,7 @@ import type { Middleware } from "../call/middleware.ts";
 import { NetworkClient, type NetworkClientOptions } from "../client/network-client.ts";
 import { bytesCodec } from "../codec/bytes-codec.ts";
 import type { Endpoint } from "../contract/contract.ts";
-import { PartRules } from "../part-rules.ts";
+import { ComponentRules } from "../part-rules.ts";
 import type { Registry } from "../registry/registry.ts";
 import {
   openStatusPages,
@@ -33,8 +33,8 @@ import type {
   TransportListener,
 } from "../transport/transport.ts";
 import { readListen } from "../transport/transport-rules.ts";
-import { Catalogue } from "./catalogue.ts";
-import { handingOn } from "./handed-on.ts";
+import { EndpointCatalog } from "./catalogue.ts";
+import { forwardHeaders } from "./handed-on.ts";
 
 export interface GatewayOptions {
   /** The registry for service discovery. Closing the gateway does not close it. */
@@ -59,7 +59,7 @@ export interface GatewayOptions {
   readonly log?: Logger;
 }
 
-const rules = new PartRules<GatewayOptions>(
+const rules = new ComponentRules<GatewayOptions>(
   "a gateway",
   {
     registry: Kind.object,
@@ -85,15 +85,15 @@ const rules = new PartRules<GatewayOptions>(
  */
 export class Gateway implements CallHandler {
   readonly #options: GatewayOptions;
-  readonly #catalogue: Catalogue;
+  readonly #catalog: EndpointCatalog;
   readonly #client: NetworkClient;
   readonly #log: Logger;
   #opening: Promise<void> | undefined;
   #listener: TransportListener | undefined;
   #pages: StatusPages | undefined;
 
-  constructor(given: GatewayOptions) {
-    const options = rules.read(given);
+  constructor(rawOptions: GatewayOptions) {
+    const options = rules.read(rawOptions);
     if (options.registry === undefined) {
       const text = "Cannot create a gateway without a registry: pass { registry }";
       throw new StatusError(Status.INVALID_ARGUMENT, text);
@@ -101,11 +101,11 @@ export class Gateway implements CallHandler {
     const { registry, middleware = [], client, log = warningLog(systemClock) } = options;
     this.#options = options;
     this.#log = log.named("gateway");
-    this.#catalogue = new Catalogue({ registry, log: this.#log });
+    this.#catalog = new EndpointCatalog({ registry, log: this.#log });
     this.#client = new NetworkClient({
       ...client,
       registry,
-      middleware: [withHeaders, handingOn(middleware)],
+      middleware: [withHeaders, forwardHeaders(middleware)],
       codecs: { of: () => bytesCodec },
     });
   }
@@ -137,7 +137,7 @@ export class Gateway implements CallHandler {
     const listener = this.#listener;
     this.#listener = undefined;
     await listener?.close(this.#options.drainMs ?? 5_000);
-    await Promise.all([this.#catalogue.close(), this.#client.close(), this.#pages?.close()]);
+    await Promise.all([this.#catalog.close(), this.#client.close(), this.#pages?.close()]);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -173,7 +173,7 @@ export class Gateway implements CallHandler {
   async #open(): Promise<void> {
     const { address = "127.0.0.1:0", listen, pages } = this.#options;
     if (pages !== undefined) this.#pages = await openStatusPages(pages, this);
-    await this.#catalogue.start();
+    await this.#catalog.start();
     this.#listener = await new HttpTransport().listen(address, this, readListen(listen));
   }
 
@@ -185,7 +185,7 @@ export class Gateway implements CallHandler {
       );
       return undefined;
     }
-    return isExposed ? this.#catalogue.find(service, endpoint) : undefined;
+    return isExposed ? this.#catalog.find(service, endpoint) : undefined;
   }
 
   #endpointOf({ service, endpoint, contentType }: CallHead): Endpoint {

@@ -2,31 +2,31 @@
 // for the gateway, or that some transports cannot carry. These are dropped instead of failing the
 // call.
 
-import { type Middleware, runThrough } from "../call/middleware.ts";
-import { canTravel, maxHeadersBytes } from "../transport/calls/call-head.ts";
+import { type Middleware, runMiddleware } from "../call/middleware.ts";
+import { isPortableHeader, maxHeadersBytes } from "../transport/calls/call-head.ts";
 import type { Headers } from "../transport/transport.ts";
 
 /** Headers meant only for the gateway. The transport has already removed hop-by-hop headers. */
-const forGateway: ReadonlySet<string> = new Set(["cookie", "proxy-authorization"]);
+const gatewayOnlyHeaders: ReadonlySet<string> = new Set(["cookie", "proxy-authorization"]);
 
 /**
  * Runs `middleware` with all received headers, then drops those that cannot be forwarded. Headers
  * that `middleware` set are kept.
  */
-export function handingOn(middleware: readonly Middleware[]): Middleware {
+export function forwardHeaders(middleware: readonly Middleware[]): Middleware {
   return (call, next) => {
     const received = { ...call.headers };
-    return runThrough(middleware, call, () => {
-      leaveBehind(call.headers, received);
+    return runMiddleware(middleware, call, () => {
+      dropUnforwardable(call.headers, received);
       return next();
     });
   };
 }
 
-function leaveBehind(headers: Record<string, string>, received: Headers): void {
+function dropUnforwardable(headers: Record<string, string>, received: Headers): void {
   for (const [name, value] of Object.entries(received)) {
-    const isFit = canTravel(name, value) && !forGateway.has(name);
-    if (!isFit && headers[name] === value) delete headers[name];
+    const isForwardable = isPortableHeader(name, value) && !gatewayOnlyHeaders.has(name);
+    if (!isForwardable && headers[name] === value) delete headers[name];
   }
   const sizeOf = (name: string) => name.length + (headers[name]?.length ?? 0);
   let bytes = 0;

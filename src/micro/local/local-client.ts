@@ -27,7 +27,7 @@ export interface LocalClientOptions extends OutgoingOptions {
   readonly broker?: Broker;
 }
 
-type Place = ReturnType<LocalServices["find"]>;
+type Target = ReturnType<LocalServices["find"]>;
 
 export class LocalClient implements Client {
   readonly #services: LocalServices;
@@ -42,8 +42,8 @@ export class LocalClient implements Client {
 
   async call(endpoint: Endpoint, request: unknown, options: CallOptions = {}): Promise<unknown> {
     return this.#calls.call(endpoint, request, callRules.read(options), async (call) => {
-      const place = this.#services.find(endpoint.service, endpoint.name);
-      return carryBack(place, endpoint, await this.#run(place, endpoint, call));
+      const target = this.#services.find(endpoint.service, endpoint.name);
+      return roundTripReply(target, endpoint, await this.#run(target, endpoint, call));
     });
   }
 
@@ -77,13 +77,13 @@ export class LocalClient implements Client {
   }
 
   async *#stream(endpoint: Endpoint, call: Call): AsyncGenerator<unknown> {
-    const place = this.#services.find(endpoint.service, endpoint.name);
-    const replies = (await this.#run(place, endpoint, call)) as AsyncIterable<unknown>;
-    yield* mapEach(replies, (reply) => carryBack(place, endpoint, reply));
+    const target = this.#services.find(endpoint.service, endpoint.name);
+    const replies = (await this.#run(target, endpoint, call)) as AsyncIterable<unknown>;
+    yield* mapEach(replies, (reply) => roundTripReply(target, endpoint, reply));
   }
 
-  async #run({ table, served }: Place, endpoint: Endpoint, call: Call): Promise<unknown> {
-    const send = (message: unknown) => carry(endpoint, message, endpoint.requestType);
+  async #run({ table, served }: Target, endpoint: Endpoint, call: Call): Promise<unknown> {
+    const send = (message: unknown) => roundTrip(endpoint, message, endpoint.requestType);
     const request = requestsAreStreamed(endpoint.kind)
       ? mapEach(call.request as AsyncIterable<unknown>, send)
       : send(call.request);
@@ -96,16 +96,16 @@ export class LocalClient implements Client {
   }
 }
 
-function carryBack({ table, served }: Place, endpoint: Endpoint, reply: unknown): unknown {
+function roundTripReply({ table, served }: Target, endpoint: Endpoint, reply: unknown): unknown {
   try {
-    return carry(endpoint, reply, endpoint.responseType);
+    return roundTrip(endpoint, reply, endpoint.responseType);
   } catch (error) {
     throw table.unsendable(served, error);
   }
 }
 
 /** Round-trips a message through its codec, so that it arrives as it would over a network. */
-function carry(endpoint: Endpoint, message: unknown, type: ProtoType | undefined): unknown {
+function roundTrip(endpoint: Endpoint, message: unknown, type: ProtoType | undefined): unknown {
   const codec = standardCodecs.of(endpoint.contentType);
   return codec.decode(codec.encode(message, type), type);
 }

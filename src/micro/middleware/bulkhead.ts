@@ -6,7 +6,7 @@ import { Status, StatusError } from "../../base/status.ts";
 import type { Call } from "../call/call.ts";
 import { abortReason } from "../call/call-time.ts";
 import { type Middleware, untilEnded } from "../call/middleware.ts";
-import { PartRules } from "../part-rules.ts";
+import { ComponentRules } from "../part-rules.ts";
 
 export interface BulkheadOptions {
   /** Maximum number of concurrent calls per endpoint. Default 10. */
@@ -26,7 +26,7 @@ interface Compartment {
   readonly waiting: Set<() => void>;
 }
 
-const rules = new PartRules<BulkheadOptions>("bulkhead", {
+const rules = new ComponentRules<BulkheadOptions>("bulkhead", {
   running: Kind.number,
   queued: Kind.number,
 });
@@ -55,14 +55,14 @@ export function bulkhead(options: BulkheadOptions = {}): Middleware {
     }
     const entered = compartment;
     if (entered.running < running) entered.running++;
-    else if (entered.waiting.size < queued) await turn(entered, call);
+    else if (entered.waiting.size < queued) await waitForSlot(entered, call);
     else throw tooMany(name);
     return untilEnded(call, next, () => leave(name, entered));
   };
 }
 
 /** Queues the call. Resolves when it has been admitted and counted as running. */
-function turn(compartment: Compartment, call: Call): Promise<void> {
+function waitForSlot(compartment: Compartment, call: Call): Promise<void> {
   return new Promise((resolve, reject) => {
     const onAbort = () => {
       compartment.waiting.delete(enter);

@@ -5,7 +5,7 @@ import { Gauge, Histogram, type Registry, register } from "prom-client";
 import { hint } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { codeNameOf, type Middleware, untilEnded } from "../call/middleware.ts";
-import { PartRules } from "../part-rules.ts";
+import { ComponentRules } from "../part-rules.ts";
 
 export interface MetricsOptions {
   /** The prom-client registry to add the metrics to. Default: its global registry. */
@@ -16,7 +16,7 @@ export interface MetricsOptions {
 
 const defaultBuckets = [0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30];
 
-const rules = new PartRules<MetricsOptions>(
+const rules = new ComponentRules<MetricsOptions>(
   "metrics",
   { register: Kind.object, buckets: Kind.any },
   { registry: hint("use register") },

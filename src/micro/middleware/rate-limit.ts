@@ -6,7 +6,7 @@ import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { Call } from "../call/call.ts";
 import type { Middleware } from "../call/middleware.ts";
-import { PartRules } from "../part-rules.ts";
+import { ComponentRules } from "../part-rules.ts";
 
 export interface RateLimitOptions {
   readonly perSecond: number;
@@ -23,7 +23,7 @@ export interface RateLimitOptions {
 /** Maximum number of keys to track. Beyond this, a bucket is evicted for each new key. */
 const maxBuckets = 10_000;
 
-const rules = new PartRules<RateLimitOptions>("rateLimit", {
+const rules = new ComponentRules<RateLimitOptions>("rateLimit", {
   perSecond: Kind.number,
   burst: Kind.number,
   by: Kind.function,
@@ -33,8 +33,8 @@ const rules = new PartRules<RateLimitOptions>("rateLimit", {
 /**
  * Returns client or server middleware that rejects calls over the limit with RESOURCE_EXHAUSTED.
  */
-export function rateLimit(given: RateLimitOptions): Middleware {
-  const options = rules.read(given);
+export function rateLimit(rawOptions: RateLimitOptions): Middleware {
+  const options = rules.read(rawOptions);
   const { perSecond, burst = Math.max(1, perSecond), clock = systemClock } = options;
   if (!(perSecond >= 0))
     throw new TypeError(
@@ -49,7 +49,7 @@ export function rateLimit(given: RateLimitOptions): Middleware {
     const nowMs = clock.now();
     let bucket = buckets.get(name);
     if (bucket === undefined) {
-      if (buckets.size >= maxBuckets) forgetOne(buckets, nowMs);
+      if (buckets.size >= maxBuckets) evictOne(buckets, nowMs);
       bucket = new TokenBucket(perSecond, burst, nowMs);
       buckets.set(name, bucket);
     }
@@ -66,10 +66,10 @@ export function rateLimit(given: RateLimitOptions): Middleware {
  * Evicts a full bucket, which is equivalent to a new one. If the 100 oldest include none, evicts
  * the last of those.
  */
-function forgetOne(buckets: Map<string, TokenBucket>, nowMs: number): void {
-  let looked = 0;
+function evictOne(buckets: Map<string, TokenBucket>, nowMs: number): void {
+  let scanned = 0;
   for (const [name, bucket] of buckets) {
-    if (!bucket.isFull(nowMs) && ++looked < 100) continue;
+    if (!bucket.isFull(nowMs) && ++scanned < 100) continue;
     buckets.delete(name);
     return;
   }

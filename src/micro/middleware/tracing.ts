@@ -44,7 +44,7 @@ export function tracing(options: TracingOptions = {}): Middleware {
       "rpc.method": call.endpoint,
     };
     const span = tracer.startSpan(name, { kind: kinds[call.side], attributes }, parent);
-    if (call.side === "client") tellParent(call, span);
+    if (call.side === "client") injectTraceContext(call, span);
     return context.with(trace.setSpan(parent, span), () =>
       untilEnded(call, next, (error) => end(span, error)),
     );
@@ -59,7 +59,7 @@ function withRemoteParent(call: Call): Context {
   return trace.setSpanContext(context.active(), { traceId, spanId, traceFlags, isRemote: true });
 }
 
-function tellParent(call: Call, span: Span): void {
+function injectTraceContext(call: Call, span: Span): void {
   const spanContext = span.spanContext();
   // Without an SDK the span is invalid, so keep the header forwarded from the current call.
   if (!trace.isSpanContextValid(spanContext)) return;

@@ -8,11 +8,11 @@ import { Kind } from "../../base/options/option-rules.ts";
 import { StatusError } from "../../base/status.ts";
 import { ClosedError } from "../../client/errors.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
-import { requiredFirst } from "../required-first.ts";
+import { type CommonOptions, ComponentRules, commonKinds } from "../part-rules.ts";
+import { readConstructorArguments } from "../required-first.ts";
 import { CachedService } from "./cached-service.ts";
 import type { WatchOptions } from "./event-hub.ts";
-import { nameOf } from "./not-found.ts";
+import { describeRegistry } from "./not-found.ts";
 import type { RegisterOptions, Registry, RegistryEvent, ServiceRecord } from "./registry.ts";
 
 export interface CachedRegistryOptions {
@@ -41,13 +41,13 @@ export interface CachedRegistryDependencies {
 
 /** Minimum interval between background reads of a service while the registry is down. */
 const retryMs = 5_000;
-const namesMs = 1_000;
+const namesTtlMs = 1_000;
 
-const rules = new PartRules<CachedRegistryOptions & Surroundings>("a CachedRegistry", {
+const rules = new ComponentRules<CachedRegistryOptions & CommonOptions>("a CachedRegistry", {
   staleMs: Kind.timeout,
   refreshMs: Kind.timeout,
   servicesMax: Kind.number,
-  ...surroundings,
+  ...commonKinds,
 });
 
 /**
@@ -75,7 +75,7 @@ export class CachedRegistry implements Registry {
   /** @deprecated Use `new CachedRegistry(registry, options)`. */
   constructor(options: CachedRegistryOptions, dependencies: CachedRegistryDependencies);
   constructor(first: object, second?: object) {
-    const options = requiredFirst<CachedRegistryOptions & CachedRegistryDependencies>(
+    const options = readConstructorArguments<CachedRegistryOptions & CachedRegistryDependencies>(
       "registry",
       first,
       second,
@@ -112,10 +112,11 @@ export class CachedRegistry implements Registry {
     if (service.versions.length === 0)
       await service.confirmAbsence().catch((error: unknown) => this.#warn(name, error));
     const { refreshMs = 60_000, staleMs = 600_000 } = this.#options;
-    const heardAtMs = service.readAtMs ?? readAtMs;
-    const ageMs = now - (service.isWatched ? Math.max(heardAtMs, this.#answeredAtMs) : heardAtMs);
+    const updatedAtMs = service.readAtMs ?? readAtMs;
+    const ageMs =
+      now - (service.isWatched ? Math.max(updatedAtMs, this.#answeredAtMs) : updatedAtMs);
     if (ageMs < refreshMs) return service.versions;
-    const isDue = now - service.askedAtMs >= retryMs;
+    const isDue = now - service.readStartedAtMs >= retryMs;
     if (ageMs < staleMs) {
       if (isDue) service.read().catch((error: unknown) => this.#warn(name, error));
       return service.versions;
@@ -132,7 +133,7 @@ export class CachedRegistry implements Registry {
    */
   listServices(): Promise<readonly string[]> {
     const now = this.#clock.now();
-    if (this.#names === undefined || now - this.#names.atMs >= namesMs) {
+    if (this.#names === undefined || now - this.#names.atMs >= namesTtlMs) {
       const list = inRootContext(() => this.#registry.listServices());
       this.#names = { list, atMs: now };
       list.catch(() => {
@@ -166,8 +167,8 @@ export class CachedRegistry implements Registry {
   #serviceOf(name: string): CachedService {
     const known = this.#services.get(name);
     if (known !== undefined) return known;
-    if (this.#isClosed) throw new ClosedError(`The cache of ${nameOf(this)}`);
-    if (this.#services.size >= (this.#options.servicesMax ?? 1_000)) this.#dropOne();
+    if (this.#isClosed) throw new ClosedError(`The cache of ${describeRegistry(this)}`);
+    if (this.#services.size >= (this.#options.servicesMax ?? 1_000)) this.#evictOne();
     const service = new CachedService(name, {
       registry: this.#registry,
       clock: this.#clock,
@@ -184,7 +185,7 @@ export class CachedRegistry implements Registry {
    * Evicts one service, preferring those without nodes. External callers can request any number of
    * unknown names.
    */
-  #dropOne(): void {
+  #evictOne(): void {
     const rank = ({ versions, usedAtMs }: CachedService) =>
       versions.length === 0 ? usedAtMs - Number.MAX_SAFE_INTEGER : usedAtMs;
     let last: CachedService | undefined;
@@ -204,6 +205,6 @@ export class CachedRegistry implements Registry {
 function tooOld(registry: Registry, service: string, ageMs: number, error: unknown): unknown {
   if (!(error instanceof StatusError)) return error;
   const age = `${Math.round(ageMs / 1_000)} s old`;
-  const text = `Cannot use the cached record of ${service}: it is ${age}, and ${nameOf(registry)} does not answer`;
+  const text = `Cannot use the cached record of ${service}: it is ${age}, and ${describeRegistry(registry)} does not answer`;
   return new StatusError(error.code, `${text}. ${error.message}`, { cause: error });
 }

@@ -42,7 +42,7 @@ export class CachedService {
   #changes: RegistryEvent[] = [];
   #reading: Promise<void> | undefined;
   #readAtMs: number | undefined;
-  #askedAtMs = Number.NEGATIVE_INFINITY;
+  #readStartedAtMs = Number.NEGATIVE_INFINITY;
   #confirmedAtMs = Number.NEGATIVE_INFINITY;
   #isWatched = false;
 
@@ -71,8 +71,8 @@ export class CachedService {
   }
 
   /** When the last read started. */
-  get askedAtMs(): number {
-    return this.#askedAtMs;
+  get readStartedAtMs(): number {
+    return this.#readStartedAtMs;
   }
 
   /** Reads the service from the registry. Concurrent callers share one read. */
@@ -115,14 +115,14 @@ export class CachedService {
 
   async #readOnce(): Promise<void> {
     this.#changes = [];
-    this.#askedAtMs = this.#clock.now();
+    this.#readStartedAtMs = this.#clock.now();
     const services = await this.#registry.getService(this.name);
     const nodes = services.flatMap((service): NodeRecord[] =>
       service.nodes.map((node) => ({ ...service, nodes: [node] })),
     );
-    const there = new Set(nodes.map((record) => record.nodes[0].id));
+    const listedIds = new Set(nodes.map((record) => record.nodes[0].id));
     for (const { nodes } of this.#table.nodes(this.name)) {
-      if (!there.has(nodes[0].id)) this.#table.delete(this.name, nodes[0].id);
+      if (!listedIds.has(nodes[0].id)) this.#table.delete(this.name, nodes[0].id);
     }
     for (const record of nodes) this.#table.put(record);
     for (const event of this.#changes) this.#change(event);
@@ -157,7 +157,7 @@ export class CachedService {
         return; // The watch ends normally only when it or the registry is closed.
       } catch (error) {
         this.#isWatched = false;
-        if (error instanceof ClosedError || isImpossible(error)) return;
+        if (error instanceof ClosedError || isUnimplemented(error)) return;
         this.#log.warn("cannot watch a service, trying again", { service: this.name, error });
       }
       await delay(this.#clock, backoff.nextDelayMs(), signal);
@@ -165,6 +165,6 @@ export class CachedService {
   }
 }
 
-function isImpossible(error: unknown): boolean {
+function isUnimplemented(error: unknown): boolean {
   return error instanceof StatusError && error.code === Status.UNIMPLEMENTED;
 }

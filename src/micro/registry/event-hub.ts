@@ -43,7 +43,7 @@ export class EventFeed implements AsyncIterableIterator<RegistryEvent, undefined
   readonly #onEnd: () => void;
   readonly #events = new BoundedQueue<RegistryEvent>(maxEvents);
   readonly #end = () => this.end();
-  readonly #news = new Wakeup();
+  readonly #wakeup = new Wakeup();
   #isOver = false;
   #failure: StatusError | undefined;
 
@@ -62,7 +62,7 @@ export class EventFeed implements AsyncIterableIterator<RegistryEvent, undefined
     const { service } = this.#options;
     if (this.#isOver || (service !== undefined && service !== event.service.name)) return;
     if (this.#events.push(event)) {
-      this.#news.wake();
+      this.#wakeup.wake();
       return;
     }
     const what = `The registry watch was cancelled: its reader is ${maxEvents} events behind`;
@@ -78,7 +78,7 @@ export class EventFeed implements AsyncIterableIterator<RegistryEvent, undefined
     this.#failure = failure;
     this.#options.signal?.removeEventListener("abort", this.#end);
     this.#onEnd();
-    this.#news.wake();
+    this.#wakeup.wake();
   }
 
   async next(): Promise<IteratorResult<RegistryEvent, undefined>> {
@@ -86,7 +86,7 @@ export class EventFeed implements AsyncIterableIterator<RegistryEvent, undefined
       const value = this.#options.signal?.aborted ? undefined : this.#events.shift();
       if (value !== undefined) return { done: false, value };
       if (this.#isOver) break;
-      await this.#news.wait();
+      await this.#wakeup.wait();
     }
     const failure = this.#failure;
     this.#failure = undefined;

@@ -13,9 +13,9 @@ export const serviceType = "_portal-micro._tcp.local";
 /** A multicast DNS packet is limited to 9,000 bytes. */
 const maxJsonBytes = 8_000;
 /** A TXT string holds at most 255 bytes, including the chunk's index prefix. */
-const pieceBytes = 250;
+const chunkBytes = 250;
 
-export interface Announced {
+export interface Announcement {
   readonly record: NodeRecord;
   /** The random id of the registry instance that announced the node. */
   readonly sender: string;
@@ -41,14 +41,14 @@ export function fitToPacket(record: NodeRecord): NodeRecord {
   );
 }
 
-export function toDnsRecords({ record, sender, ttlSeconds }: Announced): readonly DnsRecord[] {
+export function toDnsRecords({ record, sender, ttlSeconds }: Announcement): readonly DnsRecord[] {
   const [node] = record.nodes;
   const name = `${labelOf(record)}.${serviceType}`;
   const json = Buffer.from(encodeRecord(record));
   const texts = [Buffer.from(`from=${sender}`)];
-  for (let at = 0; at < json.length; at += pieceBytes) {
-    const piece = json.subarray(at, at + pieceBytes);
-    texts.push(Buffer.concat([Buffer.from(`${at / pieceBytes}=`), piece]));
+  for (let at = 0; at < json.length; at += chunkBytes) {
+    const chunk = json.subarray(at, at + chunkBytes);
+    texts.push(Buffer.concat([Buffer.from(`${at / chunkBytes}=`), chunk]));
   }
   const address = parseAddress(splitScheme(node.address).rest);
   const { host, port } = typeof address === "string" ? { host: "", port: 0 } : address;
@@ -61,11 +61,11 @@ export function toDnsRecords({ record, sender, ttlSeconds }: Announced): readonl
 }
 
 /** Extracts the nodes from received DNS records, ignoring unrelated and malformed ones. */
-export function fromDnsRecords(records: readonly DnsRecord[]): readonly Announced[] {
+export function fromDnsRecords(records: readonly DnsRecord[]): readonly Announcement[] {
   return records.flatMap(({ name, type, ttl, data }) => {
     if (type !== "TXT" || !name.endsWith(serviceType) || !Array.isArray(data)) return [];
-    const [from, ...pieces] = data.filter((text) => text instanceof Uint8Array).map(afterEquals);
-    const record = decodeRecord(Buffer.concat(pieces));
+    const [from, ...chunks] = data.filter((text) => text instanceof Uint8Array).map(afterEquals);
+    const record = decodeRecord(Buffer.concat(chunks));
     if (from === undefined || record === undefined) return [];
     return [{ record, sender: from.toString("latin1"), ttlSeconds: ttl }];
   });

@@ -9,10 +9,10 @@ import { Kind } from "../../base/options/option-rules.ts";
 import { ClosedError } from "../../client/errors.ts";
 import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
-import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
+import { type CommonOptions, ComponentRules, commonKinds } from "../part-rules.ts";
 import { EventHub, type WatchOptions } from "./event-hub.ts";
 import {
-  type Announced,
+  type Announcement,
   fitToPacket,
   fromDnsRecords,
   serviceType,
@@ -37,26 +37,26 @@ export interface MdnsRegistryDependencies {
   readonly log?: Logger;
 }
 
-interface Heard {
+interface RemoteNode {
   readonly record: NodeRecord;
   readonly sender: string;
   readonly untilMs: number;
 }
 
-const ttlDefaultMs = 10_000;
-const ttlMaxSeconds = 3_600;
-const lookMs = 500;
+const defaultTtlMs = 10_000;
+const maxTtlSeconds = 3_600;
+const tickMs = 500;
 /** Responses are delayed so that simultaneous queries share one. */
 const answerDelayMs = 20;
 /** Target size of a packet. Most networks have an MTU of 1,500 bytes. */
 const packetBytes = 1_300;
 
-const rules = new PartRules<MdnsRegistryOptions & Surroundings>("an MdnsRegistry", {
+const rules = new ComponentRules<MdnsRegistryOptions & CommonOptions>("an MdnsRegistry", {
   interface: Kind.text,
   port: Kind.number,
   answerMs: Kind.timeout,
   nodesMax: Kind.number,
-  ...surroundings,
+  ...commonKinds,
 });
 
 export class MdnsRegistry implements Registry {
@@ -68,35 +68,35 @@ export class MdnsRegistry implements Registry {
   readonly #sender = randomBytes(8).toString("hex");
   readonly #table = new ServiceTable();
   readonly #events = new EventHub();
-  readonly #own = new Map<string, Announced>();
-  readonly #heard = new Map<string, Heard>();
-  #looks: { cancel(): void } | undefined;
+  readonly #own = new Map<string, Announcement>();
+  readonly #remote = new Map<string, RemoteNode>();
+  #ticker: { cancel(): void } | undefined;
   #socket: Promise<MdnsSocket> | undefined;
-  #question: Promise<void> | undefined;
-  #answer: Timer | undefined;
+  #pendingQuery: Promise<void> | undefined;
+  #responseTimer: Timer | undefined;
   #announcedAtMs = 0;
   #isFull = false;
   #isClosed = false;
 
   constructor(
-    given: MdnsRegistryOptions & MdnsRegistryDependencies = {},
+    rawOptions: MdnsRegistryOptions & MdnsRegistryDependencies = {},
     dependencies: MdnsRegistryDependencies = {},
   ) {
-    const options = { ...rules.read(given), ...dependencies };
+    const options = { ...rules.read(rawOptions), ...dependencies };
     this.#options = options;
     this.#clock = options.clock ?? systemClock;
     this.#log = (options.log ?? silentLogger).named("registry");
   }
 
   async register(service: ServiceRecord, options: RegisterOptions = {}): Promise<void> {
-    const ttlSeconds = Math.max(1, Math.ceil((options.ttlMs ?? ttlDefaultMs) / 1_000));
-    const nodes = nodeRecords(service).map((record): Announced => {
+    const ttlSeconds = Math.max(1, Math.ceil((options.ttlMs ?? defaultTtlMs) / 1_000));
+    const nodes = nodeRecords(service).map((record): Announcement => {
       return { record: fitToPacket(record), sender: this.#sender, ttlSeconds };
     });
     const socket = await this.#open();
     for (const node of nodes) {
       const key = keyOf(node.record);
-      this.#heard.delete(key);
+      this.#remote.delete(key);
       this.#own.set(key, node);
       this.#events.send(this.#table.put(node.record));
     }
@@ -117,12 +117,12 @@ export class MdnsRegistry implements Registry {
 
   async getService(name: string): Promise<readonly ServiceRecord[]> {
     await this.#open();
-    if (this.#table.get(name).length === 0) await this.#ask(name);
+    if (this.#table.get(name).length === 0) await this.#query(name);
     return this.#table.get(name);
   }
 
   async listServices(): Promise<readonly string[]> {
-    await this.#ask();
+    await this.#query();
     return this.#table.names();
   }
 
@@ -138,8 +138,8 @@ export class MdnsRegistry implements Registry {
     // If the goodbye packets cannot be sent, the records expire anyway.
     await this.#leave([...this.#own.keys()]).catch(() => undefined);
     this.#isClosed = true;
-    this.#looks?.cancel();
-    this.#answer?.cancel();
+    this.#ticker?.cancel();
+    this.#responseTimer?.cancel();
     this.#events.close();
     // A failure to open the socket was already reported to the call that needed it.
     await this.#socket?.then((socket) => socket.close()).catch(() => undefined);
@@ -153,13 +153,13 @@ export class MdnsRegistry implements Registry {
     if (this.#isClosed) return Promise.reject(new ClosedError("The mdns registry"));
     if (this.#socket !== undefined) return this.#socket;
     const opening = MdnsSocket.open(this.#options, {
-      onQuery: (names) => this.#asked(names),
-      onRecords: (records) => this.#hear(records),
+      onQuery: (names) => this.#onQuery(names),
+      onRecords: (records) => this.#onRecords(records),
     });
     this.#socket = opening;
     opening.then(
       () => {
-        if (!this.#isClosed) this.#looks = repeat(this.#clock, lookMs, () => this.#look());
+        if (!this.#isClosed) this.#ticker = repeat(this.#clock, tickMs, () => this.#tick());
       },
       () => {
         this.#socket = undefined; // The next call tries again.
@@ -169,29 +169,30 @@ export class MdnsRegistry implements Registry {
   }
 
   /** Sends a query. Resolves when the response period ends or the service `wanted` appears. */
-  async #ask(wanted?: string): Promise<void> {
+  async #query(wanted?: string): Promise<void> {
     const socket = await this.#open();
-    this.#question ??= socket
+    this.#pendingQuery ??= socket
       .query(serviceType)
       .then(() => delay(this.#clock, this.#options.answerMs ?? 500))
       .finally(() => {
-        this.#question = undefined;
+        this.#pendingQuery = undefined;
       });
-    if (wanted === undefined) return this.#question;
+    if (wanted === undefined) return this.#pendingQuery;
     const isEnough = new AbortController();
     const events = this.#events.watch({ service: wanted, signal: isEnough.signal });
-    await Promise.race([this.#question, events.next()]).finally(() => isEnough.abort());
+    await Promise.race([this.#pendingQuery, events.next()]).finally(() => isEnough.abort());
   }
 
-  #asked(names: readonly string[]): void {
-    if (this.#own.size === 0 || this.#answer !== undefined || !names.includes(serviceType)) return;
-    this.#answer = this.#clock.setTimer(answerDelayMs, () => {
-      this.#answer = undefined;
+  #onQuery(names: readonly string[]): void {
+    if (this.#own.size === 0 || this.#responseTimer !== undefined || !names.includes(serviceType))
+      return;
+    this.#responseTimer = this.#clock.setTimer(answerDelayMs, () => {
+      this.#responseTimer = undefined;
       this.#announceAll();
     });
   }
 
-  #hear(records: readonly DnsRecord[]): void {
+  #onRecords(records: readonly DnsRecord[]): void {
     const { nodesMax = 4_096 } = this.#options;
     for (const { record, sender, ttlSeconds } of fromDnsRecords(records)) {
       const key = keyOf(record);
@@ -199,16 +200,16 @@ export class MdnsRegistry implements Registry {
       if (this.#own.has(key)) {
         // Another node with this id has left, so listeners may have dropped the id. Announce it
         // again.
-        if (ttlSeconds === 0) this.#asked([serviceType]);
+        if (ttlSeconds === 0) this.#onQuery([serviceType]);
         continue;
       }
-      const known = this.#heard.get(key);
+      const known = this.#remote.get(key);
       if (ttlSeconds === 0) {
         // Ignore the goodbye if another process has taken over the id.
         if (known?.sender === sender) this.#forget(key, record);
-      } else if (known !== undefined || this.#heard.size < nodesMax) {
-        const untilMs = this.#clock.now() + Math.min(ttlSeconds, ttlMaxSeconds) * 1_000;
-        this.#heard.set(key, { record, sender, untilMs });
+      } else if (known !== undefined || this.#remote.size < nodesMax) {
+        const untilMs = this.#clock.now() + Math.min(ttlSeconds, maxTtlSeconds) * 1_000;
+        this.#remote.set(key, { record, sender, untilMs });
         this.#events.send(this.#table.put(record));
       } else if (!this.#isFull) {
         this.#isFull = true; // Warn only once.
@@ -218,9 +219,9 @@ export class MdnsRegistry implements Registry {
   }
 
   /** Expires remote nodes, and announces the local ones again before their TTL runs out. */
-  #look(): void {
+  #tick(): void {
     const now = this.#clock.now();
-    for (const [key, { record, untilMs }] of this.#heard) {
+    for (const [key, { record, untilMs }] of this.#remote) {
       if (untilMs <= now) this.#forget(key, record);
     }
     const seconds = Math.min(...[...this.#own.values()].map(({ ttlSeconds }) => ttlSeconds));
@@ -228,7 +229,7 @@ export class MdnsRegistry implements Registry {
   }
 
   #forget(key: string, { name, nodes: [{ id }] }: NodeRecord): void {
-    this.#heard.delete(key);
+    this.#remote.delete(key);
     this.#events.send(this.#table.delete(name, id));
   }
 
@@ -240,7 +241,7 @@ export class MdnsRegistry implements Registry {
   }
 
   async #leave(keys: readonly string[]): Promise<void> {
-    const left: Announced[] = [];
+    const left: Announcement[] = [];
     for (const key of keys) {
       const own = this.#own.get(key);
       if (own === undefined) continue;
@@ -255,7 +256,7 @@ export class MdnsRegistry implements Registry {
   }
 }
 
-async function sendInPackets(socket: MdnsSocket, nodes: readonly Announced[]): Promise<void> {
+async function sendInPackets(socket: MdnsSocket, nodes: readonly Announcement[]): Promise<void> {
   let packet: DnsRecord[] = [];
   let bytes = 0;
   for (const node of nodes) {

@@ -3,7 +3,7 @@
 
 import { Kind } from "../../base/options/option-rules.ts";
 import { ClosedError } from "../../client/errors.ts";
-import { PartRules } from "../part-rules.ts";
+import { ComponentRules } from "../part-rules.ts";
 import { type EventFeed, EventHub, type WatchOptions } from "./event-hub.ts";
 import type { Registry, RegistryEvent, ServiceRecord } from "./registry.ts";
 import { isStillListed, type NodeRecord, nodeRecords } from "./service-record.ts";
@@ -17,7 +17,7 @@ export class MemoryServices {
   readonly events = new EventHub();
 }
 
-const rules = new PartRules<{ services?: MemoryServices }>("a MemoryRegistry", {
+const rules = new ComponentRules<{ services?: MemoryServices }>("a MemoryRegistry", {
   services: Kind.object,
 });
 

@@ -11,13 +11,15 @@ const maxNames = 10;
  * services in the message.
  */
 export async function serviceNotFound(registry: Registry, service: string): Promise<StatusError> {
-  const action = `Cannot find the service "${service}" in ${nameOf(registry)}`;
-  const knows = await registry.listServices().then(
+  const action = `Cannot find the service "${service}" in ${describeRegistry(registry)}`;
+  const listing = await registry.listServices().then(
     (names) => (names.length === 0 ? "it lists no services" : `it lists ${listed(names)}`),
     (error: Error) => `listing its services also failed (${error.message})`,
   );
   const advice = "Start the service, or check its name and the registry's address";
-  return new StatusError(Status.NOT_FOUND, `${action}: ${knows}. ${advice}`, { notExecuted: true });
+  return new StatusError(Status.NOT_FOUND, `${action}: ${listing}. ${advice}`, {
+    notExecuted: true,
+  });
 }
 
 /** Returns the error for a service whose nodes all fail the filters. */
@@ -27,15 +29,15 @@ export function nodeNotFound(
   versions: readonly ServiceRecord[],
 ): StatusError {
   const action = `Cannot find a node of "${service}" that passes the filters`;
-  const there = versions.map(({ version, nodes }) => `${nodes.length} of version ${version}`);
-  const knows = `${nameOf(registry)} lists ${listed(there)}`;
-  return new StatusError(Status.NOT_FOUND, `${action}: ${knows}. Relax the filters`, {
+  const counts = versions.map(({ version, nodes }) => `${nodes.length} of version ${version}`);
+  const listing = `${describeRegistry(registry)} lists ${listed(counts)}`;
+  return new StatusError(Status.NOT_FOUND, `${action}: ${listing}. Relax the filters`, {
     notExecuted: true,
   });
 }
 
 /** Describes a registry for error messages, for example "the portal registry at 127.0.0.1:2379". */
-export function nameOf({ name, address }: Registry): string {
+export function describeRegistry({ name, address }: Registry): string {
   return `the ${name} registry${address === undefined ? "" : ` at ${address}`}`;
 }
 

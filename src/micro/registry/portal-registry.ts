@@ -13,10 +13,10 @@ import { ClientKeySource, type KeyChange } from "../../client/watch/key-source.t
 import { LiveView } from "../../client/watch/live-view.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { waitAtMost } from "../../io/time/delay.ts";
-import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
-import { requiredFirst } from "../required-first.ts";
+import { type CommonOptions, ComponentRules, commonKinds } from "../part-rules.ts";
+import { readConstructorArguments } from "../required-first.ts";
 import { EventFeed, type WatchOptions } from "./event-hub.ts";
-import { nameOf } from "./not-found.ts";
+import { describeRegistry } from "./not-found.ts";
 import { decodeRecord, encodeRecord } from "./record-json.ts";
 import type { RegisterOptions, Registry, RegistryEvent, ServiceRecord } from "./registry.ts";
 import { isStillListed, type NodeRecord, nodeRecords } from "./service-record.ts";
@@ -37,16 +37,16 @@ export interface PortalRegistryDependencies {
 }
 
 /** Timeout for each registry operation. */
-const answerMs = 5_000;
+const operationTimeoutMs = 5_000;
 /** How much of that timeout may be spent waiting for watches to start. See `#afterWatches`. */
 const watchStartMs = 2_500;
 /** Maximum time that `close` waits for the store. The leases expire anyway. */
-const closeMs = 2_000;
+const closeTimeoutMs = 2_000;
 
-const rules = new PartRules<PortalRegistryOptions & Surroundings>("a PortalRegistry", {
+const rules = new ComponentRules<PortalRegistryOptions & CommonOptions>("a PortalRegistry", {
   prefix: Kind.text,
   ttlMs: Kind.timeout,
-  ...surroundings,
+  ...commonKinds,
 });
 
 /**
@@ -78,7 +78,7 @@ export class PortalRegistry implements Registry {
   /** @deprecated Use `new PortalRegistry(client, options)`. */
   constructor(options: PortalRegistryOptions, dependencies: PortalRegistryDependencies);
   constructor(first: object, second?: object) {
-    const options = requiredFirst<PortalRegistryOptions & PortalRegistryDependencies>(
+    const options = readConstructorArguments<PortalRegistryOptions & PortalRegistryDependencies>(
       "client",
       first,
       second,
@@ -110,7 +110,7 @@ export class PortalRegistry implements Registry {
     await this.#attempt(`deregister ${service.name}`, async () => {
       await Promise.all(
         service.nodes.map(async (node) => {
-          const key = this.#prefixOf(service.name) + inKey(node.id);
+          const key = this.#prefixOf(service.name) + toKeySegment(node.id);
           const owned = this.#owned.get(key);
           if (!isStillListed(owned?.record, node)) return;
           this.#owned.delete(key);
@@ -176,8 +176,12 @@ export class PortalRegistry implements Registry {
     this.#isClosed = true;
     const views = [...this.#feeds.values()];
     for (const feed of [...this.#feeds.keys()]) feed.end();
-    const parts = [...this.#leases.values(), ...views];
-    await waitAtMost(this.#clock, closeMs, Promise.all(parts.map((part) => part.close())));
+    const resources = [...this.#leases.values(), ...views];
+    await waitAtMost(
+      this.#clock,
+      closeTimeoutMs,
+      Promise.all(resources.map((part) => part.close())),
+    );
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -185,7 +189,7 @@ export class PortalRegistry implements Registry {
   }
 
   async #put(record: NodeRecord, keys: KeptKeys): Promise<void> {
-    const key = this.#prefixOf(record.name) + inKey(record.nodes[0].id);
+    const key = this.#prefixOf(record.name) + toKeySegment(record.nodes[0].id);
     const before = this.#owned.get(key)?.keys;
     this.#owned.set(key, { record, keys });
     await keys.put(key, encodeRecord(record));
@@ -226,25 +230,28 @@ export class PortalRegistry implements Registry {
   }
 
   async #attempt<Result>(action: string, work: () => Promise<Result>): Promise<Result> {
-    const failed = `Cannot ${action} in ${nameOf(this)}`;
+    const failed = `Cannot ${action} in ${describeRegistry(this)}`;
     try {
       const done = this.#afterWatches().then(async () => ({ result: await work() }));
-      const outcome = await waitAtMost(this.#clock, answerMs, done);
+      const outcome = await waitAtMost(this.#clock, operationTimeoutMs, done);
       if (outcome !== undefined) return outcome.result;
     } catch (error) {
       if (!(error instanceof StatusError) || error instanceof ClosedError) throw error;
       throw new StatusError(error.code, `${failed}: ${error.message}`, { cause: error });
     }
-    throw new StatusError(Status.UNAVAILABLE, `${failed}: no answer within ${answerMs} ms`);
+    throw new StatusError(
+      Status.UNAVAILABLE,
+      `${failed}: no answer within ${operationTimeoutMs} ms`,
+    );
   }
 
   /** Returns the key prefix of a service's nodes. */
   #prefixOf(service: string): string {
-    return `${this.#prefix}${inKey(service)}/`;
+    return `${this.#prefix}${toKeySegment(service)}/`;
   }
 }
 
 /** Replaces slashes, which separate the segments of a key. */
-function inKey(name: string): string {
+function toKeySegment(name: string): string {
   return name.replaceAll("/", "-");
 }

@@ -21,13 +21,13 @@ const maxRecordCharacters = 512 * 1024;
 export function nodeRecords(service: ServiceRecord): readonly NodeRecord[] {
   checkName("The name of a service", service.name);
   if (service.nodes.length === 0) {
-    throw refusal(`${service.name} has no nodes: pass at least one`);
+    throw invalidRecord(`${service.name} has no nodes: pass at least one`);
   }
   for (const node of service.nodes) {
     checkName(`The id of a node of ${service.name}`, node.id);
     if (!/.:0*[1-9]\d*$/.test(node.address)) {
       const wanted = 'use "host:port" with a port other than 0';
-      throw refusal(
+      throw invalidRecord(
         `Node ${node.id} of ${service.name} has the address "${node.address}": ${wanted}`,
       );
     }
@@ -36,17 +36,17 @@ export function nodeRecords(service: ServiceRecord): readonly NodeRecord[] {
   const { length } = JSON.stringify(records[0]);
   if (length > maxRecordCharacters) {
     const limit = `but at most ${maxRecordCharacters} are allowed. Reduce its metadata or schemas`;
-    throw refusal(`The record of ${service.name} has ${length} characters, ${limit}`);
+    throw invalidRecord(`The record of ${service.name} has ${length} characters, ${limit}`);
   }
   return records;
 }
 
 function checkName(what: string, name: string): void {
   if (name.length > 0 && name.length <= maxNameCharacters) return;
-  throw refusal(`${what} has ${name.length} characters: use 1 to ${maxNameCharacters}`);
+  throw invalidRecord(`${what} has ${name.length} characters: use 1 to ${maxNameCharacters}`);
 }
 
-function refusal(why: string): StatusError {
+function invalidRecord(why: string): StatusError {
   return new StatusError(Status.INVALID_ARGUMENT, `Cannot register the service: ${why}`);
 }
 

@@ -7,10 +7,10 @@ import { validateText } from "../../base/options/validate-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
-import { CallTime } from "../call/call-time.ts";
+import { CallDeadline } from "../call/call-time.ts";
 import type { Contract } from "../contract/contract.ts";
-import { isLasting } from "../events/portal/lasting.ts";
-import { nameOf } from "./not-found.ts";
+import { isPermanent } from "../events/portal/lasting.ts";
+import { describeRegistry } from "./not-found.ts";
 import type { Registry } from "./registry.ts";
 
 export interface WaitOptions {
@@ -42,7 +42,7 @@ export async function waitForServices(
   const { timeoutMs = 60_000, signal, log, clock = systemClock } = options;
   const names = [services].flat().map((one) => (typeof one === "string" ? one : one?.name));
   for (const name of names) validateText("The name of a service", name, 255);
-  using time = new CallTime({ what: "waitForServices", timeoutMs, signals: [signal] }, clock);
+  using time = new CallDeadline({ what: "waitForServices", timeoutMs, signals: [signal] }, clock);
   const backoff = new Backoff({ initialMs: 20, maxMs: 1_000, jitter: "half" });
   let missing = names;
   let cause: Error | undefined;
@@ -54,13 +54,13 @@ export async function waitForServices(
       cause = undefined;
     } catch (error) {
       if (time.signal.aborted) break;
-      if (isLasting(error)) throw error;
+      if (isPermanent(error)) throw error;
       cause = error as Error;
     }
     if (backoff.failures % 20 === 0) log?.info("waiting for services", { missing, error: cause });
     await delay(clock, backoff.nextDelayMs(), time.signal);
   }
-  const what = `${missing.join(", ")} in ${nameOf(registry)}`;
+  const what = `${missing.join(", ")} in ${describeRegistry(registry)}`;
   if (signal?.aborted) throw new StatusError(Status.CANCELLED, `Waiting for ${what} was cancelled`);
   const why =
     cause?.message ?? "start the missing services, or check their names and the registry's address";

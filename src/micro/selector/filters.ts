@@ -25,7 +25,7 @@ export function byLabel(label: string, value: string): Filter {
 }
 
 /** Applies all filters to each version, and drops the versions that have no nodes left. */
-export function passing(
+export function applyFilters(
   services: readonly ServiceRecord[],
   filters: readonly Filter[],
 ): readonly ServiceRecord[] {

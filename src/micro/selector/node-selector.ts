@@ -4,12 +4,12 @@
 
 import { Kind } from "../../base/options/option-rules.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
+import { type CommonOptions, ComponentRules, commonKinds } from "../part-rules.ts";
 import { CachedRegistry } from "../registry/cached-registry.ts";
 import { nodeNotFound, serviceNotFound } from "../registry/not-found.ts";
 import type { Registry, ServiceNode, ServiceRecord } from "../registry/registry.ts";
-import { requiredFirst } from "../required-first.ts";
-import { passing } from "./filters.ts";
+import { readConstructorArguments } from "../required-first.ts";
+import { applyFilters } from "./filters.ts";
 import { NodeState } from "./node-state.ts";
 import type { Mark, SelectOptions, Selector } from "./selector.ts";
 import { type Strategy, type StrategyName, strategies } from "./strategies.ts";
@@ -45,12 +45,12 @@ interface Pool {
  */
 const maxPools = 1_000;
 
-const rules = new PartRules<
-  NodeSelectorOptions & Pick<NodeSelectorDependencies, "random"> & Surroundings
+const rules = new ComponentRules<
+  NodeSelectorOptions & Pick<NodeSelectorDependencies, "random"> & CommonOptions
 >("a NodeSelector", {
   strategy: Kind.either(Kind.oneOf(...Object.keys(strategies)), Kind.function),
   random: Kind.function,
-  ...surroundings,
+  ...commonKinds,
 });
 
 /**
@@ -76,7 +76,7 @@ export class NodeSelector implements Selector {
   /** @deprecated Use `new NodeSelector(registry, options)`. */
   constructor(options: NodeSelectorOptions, dependencies: NodeSelectorDependencies);
   constructor(first: object, second?: object) {
-    const options = requiredFirst<NodeSelectorOptions & NodeSelectorDependencies>(
+    const options = readConstructorArguments<NodeSelectorOptions & NodeSelectorDependencies>(
       "registry",
       first,
       second,
@@ -97,7 +97,7 @@ export class NodeSelector implements Selector {
     const { all, states } = this.#poolOf(service, services);
     let candidates = all;
     if (options.filters !== undefined && options.filters.length > 0) {
-      const left = passing(services, options.filters);
+      const left = applyFilters(services, options.filters);
       if (left.length === 0) throw nodeNotFound(this.#registry, service, services);
       candidates = left.flatMap(({ nodes }) => nodes.map(({ id }) => states.get(id) as NodeState));
     }
@@ -168,6 +168,6 @@ export class NodeSelector implements Selector {
  */
 function usable(states: readonly NodeState[], nowMs: number): readonly NodeState[] {
   const listed = states.filter(({ isListed }) => isListed);
-  const awake = listed.filter((state) => !state.isResting(nowMs));
-  return awake.length > 0 ? awake : listed;
+  const healthy = listed.filter((state) => !state.isEjected(nowMs));
+  return healthy.length > 0 ? healthy : listed;
 }

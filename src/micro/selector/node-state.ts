@@ -8,7 +8,7 @@ import type { ServiceNode } from "../registry/registry.ts";
 import type { Mark } from "./selector.ts";
 import type { Candidate } from "./strategies.ts";
 
-const rest = { initialMs: 1_000, maxMs: 30_000 } as const;
+const ejectionBackoff = { initialMs: 1_000, maxMs: 30_000 } as const;
 /** If a trial call reports no result within this time, another trial is allowed. */
 const trialMs = 5_000;
 const maxFailures = 5;
@@ -39,26 +39,26 @@ export class NodeState implements Candidate {
   latencyMs: number | undefined;
   latencyAtMs = 0;
   chosenAt = 0;
-  #failuresInRow = 0;
-  #rests = 0;
-  #restsUntilMs = 0;
-  #isTried = false;
+  #consecutiveFailures = 0;
+  #ejections = 0;
+  #ejectedUntilMs = 0;
+  #isOnTrial = false;
 
   constructor(node: ServiceNode) {
     this.node = node;
     this.idHash = hashText(node.id);
   }
 
-  isResting(nowMs: number): boolean {
-    return nowMs < this.#restsUntilMs;
+  isEjected(nowMs: number): boolean {
+    return nowMs < this.#ejectedUntilMs;
   }
 
   /** Records that the node was chosen. `turn` is the selector's running count of choices. */
   choose(turn: number, nowMs: number): void {
     this.chosenAt = turn;
-    if (this.#rests === 0 || this.isResting(nowMs)) return;
-    this.#isTried = true;
-    this.#restsUntilMs = nowMs + trialMs;
+    if (this.#ejections === 0 || this.isEjected(nowMs)) return;
+    this.#isOnTrial = true;
+    this.#ejectedUntilMs = nowMs + trialMs;
   }
 
   mark(mark: Mark, nowMs: number): void {
@@ -71,37 +71,37 @@ export class NodeState implements Candidate {
     const code = mark.error?.code ?? Status.OK;
     if (code === Status.CANCELLED) return; // A cancellation says nothing about the node.
     if (code === Status.UNAVAILABLE || faults.has(code)) {
-      this.#measured(Math.max(failureLatencyMs, mark.latencyMs), nowMs);
-      this.#failed(code, nowMs);
+      this.#recordLatency(Math.max(failureLatencyMs, mark.latencyMs), nowMs);
+      this.#recordFailure(code, nowMs);
     } else {
-      this.#measured(mark.latencyMs, nowMs);
-      this.#answered();
+      this.#recordLatency(mark.latencyMs, nowMs);
+      this.#recordSuccess();
     }
   }
 
-  #failed(code: StatusCode, nowMs: number): void {
-    this.#failuresInRow++;
-    const isEnough = code === Status.UNAVAILABLE || this.#failuresInRow >= maxFailures;
-    if (isEnough || this.#isTried) this.#rest(nowMs);
+  #recordFailure(code: StatusCode, nowMs: number): void {
+    this.#consecutiveFailures++;
+    const isEnough = code === Status.UNAVAILABLE || this.#consecutiveFailures >= maxFailures;
+    if (isEnough || this.#isOnTrial) this.#eject(nowMs);
   }
 
-  #answered(): void {
-    this.#failuresInRow = 0;
-    this.#rests = 0;
-    this.#restsUntilMs = 0;
-    this.#isTried = false;
+  #recordSuccess(): void {
+    this.#consecutiveFailures = 0;
+    this.#ejections = 0;
+    this.#ejectedUntilMs = 0;
+    this.#isOnTrial = false;
   }
 
-  #rest(nowMs: number): void {
+  #eject(nowMs: number): void {
     // All in-flight calls fail together when a process dies. Count them as one ejection.
-    if (this.isResting(nowMs) && !this.#isTried) return;
-    this.#isTried = false;
+    if (this.isEjected(nowMs) && !this.#isOnTrial) return;
+    this.#isOnTrial = false;
     this.latencyMs = undefined; // The node may come back as a different process.
-    this.#restsUntilMs = nowMs + backoffDelayMs(rest, this.#rests);
-    this.#rests++;
+    this.#ejectedUntilMs = nowMs + backoffDelayMs(ejectionBackoff, this.#ejections);
+    this.#ejections++;
   }
 
-  #measured(latencyMs: number, nowMs: number): void {
+  #recordLatency(latencyMs: number, nowMs: number): void {
     const share = 1 - Math.exp(-Math.max(1, nowMs - this.latencyAtMs) / latencyWindowMs);
     const before = this.latencyMs ?? latencyMs;
     this.latencyMs = before + (latencyMs - before) * share;

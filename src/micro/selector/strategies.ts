@@ -41,9 +41,9 @@ export type StrategyName = "random" | "roundRobin" | "leastLoaded" | "latency" |
  * An idle node's latency estimate decays by a factor of e in this time, so that slow nodes are
  * eventually tried again.
  */
-const forgetLatencyMs = 10_000;
+const latencyDecayMs = 10_000;
 
-const random: Strategy = (candidates, context) => draw(candidates, context);
+const random: Strategy = (candidates, context) => pickRandom(candidates, context);
 
 /**
  * Picks the least recently chosen node, which keeps the rotation stable when nodes are added,
@@ -64,7 +64,7 @@ const latency: Strategy = (candidates, context) =>
     // Probe a node of unknown latency with one call at a time.
     if (latencyMs === undefined) return callsUnderWay === 0 ? 0 : Number.MAX_VALUE;
     const idleMs = context.nowMs - latencyAtMs;
-    return latencyMs * Math.exp(-idleMs / forgetLatencyMs) * (callsUnderWay + 1);
+    return latencyMs * Math.exp(-idleMs / latencyDecayMs) * (callsUnderWay + 1);
   });
 
 /**
@@ -72,7 +72,7 @@ const latency: Strategy = (candidates, context) =>
  * an equal share from each of the others. A call without a key goes to a random node.
  */
 const hash: Strategy = (candidates, context) => {
-  if (context.key === undefined) return draw(candidates, context);
+  if (context.key === undefined) return pickRandom(candidates, context);
   const keyHash = hashText(context.key);
   return least(candidates, ({ idHash }) => -mixBits(keyHash ^ idHash));
 };
@@ -85,7 +85,7 @@ export const strategies: Readonly<Record<StrategyName, Strategy>> = {
   hash,
 };
 
-function draw<C>(candidates: readonly C[], { random }: StrategyContext): C {
+function pickRandom<C>(candidates: readonly C[], { random }: StrategyContext): C {
   return candidates[Math.floor(random() * candidates.length)] as C;
 }
 

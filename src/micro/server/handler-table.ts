@@ -8,14 +8,19 @@ import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { HandlerErrors } from "../../rpc/grpc/server/handler-errors.ts";
 import { type Call, repliesAreStreamed, requestsAreStreamed, runWithin } from "../call/call.ts";
 import { abortReason } from "../call/call-time.ts";
-import { iterateHere, iterateWithin, mapEach, untilAborted } from "../call/message-streams.ts";
-import { type Middleware, runThrough, untilEnded } from "../call/middleware.ts";
+import {
+  bindToCurrentContext,
+  iterateWithin,
+  mapEach,
+  untilAborted,
+} from "../call/message-streams.ts";
+import { type Middleware, runMiddleware, untilEnded } from "../call/middleware.ts";
 import { checkMessage } from "../contract/check-message.ts";
 import { checkReceived } from "../contract/check-received.ts";
 import type { Contract, Endpoint, EndpointTypes, TypesByEndpoint } from "../contract/contract.ts";
-import { asBegun } from "../transport/calls/call-error.ts";
+import { asPossiblyExecuted } from "../transport/calls/call-error.ts";
 import type { Headers } from "../transport/transport.ts";
-import { meaningOf } from "./own-faults.ts";
+import { classifyHandlerError } from "./own-faults.ts";
 
 export interface ServerOptions {
   /** Middleware around every handler and subscriber, outermost first. */
@@ -84,9 +89,9 @@ export function checkHandlers<Types extends TypesByEndpoint>(
   { name, endpoints }: Contract<Types>,
   handlers: Handlers<Types>,
 ): void {
-  const given: Readonly<Record<string, unknown>> = handlers ?? {};
+  const byName: Readonly<Record<string, unknown>> = handlers ?? {};
   for (const key of Object.keys(endpoints)) {
-    const handler = given[key];
+    const handler = byName[key];
     if (typeof handler === "function") continue;
     const what = handler === undefined ? "has no handler" : "has a handler that is not a function";
     throw new TypeError(`The endpoint ${name}/${key} ${what}: pass { ${key}: (request) => reply }`);
@@ -158,7 +163,7 @@ export class HandlerTable {
     }
     const { endpoint } = served;
     const call = this.#callOf(endpoint, incoming, request);
-    const work = () => runThrough(this.#middleware, call, () => this.#handle(served, call));
+    const work = () => runMiddleware(this.#middleware, call, () => this.#handle(served, call));
     this.#running++;
     try {
       const reply = await runWithin(call, () =>
@@ -166,7 +171,7 @@ export class HandlerTable {
           this.#running--;
         }),
       );
-      if (reply === undefined && endpoint.response) await this.#tellOfNoReply(endpoint);
+      if (reply === undefined && endpoint.response) await this.#logMissingReply(endpoint);
       if (!repliesAreStreamed(endpoint.kind)) return { reply, headers: call.replyHeaders };
       const messages = iterateWithin(call, reply as AsyncIterable<unknown>);
       return { reply: this.#guard(call, messages), headers: call.replyHeaders };
@@ -180,7 +185,7 @@ export class HandlerTable {
    * caller.
    */
   unsendable({ endpoint }: Served, error: unknown): StatusError {
-    this.#tell(endpoint.service, endpoint.name, error);
+    this.#logError(endpoint.service, endpoint.name, error);
     const text = `The reply of ${endpoint.service}/${endpoint.name} cannot be encoded`;
     return new StatusError(Status.INTERNAL, text, { cause: error });
   }
@@ -227,7 +232,7 @@ export class HandlerTable {
       const what = `The reply of ${name} does not match the contract`;
       return checkMessage(endpoint.response, message, Status.INTERNAL, what).catch(
         (error: unknown) => {
-          if (error instanceof StatusError) this.#tell(endpoint.service, endpoint.name, error);
+          if (error instanceof StatusError) this.#logError(endpoint.service, endpoint.name, error);
           throw error;
         },
       );
@@ -240,7 +245,7 @@ export class HandlerTable {
     const reply = await handler(request, call);
     if (!repliesAreStreamed(endpoint.kind)) return write(reply);
     // Run the handler's generator in the async context that middleware set up.
-    const messages = iterateHere(reply as AsyncIterable<unknown>);
+    const messages = bindToCurrentContext(reply as AsyncIterable<unknown>);
     return mapEach(untilAborted(messages, call.signal), write);
   }
 
@@ -248,10 +253,10 @@ export class HandlerTable {
    * Logs a missing reply, which is the most common invalid reply and is free to detect. The
    * client's own validation rejects it.
    */
-  async #tellOfNoReply({ service, name, response }: Endpoint): Promise<void> {
+  async #logMissingReply({ service, name, response }: Endpoint): Promise<void> {
     const what = "There is no reply; is a return missing in the handler or a middleware?";
     await checkMessage(response, undefined, Status.INTERNAL, what).catch((error: unknown) =>
-      this.#tell(service, name, error, ""),
+      this.#logError(service, name, error, ""),
     );
   }
 
@@ -269,24 +274,24 @@ export class HandlerTable {
    */
   #toStatusError(call: Call, error: unknown): StatusError {
     if (error instanceof StatusError && error.code !== Status.OK && statusName(error.code)) {
-      const meaning = meaningOf(error, call.signal.aborted);
-      if (meaning === "missing") {
-        this.#tell(call.service, call.endpoint, error, "unavailable");
+      const errorClass = classifyHandlerError(error, call.signal.aborted);
+      if (errorClass === "missing") {
+        this.#logError(call.service, call.endpoint, error, "unavailable");
         return new StatusError(Status.UNAVAILABLE, error.message, { cause: error });
       }
-      if (meaning === "fault") this.#tell(call.service, call.endpoint, error, error.message);
-      if (meaning !== "mistake") return asBegun(error);
+      if (errorClass === "fault") this.#logError(call.service, call.endpoint, error, error.message);
+      if (errorClass !== "mistake") return asPossiblyExecuted(error);
     }
     // An operation that used the call's signal throws AbortError when the caller gives up.
     const isAbort = error instanceof Error && error.name === "AbortError";
     if (isAbort && call.signal.aborted) return abortReason(call.signal);
-    this.#tell(call.service, call.endpoint, error);
+    this.#logError(call.service, call.endpoint, error);
     return new StatusError(Status.INTERNAL, "internal error", { cause: error });
   }
 
-  #tell(service: string, endpoint: string, error: unknown, told?: string): void {
+  #logError(service: string, endpoint: string, error: unknown, callerMessage?: string): void {
     const stack = error instanceof Error ? error.stack : undefined;
     if (this.#log) this.#log.error("a handler failed", { service, endpoint, error, stack });
-    else this.#unlogged.report(error, { path: `/${service}/${endpoint}` }, told);
+    else this.#unlogged.report(error, { path: `/${service}/${endpoint}` }, callerMessage);
   }
 }

@@ -80,9 +80,9 @@ export interface NetworkServerOptions extends ServerOptions, RegistrationOptions
  * Maximum time to wait for deregistration. If the registry is unresponsive, the entry is removed
  * later or expires.
  */
-const leaveMs = 2_000;
+const deregisterTimeoutMs = 2_000;
 /** Extra time for subscribers to finish after their signal aborts. */
-const lastWordMs = 500;
+const abortGraceMs = 500;
 
 export class NetworkServer implements Server {
   readonly #options: NetworkServerOptions;
@@ -111,7 +111,7 @@ export class NetworkServer implements Server {
       registry,
       clock,
       log: this.#log,
-      onHealth: (isHealthy) => this.#tellHealth(isHealthy),
+      onHealth: (isHealthy) => this.#setHealth(isHealthy),
     });
     this.#health.register({
       // The cast is safe because the health handlers use only the call's signal.
@@ -162,7 +162,7 @@ export class NetworkServer implements Server {
     } catch (error) {
       // Deregister even if registration failed, because the registry keeps retrying in the
       // background.
-      await this.#leaveRegistry();
+      await this.#deregister();
       await this.#close(0);
       throw error;
     }
@@ -173,7 +173,7 @@ export class NetworkServer implements Server {
     if (this.#listener === undefined) return;
     const { registry, propagateMs = 500, drainMs = 5_000 } = this.#options;
     this.#health.shutdown();
-    await this.#leaveRegistry();
+    await this.#deregister();
     if (registry !== undefined) await delay(this.#clock, propagateMs);
     await this.#close(drainMs);
   }
@@ -183,25 +183,25 @@ export class NetworkServer implements Server {
   }
 
   /** Deregisters, waiting at most `deregisterTimeoutMs` for the registry. */
-  async #leaveRegistry(): Promise<void> {
+  async #deregister(): Promise<void> {
     const left = this.#registration.stop().catch((error: unknown) => {
       this.#log.warn("cannot deregister; the registry entry will expire", { error });
     });
-    await waitAtMost(this.#clock, leaveMs, left);
+    await waitAtMost(this.#clock, deregisterTimeoutMs, left);
   }
 
   async #close(drainMs: number): Promise<void> {
     const listener = this.#listener;
-    const heard = this.#subscribers.stop();
-    const hearing = waitAtMost(this.#clock, drainMs, heard).then(() => {
+    const subscribersStopped = this.#subscribers.stop();
+    const subscribersDrained = waitAtMost(this.#clock, drainMs, subscribersStopped).then(() => {
       this.#subscribers.abort();
-      return waitAtMost(this.#clock, lastWordMs, heard);
+      return waitAtMost(this.#clock, abortGraceMs, subscribersStopped);
     });
-    await Promise.all([listener?.close(drainMs), hearing]);
+    await Promise.all([listener?.close(drainMs), subscribersDrained]);
     this.#listener = undefined;
   }
 
-  #tellHealth(isHealthy: boolean): void {
+  #setHealth(isHealthy: boolean): void {
     const status = isHealthy ? "SERVING" : "NOT_SERVING";
     for (const name of ["", ...this.#contracts.map((contract) => contract.name)]) {
       this.#health.setStatus(name, status);

@@ -12,7 +12,7 @@ import { PortalError } from "../../client/errors.ts";
  * - "missing": an unavailable dependency, sent as UNAVAILABLE.
  * - "mistake": a bug in the service, sent as INTERNAL without details.
  */
-export type Meaning = "answer" | "fault" | "missing" | "mistake";
+export type HandlerErrorClass = "answer" | "fault" | "missing" | "mistake";
 
 /**
  * On an operation that was not executed, these codes mean that a dependency is absent or closed.
@@ -46,9 +46,9 @@ const refusalCodes: ReadonlySet<StatusCode> = new Set([
  * Classifies `error`. `isAborted` means that the call was cancelled or timed out, which also aborts
  * its nested operations.
  */
-export function meaningOf(error: StatusError, isGivenUp: boolean): Meaning {
+export function classifyHandlerError(error: StatusError, isAborted: boolean): HandlerErrorClass {
   const { code, notExecuted } = error;
-  if (isGivenUp && (code === Status.CANCELLED || code === Status.DEADLINE_EXCEEDED))
+  if (isAborted && (code === Status.CANCELLED || code === Status.DEADLINE_EXCEEDED))
     return "answer";
   if (notExecuted && missingCodes.has(code)) return "missing";
   if (notExecuted && mistakeCodes.has(code)) return "mistake";

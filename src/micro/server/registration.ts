@@ -38,7 +38,7 @@ export class Registration {
   readonly #stopping = new AbortController();
   #timer: Timer | undefined;
   /** The chain of pending registry updates. */
-  #telling: Promise<void> = Promise.resolve();
+  #pendingUpdates: Promise<void> = Promise.resolve();
 
   constructor(options: RegistrationOptions, dependencies: RegistrationDependencies) {
     this.#options = options;
@@ -58,7 +58,8 @@ export class Registration {
     if (this.#isHealthy) await this.#register();
     else this.#log.warn("not registered yet because the health check failed");
     this.#schedule();
-    if (this.#options.id !== undefined) for (const record of records) void this.#stayListed(record);
+    if (this.#options.id !== undefined)
+      for (const record of records) void this.#reregisterOnDelete(record);
   }
 
   /** Stops the health checks and deregisters the services. */
@@ -67,7 +68,7 @@ export class Registration {
     this.#stopping.abort();
     this.#timer?.cancel();
     // Wait for pending registry updates, but not for the health check, which may hang.
-    await this.#telling;
+    await this.#pendingUpdates;
     await this.#deregister();
   }
 
@@ -75,7 +76,7 @@ export class Registration {
    * Registers again when this instance's entry is deleted. Instances with the same id share one
    * entry, so a later instance that leaves removes it for both.
    */
-  async #stayListed({ name: service }: ServiceRecord): Promise<void> {
+  async #reregisterOnDelete({ name: service }: ServiceRecord): Promise<void> {
     const warn = (error: unknown) =>
       this.#log.warn("cannot maintain the registry entry", { error });
     const registerAgain = async () => {
@@ -85,7 +86,8 @@ export class Registration {
       for await (const event of this.#registry?.watch({ service, signal: this.#stopping.signal }) ??
         []) {
         const isOurs = event.service.nodes.some(({ id }) => id === this.#options.id);
-        if (isOurs && event.type === "delete") this.#telling = this.#telling.then(registerAgain);
+        if (isOurs && event.type === "delete")
+          this.#pendingUpdates = this.#pendingUpdates.then(registerAgain);
       }
     } catch (error) {
       warn(error);
@@ -97,20 +99,20 @@ export class Registration {
     const { checkMs = 5_000 } = this.#options;
     this.#timer = this.#clock.setTimer(
       checkMs,
-      () => void this.#look().finally(() => this.#schedule()),
+      () => void this.#runCheck().finally(() => this.#schedule()),
       { unref: true },
     );
   }
 
-  async #look(): Promise<void> {
+  async #runCheck(): Promise<void> {
     const isHealthy = await this.#check();
     if (isHealthy === this.#isHealthy || this.#isStopped) return;
     this.#onHealth(isHealthy);
-    this.#telling = this.#telling.then(() => this.#tell(isHealthy));
-    await this.#telling;
+    this.#pendingUpdates = this.#pendingUpdates.then(() => this.#updateRegistry(isHealthy));
+    await this.#pendingUpdates;
   }
 
-  async #tell(isHealthy: boolean): Promise<void> {
+  async #updateRegistry(isHealthy: boolean): Promise<void> {
     try {
       if (isHealthy) await this.#register();
       else await this.#deregister();

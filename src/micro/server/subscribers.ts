@@ -5,11 +5,11 @@ import { hint } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import type { Broker, BrokerEvent, Subscription } from "../broker/broker.ts";
 import { checkHandler } from "../broker/handler-errors.ts";
-import { needBroker, readMessage } from "../broker/typed-messages.ts";
+import { readMessage, requireBroker } from "../broker/typed-messages.ts";
 import { type Call, runWithin } from "../call/call.ts";
-import { type Middleware, runThrough } from "../call/middleware.ts";
+import { type Middleware, runMiddleware } from "../call/middleware.ts";
 import type { Topic } from "../contract/topic.ts";
-import { PartRules } from "../part-rules.ts";
+import { ComponentRules } from "../part-rules.ts";
 import type { SubscriberOptions } from "./server.ts";
 
 interface Subscriber {
@@ -18,7 +18,7 @@ interface Subscriber {
   readonly options: SubscriberOptions;
 }
 
-const rules = new PartRules<SubscriberOptions>(
+const rules = new ComponentRules<SubscriberOptions>(
   "a service's subscribe",
   { queue: Kind.any, handlersMax: Kind.number },
   { group: hint("use queue, or each subscriber gets every message") },
@@ -50,7 +50,7 @@ export class Subscribers {
     try {
       for (const subscriber of this.#wanted) {
         const { name } = subscriber.topic;
-        const subscription = await needBroker(this.#broker, name).subscribe(
+        const subscription = await requireBroker(this.#broker, name).subscribe(
           name,
           (event) => this.#deliver(subscriber, event),
           {
@@ -95,6 +95,6 @@ export class Subscribers {
       peer: "",
     };
     const last = async () => handler(call.request as never, call);
-    await runWithin(call, () => runThrough(this.#middleware, call, last));
+    await runWithin(call, () => runMiddleware(this.#middleware, call, last));
   }
 }

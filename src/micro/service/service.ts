@@ -10,7 +10,7 @@ import { waitAtMost } from "../../io/time/delay.ts";
 import type { Call } from "../call/call.ts";
 import type { Contract, TypesByEndpoint } from "../contract/contract.ts";
 import type { Topic } from "../contract/topic.ts";
-import { aRegistry, PartRules } from "../part-rules.ts";
+import { ComponentRules, registryKind } from "../part-rules.ts";
 import { waitForServices } from "../registry/wait-for-services.ts";
 import { checkHandlers, type Handlers } from "../server/handler-table.ts";
 import { NetworkServer, type NetworkServerOptions } from "../server/network-server.ts";
@@ -48,10 +48,10 @@ export interface ServiceOptions extends NetworkServerOptions {
   readonly server?: Server;
 }
 
-const rules = new PartRules<ServiceOptions>(
+const rules = new ComponentRules<ServiceOptions>(
   "a service",
   {
-    registry: aRegistry,
+    registry: registryKind,
     transport: Kind.object,
     codecs: Kind.object,
     broker: Kind.object,
@@ -95,14 +95,14 @@ const rules = new PartRules<ServiceOptions>(
 export class Service<Types extends TypesByEndpoint> {
   #options: ServiceOptions;
   /** Steps that add the handlers and subscribers to the server, once `start` has created it. */
-  readonly #parts: ((server: Server) => void)[] = [];
+  readonly #setupSteps: ((server: Server) => void)[] = [];
   #server: Server | undefined;
   #pages: StatusPages | undefined;
   #state: "new" | "started" | "stopped" = "new";
-  readonly #unwanted = new AbortController();
+  readonly #stopRequest = new AbortController();
   #isWaiting = false;
   #hasStarted = false;
-  #hasGivenUpStart = false;
+  #hasAbandonedStart = false;
   #stopping: Promise<void> | undefined;
   /** The startup in progress, from `beforeStart` until the service is registered. */
   #opening: Promise<void> | undefined;
@@ -129,7 +129,7 @@ export class Service<Types extends TypesByEndpoint> {
   handle<More extends TypesByEndpoint>(contract: Contract<More>, handlers: Handlers<More>): this {
     this.#checkNew();
     checkHandlers(contract, handlers);
-    this.#parts.push((server) => server.handle(contract, handlers));
+    this.#setupSteps.push((server) => server.handle(contract, handlers));
     return this;
   }
 
@@ -140,7 +140,7 @@ export class Service<Types extends TypesByEndpoint> {
     options?: SubscriberOptions,
   ): this {
     this.#checkNew();
-    this.#parts.push((server) => server.subscribe(topic, handler, options));
+    this.#setupSteps.push((server) => server.subscribe(topic, handler, options));
     return this;
   }
 
@@ -164,8 +164,8 @@ export class Service<Types extends TypesByEndpoint> {
     const { server, afterStart } = this.#options;
     this.#server = server ?? new NetworkServer(this.#options);
     try {
-      for (const tell of this.#parts) tell(this.#server);
-      if (this.#options.dependsOn?.length) await this.#waitForOthers(this.#options.dependsOn);
+      for (const setUp of this.#setupSteps) setUp(this.#server);
+      if (this.#options.dependsOn?.length) await this.#waitForDependencies(this.#options.dependsOn);
       this.#opening = this.#open(this.#server);
       await this.#opening;
       if (this.#stopping === undefined) await afterStart?.();
@@ -196,17 +196,17 @@ export class Service<Types extends TypesByEndpoint> {
    */
   async run(options: { readonly signal?: AbortSignal } = {}): Promise<void> {
     // Listen before starting, so that a signal during startup takes effect afterwards.
-    const ending = untilSignal(this.#unwanted.signal, options.signal);
-    void ending.then(() => this.#unwanted.abort());
+    const stopSignal = untilSignal(this.#stopRequest.signal, options.signal);
+    void stopSignal.then(() => this.#stopRequest.abort());
     try {
       await this.start();
     } catch (error) {
-      this.#unwanted.abort();
+      this.#stopRequest.abort();
       const wasEnded = error instanceof StatusError && error.code === Status.CANCELLED;
       if (wasEnded && this.#isWaiting) return;
       throw error;
     }
-    this.#log.info("stopping", { signal: await ending });
+    this.#log.info("stopping", { signal: await stopSignal });
     await this.stop();
   }
 
@@ -223,35 +223,35 @@ export class Service<Types extends TypesByEndpoint> {
     await server.start();
     this.#hasStarted = true;
     // `stop` timed out waiting for this startup, so clean up here.
-    if (this.#hasGivenUpStart) await Promise.all([server.stop(), this.#pages?.close()]);
+    if (this.#hasAbandonedStart) await Promise.all([server.stop(), this.#pages?.close()]);
   }
 
-  async #waitForOthers(services: readonly (string | Contract)[]): Promise<void> {
+  async #waitForDependencies(services: readonly (string | Contract)[]): Promise<void> {
     const { registry, dependsOnTimeoutMs: timeoutMs, clock } = this.#options;
     this.#isWaiting = true;
     if (registry === undefined)
       throw new TypeError("A service with dependsOn needs a registry: pass { registry }");
-    const { signal } = this.#unwanted;
+    const { signal } = this.#stopRequest;
     await waitForServices(registry, services, { timeoutMs, signal, clock, log: this.#log });
     this.#isWaiting = false;
   }
 
   async #stop(): Promise<void> {
     const { beforeStop, afterStop, drainMs = 5_000, clock = systemClock } = this.#options;
-    const wasBegun = this.#state === "started" && !this.#isWaiting;
-    this.#unwanted.abort();
+    const hasBegunStart = this.#state === "started" && !this.#isWaiting;
+    this.#stopRequest.abort();
     this.#state = "stopped";
     if (this.#opening !== undefined && !this.#hasStarted) {
       // Wait for the startup in progress, so that its resources can be closed. `start` reports its
       // own failure.
       await waitAtMost(clock, drainMs, Promise.allSettled([this.#opening]));
-      this.#hasGivenUpStart = true;
+      this.#hasAbandonedStart = true;
     }
     const steps: (ServiceStep | undefined)[] = [
       this.#hasStarted ? beforeStop : undefined,
       () => this.#server?.stop(),
       () => this.#pages?.close(),
-      wasBegun ? afterStop : undefined,
+      hasBegunStart ? afterStop : undefined,
     ];
     const failures: unknown[] = [];
     // Run every step, even if an earlier one fails.

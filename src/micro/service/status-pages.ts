@@ -5,7 +5,7 @@ import { type Registry, register } from "prom-client";
 import type { HttpHandler } from "../../rpc/http2/http-handler.ts";
 import { listen } from "../../rpc/http2/listener.ts";
 import type { Server } from "../server/server.ts";
-import { placeOf } from "../transport/calls/address.ts";
+import { networkAddressOf } from "../transport/calls/address.ts";
 
 export interface StatusPagesOptions {
   /**
@@ -39,6 +39,6 @@ export async function openStatusPages(
       reply.send(404, { "content-type": "text/plain" }, "Not found: use /health or /metrics\n");
     }
   };
-  const listener = await listen({ ...placeOf(address), httpHandler });
+  const listener = await listen({ ...networkAddressOf(address), httpHandler });
   return { address: listener.address, close: () => listener.close(0) };
 }

@@ -33,7 +33,7 @@ export class FileExpiry {
     return { expiresAtMs, machine: { bootId, expiresAtMs: uptimeMs() + ttlMs } };
   }
 
-  async isOver({ expiresAtMs = Number.POSITIVE_INFINITY, machine }: Expiry): Promise<boolean> {
+  async hasExpired({ expiresAtMs = Number.POSITIVE_INFINITY, machine }: Expiry): Promise<boolean> {
     if (machine !== undefined && machine.bootId === (await this.#readBootId())) {
       return machine.expiresAtMs <= uptimeMs();
     }

@@ -10,20 +10,20 @@ import type { Bytes } from "../../client/bytes.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { mistake } from "../mistakes.ts";
-import { PartRules } from "../part-rules.ts";
+import { usageError } from "../mistakes.ts";
+import { ComponentRules } from "../part-rules.ts";
 import { type Expiry, FileExpiry } from "./file-expiry.ts";
 import {
   checkKey,
   checkRecord,
-  choose,
   compareKeys,
+  defaultListLimit,
   type ListOptions,
-  listLimit,
   listRules,
   type Store,
   type StoreOptions,
   StoreRecord,
+  selectKeys,
   storeKinds,
   type WriteOptions,
   withNullNames,
@@ -44,17 +44,20 @@ interface FileRecord extends Expiry {
   readonly value: string;
 }
 
-const ending = ".record";
+const recordSuffix = ".record";
 /**
  * The suffixes of a record that was moved aside for an expiry check, and of the lock file for that
  * check. Both must have the same length as `recordSuffix`.
  */
-const asideEnding = ".parked";
-const lockEnding = ".locked";
+const parkedSuffix = ".parked";
+const lockSuffix = ".locked";
 /** File systems limit names to 255 bytes. */
-const maxNameBytes = 255 - ending.length;
+const maxNameBytes = 255 - recordSuffix.length;
 
-const rules = new PartRules<FileStoreOptions>("a FileStore", { folder: Kind.text, ...storeKinds });
+const rules = new ComponentRules<FileStoreOptions>("a FileStore", {
+  folder: Kind.text,
+  ...storeKinds,
+});
 
 export class FileStore implements Store {
   readonly name = "file";
@@ -64,25 +67,25 @@ export class FileStore implements Store {
   readonly #expiry: FileExpiry;
   readonly #folder: string;
 
-  constructor(given: FileStoreOptions, dependencies: FileStoreDependencies = {}) {
-    const options = rules.read(withNullNames(given));
+  constructor(rawOptions: FileStoreOptions, dependencies: FileStoreDependencies = {}) {
+    const options = rules.read(withNullNames(rawOptions));
     const { folder, service = "default", table = "default" } = options;
     if (folder === undefined)
-      throw mistake("Cannot create a FileStore without a directory: pass { folder }");
+      throw usageError("Cannot create a FileStore without a directory: pass { folder }");
     this.#options = options;
     this.#disk = dependencies.disk ?? systemDisk;
     this.#clock = dependencies.clock ?? systemClock;
     this.#expiry = new FileExpiry(this.#clock);
-    this.#folder = join(folder, nameOf(service), nameOf(table));
+    this.#folder = join(folder, toFileName(service), toFileName(table));
   }
 
   async read(key: string): Promise<StoreRecord | undefined> {
     // Read in this order, because a file only ever moves from the first path to the second.
     const record =
       (await this.#readFile(this.#pathOf(key))) ??
-      (await this.#readFile(this.#pathOf(key, asideEnding)));
+      (await this.#readFile(this.#pathOf(key, parkedSuffix)));
     if (record === undefined) return undefined;
-    if (!(await this.#expiry.isOver(record))) {
+    if (!(await this.#expiry.hasExpired(record))) {
       return new StoreRecord(key, new Uint8Array(Buffer.from(record.value, "base64")));
     }
     await this.#removeExpired(key);
@@ -96,13 +99,13 @@ export class FileStore implements Store {
     const record: FileRecord = { value: text, ...(await this.#expiry.after(ttlMs)) };
     await this.#disk.makeFolder(this.#folder);
     // Write to a unique temporary file first, because another process may be writing the same key.
-    const draft = this.#draftPath();
+    const temporary = this.#temporaryPath();
     try {
-      await writeTextFile(this.#disk, draft, JSON.stringify(record), { durable: true });
-      await this.#disk.rename(draft, path);
+      await writeTextFile(this.#disk, temporary, JSON.stringify(record), { durable: true });
+      await this.#disk.rename(temporary, path);
     } catch (error) {
       // Report the original error, not a failure to clean up.
-      await this.#disk.remove(draft).catch(() => undefined);
+      await this.#disk.remove(temporary).catch(() => undefined);
       throw error;
     }
     await this.#disk.syncFolder(this.#folder);
@@ -111,7 +114,7 @@ export class FileStore implements Store {
   async delete(key: string): Promise<void> {
     // Remove the parked file first, because it is older and must not become visible. Remove it
     // again at the end, because a reader may have just parked the record.
-    for (const one of [asideEnding, ending, asideEnding])
+    for (const one of [parkedSuffix, recordSuffix, parkedSuffix])
       await this.#disk.remove(this.#pathOf(key, one));
   }
 
@@ -119,14 +122,14 @@ export class FileStore implements Store {
     return (await this.records(options)).map(({ key }) => key);
   }
 
-  async records(given: ListOptions = {}): Promise<readonly StoreRecord[]> {
-    const options = listRules.read(given);
+  async records(rawOptions: ListOptions = {}): Promise<readonly StoreRecord[]> {
+    const options = listRules.read(rawOptions);
     const files = await this.#disk.list(this.#folder);
     const keys = [...new Set(files.flatMap((file) => this.#keyOf(file) ?? []))];
-    const { limit = listLimit } = options;
+    const { limit = defaultListLimit } = options;
     const found: StoreRecord[] = [];
     const unlimited = { ...options, limit: Number.POSITIVE_INFINITY };
-    for (const key of choose(keys.sort(compareKeys), unlimited)) {
+    for (const key of selectKeys(keys.sort(compareKeys), unlimited)) {
       if (found.length >= limit) break;
       const record = await this.read(key);
       if (record) found.push(record);
@@ -156,49 +159,49 @@ export class FileStore implements Store {
    * record stays parked, because moving it back could overwrite a newer one.
    */
   async #removeExpired(key: string): Promise<void> {
-    const [aside, lock] = [this.#pathOf(key, asideEnding), this.#pathOf(key, lockEnding)];
+    const [parked, lock] = [this.#pathOf(key, parkedSuffix), this.#pathOf(key, lockSuffix)];
     const held = await this.#disk.open(lock, "create-exclusive").catch(ignoring("EEXIST"));
     // Another reader holds the lock. If that reader crashed, the expired file stays until the key
     // is written or deleted.
     if (held === undefined) return;
     try {
       await held.close();
-      await this.#disk.rename(this.#pathOf(key), aside).catch(ignoring("ENOENT"));
-      const record = await this.#readFile(aside);
-      if (record && (await this.#expiry.isOver(record))) await this.#disk.remove(aside);
+      await this.#disk.rename(this.#pathOf(key), parked).catch(ignoring("ENOENT"));
+      const record = await this.#readFile(parked);
+      if (record && (await this.#expiry.hasExpired(record))) await this.#disk.remove(parked);
     } finally {
       await this.#disk.remove(lock);
     }
   }
 
-  #draftPath(): string {
+  #temporaryPath(): string {
     return join(this.#folder, `${randomBytes(8).toString("hex")}.draft`);
   }
 
   /** Returns the key that a file stores, or undefined if this store did not write the file. */
   #keyOf(file: string): string | undefined {
-    const its = [ending, asideEnding].find((one) => file.endsWith(one));
-    if (its === undefined) return undefined;
+    const suffix = [recordSuffix, parkedSuffix].find((one) => file.endsWith(one));
+    if (suffix === undefined) return undefined;
     try {
-      const key = decodeURIComponent(file.slice(0, -ending.length));
-      return this.#pathOf(key, its) === join(this.#folder, file) ? key : undefined;
+      const key = decodeURIComponent(file.slice(0, -recordSuffix.length));
+      return this.#pathOf(key, suffix) === join(this.#folder, file) ? key : undefined;
     } catch {
       return undefined;
     }
   }
 
-  #pathOf(key: string, its = ending): string {
+  #pathOf(key: string, suffix = recordSuffix): string {
     checkKey(key);
-    return join(this.#folder, `${nameOf(key)}${its}`);
+    return join(this.#folder, `${toFileName(key)}${suffix}`);
   }
 }
 
 /** Escapes `text` as a file name that cannot be interpreted as a path. */
-function nameOf(text: string): string {
+function toFileName(text: string): string {
   const name = encodeURIComponent(text).replaceAll("*", "%2A").replace(/^\./, "%2E");
   if (name.length <= maxNameBytes) return name;
   const size = `${name.length} characters as a file name, but only ${maxNameBytes} are allowed`;
-  throw mistake(`The key ${text.slice(0, 50)}... has ${size}`);
+  throw usageError(`The key ${text.slice(0, 50)}... has ${size}`);
 }
 
 function parse(text: string, path: string): FileRecord {

@@ -5,17 +5,17 @@ import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Bytes } from "../../client/bytes.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { PartRules } from "../part-rules.ts";
+import { ComponentRules } from "../part-rules.ts";
 import {
   checkKey,
   checkRecord,
-  choose,
   compareKeys,
   type ListOptions,
   listRules,
   type Store,
   type StoreOptions,
   StoreRecord,
+  selectKeys,
   storeKinds,
   type WriteOptions,
   withNullNames,
@@ -26,20 +26,20 @@ export interface MemoryStoreOptions extends Pick<StoreOptions, "table"> {
   readonly bytesMax?: number;
 }
 
-interface Kept {
+interface Entry {
   readonly record: StoreRecord;
   readonly expiresAtMs: number;
 }
 
 /** The state shared by all tables of a store. */
 interface Shared {
-  readonly tables: Map<string, Map<string, Kept>>;
+  readonly tables: Map<string, Map<string, Entry>>;
   readonly bytesMax: number;
   readonly clock: Clock;
   bytes: number;
 }
 
-const rules = new PartRules<MemoryStoreOptions & StoreOptions>("a MemoryStore", {
+const rules = new ComponentRules<MemoryStoreOptions & StoreOptions>("a MemoryStore", {
   bytesMax: Kind.number,
   ...storeKinds,
 });
@@ -47,7 +47,7 @@ const rules = new PartRules<MemoryStoreOptions & StoreOptions>("a MemoryStore", 
 export class MemoryStore implements Store {
   readonly name = "memory";
   readonly #shared: Shared;
-  readonly #records: Map<string, Kept>;
+  readonly #records: Map<string, Entry>;
 
   constructor(options?: MemoryStoreOptions, dependencies?: { readonly clock?: Clock });
   /** @internal */
@@ -65,8 +65,8 @@ export class MemoryStore implements Store {
 
   async read(key: string): Promise<StoreRecord | undefined> {
     if (key && typeof key !== "string") checkKey(key);
-    const kept = this.#records.get(key);
-    if (kept && kept.expiresAtMs > this.#shared.clock.now()) return copyOf(kept.record);
+    const entry = this.#records.get(key);
+    if (entry && entry.expiresAtMs > this.#shared.clock.now()) return copyOf(entry.record);
     this.#remove(key);
     return undefined;
   }
@@ -95,14 +95,14 @@ export class MemoryStore implements Store {
 
   async list(options: ListOptions = {}): Promise<readonly string[]> {
     this.#dropExpired();
-    return choose([...this.#records.keys()].sort(compareKeys), listRules.read(options));
+    return selectKeys([...this.#records.keys()].sort(compareKeys), listRules.read(options));
   }
 
   async records(options: ListOptions = {}): Promise<readonly StoreRecord[]> {
     const keys = await this.list(options);
     return keys.flatMap((key) => {
-      const kept = this.#records.get(key);
-      return kept ? copyOf(kept.record) : [];
+      const entry = this.#records.get(key);
+      return entry ? copyOf(entry.record) : [];
     });
   }
 
@@ -117,10 +117,10 @@ export class MemoryStore implements Store {
   }
 
   #remove(key: string, records = this.#records): void {
-    const kept = records.get(key);
-    if (!kept) return;
+    const entry = records.get(key);
+    if (!entry) return;
     records.delete(key);
-    this.#shared.bytes -= sizeOf(key, kept.record.value);
+    this.#shared.bytes -= sizeOf(key, entry.record.value);
   }
 
   #dropExpired(records = this.#records): void {

@@ -7,15 +7,15 @@ import { type Bytes, toBytes } from "../../client/bytes.ts";
 import type { KeyspaceClient } from "../../client/index.ts";
 import { prefixEnd } from "../../client/kv/key-range.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
-import { requiredFirst } from "../required-first.ts";
+import { type CommonOptions, ComponentRules, commonKinds } from "../part-rules.ts";
+import { readConstructorArguments } from "../required-first.ts";
 import { SharedLeases } from "./shared-leases.ts";
 import {
   checkKey,
   checkRecord,
   compareKeys,
+  defaultListLimit,
   type ListOptions,
-  listLimit,
   listRules,
   type Store,
   type StoreOptions,
@@ -36,9 +36,9 @@ export interface PortalStoreDependencies {
   readonly clock?: Clock;
 }
 
-const rules = new PartRules<PortalStoreOptions & Surroundings>(
+const rules = new ComponentRules<PortalStoreOptions & CommonOptions>(
   "a PortalStore",
-  { prefix: Kind.text, ...storeKinds, ...surroundings },
+  { prefix: Kind.text, ...storeKinds, ...commonKinds },
   { ttlMs: hint("pass it to write") },
 );
 
@@ -55,7 +55,7 @@ export class PortalStore implements Store {
   /** @deprecated Use `new PortalStore(client, options)`. */
   constructor(options: PortalStoreOptions, dependencies: PortalStoreDependencies);
   constructor(first: object, second?: object) {
-    const options = requiredFirst<PortalStoreOptions & PortalStoreDependencies>(
+    const options = readConstructorArguments<PortalStoreOptions & PortalStoreDependencies>(
       "client",
       withNullNames(first),
       withNullNames(second),
@@ -112,7 +112,12 @@ export class PortalStore implements Store {
   }
 
   async #find(options: ListOptions, keysOnly: boolean): Promise<readonly StoreRecord[]> {
-    const { prefix: given = "", suffix = "", after, limit = listLimit } = listRules.read(options);
+    const {
+      prefix: given = "",
+      suffix = "",
+      after,
+      limit = defaultListLimit,
+    } = listRules.read(options);
     const prefix = String(given);
     const found: StoreRecord[] = [];
     if (limit <= 0) return found;

@@ -7,8 +7,8 @@ import { Kind } from "../../base/options/option-rules.ts";
 import { ttlOptions } from "../../base/options/ttl.ts";
 import { validateText } from "../../base/options/validate-text.ts";
 import { type Bytes, toText } from "../../client/bytes.ts";
-import { mistake } from "../mistakes.ts";
-import { PartRules } from "../part-rules.ts";
+import { usageError } from "../mistakes.ts";
+import { ComponentRules } from "../part-rules.ts";
 
 export interface StoreOptions {
   /**
@@ -80,7 +80,7 @@ const maxValueBytes = 512 * 1024;
 /** One hundred years. A longer TTL means no expiry, because a lease cannot last much longer. */
 const maxTtlMs = 100 * 365 * 24 * 60 * 60 * 1_000;
 /** The default limit of `list`. */
-export const listLimit = 1_000;
+export const defaultListLimit = 1_000;
 
 /**
  * Accepts any value with a meaningful string form, such as a number or a database id. Values such
@@ -104,14 +104,14 @@ export function withNullNames<Options extends object | undefined>(options: Optio
     : { ...options, ...Object.fromEntries(nulls.map((key) => [key, "null"])) };
 }
 
-export const listRules = new PartRules<ListOptions>("list", {
+export const listRules = new ComponentRules<ListOptions>("list", {
   prefix: name,
   suffix: name,
   after: Kind.text,
   limit: Kind.number,
 });
 
-const writeRules = new PartRules<WriteOptions>(
+const writeRules = new ComponentRules<WriteOptions>(
   "write",
   { ttlMs: Kind.timeout },
   { ttl: insteadOf("ttlMs"), ttlSeconds: insteadOf("ttlMs") },
@@ -128,18 +128,20 @@ export function checkRecord(
 ): { readonly bytes: Uint8Array; readonly ttlMs: number | undefined } {
   checkKey(key);
   if (typeof value === "string" && /\p{Surrogate}/u.test(value))
-    throw mistake(`Cannot write ${key}: its value contains a lone surrogate; use toWellFormed()`);
+    throw usageError(
+      `Cannot write ${key}: its value contains a lone surrogate; use toWellFormed()`,
+    );
   const bytes = toBytes(value, `Cannot write ${key}`);
   if (bytes.length > maxValueBytes) {
     const text = `Cannot write ${key}: it has ${bytes.length} bytes, but only ${maxValueBytes} are allowed. Split it into several records`;
-    throw mistake(text);
+    throw usageError(text);
   }
 
   const { ttlMs = Number.POSITIVE_INFINITY } = writeRules.read(ttlOptions(options));
   if (ttlMs > 0)
     return { bytes: new Uint8Array(bytes), ttlMs: ttlMs <= maxTtlMs ? ttlMs : undefined };
   const text = `Cannot write ${key} for ${ttlMs} ms: use a ttlMs above 0, or omit it`;
-  throw mistake(text);
+  throw usageError(text);
 }
 
 export function checkKey(key: string): void {
@@ -147,8 +149,8 @@ export function checkKey(key: string): void {
 }
 
 /** Returns the keys that match `options`. `keys` must be sorted. */
-export function choose(keys: Iterable<string>, options: ListOptions): string[] {
-  const { prefix = "", suffix = "", after, limit = listLimit } = options;
+export function selectKeys(keys: Iterable<string>, options: ListOptions): string[] {
+  const { prefix = "", suffix = "", after, limit = defaultListLimit } = options;
   const chosen: string[] = [];
   for (const key of keys) {
     if (chosen.length >= limit) break;

@@ -12,13 +12,13 @@ import {
 } from "./sync.ts";
 
 /** The queue for one lock or election. The first entry is the holder. */
-type Line = Turn[];
+type WaitQueue = Ticket[];
 
 const maxWaiting = 10_000;
 
 export class MemorySync implements Sync {
   readonly name = "memory";
-  readonly #lines = new Map<string, Line>();
+  readonly #queues = new Map<string, WaitQueue>();
   #revision = 0;
 
   async lock(name: string, options: SyncOptions = {}): Promise<SyncLock> {
@@ -26,7 +26,7 @@ export class MemorySync implements Sync {
   }
 
   async tryLock(name: string, options: SyncOptions = {}): Promise<SyncLock | undefined> {
-    return this.#lines.has(keyOf("lock", name)) ? undefined : this.lock(name, options);
+    return this.#queues.has(keyOf("lock", name)) ? undefined : this.lock(name, options);
   }
 
   async lead(name: string, candidate: string, options: SyncOptions = {}): Promise<SyncLeadership> {
@@ -34,13 +34,13 @@ export class MemorySync implements Sync {
   }
 
   async leader(name: string): Promise<string | undefined> {
-    return this.#lines.get(keyOf("leader", name))?.[0]?.name;
+    return this.#queues.get(keyOf("leader", name))?.[0]?.name;
   }
 
   /** Revokes everything that is held, and rejects all waiters. */
   async close(): Promise<void> {
-    for (const line of [...this.#lines.values()]) {
-      for (const turn of [...line].reverse()) turn.lose(closedError());
+    for (const queue of [...this.#queues.values()]) {
+      for (const ticket of [...queue].reverse()) ticket.lose(closedError());
     }
   }
 
@@ -48,41 +48,41 @@ export class MemorySync implements Sync {
     return this.close();
   }
 
-  async #join(key: string, name: string, signal: AbortSignal | undefined): Promise<Turn> {
+  async #join(key: string, name: string, signal: AbortSignal | undefined): Promise<Ticket> {
     signal?.throwIfAborted();
-    const line = this.#lines.get(key) ?? [];
-    if (line.length >= maxWaiting) {
-      const text = `Cannot wait for ${key}: ${line.length} callers are already queued. Try again later`;
+    const queue = this.#queues.get(key) ?? [];
+    if (queue.length >= maxWaiting) {
+      const text = `Cannot wait for ${key}: ${queue.length} callers are already queued. Try again later`;
       throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
     }
-    this.#lines.set(key, line);
-    const turn = new Turn(name, ++this.#revision, () => this.#leave(key, line, turn));
-    line.push(turn);
-    if (line[0] === turn) turn.begin();
-    const onAbort = () => turn.lose(signal?.reason);
+    this.#queues.set(key, queue);
+    const ticket = new Ticket(name, ++this.#revision, () => this.#leave(key, queue, ticket));
+    queue.push(ticket);
+    if (queue[0] === ticket) ticket.grant();
+    const onAbort = () => ticket.lose(signal?.reason);
     signal?.addEventListener("abort", onAbort, { once: true });
     try {
-      await turn.begun;
+      await ticket.granted;
     } finally {
       signal?.removeEventListener("abort", onAbort);
     }
-    return turn;
+    return ticket;
   }
 
-  #leave(key: string, line: Line, turn: Turn): void {
-    const at = line.indexOf(turn);
+  #leave(key: string, queue: WaitQueue, ticket: Ticket): void {
+    const at = queue.indexOf(ticket);
     if (at === -1) return;
-    line.splice(at, 1);
-    if (line.length === 0) this.#lines.delete(key);
-    else line[0]?.begin();
+    queue.splice(at, 1);
+    if (queue.length === 0) this.#queues.delete(key);
+    else queue[0]?.grant();
   }
 }
 
 /** An entry in a wait queue. It becomes the lock or leadership when it reaches the front. */
-class Turn implements SyncLock, SyncLeadership {
+class Ticket implements SyncLock, SyncLeadership {
   readonly name: string;
   readonly revision: number;
-  readonly begun: Promise<void>;
+  readonly granted: Promise<void>;
   readonly #abort = new AbortController();
   readonly #leave: () => void;
   #settle!: { resolve: () => void; reject: (error: unknown) => void };
@@ -92,7 +92,7 @@ class Turn implements SyncLock, SyncLeadership {
     this.name = name;
     this.revision = revision;
     this.#leave = leave;
-    this.begun = new Promise((resolve, reject) => {
+    this.granted = new Promise((resolve, reject) => {
       this.#settle = { resolve, reject };
     });
   }
@@ -105,7 +105,7 @@ class Turn implements SyncLock, SyncLeadership {
     return this.#abort.signal;
   }
 
-  begin(): void {
+  grant(): void {
     this.#settle.resolve();
   }
 

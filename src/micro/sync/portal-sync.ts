@@ -5,8 +5,8 @@ import { hint } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../../base/options/ttl.ts";
 import type { KeyspaceClient } from "../../client/index.ts";
-import { PartRules, type Surroundings, surroundings } from "../part-rules.ts";
-import { requiredFirst } from "../required-first.ts";
+import { type CommonOptions, ComponentRules, commonKinds } from "../part-rules.ts";
+import { readConstructorArguments } from "../required-first.ts";
 import {
   keyOf,
   type Sync,
@@ -21,9 +21,9 @@ export interface PortalSyncOptions {
   readonly prefix?: string;
 }
 
-const rules = new PartRules<PortalSyncOptions & Surroundings>(
+const rules = new ComponentRules<PortalSyncOptions & CommonOptions>(
   "a PortalSync",
-  { prefix: Kind.bytes, ...surroundings },
+  { prefix: Kind.bytes, ...commonKinds },
   { ttlMs: hint("pass it to lock or lead") },
 );
 
@@ -36,12 +36,9 @@ export class PortalSync implements Sync {
   /** @deprecated Use `new PortalSync(client, options)`. */
   constructor(options: PortalSyncOptions, dependencies: { readonly client: KeyspaceClient });
   constructor(first: object, second?: object) {
-    const options = requiredFirst<PortalSyncOptions & { readonly client: KeyspaceClient }>(
-      "client",
-      first,
-      second,
-      rules,
-    );
+    const options = readConstructorArguments<
+      PortalSyncOptions & { readonly client: KeyspaceClient }
+    >("client", first, second, rules);
     this.#client = options.client.namespace(options.prefix ?? "/micro/sync/");
   }
 
@@ -69,10 +66,12 @@ export class PortalSync implements Sync {
   }
 }
 
-function withTtl(given: SyncOptions): SyncOptions {
+function withTtl(rawOptions: SyncOptions): SyncOptions {
   // The client validates the remaining options.
-  const own = Kind.object.accepts(given) ? ({ ttlMs: given.ttlMs } as SyncOptions) : given;
-  const options = { ...given, ...syncRules.read(own) };
+  const own = Kind.object.accepts(rawOptions)
+    ? ({ ttlMs: rawOptions.ttlMs } as SyncOptions)
+    : rawOptions;
+  const options = { ...rawOptions, ...syncRules.read(own) };
   const { ttlSeconds: _, ...rest } = options;
   return { ...rest, ttlMs: 1_000 * leaseSecondsOf(options, 10) };
 }

@@ -5,7 +5,7 @@ import { typeName } from "../../base/encoding/to-bytes.ts";
 import { hint } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { PartRules } from "../part-rules.ts";
+import { ComponentRules } from "../part-rules.ts";
 
 export interface SyncOptions {
   /** Cancels the wait. */
@@ -61,7 +61,7 @@ export interface Sync {
   close(): Promise<void>;
 }
 
-export const syncRules = new PartRules<SyncOptions>(
+export const syncRules = new ComponentRules<SyncOptions>(
   "lock and lead",
   { signal: Kind.signal, ttlMs: Kind.timeout, ttlSeconds: Kind.number },
   { timeoutMs: hint("use signal: AbortSignal.timeout(ms)") },

@@ -5,7 +5,7 @@
 import { systemNetwork } from "../../io/net/network.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { NotHttp2Error } from "../../rpc/http2/not-http2-error.ts";
-import { endpointOf, placeOf, tlsFor } from "./calls/address.ts";
+import { endpointOf, networkAddressOf, tlsFor } from "./calls/address.ts";
 import { wasNotExecuted } from "./calls/call-error.ts";
 import { SharedConnection } from "./calls/shared-connection.ts";
 import { HttpListener } from "./http/http-listener.ts";
@@ -36,7 +36,7 @@ export class HttpTransport implements Transport {
         const tls = secure
           ? { ALPNProtocols: ["h2"], ...tlsFor(address, options.tls ?? {}) }
           : undefined;
-        return systemNetwork.connect({ ...placeOf(address), tls, signal });
+        return systemNetwork.connect({ ...networkAddressOf(address), tls, signal });
       },
       start: (connection, settings) =>
         HttpSession.start(connection, {

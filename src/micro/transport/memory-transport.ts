@@ -91,7 +91,7 @@ class MemoryNetwork {
     // Setting the protocol skips detection, so the handler that is installed next is final.
     Object.assign(far, { protocol: "h2", remoteAddress: "memory" });
     listener.context.runInAsyncScope(listener.onConnection, undefined, far);
-    this.#keep(address, far, listener.context);
+    this.#track(address, far, listener.context);
     return near;
   }
 
@@ -129,7 +129,7 @@ class MemoryNetwork {
    * Tracks a connection until it closes. Its events run in the listener's async context, as they
    * would for a socket, instead of the sender's.
    */
-  #keep(address: string, connection: MemoryConnection, context: AsyncResource): void {
+  #track(address: string, connection: MemoryConnection, context: AsyncResource): void {
     const connections = this.#connections.get(address) ?? new Set();
     this.#connections.set(address, connections.add(connection));
     const { handler } = connection;

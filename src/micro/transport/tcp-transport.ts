@@ -3,12 +3,12 @@
 
 import { type Network, systemNetwork } from "../../io/net/network.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { listenPlaceOf, placeOf, tlsFor } from "./calls/address.ts";
+import { networkAddressOf, networkListenOptionsOf, tlsFor } from "./calls/address.ts";
 import { wasNotExecuted } from "./calls/call-error.ts";
 import { type Session, SharedConnection } from "./calls/shared-connection.ts";
-import { FramedCallers } from "./compat/framed-callers.ts";
+import { FramedAcceptor } from "./compat/framed-callers.ts";
 import { FramedSession } from "./compat/framed-session.ts";
-import { hearGreeting } from "./compat/greeting.ts";
+import { readGreeting } from "./compat/greeting.ts";
 import { HttpListener } from "./http/http-listener.ts";
 import { HttpSession } from "./http/http-session.ts";
 import type {
@@ -41,10 +41,14 @@ export class TcpTransport implements Transport {
     return new SharedConnection(address, options, {
       clock: this.#clock,
       connect: (signal) =>
-        this.#network.connect({ ...placeOf(address), tls: tlsFor(address, options.tls), signal }),
+        this.#network.connect({
+          ...networkAddressOf(address),
+          tls: tlsFor(address, options.tls),
+          signal,
+        }),
       start: (connection, settings) =>
-        hearGreeting<Session>(connection, (spoken) =>
-          spoken === "http/2"
+        readGreeting<Session>(connection, (protocol) =>
+          protocol === "http/2"
             ? HttpSession.start(connection, settings)
             : new FramedSession(connection, settings),
         ),
@@ -57,8 +61,8 @@ export class TcpTransport implements Transport {
     options: ListenOptions = {},
   ): Promise<TransportListener> {
     const http = new HttpListener(handler, options, this.#clock);
-    const framed = new FramedCallers(http.serving, this.#clock);
-    const place = { ...listenPlaceOf(address, options), keepAliveMs };
+    const framed = new FramedAcceptor(http.serving, this.#clock);
+    const place = { ...networkListenOptionsOf(address, options), keepAliveMs };
     await http.openBehind((passOn) =>
       this.#network.listen(place, (connection) => framed.accept(connection, passOn)),
     );

@@ -3,7 +3,7 @@
 
 import { hint } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
-import { PartRules } from "../part-rules.ts";
+import { ComponentRules } from "../part-rules.ts";
 import type { DialOptions, ListenOptions } from "./transport.ts";
 
 const kinds = { tls: Kind.any, messageBytesMax: Kind.number };
@@ -14,23 +14,23 @@ const advice = {
   port: hint('use the separate option address: "host:port"'),
 };
 
-const listenRules = new PartRules<ListenOptions>(
+const listenRules = new ComponentRules<ListenOptions>(
   "listen",
   { ...kinds, exclusive: Kind.boolean },
   advice,
 );
-const dialRules = new PartRules<DialOptions>(
+const dialRules = new ComponentRules<DialOptions>(
   "dial",
   { ...kinds, connectTimeoutMs: Kind.timeout },
   advice,
 );
 
 /** Validates listen options. Unknown options are kept, because a custom transport may use them. */
-export function readListen(given: ListenOptions = {}): ListenOptions {
-  return { ...given, ...listenRules.read(given) };
+export function readListen(options: ListenOptions = {}): ListenOptions {
+  return { ...options, ...listenRules.read(options) };
 }
 
 /** Validates dial options, and keeps unknown ones like `readListen`. */
-export function readDial(given: DialOptions = {}): DialOptions {
-  return { ...given, ...dialRules.read(given) };
+export function readDial(options: DialOptions = {}): DialOptions {
+  return { ...options, ...dialRules.read(options) };
 }

@@ -4,10 +4,10 @@
 import { compare, type KeyspaceClient, type KeyValue, op } from "../../../client/index.ts";
 import {
   type Candidate,
-  decodeWork,
-  encodeWork,
-  type SeenWork,
-  type Work,
+  type ClaimState,
+  decodeClaimState,
+  encodeClaimState,
+  type StoredClaimState,
 } from "./group-picture.ts";
 import { type GroupKeys, revisionText } from "./topic-keys.ts";
 
@@ -27,12 +27,12 @@ export interface ClaimOutcome {
   /** The message, if the claim succeeded. */
   readonly kv?: KeyValue | undefined;
   /** The message's current claim state. */
-  readonly work: SeenWork | undefined;
+  readonly work: StoredClaimState | undefined;
   /**
    * The group's acknowledgement floor, read only if the claim failed. Undefined if its key no
    * longer exists.
    */
-  readonly at?: number | undefined;
+  readonly ackFloor?: number | undefined;
 }
 
 export class GroupClaims {
@@ -64,7 +64,7 @@ export class GroupClaims {
         return { candidate, claim, work, kv: result.results[1] };
       }
       const [seen, at] = result.results;
-      const work = seen && decodeWork(seen.text, seen.modRevision);
+      const work = seen && decodeClaimState(seen.text, seen.modRevision);
       return { candidate, claim: undefined, work, at: at && Number(at.text) };
     });
   }
@@ -76,40 +76,40 @@ export class GroupClaims {
   async settle(
     { revision, attempt, modRevision }: Claim,
     isDone: boolean,
-  ): Promise<{ readonly isOurs: boolean; readonly work: SeenWork | undefined }> {
-    const mark = this.#keys.claimOn(revision);
-    const work: Work = { attempt, by: isDone ? this.#member : "", isDone };
+  ): Promise<{ readonly isOurs: boolean; readonly work: StoredClaimState | undefined }> {
+    const claimKey = this.#keys.claimOn(revision);
+    const work: ClaimState = { attempt, by: isDone ? this.#member : "", isDone };
     const result = await this.#client
       .txn()
-      .when(compare.modRevision(mark, "=", modRevision))
-      .do(op.put(mark, encodeWork(work)))
-      .otherwise(op.get(mark))
+      .when(compare.modRevision(claimKey, "=", modRevision))
+      .do(op.put(claimKey, encodeClaimState(work)))
+      .otherwise(op.get(claimKey))
       .commit({ repeatable: true });
     if (result.succeeded) return { isOurs: true, work: { ...work, modRevision: result.revision } };
     const [seen] = result.results;
     // If the reply to the first try was lost, the stored value is this member's own write.
-    const isOurs = seen?.text === encodeWork(work);
-    return { isOurs, work: seen && decodeWork(seen.text, seen.modRevision) };
+    const isOurs = seen?.text === encodeClaimState(work);
+    return { isOurs, work: seen && decodeClaimState(seen.text, seen.modRevision) };
   }
 
-  #claimed({ work }: Candidate): Work {
+  #claimed({ work }: Candidate): ClaimState {
     return { attempt: (work?.attempt ?? 0) + 1, by: this.#member, isDone: false };
   }
 
   #step(candidate: Candidate) {
     const { revision, key, work } = candidate;
-    const mark = this.#keys.claimOn(revision);
+    const claimKey = this.#keys.claimOn(revision);
     const isTaken = work !== undefined && work.by !== "" && work.by !== this.#member;
     return this.#client
       .txn()
       .when(
         compare.value(this.#keys.at, "<", revisionText(revision)),
-        compare.modRevision(mark, "=", work?.modRevision ?? 0),
+        compare.modRevision(claimKey, "=", work?.modRevision ?? 0),
         compare.createRevision(key, "=", revision),
         compare.exists(this.#keys.member(this.#member)),
         ...(isTaken ? [compare.missing(this.#keys.member(work.by))] : []),
       )
-      .do(op.put(mark, encodeWork(this.#claimed(candidate))), op.get(key))
-      .otherwise(op.get(mark), op.get(this.#keys.at));
+      .do(op.put(claimKey, encodeClaimState(this.#claimed(candidate))), op.get(key))
+      .otherwise(op.get(claimKey), op.get(this.#keys.at));
   }
 }

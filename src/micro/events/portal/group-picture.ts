@@ -5,7 +5,7 @@
 import { isFor } from "./topic-keys.ts";
 
 /** The claim state of one message. */
-export interface Work {
+export interface ClaimState {
   /** Number of deliveries so far. */
   readonly attempt: number;
   /** The member that owns the message, or "" if it was released. */
@@ -13,7 +13,7 @@ export interface Work {
   readonly isDone: boolean;
 }
 
-export interface SeenWork extends Work {
+export interface StoredClaimState extends ClaimState {
   readonly modRevision: number;
 }
 
@@ -21,10 +21,10 @@ export interface Candidate {
   /** The message's create revision. */
   readonly revision: number;
   readonly key: string;
-  readonly work: SeenWork | undefined;
+  readonly work: StoredClaimState | undefined;
 }
 
-interface Waiting {
+interface PendingMessage {
   readonly revision: number;
   readonly key: string;
   /** When this member first saw the message. */
@@ -34,74 +34,76 @@ interface Waiting {
 /**
  * How long a member waits, per rank, before it claims a message that is assigned to another member.
  */
-const turnMs = 20;
+const rankDelayMs = 20;
 /** Number of messages, per group member, to scan for one that is assigned to this member. */
 const lookAhead = 16;
 
-export class GroupPicture {
+export class GroupState {
   readonly #group: string;
   readonly #self: string;
-  readonly #work = new Map<number, SeenWork>();
+  readonly #claims = new Map<number, StoredClaimState>();
   /** The keys of the messages that still exist in the topic. */
-  readonly #there = new Set<string>();
+  readonly #existingKeys = new Set<string>();
   /** The revisions of the messages that this member holds. */
   readonly #held = new Set<number>();
   #members: readonly string[] = [];
   /** The messages above the acknowledgement floor. `#sort` orders them by revision. */
-  #waiting: Waiting[] = [];
+  #waiting: PendingMessage[] = [];
   #isSorted = true;
-  #at: number;
+  #ackFloor: number;
 
-  constructor(group: string, self: string, at: number) {
+  constructor(group: string, self: string, ackFloor: number) {
     this.#group = group;
     this.#self = self;
-    this.#at = at;
+    this.#ackFloor = ackFloor;
   }
 
   /** The acknowledgement floor. Every message up to this revision is settled. */
-  get at(): number {
-    return this.#at;
+  get ackFloor(): number {
+    return this.#ackFloor;
   }
 
   added(key: string, revision: number, nowMs: number): void {
-    if (revision <= this.#at || !isFor(key, this.#group) || this.#there.has(key)) return;
+    if (revision <= this.#ackFloor || !isFor(key, this.#group) || this.#existingKeys.has(key))
+      return;
     const last = this.#waiting.at(-1);
     if (last && last.revision > revision) this.#isSorted = false;
-    this.#there.add(key);
+    this.#existingKeys.add(key);
     this.#waiting.push({ revision, key, seenMs: nowMs });
   }
 
   removed(key: string): void {
-    this.#there.delete(key);
+    this.#existingKeys.delete(key);
   }
 
   hold(revision: number): void {
     this.#held.add(revision);
   }
 
-  letGo(revision: number): void {
+  release(revision: number): void {
     this.#held.delete(revision);
   }
 
   /** Records a message's claim state, unless a newer state is already known. */
-  noteWork(revision: number, work: SeenWork): void {
-    if (revision <= this.#at) return;
-    const known = this.#work.get(revision);
-    if (known === undefined || known.modRevision < work.modRevision) this.#work.set(revision, work);
+  updateClaim(revision: number, work: StoredClaimState): void {
+    if (revision <= this.#ackFloor) return;
+    const known = this.#claims.get(revision);
+    if (known === undefined || known.modRevision < work.modRevision)
+      this.#claims.set(revision, work);
   }
 
-  noteMembers(ids: readonly string[]): void {
+  setMembers(ids: readonly string[]): void {
     this.#members = [...ids].sort();
   }
 
-  noteAt(revision: number): void {
-    if (revision <= this.#at) return;
-    this.#at = revision;
-    for (const known of this.#work.keys()) if (known <= revision) this.#work.delete(known);
+  advanceAckFloor(revision: number): void {
+    if (revision <= this.#ackFloor) return;
+    this.#ackFloor = revision;
+    for (const known of this.#claims.keys()) if (known <= revision) this.#claims.delete(known);
     this.#sort();
     const rest = this.#waiting.findIndex((waiting) => waiting.revision > revision);
     const settled = this.#waiting.splice(0, rest === -1 ? this.#waiting.length : rest);
-    for (const { key } of settled) this.#there.delete(key);
+    for (const { key } of settled) this.#existingKeys.delete(key);
   }
 
   /**
@@ -116,16 +118,16 @@ export class GroupPicture {
     let waitMs = Number.POSITIVE_INFINITY;
     const own: Candidate[] = [];
     let first: Candidate | undefined;
-    let looked = 0;
+    let scanned = 0;
     for (const { revision, key, seenMs } of this.#waiting) {
-      const work = this.#work.get(revision);
-      if (!this.#there.has(key) || !this.#isFree(revision, work)) continue;
+      const work = this.#claims.get(revision);
+      if (!this.#existingKeys.has(key) || !this.#isFree(revision, work)) continue;
       const rank = this.#rank(revision);
       if (rank === 0 && own.push({ revision, key, work }) >= max) break;
-      const leftMs = seenMs + rank * turnMs - nowMs;
+      const leftMs = seenMs + rank * rankDelayMs - nowMs;
       if (leftMs <= 0) first ??= { revision, key, work };
       waitMs = Math.min(waitMs, leftMs);
-      if (++looked >= lookAhead * this.#members.length) break;
+      if (++scanned >= lookAhead * this.#members.length) break;
     }
     if (own.length > 0) return { candidates: own };
     return first ? { candidates: [first] } : { waitMs };
@@ -137,21 +139,21 @@ export class GroupPicture {
    */
   settledUpTo(steps: number): number {
     this.#sort();
-    let upTo = this.#at;
+    let upTo = this.#ackFloor;
     for (const { revision, key } of this.#waiting) {
-      const isOpen = this.#there.has(key) && !this.#work.get(revision)?.isDone;
+      const isOpen = this.#existingKeys.has(key) && !this.#claims.get(revision)?.isDone;
       if (isOpen || steps-- <= 0) break;
       upTo = revision;
     }
     return upTo;
   }
 
-  #isFree(revision: number, work: SeenWork | undefined): boolean {
+  #isFree(revision: number, work: StoredClaimState | undefined): boolean {
     if (this.#held.has(revision)) return false;
     if (work === undefined) return true;
     // A claim by this member that it does not hold means that the claim's reply was lost.
-    const isLeft = work.by === "" || work.by === this.#self || !this.#members.includes(work.by);
-    return !work.isDone && isLeft;
+    const isUnowned = work.by === "" || work.by === this.#self || !this.#members.includes(work.by);
+    return !work.isDone && isUnowned;
   }
 
   /**
@@ -173,14 +175,14 @@ export class GroupPicture {
   }
 }
 
-export function encodeWork(work: Work): string {
+export function encodeClaimState(work: ClaimState): string {
   return JSON.stringify(work);
 }
 
 /** Decodes a claim state. Returns undefined if the text is malformed. */
-export function decodeWork(text: string, modRevision: number): SeenWork | undefined {
+export function decodeClaimState(text: string, modRevision: number): StoredClaimState | undefined {
   try {
-    const { attempt, by, isDone } = JSON.parse(text) as Work;
+    const { attempt, by, isDone } = JSON.parse(text) as ClaimState;
     return { attempt: Number(attempt), by: String(by), isDone: isDone === true, modRevision };
   } catch {
     return undefined;

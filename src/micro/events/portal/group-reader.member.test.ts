@@ -5,7 +5,7 @@ import { patience } from "../../../base/testing/patience.ts";
 import { Client } from "../../../client/index.ts";
 import { Portal } from "../../../portal.ts";
 import { Events } from "../events.ts";
-import { GroupPicture } from "./group-picture.ts";
+import { GroupState } from "./group-picture.ts";
 import { PortalTopics } from "./portal-topics.ts";
 
 ignoreStalls();
@@ -32,8 +32,8 @@ it("loses no message while members crash, leave and join, and history is compact
 
   /** Runs a consumer that crashes, leaves cleanly or keeps running. */
   async function work(fate: "dies" | "leaves" | "stays") {
-    const world = connect();
-    const stream = world.events.consume("jobs", { group: "g", from: "beginning" });
+    const member = connect();
+    const stream = member.events.consume("jobs", { group: "g", from: "beginning" });
     if (fate === "stays") staying.push(stream);
     let left = fate === "stays" ? Number.POSITIVE_INFINITY : 5 + random.below(10);
     for (let event = await stream.next(); event; event = await stream.next()) {
@@ -44,9 +44,9 @@ it("loses no message while members crash, leave and join, and history is compact
     }
     if (fate !== "dies") {
       await stream.close();
-      await world.topics.close();
+      await member.topics.close();
     }
-    await world.client.close();
+    await member.client.close();
   }
 
   const leaving = [work("dies"), work("leaves"), work("dies")];
@@ -88,28 +88,28 @@ it("deletes the claims of settled messages", async () => {
 
 it("assigns each message to one member first, and to any member after a delay", () => {
   const members = ["a", "b", "c"];
-  const pictures = members.map((self) => {
-    const picture = new GroupPicture("g", self, 10);
-    picture.noteMembers(members);
-    for (let revision = 11; revision < 41; revision++) picture.added(`t/${revision}`, revision, 0);
-    return picture;
+  const states = members.map((self) => {
+    const state = new GroupState("g", self, 10);
+    state.setMembers(members);
+    for (let revision = 11; revision < 41; revision++) state.added(`t/${revision}`, revision, 0);
+    return state;
   });
-  const first = pictures.map((picture) => picture.next(0, 4));
+  const first = states.map((state) => state.next(0, 4));
   const keys = first.flatMap((next) => ("candidates" in next ? next.candidates : []));
   expect(new Set(keys.map(({ key }) => key)).size).toBe(12);
   const done = { attempt: 1, by: "a", isDone: true, modRevision: 50 };
-  for (const picture of pictures) {
-    for (let revision = 11; revision < 40; revision++) picture.noteWork(revision, done);
-    expect(picture.settledUpTo(1_000)).toBe(39);
-    expect(picture.settledUpTo(5)).toBe(15);
-    expect(picture.next(1_000, 4)).toMatchObject({ candidates: [{ revision: 40 }] });
-    picture.noteWork(40, { attempt: 1, by: "b", isDone: false, modRevision: 51 });
+  for (const state of states) {
+    for (let revision = 11; revision < 40; revision++) state.updateClaim(revision, done);
+    expect(state.settledUpTo(1_000)).toBe(39);
+    expect(state.settledUpTo(5)).toBe(15);
+    expect(state.next(1_000, 4)).toMatchObject({ candidates: [{ revision: 40 }] });
+    state.updateClaim(40, { attempt: 1, by: "b", isDone: false, modRevision: 51 });
   }
-  expect(pictures[0]?.next(1_000, 4)).toEqual({ waitMs: Number.POSITIVE_INFINITY });
-  pictures[0]?.noteMembers(["a", "c"]);
-  expect(pictures[0]?.next(1_000, 4)).toMatchObject({ candidates: [{ revision: 40 }] });
-  pictures[0]?.removed("t/40");
-  expect(pictures[0]?.settledUpTo(1_000)).toBe(40);
+  expect(states[0]?.next(1_000, 4)).toEqual({ waitMs: Number.POSITIVE_INFINITY });
+  states[0]?.setMembers(["a", "c"]);
+  expect(states[0]?.next(1_000, 4)).toMatchObject({ candidates: [{ revision: 40 }] });
+  states[0]?.removed("t/40");
+  expect(states[0]?.settledUpTo(1_000)).toBe(40);
 });
 
 it("fails pending reads and still closes when its client is closed first", async () => {

@@ -22,8 +22,8 @@ import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { waitAtMost } from "../../../io/time/delay.ts";
 import type { StoredMessage, TakenMessage, TopicReader } from "../topics.ts";
 import { type Claim, GroupClaims } from "./group-claims.ts";
-import { type Candidate, decodeWork, GroupPicture } from "./group-picture.ts";
-import { isLasting, unlessClosed } from "./lasting.ts";
+import { type Candidate, decodeClaimState, GroupState } from "./group-picture.ts";
+import { ignoreClosed, isPermanent } from "./lasting.ts";
 import { messageOf } from "./log-reader.ts";
 import { type GroupKeys, revisionText, type TopicKeys } from "./topic-keys.ts";
 
@@ -36,7 +36,7 @@ export interface GroupDependencies {
 }
 
 /** How often an idle reader checks whether its client has been closed. */
-const lookMs = 1_000;
+const closedCheckMs = 1_000;
 /**
  * Maximum number of messages claimed at once. The batch grows while claims are less than `fastMs`
  * apart.
@@ -46,12 +46,12 @@ const fastMs = 100;
 /**
  * The acknowledgement floor advances after this many settled messages, or after `advanceDelayMs`.
  */
-const forgetMessages = 100;
-const forgetMs = 1_000;
+const advanceAfterMessages = 100;
+const advanceDelayMs = 1_000;
 /** Maximum number of claim keys that one transaction deletes. */
-const maxForgotten = 1_000;
+const maxDeletedClaims = 1_000;
 /** Maximum time that closing waits for an unresponsive store. */
-export const leaveMs = 2_000;
+export const leaveTimeoutMs = 2_000;
 
 export class GroupReader implements TopicReader {
   readonly #topic: TopicKeys;
@@ -63,11 +63,11 @@ export class GroupReader implements TopicReader {
   readonly #clock: Clock;
   readonly #log: Logger;
   readonly #claims: GroupClaims;
-  #picture: GroupPicture;
+  #state: GroupState;
   #views: readonly LiveView[];
   /** The revision of each view at the last check, used to detect a rollback of the store. */
-  #reached: readonly number[] = [];
-  #isSetBack = false;
+  #viewRevisions: readonly number[] = [];
+  #isRolledBack = false;
   readonly #backoff = new Backoff({ initialMs: 20, maxMs: 5_000, jitter: "half" });
   /** Messages that are claimed but not yet returned by `take`. */
   readonly #ready: { readonly message: StoredMessage; readonly claim: Claim }[] = [];
@@ -75,7 +75,7 @@ export class GroupReader implements TopicReader {
   #claimedAtMs = Number.NEGATIVE_INFINITY;
   readonly #wakeup = new Wakeup();
   #settled = 0;
-  #forgetting: Timer | undefined;
+  #advanceTimer: Timer | undefined;
 
   private constructor(
     place: { readonly topic: TopicKeys; readonly group: string; readonly at: number },
@@ -90,7 +90,7 @@ export class GroupReader implements TopicReader {
     this.#clock = clock;
     this.#log = log.named("events", { group: place.group });
     this.#claims = new GroupClaims(this.#keys, this.#id, client);
-    this.#picture = new GroupPicture(place.group, this.#id, place.at);
+    this.#state = new GroupState(place.group, this.#id, place.at);
     this.#views = this.#follow();
   }
 
@@ -102,7 +102,7 @@ export class GroupReader implements TopicReader {
     dependencies: GroupDependencies,
   ): Promise<GroupReader> {
     const { client, kept } = dependencies;
-    const at = await placeOf(client, topic.group(group), start);
+    const at = await loadAckFloor(client, topic.group(group), start);
     const reader = new GroupReader({ topic, group, at }, dependencies);
     try {
       await kept.put(reader.#keys.member(reader.#id), "");
@@ -118,13 +118,13 @@ export class GroupReader implements TopicReader {
   async take(signal: AbortSignal): Promise<TakenMessage> {
     for (;;) {
       signal.throwIfAborted();
-      this.#noteReached();
-      if (this.#isSetBack) await this.#beginAnew();
+      this.#detectRollback();
+      if (this.#isRolledBack) await this.#resetAfterRollback();
       const ready = this.#ready.shift();
       if (ready) return this.#taken(ready.message, ready.claim);
-      const next = this.#picture.next(this.#clock.now(), this.#batchSize());
+      const next = this.#state.next(this.#clock.now(), this.#batchSize());
       if ("waitMs" in next) {
-        await this.#change(Math.min(next.waitMs, lookMs), signal);
+        await this.#waitForChange(Math.min(next.waitMs, closedCheckMs), signal);
         const failure = this.#views.find(({ failure }) => hasReason(failure, "closed"))?.failure;
         if (failure !== undefined) throw failure;
         continue;
@@ -132,29 +132,29 @@ export class GroupReader implements TopicReader {
       try {
         await this.#claim(next.candidates, signal);
       } catch (error) {
-        if (isLasting(error)) throw error;
+        if (isPermanent(error)) throw error;
         this.#log.warn("cannot claim a message, trying again", { error });
-        await this.#change(this.#backoff.nextDelayMs(), signal);
+        await this.#waitForChange(this.#backoff.nextDelayMs(), signal);
       }
     }
   }
 
   async close(): Promise<void> {
-    this.#forgetting?.cancel();
+    this.#advanceTimer?.cancel();
     // These messages were never delivered, so release them without counting an attempt.
     const unseen = this.#ready.splice(0).map(({ claim }) => claim);
     await Promise.allSettled(
       unseen.map((claim) => this.#settle({ ...claim, attempt: claim.attempt - 1 }, false)),
     );
     // Deleting the member key releases all of this member's claims.
-    const left = unlessClosed(this.#kept.delete(this.#keys.member(this.#id))).catch(
+    const left = ignoreClosed(this.#kept.delete(this.#keys.member(this.#id))).catch(
       (error: unknown) =>
         this.#log.warn("cannot leave the group; the membership will expire with its lease", {
           error,
         }),
     );
     await Promise.all([
-      waitAtMost(this.#clock, leaveMs, left),
+      waitAtMost(this.#clock, leaveTimeoutMs, left),
       ...this.#views.map((view) => view.close()),
     ]);
   }
@@ -171,25 +171,25 @@ export class GroupReader implements TopicReader {
     return [follow(this.#keys.prefix, false), follow(this.#topic.log, true)];
   }
 
-  #noteReached(): void {
+  #detectRollback(): void {
     const reached = this.#views.map(({ revision }) => revision);
-    this.#isSetBack ||= reached.some((revision, i) => revision < (this.#reached[i] ?? 0));
-    this.#reached = reached;
+    this.#isRolledBack ||= reached.some((revision, i) => revision < (this.#viewRevisions[i] ?? 0));
+    this.#viewRevisions = reached;
   }
 
   /**
    * Rebuilds the local state after a rollback of the store, because known revisions now refer to
    * different messages.
    */
-  async #beginAnew(): Promise<void> {
+  async #resetAfterRollback(): Promise<void> {
     this.#log.error("the store was rolled back: the group resumes from its stored position");
-    const at = await placeOf(this.#client, this.#keys, async () => 0);
+    const at = await loadAckFloor(this.#client, this.#keys, async () => 0);
     await this.#kept.put(this.#keys.member(this.#id), "");
     await Promise.all(this.#views.map((view) => view.close()));
-    this.#picture = new GroupPicture(this.#group, this.#id, at);
+    this.#state = new GroupState(this.#group, this.#id, at);
     this.#views = this.#follow();
-    this.#reached = [];
-    this.#isSetBack = false;
+    this.#viewRevisions = [];
+    this.#isRolledBack = false;
   }
 
   /**
@@ -202,14 +202,16 @@ export class GroupReader implements TopicReader {
   }
 
   async #claim(candidates: readonly Candidate[], signal: AbortSignal): Promise<void> {
-    let isNews = false;
-    for (const { candidate, claim, kv, work, at } of await this.#claims.claim(candidates)) {
+    let hasProgress = false;
+    for (const { candidate, claim, kv, work, ackFloor: at } of await this.#claims.claim(
+      candidates,
+    )) {
       const { revision, key } = candidate;
-      if (claim) this.#picture.hold(revision);
-      else if (at === undefined) await this.#createAgain();
-      else if (at > this.#picture.at) this.#picture.noteAt(at);
-      isNews ||= work?.modRevision !== candidate.work?.modRevision || (at ?? 0) >= revision;
-      if (work) this.#picture.noteWork(revision, work);
+      if (claim) this.#state.hold(revision);
+      else if (at === undefined) await this.#recreateGroup();
+      else if (at > this.#state.ackFloor) this.#state.advanceAckFloor(at);
+      hasProgress ||= work?.modRevision !== candidate.work?.modRevision || (at ?? 0) >= revision;
+      if (work) this.#state.updateClaim(revision, work);
       if (claim === undefined) continue;
       const message = kv && messageOf(this.#topic, kv, this.#group);
       if (message) this.#ready.push({ message, claim });
@@ -220,18 +222,18 @@ export class GroupReader implements TopicReader {
     }
     this.#batch = candidates.length;
     this.#claimedAtMs = this.#clock.now();
-    if (isNews) this.#backoff.reset();
+    if (hasProgress) this.#backoff.reset();
     // Either the views are lagging, or this member lost its lease and its key is being recreated.
-    else await this.#change(this.#backoff.nextDelayMs(), signal);
+    else await this.#waitForChange(this.#backoff.nextDelayMs(), signal);
   }
 
   /** Recreates the group's keys after they were deleted externally. */
-  async #createAgain(): Promise<void> {
-    const reached = Math.max(...this.#reached);
+  async #recreateGroup(): Promise<void> {
+    const reached = Math.max(...this.#viewRevisions);
     const { revision } = await this.#client.kv.count(this.#keys.at);
-    this.#isSetBack ||= revision < reached;
-    if (this.#isSetBack) return;
-    await placeOf(this.#client, this.#keys, async () => this.#picture.at);
+    this.#isRolledBack ||= revision < reached;
+    if (this.#isRolledBack) return;
+    await loadAckFloor(this.#client, this.#keys, async () => this.#state.ackFloor);
     await this.#kept.put(this.#keys.member(this.#id), "");
   }
 
@@ -241,7 +243,7 @@ export class GroupReader implements TopicReader {
       attempt: claim.attempt,
       settle: async () => {
         const isOurs = await this.#settle(claim, true);
-        if (isOurs) this.#forgetSoon();
+        if (isOurs) this.#scheduleAdvance();
         return isOurs;
       },
       giveBack: async () => void (await this.#settle(claim, false)),
@@ -250,23 +252,23 @@ export class GroupReader implements TopicReader {
 
   async #settle(claim: Claim, isDone: boolean): Promise<boolean> {
     const { isOurs, work } = await this.#claims.settle(claim, isDone);
-    this.#picture.letGo(claim.revision);
-    if (work) this.#picture.noteWork(claim.revision, work);
+    this.#state.release(claim.revision);
+    if (work) this.#state.updateClaim(claim.revision, work);
     return isOurs;
   }
 
-  #forgetSoon(): void {
-    if (++this.#settled >= forgetMessages) void this.#forget();
-    const later = () => void this.#forget();
-    this.#forgetting ??= this.#clock.setTimer(forgetMs, later, { unref: true });
+  #scheduleAdvance(): void {
+    if (++this.#settled >= advanceAfterMessages) void this.#advanceAckFloor();
+    const later = () => void this.#advanceAckFloor();
+    this.#advanceTimer ??= this.#clock.setTimer(advanceDelayMs, later, { unref: true });
   }
 
-  async #forget(): Promise<void> {
-    this.#forgetting?.cancel();
-    this.#forgetting = undefined;
+  async #advanceAckFloor(): Promise<void> {
+    this.#advanceTimer?.cancel();
+    this.#advanceTimer = undefined;
     this.#settled = 0;
-    const from = this.#picture.at;
-    const to = this.#picture.settledUpTo(maxForgotten);
+    const from = this.#state.ackFloor;
+    const to = this.#state.settledUpTo(maxDeletedClaims);
     if (to === from) return;
     try {
       const settled = { from: this.#keys.claims, to: `${this.#keys.claimOn(to)}\0` };
@@ -275,7 +277,7 @@ export class GroupReader implements TopicReader {
         .when(compare.value(this.#keys.at, "=", revisionText(from)))
         .do(op.put(this.#keys.at, revisionText(to)), op.delete(settled))
         .commit();
-      if (result.succeeded) this.#picture.noteAt(to);
+      if (result.succeeded) this.#state.advanceAckFloor(to);
     } catch (error) {
       this.#log.warn("cannot advance the group's position, trying again later", { error });
     }
@@ -283,47 +285,47 @@ export class GroupReader implements TopicReader {
 
   #changed(changes: readonly KeyChange[]): void {
     const { at, claims, members } = this.#keys;
-    this.#noteReached();
+    this.#detectRollback();
     let membersChanged = false;
     for (const { type, entry } of changes) {
       const { key, modRevision } = entry;
       if (key.startsWith(this.#topic.log)) {
-        if (type === "delete") this.#picture.removed(key);
-        else this.#picture.added(key, entry.createRevision, this.#clock.now());
+        if (type === "delete") this.#state.removed(key);
+        else this.#state.added(key, entry.createRevision, this.#clock.now());
       } else if (key.startsWith(members)) membersChanged = true;
       else if (type === "delete") continue;
-      else if (key === at) this.#picture.noteAt(Number(Buffer.from(entry.value)));
+      else if (key === at) this.#state.advanceAckFloor(Number(Buffer.from(entry.value)));
       else if (key.startsWith(claims)) {
         const revision = Number(key.slice(claims.length));
-        this.#noteWork(revision, Buffer.from(entry.value).toString(), modRevision);
+        this.#updateClaim(revision, Buffer.from(entry.value).toString(), modRevision);
       }
     }
-    if (membersChanged) this.#noteMembers();
+    if (membersChanged) this.#updateMembers();
     this.#wakeup.wake();
   }
 
-  #noteMembers(): void {
+  #updateMembers(): void {
     const { prefix, members } = this.#keys;
     const ids: string[] = [];
     for (const key of this.#views[0]?.under(prefix).keys() ?? []) {
       if (key.startsWith(members)) ids.push(key.slice(members.length));
     }
-    this.#picture.noteMembers(ids);
+    this.#state.setMembers(ids);
   }
 
-  #noteWork(revision: number, text: string, modRevision: number): void {
-    const work = decodeWork(text, modRevision);
-    if (work) this.#picture.noteWork(revision, work);
+  #updateClaim(revision: number, text: string, modRevision: number): void {
+    const work = decodeClaimState(text, modRevision);
+    if (work) this.#state.updateClaim(revision, work);
   }
 
   /** Waits for a change, for at most `ms` or until `signal` aborts. */
-  #change(ms: number, signal: AbortSignal): Promise<void> {
+  #waitForChange(ms: number, signal: AbortSignal): Promise<void> {
     return this.#wakeup.waitAtMost(this.#clock, ms, { signal, unref: true });
   }
 }
 
 /** Returns the group's acknowledgement floor. For a new group, initializes it from `start`. */
-async function placeOf(
+async function loadAckFloor(
   client: KeyspaceClient,
   { at }: GroupKeys,
   start: () => Promise<number>,

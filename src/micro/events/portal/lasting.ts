@@ -4,7 +4,7 @@ import { Status, StatusError } from "../../../base/status.ts";
 import { hasReason } from "../../../client/index.ts";
 
 /** Reports whether a retry would fail in the same way. */
-export function isLasting(error: unknown): boolean {
+export function isPermanent(error: unknown): boolean {
   if (!(error instanceof StatusError) || hasReason(error, "closed")) return true;
   const { INVALID_ARGUMENT, PERMISSION_DENIED, UNAUTHENTICATED } = Status;
   return ([INVALID_ARGUMENT, PERMISSION_DENIED, UNAUTHENTICATED] as number[]).includes(error.code);
@@ -13,7 +13,7 @@ export function isLasting(error: unknown): boolean {
 /**
  * Awaits a cleanup step and ignores a closed client, because lease expiry then does the cleanup.
  */
-export async function unlessClosed(work: Promise<void>): Promise<void> {
+export async function ignoreClosed(work: Promise<void>): Promise<void> {
   try {
     await work;
   } catch (error) {

@@ -11,7 +11,7 @@ import type { Clock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
 import { decodeMessage } from "../message-bytes.ts";
 import type { StoredMessage, TakenMessage, TopicReader } from "../topics.ts";
-import { isLasting } from "./lasting.ts";
+import { isPermanent } from "./lasting.ts";
 import { isFor, type TopicKeys, timeOf } from "./topic-keys.ts";
 
 export interface LogDependencies {
@@ -95,7 +95,7 @@ async function* follow(
       }
     } catch (error) {
       if (signal.aborted) return;
-      if (isLasting(error)) throw error;
+      if (isPermanent(error)) throw error;
       if (isCompacted(error)) continue;
       log.warn("cannot read the topic, trying again", { error });
       await delay(clock, backoff.nextDelayMs(), signal);
@@ -107,7 +107,7 @@ async function* follow(
 export class LogReader implements TopicReader {
   readonly #follow: () => AsyncGenerator<StoredMessage, void>;
   readonly #stop = new AbortController();
-  readonly #again: { readonly message: StoredMessage; readonly attempt: number }[] = [];
+  readonly #redeliveries: { readonly message: StoredMessage; readonly attempt: number }[] = [];
   #messages: AsyncGenerator<StoredMessage, void>;
   #next: Promise<IteratorResult<StoredMessage, void>> | undefined;
   #wake: (() => void) | undefined;
@@ -121,7 +121,7 @@ export class LogReader implements TopicReader {
   async take(signal: AbortSignal): Promise<TakenMessage> {
     for (;;) {
       signal.throwIfAborted();
-      const again = this.#again.shift();
+      const again = this.#redeliveries.shift();
       if (again) return this.#taken(again.message, again.attempt + 1);
       const woken = new Promise<undefined>((resolve) => {
         this.#wake = () => resolve(undefined);
@@ -159,7 +159,7 @@ export class LogReader implements TopicReader {
       attempt,
       settle: async () => true,
       giveBack: async () => {
-        this.#again.push({ message, attempt });
+        this.#redeliveries.push({ message, attempt });
         this.#wake?.();
       },
     };

@@ -9,8 +9,8 @@ import { leaseSecondsOf } from "../../../base/options/ttl.ts";
 import { KeptKeys, type KeyspaceClient } from "../../../client/index.ts";
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
 import { waitAtMost } from "../../../io/time/delay.ts";
-import { aboveZero, PartRules, type Surroundings, surroundings } from "../../part-rules.ts";
-import { requiredFirst } from "../../required-first.ts";
+import { aboveZero, type CommonOptions, ComponentRules, commonKinds } from "../../part-rules.ts";
+import { readConstructorArguments } from "../../required-first.ts";
 import { encodeMessage } from "../message-bytes.ts";
 import {
   checkMessage,
@@ -26,8 +26,8 @@ import {
   type TopicReader,
   type Topics,
 } from "../topics.ts";
-import { GroupReader, leaveMs } from "./group-reader.ts";
-import { unlessClosed } from "./lasting.ts";
+import { GroupReader, leaveTimeoutMs } from "./group-reader.ts";
+import { ignoreClosed } from "./lasting.ts";
 import { LogReader, messageOf, readAfter } from "./log-reader.ts";
 import { Retention } from "./retention.ts";
 import { TopicKeys } from "./topic-keys.ts";
@@ -63,14 +63,14 @@ export const topicsKinds = {
   ttlSeconds: Kind.number,
 };
 
-const rules = new PartRules<PortalTopicsOptions & Surroundings>("PortalTopics", {
+const rules = new ComponentRules<PortalTopicsOptions & CommonOptions>("PortalTopics", {
   ...topicsKinds,
-  ...surroundings,
+  ...commonKinds,
 });
 
 export class PortalTopics implements Topics {
   readonly name = "portal";
-  readonly #world: Required<PortalTopicsDependencies>;
+  readonly #dependencies: Required<PortalTopicsDependencies>;
   readonly #retention: Retention;
   readonly #kept: KeptKeys;
 
@@ -81,7 +81,7 @@ export class PortalTopics implements Topics {
   /** @deprecated Use `new PortalTopics(client, options)`. */
   constructor(options: PortalTopicsOptions, dependencies: PortalTopicsDependencies);
   constructor(first: object, second?: object) {
-    const options = requiredFirst<PortalTopicsOptions & PortalTopicsDependencies>(
+    const options = readConstructorArguments<PortalTopicsOptions & PortalTopicsDependencies>(
       "client",
       first,
       second,
@@ -89,9 +89,12 @@ export class PortalTopics implements Topics {
     );
     const { clock = systemClock, log = warningLog(clock) } = options;
     const client = options.client.namespace(options.prefix ?? "/micro/topics/");
-    this.#world = { client, clock, log };
+    this.#dependencies = { client, clock, log };
     const { messagesMax = 10_000, ageMsMax = 24 * 60 * 60 * 1_000 } = options;
-    this.#retention = new Retention({ messagesMax: Math.ceil(messagesMax), ageMsMax }, this.#world);
+    this.#retention = new Retention(
+      { messagesMax: Math.ceil(messagesMax), ageMsMax },
+      this.#dependencies,
+    );
     this.#kept = new KeptKeys(client, { ttlMs: 1_000 * leaseSecondsOf(options, 10), clock, log });
   }
 
@@ -104,10 +107,10 @@ export class PortalTopics implements Topics {
     const value = encodeMessage(checkMessage(topic, message));
     await this.#retention.beforePublishing(topic);
     const keys = new TopicKeys(topic);
-    const key = keys.newMessage(this.#world.clock.wallNow(), options.group);
+    const key = keys.newMessage(this.#dependencies.clock.wallNow(), options.group);
     // Retrying is safe, because readers ignore a second write to the same key.
-    await this.#retention.keep((lease) =>
-      this.#world.client.put(key, value, { lease, repeatable: true }),
+    await this.#retention.withLease((lease) =>
+      this.#dependencies.client.put(key, value, { lease, repeatable: true }),
     );
     return key.slice(keys.log.length);
   }
@@ -115,16 +118,17 @@ export class PortalTopics implements Topics {
   async open(topic: string, { group, from }: ReaderOptions): Promise<TopicReader> {
     checkTopic(topic);
     const keys = new TopicKeys(topic);
-    if (group === undefined) return new LogReader(keys, await this.#start(keys, from), this.#world);
+    if (group === undefined)
+      return new LogReader(keys, await this.#start(keys, from), this.#dependencies);
     checkName("group", group);
-    const world = { ...this.#world, kept: this.#kept };
-    return GroupReader.open(keys, group, () => this.#start(keys, from), world);
+    const groupDependencies = { ...this.#dependencies, kept: this.#kept };
+    return GroupReader.open(keys, group, () => this.#start(keys, from), groupDependencies);
   }
 
   async read(topic: string, { from, limit }: ReadPageOptions): Promise<readonly StoredMessage[]> {
     const keys = new TopicKeys(topic);
     const { kvs } = await readAfter(
-      this.#world.client,
+      this.#dependencies.client,
       keys,
       await this.#start(keys, from),
       Math.max(1, limit),
@@ -135,18 +139,18 @@ export class PortalTopics implements Topics {
   async remove(topic: string, ids: readonly string[]): Promise<void> {
     const keys = new TopicKeys(topic);
     for (const id of ids) {
-      await this.#world.client.delete(keys.message(id), { repeatable: true });
+      await this.#dependencies.client.delete(keys.message(id), { repeatable: true });
     }
   }
 
   async forgetGroup(topic: string, group: string): Promise<void> {
     const { prefix } = new TopicKeys(topic).group(group);
-    await this.#world.client.delete({ prefix }, { repeatable: true });
+    await this.#dependencies.client.delete({ prefix }, { repeatable: true });
   }
 
   async close(): Promise<void> {
     this.#retention.close();
-    await waitAtMost(this.#world.clock, leaveMs, unlessClosed(this.#kept.close()));
+    await waitAtMost(this.#dependencies.clock, leaveTimeoutMs, ignoreClosed(this.#kept.close()));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -155,7 +159,7 @@ export class PortalTopics implements Topics {
 
   /** Returns the revision after which reading starts. */
   async #start(keys: TopicKeys, from: StartAt): Promise<number> {
-    const { client } = this.#world;
+    const { client } = this.#dependencies;
     checkStart(from);
     if (from === "beginning") return 0;
     if (from === "new") return (await client.kv.count(keys.log)).revision;

@@ -27,19 +27,19 @@ export interface RetentionDependencies {
   readonly log?: Logger;
 }
 
-interface Publishing {
+interface TopicState {
   /** Number of messages published since the last trim. */
   count: number;
   /** The key at which the scan for messages without a lease resumes. */
   lookedUpTo: string;
 }
 
-const lookMs = 60_000;
+const trimIntervalMs = 60_000;
 const maxTopics = 10_000;
 /** Maximum number of keys to delete per read. */
 const maxDeleted = 1_000;
 /** etcd allows 128 operations per transaction by default. */
-const maxSteps = 100;
+const maxTxnOps = 100;
 /** Ten years. Messages with a longer retention get no lease. */
 const maxLeaseMs = 10 * 365 * 24 * 60 * 60 * 1_000;
 
@@ -49,7 +49,7 @@ export class Retention {
   readonly #clock: Clock;
   readonly #log: Logger;
   readonly #leases: SharedLeases;
-  readonly #published = new Map<string, Publishing>();
+  readonly #published = new Map<string, TopicState>();
   #timer: Timer | undefined;
 
   constructor(options: RetentionOptions, dependencies: RetentionDependencies) {
@@ -65,15 +65,17 @@ export class Retention {
    * for its own cleanup.
    */
   async beforePublishing(topic: string): Promise<void> {
-    this.#timer ??= inRootContext(() => repeat(this.#clock, lookMs, () => void this.#lookAtAll()));
-    const published = this.#of(topic);
+    this.#timer ??= inRootContext(() =>
+      repeat(this.#clock, trimIntervalMs, () => void this.#trimAll()),
+    );
+    const published = this.#stateOf(topic);
     published.count++;
     const { messagesMax } = this.#options;
     if (published.count >= Math.max(1, Math.floor(messagesMax / 10))) await this.trim(topic);
   }
 
   /** Calls `write` with the lease that enforces the age limit, or with 0 if there is none. */
-  async keep(write: (lease: bigint) => Promise<unknown>): Promise<void> {
+  async withLease(write: (lease: bigint) => Promise<unknown>): Promise<void> {
     const { ageMsMax } = this.#options;
     if (ageMsMax <= maxLeaseMs) await this.#leases.write(Math.max(1, ageMsMax), write);
     else await write(0n);
@@ -81,10 +83,10 @@ export class Retention {
 
   /** Deletes the oldest messages above the count limit. Resolves to the number that remain. */
   async trim(topic: string): Promise<number> {
-    const published = this.#of(topic);
+    const published = this.#stateOf(topic);
     published.count = 0;
     const keys = new TopicKeys(topic);
-    await this.#adopt(keys, published);
+    await this.#attachMissingLeases(keys, published);
     const { messagesMax } = this.#options;
     for (;;) {
       const { count } = await this.#client.kv.count({ prefix: keys.log });
@@ -95,9 +97,9 @@ export class Retention {
       // Use the count from this read, because another process may have just trimmed the topic.
       const kvs = oldest.kvs.slice(0, Math.max(0, oldest.count - messagesMax));
       if (kvs.length === 0) return oldest.count;
-      await this.#tellOfUnread(topic, kvs);
-      for (let i = 0; i < kvs.length; i += maxSteps) {
-        const deletions = kvs.slice(i, i + maxSteps).map(({ key }) => op.delete(key));
+      await this.#logUnread(topic, kvs);
+      for (let i = 0; i < kvs.length; i += maxTxnOps) {
+        const deletions = kvs.slice(i, i + maxTxnOps).map(({ key }) => op.delete(key));
         const txn = this.#client.txn().do(...deletions);
         await txn.commit({ repeatable: true });
       }
@@ -108,9 +110,9 @@ export class Retention {
     this.#timer?.cancel();
   }
 
-  async #tellOfUnread(topic: string, doomed: readonly KeyValue[]): Promise<void> {
+  async #logUnread(topic: string, deleted: readonly KeyValue[]): Promise<void> {
     try {
-      for (const [group, count] of await countUnread(this.#client, new TopicKeys(topic), doomed)) {
+      for (const [group, count] of await countUnread(this.#client, new TopicKeys(topic), deleted)) {
         this.#log.error(
           "deleting events that a group has not handled; raise messagesMax, or call forgetGroup",
           { topic, group, count },
@@ -122,7 +124,7 @@ export class Retention {
     }
   }
 
-  #of(topic: string): Publishing {
+  #stateOf(topic: string): TopicState {
     const known = this.#published.get(topic);
     if (known) return known;
     if (this.#published.size >= maxTopics) {
@@ -140,11 +142,11 @@ export class Retention {
    * Attaches a lease to messages that were published without one. Each call scans one page of the
    * topic.
    */
-  async #adopt({ log }: TopicKeys, published: Publishing): Promise<void> {
+  async #attachMissingLeases({ log }: TopicKeys, published: TopicState): Promise<void> {
     if (this.#options.ageMsMax > maxLeaseMs) return;
     // "0" is the character after "/", so this is the end of the prefix range.
     const rest = { from: published.lookedUpTo || log, to: `${log.slice(0, -1)}0` };
-    const { kvs, more } = await this.#client.getAll(rest, { limit: maxSteps, keysOnly: true });
+    const { kvs, more } = await this.#client.getAll(rest, { limit: maxTxnOps, keysOnly: true });
     const [first] = kvs;
     if (first === undefined) return;
     const end = `${(kvs.at(-1) ?? first).keyText}\0`;
@@ -152,7 +154,7 @@ export class Retention {
     // etcd omits leases from a keys-only read, so check them with a comparison.
     const haveLeases = compare.lease({ from: first.keyText, to: end }, "!=", 0n);
     if ((await this.#client.txn().when(haveLeases).commit()).succeeded) return;
-    await this.keep((lease) => {
+    await this.withLease((lease) => {
       const puts = kvs.map(({ key }) => {
         const put = op.put(key, "", { lease, ignoreValue: true });
         return this.#client
@@ -165,7 +167,7 @@ export class Retention {
     });
   }
 
-  async #lookAtAll(): Promise<void> {
+  async #trimAll(): Promise<void> {
     for (const [topic, published] of [...this.#published]) {
       try {
         const left = await this.trim(topic);

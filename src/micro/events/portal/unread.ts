@@ -1,7 +1,7 @@
 // Determines which consumer groups lose messages when a topic is trimmed.
 
 import type { KeyspaceClient, KeyValue } from "../../../client/index.ts";
-import { decodeWork } from "./group-picture.ts";
+import { decodeClaimState } from "./group-picture.ts";
 import { isFor, type TopicKeys } from "./topic-keys.ts";
 
 /**
@@ -23,7 +23,7 @@ export async function countUnread(
     const { length } = messages.filter(({ keyText, createRevision }) => {
       if (createRevision <= Number(at) || !isFor(keyText, group)) return false;
       const work = known.get(own.claimOn(createRevision));
-      return work === undefined || !decodeWork(work, 0)?.isDone;
+      return work === undefined || !decodeClaimState(work, 0)?.isDone;
     });
     if (length > 0) counts.set(group, length);
   }

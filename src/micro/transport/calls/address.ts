@@ -20,7 +20,7 @@ export function endpointOf(address: string): Endpoint {
 }
 
 /** Parses an address into the form that sockets use. */
-export function placeOf(address: string): NetworkAddress {
+export function networkAddressOf(address: string): NetworkAddress {
   const { host, port, path } = endpointOf(address);
   return path === undefined ? { host, port } : { path };
 }
@@ -34,16 +34,16 @@ export function tlsFor(
   tls: TransportTls | undefined,
 ): ConnectionOptions | undefined {
   if (tls === undefined) return undefined;
-  const { host = "" } = placeOf(address);
+  const { host = "" } = networkAddressOf(address);
   return { ...(isHostName(host) && { servername: host }), ...tls };
 }
 
 /** Returns the network layer's options for listening on `address`. */
-export function listenPlaceOf(
+export function networkListenOptionsOf(
   address: string,
   { tls, exclusive }: ListenOptions,
 ): NetworkListenOptions {
-  return { ...placeOf(address), tls: tlsForListener(tls), exclusive };
+  return { ...networkAddressOf(address), tls: tlsForListener(tls), exclusive };
 }
 
 /** If `ca` is set, requires clients to present a certificate signed by it. */
@@ -53,22 +53,22 @@ function tlsForListener(tls: TransportTls | undefined): TlsOptions | undefined {
 }
 
 /**
- * Returns the address to advertise for a listener bound to `bound`. `wanted` is an optional "host"
+ * Returns the address to advertise for a listener bound to `bound`. `advertise` is an optional "host"
  * or "host:port" override.
  */
-export function advertised(bound: string, wanted: string | undefined): string {
+export function advertised(bound: string, advertise: string | undefined): string {
   const place = parseAddress(bound);
-  if (typeof place === "string") return wanted ?? bound;
-  if (wanted === undefined) {
-    return isWildcardHost(place.host) ? formatAddress(hostForOthers(), place.port) : bound;
+  if (typeof place === "string") return advertise ?? bound;
+  if (advertise === undefined) {
+    return isWildcardHost(place.host) ? formatAddress(externalHost(), place.port) : bound;
   }
-  const { scheme, rest } = splitScheme(wanted);
-  if (typeof parseAddress(rest) !== "string") return wanted;
+  const { scheme, rest } = splitScheme(advertise);
+  if (typeof parseAddress(rest) !== "string") return advertise;
   return `${scheme && `${scheme}://`}${formatAddress(hostOf(rest), place.port)}`;
 }
 
 /** Returns this machine's first external IPv4 address, or else the loopback address. */
-function hostForOthers(): string {
+function externalHost(): string {
   const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
   const found = all.find(({ internal, family }) => !internal && family === "IPv4");
   return found?.address ?? "127.0.0.1";

@@ -21,7 +21,7 @@ export function wasNotExecuted(error: unknown): boolean {
  * Clears the `notExecuted` flag. The step that failed may not have run, but the call as a whole may
  * have had an effect.
  */
-export function asBegun<Failure>(error: Failure): Failure | StatusError {
+export function asPossiblyExecuted<Failure>(error: Failure): Failure | StatusError {
   if (!(error instanceof StatusError && error.notExecuted)) return error;
   return new StatusError(error.code, error.message, { cause: error });
 }
@@ -51,7 +51,7 @@ export function unknownEndpoint(service: string, endpoint: string): CallFailure 
 }
 
 /** Returns the failure for a unary call to a streaming endpoint, or the reverse. */
-export function otherKind(service: string, endpoint: string, isStream: boolean): CallFailure {
+export function wrongKind(service: string, endpoint: string, isStream: boolean): CallFailure {
   const what = isStream
     ? "is a streaming endpoint: open it as a stream"
     : "is a unary endpoint: call it with one message";

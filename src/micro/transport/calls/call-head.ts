@@ -5,14 +5,14 @@ import { typeName } from "../../../base/encoding/to-bytes.ts";
 import { Status, StatusError } from "../../../base/status.ts";
 import type { CallHead, Headers } from "../transport.ts";
 
-export const connectTimeoutMsDefault = 5_000;
-export const messageBytesMaxDefault = 4 * 1024 * 1024;
+export const defaultConnectTimeoutMs = 5_000;
+export const defaultMaxMessageBytes = 4 * 1024 * 1024;
 /** Maximum total size of header names and values. */
 export const maxHeadersBytes = 8 * 1024;
 
-const pathForm = /^[\w.~$-]+$/;
-const nameForm = /^[0-9a-z_.-]+$/;
-const valueForm = /^[\x20-\x7e]*$/;
+const pathPattern = /^[\w.~$-]+$/;
+const namePattern = /^[0-9a-z_.-]+$/;
+const valuePattern = /^[\x20-\x7e]*$/;
 
 /** Header names that the transports use themselves. */
 const reservedNames: ReadonlySet<string> = new Set([
@@ -38,15 +38,16 @@ export function isReserved(name: string): boolean {
 /** Throws a StatusError with INVALID_ARGUMENT if the head cannot be sent. */
 export function checkHead(head: CallHead): void {
   const { service, endpoint, contentType, headers } = head;
-  if (!pathForm.test(service)) throw invalid("service", service, "letters, digits and _.~$-");
-  if (!pathForm.test(endpoint)) throw invalid("endpoint", endpoint, "letters, digits and _.~$-");
-  if (!valueForm.test(contentType)) throw invalid("content type", contentType, "printable ASCII");
+  if (!pathPattern.test(service)) throw invalid("service", service, "letters, digits and _.~$-");
+  if (!pathPattern.test(endpoint)) throw invalid("endpoint", endpoint, "letters, digits and _.~$-");
+  if (!valuePattern.test(contentType))
+    throw invalid("content type", contentType, "printable ASCII");
   checkHeaders(headers);
 }
 
 /** Reports whether every transport can carry this header. */
-export function canTravel(name: string, value: string): boolean {
-  return nameForm.test(name) && !isReserved(name) && valueForm.test(value);
+export function isPortableHeader(name: string, value: string): boolean {
+  return namePattern.test(name) && !isReserved(name) && valuePattern.test(value);
 }
 
 /** Throws a StatusError with INVALID_ARGUMENT if the headers cannot be sent. */
@@ -54,10 +55,11 @@ export function checkHeaders(headers: Headers): void {
   let bytes = 0;
   for (const name in headers) {
     const value = headers[name] as string;
-    if (!nameForm.test(name)) throw invalid("header", name, "lower-case letters, digits and _.-");
+    if (!namePattern.test(name))
+      throw invalid("header", name, "lower-case letters, digits and _.-");
     if (isReserved(name))
       throw invalid("header", name, "names that are not reserved by a transport");
-    if (typeof value !== "string" || !valueForm.test(value)) {
+    if (typeof value !== "string" || !valuePattern.test(value)) {
       throw invalid(`value of header "${name}"`, value, "strings of printable ASCII");
     }
     bytes += name.length + value.length;
@@ -80,13 +82,13 @@ function invalid(what: string, value: unknown, allowed: string): StatusError {
  * Returns the headers' entries. Also accepts a Map or a fetch Headers object, which JavaScript
  * callers pass.
  */
-export function headerEntries(given: Headers): Iterable<[string, string]> {
+export function headerEntries(headers: Headers): Iterable<[string, string]> {
   // A falsy value means no headers, as in `headers: token && { token }`.
-  if (!given) return [];
-  if (typeof given !== "object" || given instanceof Promise) {
-    const text = `Cannot use ${typeName(given)} as headers: pass an object with string values`;
+  if (!headers) return [];
+  if (typeof headers !== "object" || headers instanceof Promise) {
+    const text = `Cannot use ${typeName(headers)} as headers: pass an object with string values`;
     throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
   }
-  if (!(Symbol.iterator in given)) return Object.entries(given);
-  return given as unknown as Iterable<[string, string]>;
+  if (!(Symbol.iterator in headers)) return Object.entries(headers);
+  return headers as unknown as Iterable<[string, string]>;
 }

@@ -9,27 +9,27 @@ import type { CallHead, Reply } from "../transport.ts";
 import { cancelledError, deadlineError } from "./call-error.ts";
 import { StreamSocket } from "./stream-socket.ts";
 
-export interface CallTime {
+export interface CallTimers {
   readonly clock: Clock;
   readonly deadlines: DeadlineWheel;
 }
 
 export abstract class OutgoingCall {
   readonly head: CallHead;
-  isOver = false;
+  hasEnded = false;
   /**
    * Set by the session that carries the call. Called when the client cancels it or it times out.
    */
-  onGivenUp: ((error: StatusError) => void) | undefined = undefined;
+  onAborted: ((error: StatusError) => void) | undefined = undefined;
   /** Called once when the call ends, for any reason. */
-  onOver: (() => void) | undefined = undefined;
-  readonly #time: CallTime;
+  onEnded: (() => void) | undefined = undefined;
+  readonly #time: CallTimers;
   readonly #deadlineMs: number;
   #deadline: DeadlineEntry | undefined;
   #signal: AbortSignal | undefined;
   #onAbort: (() => void) | undefined;
 
-  constructor(head: CallHead, time: CallTime) {
+  constructor(head: CallHead, time: CallTimers) {
     this.head = head;
     this.#time = time;
     this.#deadlineMs = time.clock.now() + head.timeoutMs;
@@ -41,11 +41,11 @@ export abstract class OutgoingCall {
     if (this.head.timeoutMs <= 0) return this.fail(deadlineError());
     if (signal !== undefined) {
       this.#signal = signal;
-      this.#onAbort = () => this.giveUp(cancelledError(signal.reason));
+      this.#onAbort = () => this.abort(cancelledError(signal.reason));
       signal.addEventListener("abort", this.#onAbort, { once: true });
     }
     if (this.#deadlineMs === Number.POSITIVE_INFINITY) return;
-    this.#deadline = this.#time.deadlines.add(this.#deadlineMs, () => this.giveUp(deadlineError()));
+    this.#deadline = this.#time.deadlines.add(this.#deadlineMs, () => this.abort(deadlineError()));
   }
 
   /** The time until the deadline. */
@@ -56,11 +56,11 @@ export abstract class OutgoingCall {
   }
 
   /** Fails the call locally and notifies the session. */
-  giveUp(error: StatusError): void {
-    if (this.isOver) return;
-    const { onGivenUp } = this;
+  abort(error: StatusError): void {
+    if (this.hasEnded) return;
+    const { onAborted } = this;
     this.fail(error);
-    onGivenUp?.(error);
+    onAborted?.(error);
   }
 
   /** Fails the call, unless it has already ended. */
@@ -72,12 +72,12 @@ export abstract class OutgoingCall {
 
   /** Marks the call as ended. Returns false if it had already ended. */
   protected end(): boolean {
-    if (this.isOver) return false;
-    this.isOver = true;
-    this.onGivenUp = undefined;
+    if (this.hasEnded) return false;
+    this.hasEnded = true;
+    this.onAborted = undefined;
     if (this.#deadline !== undefined) this.#time.deadlines.remove(this.#deadline);
     if (this.#onAbort !== undefined) this.#signal?.removeEventListener("abort", this.#onAbort);
-    this.onOver?.();
+    this.onEnded?.();
     return true;
   }
 }
@@ -90,7 +90,7 @@ export class UnaryCall extends OutgoingCall {
   constructor(
     head: CallHead,
     body: Uint8Array,
-    time: CallTime,
+    time: CallTimers,
     resolve: (reply: Reply) => void,
     reject: (error: StatusError) => void,
   ) {
@@ -111,8 +111,8 @@ export class UnaryCall extends OutgoingCall {
 
 export class StreamCall extends OutgoingCall {
   readonly socket: StreamSocket = new StreamSocket(
-    () => this.giveUp(cancelledError()),
-    () => this.giveUp(cancelledError()),
+    () => this.abort(cancelledError()),
+    () => this.abort(cancelledError()),
   );
 
   /** Ends the call after the server has finished successfully. */

@@ -17,8 +17,8 @@ import type {
   Socket,
 } from "../transport.ts";
 import { notExecutedError } from "./call-error.ts";
-import { checkHead, connectTimeoutMsDefault, messageBytesMaxDefault } from "./call-head.ts";
-import { type CallTime, type OutgoingCall, StreamCall, UnaryCall } from "./outgoing-call.ts";
+import { checkHead, defaultConnectTimeoutMs, defaultMaxMessageBytes } from "./call-head.ts";
+import { type CallTimers, type OutgoingCall, StreamCall, UnaryCall } from "./outgoing-call.ts";
 
 /** An established connection. */
 export interface Session {
@@ -53,7 +53,7 @@ export class SharedConnection implements Connection {
   readonly #address: string;
   readonly #options: DialOptions;
   readonly #dependencies: SharedConnectionDependencies;
-  readonly #time: CallTime;
+  readonly #time: CallTimers;
   /** All open sessions, including those that are draining. */
   readonly #sessions = new Set<Session>();
   readonly #waiting = new Set<OutgoingCall>();
@@ -102,7 +102,7 @@ export class SharedConnection implements Connection {
       return call.fail(notExecutedError(`the connection to ${this.#address} is closed`));
     }
     call.watch(signal);
-    if (call.isOver) return;
+    if (call.hasEnded) return;
     if (this.#current?.isUsable) this.#current.begin(call);
     else this.#wait(call);
   }
@@ -113,12 +113,12 @@ export class SharedConnection implements Connection {
       return call.fail(notExecutedError(text));
     }
     this.#waiting.add(call);
-    call.onGivenUp = () => this.#waiting.delete(call);
+    call.onAborted = () => this.#waiting.delete(call);
     if (this.#attempt === undefined) void inRootContext(() => this.#connect());
   }
 
   async #connect(): Promise<void> {
-    const { connectTimeoutMs = connectTimeoutMsDefault } = this.#options;
+    const { connectTimeoutMs = defaultConnectTimeoutMs } = this.#options;
     const attempt = new AbortController();
     this.#attempt = attempt;
     const timer = this.#time.clock.setTimer(connectTimeoutMs, () =>
@@ -139,13 +139,13 @@ export class SharedConnection implements Connection {
     this.#waiting.clear();
     for (const call of waiting) {
       if (failure !== undefined) call.fail(failure);
-      else if (!call.isOver) session?.begin(call);
+      else if (!call.hasEnded) session?.begin(call);
     }
   }
 
   async #open(signal: AbortSignal): Promise<Session> {
     const { connect, start, clock } = this.#dependencies;
-    const { messageBytesMax = messageBytesMaxDefault } = this.#options;
+    const { messageBytesMax = defaultMaxMessageBytes } = this.#options;
     const connection = await connect(signal);
     const giveUp = (): void => connection.destroy(signal.reason as Error);
     if (signal.aborted) giveUp();

@@ -18,7 +18,7 @@ export interface StreamCarrier {
 }
 
 /** A sender yields to the event loop after this many consecutive sends. */
-const maxSendsInRow = 256;
+const maxConsecutiveSends = 256;
 
 interface Waiter {
   resolve(): void;
@@ -28,14 +28,14 @@ interface Waiter {
 export class StreamSocket implements Socket {
   readonly messages: MessageQueue<Uint8Array>;
   readonly #onCancel: () => void;
-  readonly #early: Uint8Array[] = [];
+  readonly #buffered: Uint8Array[] = [];
   readonly #waiters: Waiter[] = [];
   #carrier: StreamCarrier | undefined;
-  #sendsInRow = 0;
+  #consecutiveSends = 0;
   #isPaused = false;
   #hasEnded = false;
   /** The error for further sends, set when the call ends. */
-  #over: StatusError | undefined;
+  #endError: StatusError | undefined;
 
   /** `onAbandoned` is called when the reader leaves its loop early. */
   constructor(onCancel: () => void, onAbandoned: () => void) {
@@ -55,21 +55,21 @@ export class StreamSocket implements Socket {
     this.#carrier = carrier;
     if (this.#isPaused) carrier.pause();
     let isWritable = true;
-    for (const body of this.#early.splice(0)) isWritable = carrier.write(body);
+    for (const body of this.#buffered.splice(0)) isWritable = carrier.write(body);
     if (this.#hasEnded) carrier.end();
     if (isWritable) this.onDrain();
   }
 
   send(body: Uint8Array): Promise<void> {
-    if (this.#over !== undefined) return rejected(this.#over);
+    if (this.#endError !== undefined) return rejected(this.#endError);
     if (this.#hasEnded) {
       const text = "Cannot send: end() was already called on this side of the stream";
       return rejected(new StatusError(Status.FAILED_PRECONDITION, text));
     }
-    if (this.#carrier === undefined) this.#early.push(body);
+    if (this.#carrier === undefined) this.#buffered.push(body);
     else if (this.#carrier.write(body)) {
-      if (++this.#sendsInRow < maxSendsInRow) return Promise.resolve();
-      this.#sendsInRow = 0;
+      if (++this.#consecutiveSends < maxConsecutiveSends) return Promise.resolve();
+      this.#consecutiveSends = 0;
       return new Promise((resolve) => setImmediate(resolve));
     }
     return markHandled(
@@ -80,13 +80,13 @@ export class StreamSocket implements Socket {
   }
 
   end(): void {
-    if (this.#hasEnded || this.#over !== undefined) return;
+    if (this.#hasEnded || this.#endError !== undefined) return;
     this.#hasEnded = true;
     this.#carrier?.end();
   }
 
   cancel(): void {
-    if (this.#over === undefined) this.#onCancel();
+    if (this.#endError === undefined) this.#onCancel();
   }
 
   /** Called by the carrier when a message arrives. */
@@ -106,10 +106,10 @@ export class StreamSocket implements Socket {
 
   /** Ends the call. The reader receives `error`, if any, after the buffered messages. */
   finish(error?: StatusError): void {
-    if (this.#over !== undefined) return;
-    this.#over = error ?? new StatusError(Status.CANCELLED, "the call has ended");
-    this.#early.length = 0;
-    for (const waiter of this.#waiters.splice(0)) waiter.reject(this.#over);
+    if (this.#endError !== undefined) return;
+    this.#endError = error ?? new StatusError(Status.CANCELLED, "the call has ended");
+    this.#buffered.length = 0;
+    for (const waiter of this.#waiters.splice(0)) waiter.reject(this.#endError);
     this.messages.finish(error);
   }
 

@@ -46,10 +46,10 @@ export class CallFrames implements FrameLinkOwner {
 
   #isEnding = false;
 
-  constructor(connection: Connection, owner: CallFramesOwner, parts: FrameLinkDependencies) {
+  constructor(connection: Connection, owner: CallFramesOwner, dependencies: FrameLinkDependencies) {
     this.#owner = owner;
-    this.#host = parts.host;
-    this.link = new FrameLink(connection, this, parts);
+    this.#host = dependencies.host;
+    this.link = new FrameLink(connection, this, dependencies);
     this.sentMs = this.link.receivedMs;
   }
 

@@ -28,9 +28,9 @@ import {
  * for a response.
  */
 const silenceMs = 15_000;
-const lookEveryMs = 5_000;
+const checkIntervalMs = 5_000;
 
-interface CarriedCall {
+interface ActiveCall {
   readonly call: OutgoingCall;
   /** The call's ordinal number on this connection, starting at 1. */
   readonly count: number;
@@ -41,13 +41,13 @@ export class FramedSession implements Session, CallFramesOwner {
   readonly whenClosed: Promise<void>;
   readonly #frames: CallFrames;
   readonly #maxMessageBytes: number;
-  readonly #calls = new Map<number, CarriedCall>();
-  readonly #watch: Timer;
+  readonly #calls = new Map<number, ActiveCall>();
+  readonly #checkTimer: Timer;
   readonly #host: OutputHost;
   readonly #idle = new Wakeup();
   #lastId = 0;
   #count = 0;
-  #isLeaving = false;
+  #isDraining = false;
   #pingedMs = 0;
   #onClosed!: () => void;
 
@@ -65,11 +65,11 @@ export class FramedSession implements Session, CallFramesOwner {
     this.whenClosed = new Promise((resolve) => {
       this.#onClosed = resolve;
     });
-    this.#watch = repeat(host.clock, lookEveryMs, () => this.#look());
+    this.#checkTimer = repeat(host.clock, checkIntervalMs, () => this.#checkLiveness());
   }
 
   get isUsable(): boolean {
-    return !this.#isLeaving && !this.#frames.link.isClosed;
+    return !this.#isDraining && !this.#frames.link.isClosed;
   }
 
   begin(call: OutgoingCall): void {
@@ -89,17 +89,17 @@ export class FramedSession implements Session, CallFramesOwner {
       this.#frames.send(FrameKind.open, id, head);
       call.socket.attach(stream);
     }
-    call.onGivenUp = () => {
+    call.onAborted = () => {
       this.#frames.send(FrameKind.cancel, id);
       this.#remove(id);
     };
   }
 
   async close(graceMs: number): Promise<void> {
-    this.#isLeaving = true;
+    this.#isDraining = true;
     if (this.#calls.size > 0 && graceMs > 0) await this.#idle.waitAtMost(this.#host.clock, graceMs);
     const closed = new StatusError(Status.CANCELLED, "the connection was closed");
-    for (const { call } of [...this.#calls.values()]) call.giveUp(closed);
+    for (const { call } of [...this.#calls.values()]) call.abort(closed);
     this.#frames.end();
     const timer = this.#host.clock.setTimer(1_000, () => this.#frames.link.destroy(), {
       unref: true,
@@ -110,10 +110,10 @@ export class FramedSession implements Session, CallFramesOwner {
 
   onFrame(kind: number, id: number, payload: Buffer): void {
     if (kind === FrameKind.leaving) return this.#onLeaving(payload);
-    const carried = this.#calls.get(id);
+    const active = this.#calls.get(id);
     // The call was cancelled before the server learned of it.
-    if (carried === undefined) return;
-    const { call, stream } = carried;
+    if (active === undefined) return;
+    const { call, stream } = active;
     try {
       if (kind === FrameKind.reply && call instanceof UnaryCall) {
         const reply = decodeReply(payload);
@@ -135,12 +135,12 @@ export class FramedSession implements Session, CallFramesOwner {
         call.finish();
       }
     } catch (error) {
-      call.giveUp(error as StatusError);
+      call.abort(error as StatusError);
     }
   }
 
   onTooLong(_kind: number, id: number): void {
-    this.#calls.get(id)?.call.giveUp(tooLongError(this.#maxMessageBytes));
+    this.#calls.get(id)?.call.abort(tooLongError(this.#maxMessageBytes));
   }
 
   onDrain(): void {
@@ -149,7 +149,7 @@ export class FramedSession implements Session, CallFramesOwner {
 
   onClose(error: Error | undefined): void {
     const reason = error?.message ?? "the server closed it";
-    this.#watch.cancel();
+    this.#checkTimer.cancel();
     this.#failAfter(this.#frames.callsWritten, `the connection was lost: ${reason}`);
     const lost = new StatusError(
       Status.UNAVAILABLE,
@@ -164,17 +164,17 @@ export class FramedSession implements Session, CallFramesOwner {
 
   #onLeaving(payload: Buffer): void {
     if (payload.length !== 8) return;
-    this.#isLeaving = true;
+    this.#isDraining = true;
     this.#failAfter(payload.readDoubleBE(0), "the server is no longer accepting calls");
     if (this.#calls.size === 0) this.#frames.end();
   }
 
   /** Fails all calls after the first `count` as not executed. */
   #failAfter(count: number, reason: string): void {
-    for (const [id, carried] of [...this.#calls]) {
-      if (carried.count <= count) continue;
+    for (const [id, active] of [...this.#calls]) {
+      if (active.count <= count) continue;
       this.#remove(id);
-      carried.call.fail(notExecutedError(reason));
+      active.call.fail(notExecutedError(reason));
     }
   }
 
@@ -182,7 +182,7 @@ export class FramedSession implements Session, CallFramesOwner {
     this.#calls.delete(id);
     if (this.#calls.size > 0) return;
     this.#idle.wake();
-    if (this.#isLeaving) this.#frames.end();
+    if (this.#isDraining) this.#frames.end();
   }
 
   #nextId(): number {
@@ -192,7 +192,7 @@ export class FramedSession implements Session, CallFramesOwner {
   }
 
   /** Pings a silent server, and closes the connection if it does not respond. */
-  #look(): void {
+  #checkLiveness(): void {
     const frames = this.#frames;
     const nowMs = this.#host.clock.now();
     // With equal times, the last frame may have been sent after the last one was received.

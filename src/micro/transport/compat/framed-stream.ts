@@ -38,12 +38,12 @@ export class FramedStream implements StreamCarrier {
   }
 
   write(body: Uint8Array): boolean {
-    if (this.#queue.length > 0 || !this.#hasRoom) {
+    if (this.#queue.length > 0 || !this.#canSend) {
       this.#queue.push(body);
       return false;
     }
     this.#send(body);
-    return this.#hasRoom;
+    return this.#canSend;
   }
 
   /**
@@ -66,7 +66,7 @@ export class FramedStream implements StreamCarrier {
 
   resume(): void {
     this.#isPaused = false;
-    this.#giveBack();
+    this.#returnCredit();
   }
 
   /**
@@ -82,7 +82,7 @@ export class FramedStream implements StreamCarrier {
     }
     this.#owedBytes += body.length + messageCostBytes;
     this.#socket.onMessage(body);
-    this.#giveBack();
+    this.#returnCredit();
   }
 
   onWindow(payload: Buffer): void {
@@ -93,18 +93,18 @@ export class FramedStream implements StreamCarrier {
 
   /** Sends queued messages after the link drains or the peer grants credit. */
   onDrain(): void {
-    if (!this.#hasRoom) return;
+    if (!this.#canSend) return;
     let sent = 0;
-    while (sent < this.#queue.length && this.#hasRoom) this.#send(this.#queue[sent++] as Buffer);
+    while (sent < this.#queue.length && this.#canSend) this.#send(this.#queue[sent++] as Buffer);
     if (sent > 0) this.#queue = this.#queue.slice(sent);
     if (this.#queue.length > 0) return;
     const onSent = this.#onSent;
     this.#onSent = undefined;
     if (onSent !== undefined) onSent();
-    else if (this.#hasRoom) this.#socket.onDrain();
+    else if (this.#canSend) this.#socket.onDrain();
   }
 
-  get #hasRoom(): boolean {
+  get #canSend(): boolean {
     return this.#creditBytes > 0 && !this.#frames.isBusy;
   }
 
@@ -113,7 +113,7 @@ export class FramedStream implements StreamCarrier {
     this.#frames.send(FrameKind.message, this.#id, body);
   }
 
-  #giveBack(): void {
+  #returnCredit(): void {
     if (this.#isPaused || this.#owedBytes < windowBytes / 4) return;
     const payload = Buffer.allocUnsafe(4);
     writeUint32(payload, 0, this.#owedBytes);

@@ -7,7 +7,7 @@
 import type { Connection } from "../../../io/net/network.ts";
 import { FrameKind, protocolName } from "./frames.ts";
 
-export type Spoken = "http/2" | "portal-micro/1";
+export type Protocol = "http/2" | "portal-micro/1";
 
 const hello = (offer: number) =>
   Buffer.from([FrameKind.hello, 0, 0, offer, 0, 0, 0, protocolName.length, ...protocolName]);
@@ -20,8 +20,8 @@ const preface = Buffer.from("PRI ");
  * then receives everything the client has sent. Returns a function that stops waiting and selects
  * portal-micro/1. The same happens if the connection closes.
  */
-export function greet(connection: Connection, onAgreed: (spoken: Spoken) => void): () => void {
-  const beginning = new Beginning(connection, preface.length, (seen) => {
+export function greet(connection: Connection, onAgreed: (spoken: Protocol) => void): () => void {
+  const beginning = new Negotiation(connection, preface.length, (seen) => {
     onAgreed(beginsWith(seen, preface) ? "http/2" : "portal-micro/1");
     return seen;
   });
@@ -33,12 +33,12 @@ export function greet(connection: Connection, onAgreed: (spoken: Spoken) => void
  * Runs the client side of the negotiation and resolves to the result of `onAgreed`, which must
  * install the connection's handler synchronously.
  */
-export function hearGreeting<Session>(
+export function readGreeting<Session>(
   connection: Connection,
-  onAgreed: (spoken: Spoken) => Session | Promise<Session>,
+  onAgreed: (spoken: Protocol) => Session | Promise<Session>,
 ): Promise<Session> {
   return new Promise((resolve, reject) => {
-    new Beginning(connection, withOffer.length, (seen, error) => {
+    new Negotiation(connection, withOffer.length, (seen, error) => {
       if (beginsWith(seen, withOffer)) resolve(onAgreed("http/2"));
       else if (beginsWith(seen, withoutOffer)) resolve(onAgreed("portal-micro/1"));
       else {
@@ -55,7 +55,7 @@ export function hearGreeting<Session>(
 type Decide = (seen: Buffer, error: Error | undefined) => Buffer;
 
 /** Handles a connection until `bytes` bytes have arrived or it closes. */
-class Beginning {
+class Negotiation {
   readonly #connection: Connection;
   readonly #decide: Decide;
   #seen: Buffer = Buffer.alloc(0);

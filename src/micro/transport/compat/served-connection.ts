@@ -11,9 +11,9 @@ import {
   cancelledError,
   deadlineError,
   failureOf,
-  otherKind,
   tooLongError,
   unknownEndpoint,
+  wrongKind,
 } from "../calls/call-error.ts";
 import { maxRunning, type RunningCall, type RunningCalls } from "../calls/running-calls.ts";
 import { serveStream, serveUnary } from "../calls/serve-call.ts";
@@ -52,43 +52,43 @@ interface ServedCall {
 }
 
 export class ServedConnection implements CallFramesOwner {
-  readonly #parts: ServedDependencies;
+  readonly #dependencies: ServedDependencies;
   readonly #frames: CallFrames;
   readonly #peer: string;
   readonly #heads = new HeadReader();
   /** The calls that have not been answered yet. */
   readonly #calls = new Map<number, ServedCall>();
-  #taken = 0;
+  #acceptedCalls = 0;
   #handlers = 0;
   #requestBytes = 0;
   #isPaused = false;
-  #isLeaving = false;
+  #isDraining = false;
   #hasEnded = false;
-  #isCut = false;
+  #isAborted = false;
 
-  constructor(connection: Connection, parts: ServedDependencies) {
-    this.#parts = parts;
+  constructor(connection: Connection, dependencies: ServedDependencies) {
+    this.#dependencies = dependencies;
     this.#peer = connection.remoteAddress;
-    const maxPayloadBytes = parts.messageBytesMax + maxHeadBytes;
-    this.#frames = new CallFrames(connection, this, { ...parts, maxPayloadBytes });
+    const maxPayloadBytes = dependencies.messageBytesMax + maxHeadBytes;
+    this.#frames = new CallFrames(connection, this, { ...dependencies, maxPayloadBytes });
   }
 
   /** Stops accepting calls, and closes once the in-flight calls are answered. */
-  leave(): void {
-    if (this.#isLeaving) return;
-    this.#isLeaving = true;
+  drain(): void {
+    if (this.#isDraining) return;
+    this.#isDraining = true;
     const taken = Buffer.allocUnsafe(8);
-    taken.writeDoubleBE(this.#taken);
+    taken.writeDoubleBE(this.#acceptedCalls);
     this.#frames.send(FrameKind.leaving, 0, taken);
-    this.#settle();
+    this.#updateFlow();
   }
 
   /** Fails the in-flight calls and closes. */
-  cut(): void {
-    this.leave();
+  abort(): void {
+    this.drain();
     const closing = new StatusError(Status.UNAVAILABLE, "the server was closed during the call");
     for (const id of [...this.#calls.keys()]) this.#abandon(id, closing);
-    this.#isCut = true;
+    this.#isAborted = true;
     this.#end();
   }
 
@@ -96,9 +96,9 @@ export class ServedConnection implements CallFramesOwner {
    * Closes a stalled connection. While reading is paused, pings the client to show that the server
    * is alive.
    */
-  look(): void {
+  checkLiveness(): void {
     const frames = this.#frames;
-    const silentMs = this.#parts.host.clock.now() - frames.link.receivedMs;
+    const silentMs = this.#dependencies.host.clock.now() - frames.link.receivedMs;
     if (
       frames.stalledMs > stallTimeoutMs ||
       (frames.link.isMidFrame && silentMs > frameTimeoutMs)
@@ -111,7 +111,7 @@ export class ServedConnection implements CallFramesOwner {
     switch (kind) {
       case FrameKind.call:
       case FrameKind.open:
-        if (!this.#isLeaving) this.#take(kind, id, payload);
+        if (!this.#isDraining) this.#accept(kind, id, payload);
         break;
       case FrameKind.message:
         this.#onMessage(id, payload);
@@ -134,9 +134,9 @@ export class ServedConnection implements CallFramesOwner {
   }
 
   onTooLong(kind: number, id: number): void {
-    const error = tooLongError(this.#parts.messageBytesMax);
-    if (kind === FrameKind.call && !this.#isLeaving) {
-      this.#taken++;
+    const error = tooLongError(this.#dependencies.messageBytesMax);
+    if (kind === FrameKind.call && !this.#isDraining) {
+      this.#acceptedCalls++;
       this.#sendFailure(id, error);
     } else if (kind === FrameKind.message) this.#abandon(id, error);
     else if (kind !== FrameKind.call) {
@@ -146,26 +146,26 @@ export class ServedConnection implements CallFramesOwner {
 
   onDrain(): void {
     for (const { stream } of this.#calls.values()) stream?.onDrain();
-    this.#settle();
+    this.#updateFlow();
   }
 
   onClose(): void {
     const lost = new StatusError(Status.CANCELLED, "the connection to the caller was lost");
     for (const id of [...this.#calls.keys()]) this.#drop(id, lost);
-    this.#parts.onClose(this);
+    this.#dependencies.onClose(this);
   }
 
-  #take(kind: number, id: number, payload: Buffer): void {
-    this.#taken++;
+  #accept(kind: number, id: number, payload: Buffer): void {
+    this.#acceptedCalls++;
     const isStream = kind === FrameKind.open;
     try {
       const { head, body } = this.#heads.read(payload);
-      const { handler, messageBytesMax } = this.#parts;
+      const { handler, messageBytesMax } = this.#dependencies;
       const wanted = handler.kindOf(head.service, head.endpoint);
       if (wanted === undefined) {
         this.#sendFailure(id, unknownEndpoint(head.service, head.endpoint));
       } else if ((wanted === "stream") !== isStream) {
-        this.#sendFailure(id, otherKind(head.service, head.endpoint, !isStream));
+        this.#sendFailure(id, wrongKind(head.service, head.endpoint, !isStream));
       } else if (this.#calls.has(id) || this.#handlers >= maxRunning || handler.isFull) {
         const text = encodeFailure(Status.UNAVAILABLE, "too many calls are in flight");
         this.#frames.send(FrameKind.refusal, id, text);
@@ -183,27 +183,27 @@ export class ServedConnection implements CallFramesOwner {
     const served: ServedCall = { running, socket: undefined, stream: undefined };
     this.#calls.set(id, served);
     this.#requestBytes += body.length;
-    const isWanted = (): boolean => this.#calls.get(id) === served;
-    void serveUnary(this.#parts.handler, head, body, running, {
+    const isActive = (): boolean => this.#calls.get(id) === served;
+    void serveUnary(this.#dependencies.handler, head, body, running, {
       reply: (reply) => {
-        if (!isWanted()) return;
+        if (!isActive()) return;
         if (this.#frames.pendingBytes > maxHeldBytes) throw tooMuchUnread();
         this.#frames.send(FrameKind.reply, id, encodeReplyHead(reply.headers), reply.body);
       },
       fail: (failure) => {
-        if (isWanted()) this.#sendFailure(id, failure);
+        if (isActive()) this.#sendFailure(id, failure);
       },
     }).then(() => {
-      if (isWanted()) this.#calls.delete(id);
+      if (isActive()) this.#calls.delete(id);
       this.#requestBytes -= body.length;
       this.#handlers--;
-      this.#settle();
+      this.#updateFlow();
     });
-    this.#settle();
+    this.#updateFlow();
   }
 
   #open(id: number, head: CallHead): void {
-    const { handler, messageBytesMax } = this.#parts;
+    const { handler, messageBytesMax } = this.#dependencies;
     const running = this.#begin(id, head);
     // A handler that stops reading may still reply.
     const socket = new StreamSocket(
@@ -214,26 +214,26 @@ export class ServedConnection implements CallFramesOwner {
     const served = { running, socket, stream };
     this.#calls.set(id, served);
     socket.attach(stream);
-    const isWanted = (): boolean => this.#calls.get(id) === served;
+    const isActive = (): boolean => this.#calls.get(id) === served;
     void serveStream(handler, head, socket, running, (failure) => {
       // Send the status after any queued messages.
       stream.finish(() => {
-        if (!isWanted()) return;
+        if (!isActive()) return;
         if (failure === undefined) this.#frames.send(FrameKind.end, id);
         else this.#sendFailure(id, failure);
         this.#calls.delete(id);
         socket.finish();
-        this.#settle();
+        this.#updateFlow();
       });
     }).then(() => {
       this.#handlers--;
-      this.#settle();
+      this.#updateFlow();
     });
   }
 
   #begin(id: number, head: CallHead): RunningCall {
     this.#handlers++;
-    return this.#parts.running.begin(this.#peer, head.timeoutMs, () =>
+    return this.#dependencies.running.begin(this.#peer, head.timeoutMs, () =>
       this.#abandon(id, deadlineError()),
     );
   }
@@ -264,11 +264,11 @@ export class ServedConnection implements CallFramesOwner {
     this.#calls.delete(id);
     served.running.abort(reason);
     served.socket?.finish(reason);
-    this.#settle();
+    this.#updateFlow();
   }
 
   /** Pauses or resumes reading, and closes a draining connection once it has no calls. */
-  #settle(): void {
+  #updateFlow(): void {
     const frames = this.#frames;
     if (frames.pendingBytes > maxUnreadBytes) frames.link.output.flush();
     const isFull = this.#requestBytes > maxRequestBytes || frames.pendingBytes > maxUnreadBytes;
@@ -279,7 +279,7 @@ export class ServedConnection implements CallFramesOwner {
       this.#isPaused = false;
       frames.link.resume();
     }
-    if (this.#isLeaving && this.#calls.size === 0) this.#end();
+    if (this.#isDraining && this.#calls.size === 0) this.#end();
   }
 
   /**
@@ -292,7 +292,7 @@ export class ServedConnection implements CallFramesOwner {
     this.#isPaused = false;
     this.#frames.link.resume();
     this.#frames.end();
-    linger(this.#frames.link, this.#parts.host.clock, () => !this.#isCut);
+    linger(this.#frames.link, this.#dependencies.host.clock, () => !this.#isAborted);
   }
 }
 

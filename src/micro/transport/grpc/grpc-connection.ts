@@ -15,7 +15,7 @@ import type {
   MethodInfo,
 } from "../../../rpc/grpc/types.ts";
 import { notExecutedError } from "../calls/call-error.ts";
-import { checkHead, connectTimeoutMsDefault, messageBytesMaxDefault } from "../calls/call-head.ts";
+import { checkHead, defaultConnectTimeoutMs, defaultMaxMessageBytes } from "../calls/call-head.ts";
 import { StreamSocket } from "../calls/stream-socket.ts";
 import type {
   CallHead,
@@ -138,8 +138,8 @@ function createChannel(address: string, options: DialOptions): Channel | StatusE
     return new Channel(address, {
       ...onlyGrpcProxy(),
       tls: options.tls,
-      connectTimeoutMs: options.connectTimeoutMs ?? connectTimeoutMsDefault,
-      maxReceiveMessageBytes: options.messageBytesMax ?? messageBytesMaxDefault,
+      connectTimeoutMs: options.connectTimeoutMs ?? defaultConnectTimeoutMs,
+      maxReceiveMessageBytes: options.messageBytesMax ?? defaultMaxMessageBytes,
       keepalive,
       backoff,
     });

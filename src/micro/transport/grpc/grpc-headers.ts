@@ -6,12 +6,12 @@ import { isReserved } from "../calls/call-head.ts";
 import type { Headers } from "../transport.ts";
 
 const contentTypeName = "micro-content-type";
-export const usualContentType = "application/protobuf";
+export const defaultContentType = "application/protobuf";
 
 /** Returns the metadata to send, or undefined if there is none, which is the fast path. */
 export function metadataOf(headers: Headers, contentType: string): Metadata | undefined {
   let metadata: Metadata | undefined;
-  if (contentType !== usualContentType) {
+  if (contentType !== defaultContentType) {
     metadata = new Metadata();
     metadata.append(contentTypeName, contentType);
   }
@@ -26,7 +26,7 @@ export function metadataOf(headers: Headers, contentType: string): Metadata | un
 
 export function headersOf(metadata: Metadata): { headers: Headers; contentType: string } {
   const headers: Record<string, string> = {};
-  let contentType = usualContentType;
+  let contentType = defaultContentType;
   for (const [name, value] of metadata) {
     if (name === contentTypeName) contentType = String(value);
     else if (name !== "__proto__" && !isReserved(name)) {

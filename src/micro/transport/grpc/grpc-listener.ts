@@ -20,14 +20,14 @@ import {
   type Http2Stream,
   type StreamReceiver,
 } from "../../../rpc/http2/types.ts";
-import { listenPlaceOf } from "../calls/address.ts";
+import { networkListenOptionsOf } from "../calls/address.ts";
 import { cancelledError, unknownEndpoint } from "../calls/call-error.ts";
-import { messageBytesMaxDefault } from "../calls/call-head.ts";
+import { defaultMaxMessageBytes } from "../calls/call-head.ts";
 import { maxRunning, type RunningCall, RunningCalls } from "../calls/running-calls.ts";
 import { serveStream, serveUnary } from "../calls/serve-call.ts";
 import { StreamSocket } from "../calls/stream-socket.ts";
 import type { CallHandler, CallHead, ListenOptions, TransportListener } from "../transport.ts";
-import { headersOf, metadataOf, usualContentType } from "./grpc-headers.ts";
+import { defaultContentType, headersOf, metadataOf } from "./grpc-headers.ts";
 
 export class GrpcListener implements TransportListener {
   address = "";
@@ -43,7 +43,7 @@ export class GrpcListener implements TransportListener {
     this.#clock = clock;
     this.#running = new RunningCalls(clock);
     this.#server = new GrpcServer(
-      { maxReceiveMessageBytes: options.messageBytesMax ?? messageBytesMaxDefault },
+      { maxReceiveMessageBytes: options.messageBytesMax ?? defaultMaxMessageBytes },
       { clock },
     );
   }
@@ -51,7 +51,7 @@ export class GrpcListener implements TransportListener {
   async open(address: string, options: ListenOptions): Promise<void> {
     const server = this.#server;
     this.#listener = await listen({
-      ...listenPlaceOf(address, options),
+      ...networkListenOptionsOf(address, options),
       onGrpcStream: (stream, headers, endStream) => this.#onStream(stream, headers, endStream),
       sessionEvents: server.sessionEvents,
       onSession: (session) => {
@@ -102,7 +102,7 @@ export class GrpcListener implements TransportListener {
     void serveUnary(this.#handler, head, body, running, {
       reply: (reply) => {
         if (call.cancelled) return;
-        const metadata = metadataOf(reply.headers, usualContentType);
+        const metadata = metadataOf(reply.headers, defaultContentType);
         if (metadata !== undefined) call.sendHeaders(metadata);
         call.reply(reply.body, 0, reply.body.length);
       },

@@ -83,12 +83,12 @@ export function readRequest(
     return refusal(415, Status.INVALID_ARGUMENT, text);
   }
   const parameters = full.indexOf(";");
-  const given = (parameters === -1 ? full : full.slice(0, parameters)).trim().toLowerCase();
-  const isStream = streamType.test(given);
+  const mediaType = (parameters === -1 ? full : full.slice(0, parameters)).trim().toLowerCase();
+  const isStream = streamType.test(mediaType);
   const head = {
     service,
     endpoint,
-    contentType: isStream ? given.replace(streamType, "$1$2") : given,
+    contentType: isStream ? mediaType.replace(streamType, "$1$2") : mediaType,
     headers: applicationHeaders(list),
     timeoutMs: timeout === undefined ? Number.POSITIVE_INFINITY : Number(timeout),
   };

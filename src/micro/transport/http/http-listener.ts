@@ -22,9 +22,9 @@ import {
   type Http2Stream,
   type StreamReceiver,
 } from "../../../rpc/http2/types.ts";
-import { listenPlaceOf } from "../calls/address.ts";
-import { cancelledError, deadlineError, otherKind, unknownEndpoint } from "../calls/call-error.ts";
-import { messageBytesMaxDefault } from "../calls/call-head.ts";
+import { networkListenOptionsOf } from "../calls/address.ts";
+import { cancelledError, deadlineError, unknownEndpoint, wrongKind } from "../calls/call-error.ts";
+import { defaultMaxMessageBytes } from "../calls/call-head.ts";
 import { RunningCalls } from "../calls/running-calls.ts";
 import { serveStream, serveUnary } from "../calls/serve-call.ts";
 import { StreamSocket } from "../calls/stream-socket.ts";
@@ -40,14 +40,14 @@ import { type HttpCall, type HttpRefusal, readRequest, streamContentType } from 
 import { http2Options, messageLimits } from "./http-limits.ts";
 import { createMessageReader, encodeEnd, encodeMessage, readFailure } from "./http-messages.ts";
 import { HttpStreamCall } from "./http-stream-call.ts";
-import { HttpUnaryCall, isFull, type Serving, sendFailure } from "./http-unary-call.ts";
-import { RepeatedHeaders } from "./repeated-headers.ts";
+import { HttpUnaryCall, isFull, type ListenerState, sendFailure } from "./http-unary-call.ts";
+import { HeaderCache } from "./repeated-headers.ts";
 
 const jsonType = { "content-type": "application/json" };
 
 export class HttpListener implements TransportListener {
   address = "";
-  readonly serving: Serving;
+  readonly serving: ListenerState;
   #listener: Listener | undefined;
   /**
    * Caches the last parsed request. A session returns the same list object for identical header
@@ -59,20 +59,20 @@ export class HttpListener implements TransportListener {
     this.serving = {
       handler,
       running: new RunningCalls(clock),
-      limits: messageLimits(options.messageBytesMax ?? messageBytesMaxDefault),
-      replyHeaders: new RepeatedHeaders(),
+      limits: messageLimits(options.messageBytesMax ?? defaultMaxMessageBytes),
+      replyHeaders: new HeaderCache(),
     };
   }
 
   open(address: string, options: ListenOptions): Promise<void> {
-    return this.#open(listenPlaceOf(address, options), systemNetwork);
+    return this.#open(networkListenOptionsOf(address, options), systemNetwork);
   }
 
   /** Serves the connections that another listener accepts and passes on. */
   openBehind(
-    openDoor: (passOn: (connection: Connection) => void) => Promise<NetworkListener>,
+    startAcceptor: (passOn: (connection: Connection) => void) => Promise<NetworkListener>,
   ): Promise<void> {
-    return this.#open({}, { ...systemNetwork, listen: (_place, passOn) => openDoor(passOn) });
+    return this.#open({}, { ...systemNetwork, listen: (_place, passOn) => startAcceptor(passOn) });
   }
 
   async close(graceMs = 0): Promise<void> {
@@ -137,7 +137,7 @@ export class HttpListener implements TransportListener {
     if ("httpStatus" in call) {
       const headers = call.httpStatus === 405 ? { ...jsonType, allow: "POST" } : jsonType;
       reply.send(call.httpStatus, headers, failureBody(call));
-    } else if (call.isStream) await this.#serveWhole(call.head, request, reply);
+    } else if (call.isStream) await this.#serveBufferedStream(call.head, request, reply);
     else await this.#serveUnary(call.head, request, reply);
   }
 
@@ -147,7 +147,7 @@ export class HttpListener implements TransportListener {
     const kind = this.serving.handler.kindOf(service, endpoint);
     if (kind === undefined) return { httpStatus: 404, ...unknownEndpoint(service, endpoint) };
     if ((kind === "stream") === call.isStream) return call;
-    return { httpStatus: 415, ...otherKind(service, endpoint, kind === "stream") };
+    return { httpStatus: 415, ...wrongKind(service, endpoint, kind === "stream") };
   }
 
   async #serveUnary(head: CallHead, request: HttpRequest, reply: HttpReply): Promise<void> {
@@ -172,7 +172,11 @@ export class HttpListener implements TransportListener {
   }
 
   /** Serves a streaming call whose whole request has already arrived, as it does over HTTP/1.1. */
-  async #serveWhole(head: CallHead, request: HttpRequest, reply: HttpReply): Promise<void> {
+  async #serveBufferedStream(
+    head: CallHead,
+    request: HttpRequest,
+    reply: HttpReply,
+  ): Promise<void> {
     let isOver = false;
     const end = (failure: CallFailure | undefined): void => {
       if (isOver) return;

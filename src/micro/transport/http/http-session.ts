@@ -22,8 +22,8 @@ import { errorOfReply } from "./http-errors.ts";
 import { applicationHeaders, requestHeaders } from "./http-head.ts";
 import { http2Options, type MessageLimits, messageLimits } from "./http-limits.ts";
 import { HttpMessages } from "./http-messages.ts";
-import { LongRequests, longRequestBytes } from "./long-requests.ts";
-import { RepeatedHeaders } from "./repeated-headers.ts";
+import { LargeRequestQueue, largeRequestBytes } from "./long-requests.ts";
+import { HeaderCache } from "./repeated-headers.ts";
 
 const keepalive = { timeMs: 15_000, timeoutMs: 15_000, permitWithoutStream: false };
 
@@ -33,8 +33,8 @@ export class HttpSession implements Session {
   isClosing = false;
   readonly #session: ClientHttp2Session;
   readonly #target: { readonly authority: string; readonly secure: boolean };
-  readonly #requestHeaders = new RepeatedHeaders();
-  readonly #longRequests = new LongRequests((call) => this.#send(call));
+  readonly #requestHeaders = new HeaderCache();
+  readonly #longRequests = new LargeRequestQueue((call) => this.#send(call));
 
   /**
    * Takes over the connection immediately, and resolves when the server's SETTINGS frame arrives.
@@ -66,7 +66,7 @@ export class HttpSession implements Session {
   }
 
   begin(call: OutgoingCall): void {
-    const isLong = call instanceof UnaryCall && call.body.length > longRequestBytes;
+    const isLong = call instanceof UnaryCall && call.body.length > largeRequestBytes;
     if (isLong) this.#longRequests.add(call);
     else this.#send(call);
   }
@@ -78,7 +78,7 @@ export class HttpSession implements Session {
     const exchange = isStream ? new StreamExchange(this, call) : new Exchange(this, call);
     const stream = this.#session.request(headers, false, exchange);
     exchange.begin(stream);
-    call.onGivenUp = () => {
+    call.onAborted = () => {
       exchange.release();
       stream.reset(ErrorCode.CANCEL);
     };
@@ -97,7 +97,7 @@ class Exchange implements StreamReceiver {
   protected stream: Http2Stream | undefined;
   protected status = 0;
   readonly #call: OutgoingCall;
-  #pieces: RequestBody | undefined;
+  #chunks: RequestBody | undefined;
   /** The body of a response that arrived in a single chunk. */
   #whole: Buffer | undefined;
   #headers: HeaderList = [];
@@ -112,7 +112,7 @@ class Exchange implements StreamReceiver {
   }
 
   release(): void {
-    this.#pieces?.release();
+    this.#chunks?.release();
   }
 
   onHeaders(headers: HeaderList, endStream: boolean): void {
@@ -124,17 +124,17 @@ class Exchange implements StreamReceiver {
   }
 
   onData(source: Buffer, start: number, end: number, endStream: boolean): void {
-    if (this.#call.isOver) return;
+    if (this.#call.hasEnded) return;
     const { messageBytesMax, budget } = this.session.limits;
-    if (endStream && this.#pieces === undefined && end - start <= messageBytesMax) {
+    if (endStream && this.#chunks === undefined && end - start <= messageBytesMax) {
       this.#whole = source.subarray(start, end);
     } else {
-      this.#pieces ??= new RequestBody(messageBytesMax, budget);
-      const refusal = this.#pieces.add(source, start, end);
-      if (refusal === 413) return this.#call.giveUp(tooLongError(messageBytesMax));
+      this.#chunks ??= new RequestBody(messageBytesMax, budget);
+      const refusal = this.#chunks.add(source, start, end);
+      if (refusal === 413) return this.#call.abort(tooLongError(messageBytesMax));
       if (refusal !== undefined) {
         const text = "too many large replies are in flight: make fewer concurrent calls";
-        return this.#call.giveUp(new StatusError(Status.RESOURCE_EXHAUSTED, text));
+        return this.#call.abort(new StatusError(Status.RESOURCE_EXHAUSTED, text));
       }
     }
     this.stream?.consume(end - start);
@@ -154,7 +154,7 @@ class Exchange implements StreamReceiver {
 
   protected onEnd(): void {
     const call = this.#call;
-    const body = this.#whole ?? this.#pieces?.bytes ?? Buffer.alloc(0);
+    const body = this.#whole ?? this.#chunks?.bytes ?? Buffer.alloc(0);
     if (this.status !== 200) call.fail(errorOfReply(this.status, body));
     else if (call instanceof UnaryCall) {
       call.reply({ headers: applicationHeaders(this.#headers), body });
@@ -203,7 +203,7 @@ class StreamExchange extends Exchange {
         this.leave();
       },
       onInputEnd: () => call.fail(new StatusError(Status.INTERNAL, early)),
-      onFailure: (error) => call.giveUp(error),
+      onFailure: (error) => call.abort(error),
     });
     call.socket.attach(this.#messages);
   }

@@ -9,14 +9,14 @@ import { serveUnary } from "../calls/serve-call.ts";
 import type { CallFailure, CallHandler, CallHead, Reply } from "../transport.ts";
 import { failureBody, httpStatusOf } from "./http-errors.ts";
 import type { MessageLimits } from "./http-limits.ts";
-import type { RepeatedHeaders } from "./repeated-headers.ts";
+import type { HeaderCache } from "./repeated-headers.ts";
 
 /** The state shared by all calls of one listener. */
-export interface Serving {
+export interface ListenerState {
   readonly handler: CallHandler;
   readonly running: RunningCalls;
   readonly limits: MessageLimits;
-  readonly replyHeaders: RepeatedHeaders;
+  readonly replyHeaders: HeaderCache;
 }
 
 const noBytes = Buffer.alloc(0);
@@ -24,11 +24,11 @@ const noBytes = Buffer.alloc(0);
 export class HttpUnaryCall implements StreamReceiver {
   readonly #stream: Http2Stream;
   readonly #head: CallHead;
-  readonly #serving: Serving;
-  #pieces: RequestBody | undefined;
+  readonly #serving: ListenerState;
+  #chunks: RequestBody | undefined;
   #running: RunningCall | undefined;
 
-  constructor(stream: Http2Stream, head: CallHead, serving: Serving) {
+  constructor(stream: Http2Stream, head: CallHead, serving: ListenerState) {
     this.#stream = stream;
     this.#head = head;
     this.#serving = serving;
@@ -39,14 +39,14 @@ export class HttpUnaryCall implements StreamReceiver {
     stream.consume(end - start);
     if (stream.writeEnded) return;
     const { messageBytesMax, budget } = this.#serving.limits;
-    if (endStream && this.#pieces === undefined && end - start <= messageBytesMax) {
+    if (endStream && this.#chunks === undefined && end - start <= messageBytesMax) {
       return this.#begin(source.subarray(start, end));
     }
-    this.#pieces ??= new RequestBody(messageBytesMax, budget);
-    const refusal = this.#pieces.add(source, start, end);
+    this.#chunks ??= new RequestBody(messageBytesMax, budget);
+    const refusal = this.#chunks.add(source, start, end);
     if (refusal === 413) sendFailure(stream, refusal, tooLongError(messageBytesMax));
     else if (refusal !== undefined) this.#refuse();
-    else if (endStream) this.#begin(this.#pieces.bytes);
+    else if (endStream) this.#begin(this.#chunks.bytes);
   }
 
   onTrailers(): void {
@@ -54,14 +54,14 @@ export class HttpUnaryCall implements StreamReceiver {
   }
 
   onReset(): void {
-    if (this.#running === undefined) this.#pieces?.release();
+    if (this.#running === undefined) this.#chunks?.release();
     else this.#running.abort(cancelledError());
   }
 
   onWritable(): void {}
 
   reply({ headers, body }: Reply): void {
-    this.#pieces?.release();
+    this.#chunks?.release();
     if (this.#stream.writeEnded) return;
     const { endpoint, contentType } = this.#head;
     const list = [":status", "200", "content-type", contentType];
@@ -71,7 +71,7 @@ export class HttpUnaryCall implements StreamReceiver {
   }
 
   fail(failure: CallFailure): void {
-    this.#pieces?.release();
+    this.#chunks?.release();
     sendFailure(this.#stream, httpStatusOf(failure.code), failure);
   }
 
@@ -86,12 +86,12 @@ export class HttpUnaryCall implements StreamReceiver {
 
   /** Refuses the stream, which tells the client that the call was not executed. */
   #refuse(): void {
-    this.#pieces?.release();
+    this.#chunks?.release();
     this.#stream.reset(ErrorCode.REFUSED_STREAM);
   }
 }
 
-export function isFull({ running, handler }: Serving): boolean {
+export function isFull({ running, handler }: ListenerState): boolean {
   return running.count >= maxRunning || handler.isFull === true;
 }
 

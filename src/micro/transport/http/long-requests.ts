@@ -4,14 +4,14 @@
 
 import type { UnaryCall } from "../calls/outgoing-call.ts";
 
-export const longRequestBytes = 16 * 1024;
+export const largeRequestBytes = 16 * 1024;
 /** Maximum total size of unanswered large requests. The last one admitted may exceed it. */
-const maxUnderWayBytes = 64 * 1024 * 1024;
+const maxInFlightBytes = 64 * 1024 * 1024;
 
-export class LongRequests {
+export class LargeRequestQueue {
   readonly #send: (call: UnaryCall) => void;
   readonly #waiting = new Set<UnaryCall>();
-  #underWayBytes = 0;
+  #inFlightBytes = 0;
 
   constructor(send: (call: UnaryCall) => void) {
     this.#send = send;
@@ -19,9 +19,9 @@ export class LongRequests {
 
   add(call: UnaryCall): void {
     this.#waiting.add(call);
-    call.onOver = () => {
+    call.onEnded = () => {
       if (this.#waiting.delete(call)) return;
-      this.#underWayBytes -= call.body.length;
+      this.#inFlightBytes -= call.body.length;
       // Defer sending, because the session may be in the middle of closing its streams.
       if (this.#waiting.size > 0) queueMicrotask(() => this.#sendNext());
     };
@@ -30,9 +30,9 @@ export class LongRequests {
 
   #sendNext(): void {
     for (const call of this.#waiting) {
-      if (this.#underWayBytes >= maxUnderWayBytes) return;
+      if (this.#inFlightBytes >= maxInFlightBytes) return;
       this.#waiting.delete(call);
-      this.#underWayBytes += call.body.length;
+      this.#inFlightBytes += call.body.length;
       this.#send(call);
     }
   }

@@ -8,7 +8,7 @@ import type { HeaderList, PreparedHeaders } from "../../../rpc/http2/types.ts";
 /** Maximum number of cached endpoints. The cache is cleared when it is full. */
 const maxEndpoints = 1_000;
 
-export class RepeatedHeaders {
+export class HeaderCache {
   readonly #last = new Map<string, { readonly list: HeaderList; prepared?: PreparedHeaders }>();
 
   /** Returns the headers to send for `list`. The caller must not modify `list` afterwards. */
