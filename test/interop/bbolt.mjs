@@ -45,7 +45,7 @@ class RecordHash {
 try {
   for (let seed = 1; seed <= filesEach; seed++) await weWrite(seed);
   for (let seed = 1; seed <= filesEach; seed++) await theyWrite(seed);
-  await checks.check("they read a large file of ours", writeLarge);
+  await checks.check("bbolt reads a large file that Portal wrote", writeLarge);
   await onEtcd();
 } finally {
   rmSync(root, { recursive: true, force: true });
@@ -59,12 +59,12 @@ checks.finish();
 async function weWrite(seed) {
   const path = join(root, `ours-${seed}.db`);
   let written;
-  await checks.check(`they read what we wrote, ${seed}`, async () => {
+  await checks.check(`bbolt reads a file that Portal wrote, seed ${seed}`, async () => {
     written = await writeRandom(path, new Random(seed));
     same(run(judge, "dump", path), written);
     same(await dump(path), written);
   });
-  await checks.check(`they change what we wrote, and we read that, ${seed}`, async () => {
+  await checks.check(`Portal reads its file after bbolt modified it, seed ${seed}`, async () => {
     const changed = run(judge, "churn", `${seed}`, path);
     same(await dump(path), changed);
     rmSync(path);
@@ -72,7 +72,7 @@ async function weWrite(seed) {
 }
 
 async function theyWrite(seed) {
-  await checks.check(`we read what they wrote, ${seed}`, async () => {
+  await checks.check(`Portal reads a file that bbolt wrote, seed ${seed}`, async () => {
     const path = join(root, `theirs-${seed}.db`);
     const written = run(judge, "write", `${seed}`, path);
     same(await dump(path), written);
@@ -106,19 +106,22 @@ async function onEtcd() {
     await putLoad(client, { keys: 20_000 });
     putUsers(etcdctl, etcd.endpoint);
     ctl(etcdctl, etcd.endpoint, "snapshot", "save", saved);
-    await checks.check("we read etcd's snapshot", async () => {
+    await checks.check("Portal reads etcd's snapshot", async () => {
       same(await dump(saved), run(judge, "dump", saved));
     });
-    await checks.check("etcdutl says the same of etcd's snapshot and our copy", async () => {
-      await copyFile(saved, copy);
-      same(await dump(copy), run(judge, "dump", copy));
-      const [ours, theirs] = [copy, saved].map((path) => statusOf(path));
-      if (ours.hash !== theirs.hash || ours.revision !== theirs.revision) {
-        throw new Error(`${JSON.stringify(ours)} instead of ${JSON.stringify(theirs)}`);
-      }
-      equal(run(etcdutl, "hashkv", copy), run(etcdutl, "hashkv", saved));
-    });
-    await checks.check("etcd starts on our copy, and has the same data", () =>
+    await checks.check(
+      "etcdutl reports the same hash and revision for etcd's snapshot and Portal's copy",
+      async () => {
+        await copyFile(saved, copy);
+        same(await dump(copy), run(judge, "dump", copy));
+        const [ours, theirs] = [copy, saved].map((path) => statusOf(path));
+        if (ours.hash !== theirs.hash || ours.revision !== theirs.revision) {
+          throw new Error(`${JSON.stringify(ours)} instead of ${JSON.stringify(theirs)}`);
+        }
+        equal(run(etcdutl, "hashkv", copy), run(etcdutl, "hashkv", saved));
+      },
+    );
+    await checks.check("etcd starts from Portal's copy with the same data", () =>
       startOnCopy(copy, ctl(etcdctl, etcd.endpoint, "endpoint", "hashkv", "-w", "fields")),
     );
   } finally {

@@ -78,7 +78,7 @@ export function binary(name) {
     const all = Object.entries({ ...modules, ...benchModules });
     buildModule(...all.find(([, binaries]) => name in binaries));
   } else if (!existsSync(path)) {
-    fail(`PORTAL_INTEROP_BIN has no ${name}`);
+    fail(`the directory in PORTAL_INTEROP_BIN does not contain ${name}`);
   }
   return path;
 }

@@ -186,7 +186,7 @@ async function untilInLine(endpoint, name, wanted) {
     if (stdout.includes(`"Count" : ${wanted}\n`)) return;
     await sleep(50);
   }
-  throw new Error(`there are not ${wanted} in line for ${name}`);
+  throw new Error(`timed out waiting for ${wanted} clients to queue for ${name}`);
 }
 
 async function locks(server, endpoint) {
@@ -225,25 +225,28 @@ async function locks(server, endpoint) {
 }
 
 async function elections(server, endpoint) {
-  await suite.test(`${server}: an election among etcdctl and us, watched by both`, async () => {
-    const tools = [binary("etcdctl"), portalPath];
-    const watching = tools.map((path) => start(path, ["elect", "e", "--listen"], endpoint));
-    const first = start(portalPath, ["elect", "e", "one"], endpoint);
-    await first.says(/^e\/[0-9a-f]+\none\n$/);
-    for (const watcher of watching) await watcher.says(/\none\n$/);
-    const second = start(binary("etcdctl"), ["elect", "e", "two"], endpoint);
-    await untilInLine(endpoint, "e", 2);
-    assert.equal(second.output(), "");
-    first.child.kill("SIGINT");
-    assert.equal(await first.ended, 0);
-    await second.says(/^e\/[0-9a-f]+\ntwo\n$/);
-    for (const watcher of watching) {
-      await watcher.says(/^e\/[0-9a-f]+\none\ne\/[0-9a-f]+\ntwo\n$/);
-      watcher.child.kill("SIGINT");
-    }
-    second.child.kill("SIGINT");
-    await Promise.all([second.ended, ...watching.map(({ ended }) => ended)]);
-  });
+  await suite.test(
+    `${server}: etcdctl and Portal's CLI campaign in and observe one election`,
+    async () => {
+      const tools = [binary("etcdctl"), portalPath];
+      const watching = tools.map((path) => start(path, ["elect", "e", "--listen"], endpoint));
+      const first = start(portalPath, ["elect", "e", "one"], endpoint);
+      await first.says(/^e\/[0-9a-f]+\none\n$/);
+      for (const watcher of watching) await watcher.says(/\none\n$/);
+      const second = start(binary("etcdctl"), ["elect", "e", "two"], endpoint);
+      await untilInLine(endpoint, "e", 2);
+      assert.equal(second.output(), "");
+      first.child.kill("SIGINT");
+      assert.equal(await first.ended, 0);
+      await second.says(/^e\/[0-9a-f]+\ntwo\n$/);
+      for (const watcher of watching) {
+        await watcher.says(/^e\/[0-9a-f]+\none\ne\/[0-9a-f]+\ntwo\n$/);
+        watcher.child.kill("SIGINT");
+      }
+      second.child.kill("SIGINT");
+      await Promise.all([second.ended, ...watching.map(({ ended }) => ended)]);
+    },
+  );
 }
 
 /** Starts a long-running command. Returns a handle to its output so far and its exit code. */

@@ -206,7 +206,7 @@ async function sideBySide(endpoint) {
     ["watch", "a", "b", "--prefix"],
     ["txn", "a"],
   ]) {
-    await suite.test(`exit code of etcdctl at ${endpoint}: ${JSON.stringify(args)}`, () => {
+    await suite.test(`same exit code as etcdctl at ${endpoint}: ${JSON.stringify(args)}`, () => {
       const { ours, theirs } = both(args);
       assert.equal(ours.status, theirs.status, `${ours.stderr}\n--\n${theirs.stderr}`);
     });
@@ -339,7 +339,7 @@ async function ownHabits(server, endpoint) {
       output += chunk;
     });
     const askForProgress = (answer) =>
-      until(`it prints ${answer}`, () => {
+      until(`the command prints ${answer}`, () => {
         if (answer.test(output)) return true;
         child.stdin.write("progress\n");
         return sleep(200, false);
@@ -365,7 +365,7 @@ async function ownHabits(server, endpoint) {
     child.stdout.on("data", (chunk) => {
       output += chunk;
     });
-    await until("it has renewed twice", () => output.split("keepalived").length > 2);
+    await until("the lease has been renewed twice", () => output.split("keepalived").length > 2);
     portal(["lease", "revoke", id]);
     const code = await new Promise((resolve) => child.on("close", resolve));
     assert.match(
@@ -437,7 +437,7 @@ async function completion() {
         timeout: 20_000,
       });
       rmSync(folder, { recursive: true });
-      assert.ok(stdout.includes(wanted), `Tab after "${line}" did not bring "${wanted}"`);
+      assert.ok(stdout.includes(wanted), `Tab after "${line}" did not offer "${wanted}"`);
     };
     await suite.test("zsh completes commands, flags and values", () => {
       completes("portal lease gr", "portal lease grant");

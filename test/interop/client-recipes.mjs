@@ -127,7 +127,7 @@ async function locks(test, open, server) {
 
 function untilInLine(client, name, wanted) {
   const count = async () => (await client.getAll(prefix(`${name}/`))).count;
-  return until(`${wanted} are in line for ${name}`, async () => (await count()) === wanted);
+  return until(`${wanted} clients are queued for ${name}`, async () => (await count()) === wanted);
 }
 
 async function elections(test, open) {

@@ -336,7 +336,7 @@ async function withRestarts() {
     const seen = new Set();
     let lastRevision = 0;
     for await (const event of watcher) {
-      assert.ok(event.revision > lastRevision, "an event came twice or out of order");
+      assert.ok(event.revision > lastRevision, "an event was delivered twice or out of order");
       lastRevision = event.revision;
       seen.add(event.kv.keyText);
       if (event.kv.keyText === "k/059") break;
@@ -350,20 +350,23 @@ async function withRestarts() {
     await lease.revoke();
   });
 
-  await suite.test("etcd: the next endpoint is tried when one is dead", async () => {
+  await suite.test("etcd: fails over to the next endpoint when one is down", async () => {
     const client = open({ endpoints: ["127.0.0.1:1", etcd.endpoint] });
     await client.put("failover", "1");
     assert.equal((await client.get("failover"))?.text, "1");
   });
 
-  await suite.test("etcd: nobody there is UNAVAILABLE, and surely not executed", async () => {
-    const client = open({ endpoints: ["127.0.0.1:1"], retry: { attempts: 2 } });
-    await assert.rejects(client.put("a", "1"), (error) => {
-      return hasReason(error, "unavailable") && error.notExecuted;
-    });
-  });
+  await suite.test(
+    "etcd: an unreachable server yields UNAVAILABLE, marked as not executed",
+    async () => {
+      const client = open({ endpoints: ["127.0.0.1:1"], retry: { attempts: 2 } });
+      await assert.rejects(client.put("a", "1"), (error) => {
+        return hasReason(error, "unavailable") && error.notExecuted;
+      });
+    },
+  );
 
-  await suite.test("etcd: users, and a token that goes stale", async () => {
+  await suite.test("etcd: authenticates, and recovers from a stale token", async () => {
     const { execFileSync } = await import("node:child_process");
     const ctl = (...args) =>
       execFileSync(binary("etcdctl"), [`--endpoints=${etcd.endpoint}`, ...args]);

@@ -23,7 +23,9 @@ const cluster = await startCluster({
 });
 try {
   for (const leader of [cluster.members[0], cluster.members[2]]) {
-    await checks.check(`under an ${leader.kind} leader`, () => compareUnder(leader));
+    await checks.check(`corruption checks pass with ${leader.kind} as leader`, () =>
+      compareUnder(leader),
+    );
   }
 } finally {
   await cluster.stop();
@@ -58,7 +60,7 @@ function lastLines({ output }) {
 
 async function until(isTrue) {
   for (let waitedMs = 0; !isTrue(); waitedMs += 100) {
-    if (waitedMs > 10_000) throw new Error(`not within 10 s: ${isTrue}`);
+    if (waitedMs > 10_000) throw new Error(`condition not met within 10 s: ${isTrue}`);
     await new Promise((resolve) => setTimeout(resolve, 100));
   }
 }

@@ -88,7 +88,7 @@ async function randomCommands(client, random) {
 }
 
 async function check(what, client, endpoint) {
-  await checks.check(`every row comes back: ${what}`, async () => {
+  await checks.check(`every row survives a round trip: ${what}`, async () => {
     const name = join(root, what.replaceAll(/\W/g, "-"));
     const [saved, written] = [`${name}.db`, `${name}.written.db`];
     ctl(etcdctl, endpoint, "snapshot", "save", saved);
@@ -129,5 +129,7 @@ function same(actual, wanted) {
   const wrong = [...names].filter((name) => actual[name] !== wanted[name]);
   if (wrong.length === 0) return;
   const [first] = wrong;
-  throw new Error(`${wrong.length} differ; ${first}: ${actual[first]}, wanted ${wanted[first]}`);
+  throw new Error(
+    `${wrong.length} rows differ; ${first} is ${actual[first]}, expected ${wanted[first]}`,
+  );
 }

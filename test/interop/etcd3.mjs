@@ -8,7 +8,7 @@ const server = await startPortal({});
 const client = new Etcd3({ hosts: `http://${server.endpoint}` });
 const checks = createChecks("etcd3");
 
-await checks.check("put, get, numbers and missing keys", async () => {
+await checks.check("puts and gets strings, numbers and missing keys", async () => {
   await client.put("app/name").value("portal");
   await client.put("app/port").value(2379);
   equal(await client.get("app/name").string(), "portal");
@@ -16,7 +16,7 @@ await checks.check("put, get, numbers and missing keys", async () => {
   equal(await client.get("app/absent").string(), null);
 });
 
-await checks.check("prefix, sorting, limit, count, keys", async () => {
+await checks.check("reads a prefix with sorting, limits and counts", async () => {
   for (const name of ["c", "a", "b"]) await client.put(`list/${name}`).value(name);
   equal(await client.getAll().prefix("list/").strings(), {
     "list/a": "a",
@@ -30,7 +30,7 @@ await checks.check("prefix, sorting, limit, count, keys", async () => {
   equal(await client.getAll().prefix("list/").count(), 3);
 });
 
-await checks.check("delete with previous values", async () => {
+await checks.check("deletes a key", async () => {
   await client.put("gone").value("was here");
   const { deleted } = await client.delete().key("gone");
   equal(Number(deleted), 1);
@@ -50,7 +50,7 @@ await checks.check("transactions", async () => {
   equal(await client.get("stock").string(), "4");
 });
 
-await checks.check("software transactional memory", async () => {
+await checks.check("software transactional memory serializes concurrent increments", async () => {
   await client.put("counter").value(0);
   const add = () =>
     client.stm({ retries: 100 }).transact(async (tx) => {
@@ -73,7 +73,7 @@ await checks.check("a watch sees puts and deletes", async () => {
   equal(seen, ["put watched/x 1", "delete watched/x"]);
 });
 
-await checks.check("a lease keeps its key, and takes it along", async () => {
+await checks.check("keeps a lease alive, and deletes its key when it is revoked", async () => {
   const lease = client.lease(10);
   await lease.put("leased").value("1");
   await lease.keepaliveOnce();
@@ -82,7 +82,7 @@ await checks.check("a lease keeps its key, and takes it along", async () => {
   equal(await client.get("leased").exists(), false);
 });
 
-await checks.check("a lock lets one in at a time", async () => {
+await checks.check("a lock has one holder at a time", async () => {
   let inside = 0;
   let most = 0;
   const enter = () =>
@@ -111,7 +111,7 @@ await checks.check("an election has one leader", async () => {
   await campaign.resign();
 });
 
-await checks.check("members and status", async () => {
+await checks.check("lists members and reports status", async () => {
   const { members } = await client.cluster.memberList({});
   equal(members.length, 1);
   equal((await client.maintenance.status({})).version, "3.7.3");
@@ -123,13 +123,13 @@ checks.finish();
 
 function equal(actual, expected) {
   const [ours, wanted] = [JSON.stringify(actual), JSON.stringify(expected)];
-  if (ours !== wanted) throw new Error(`is ${ours}, should be ${wanted}`);
+  if (ours !== wanted) throw new Error(`got ${ours}, expected ${wanted}`);
 }
 
 async function until(condition) {
   const deadline = performance.now() + 5_000;
   while (!condition()) {
-    if (performance.now() > deadline) throw new Error("did not happen within 5 s");
+    if (performance.now() > deadline) throw new Error("condition not met within 5 s");
     await new Promise((resolve) => setTimeout(resolve, 10));
   }
 }

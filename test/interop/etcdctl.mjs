@@ -24,11 +24,11 @@ const steps = [
   ["put again, with the previous value", ["put", "a", "2", "--prev-kv"]],
   ["put from standard input", ["put", "stdin"], "from a pipe"],
   ["put, ignoring the value", ["put", "a", "--ignore-value"]],
-  ["put of nothing with --ignore-value", ["put", "absent", "--ignore-value"]],
+  ["put a missing key with --ignore-value", ["put", "absent", "--ignore-value"]],
   ["put as JSON", ["put", "b", "3", "-w", "json"]],
   ["put as fields", ["put", "c", "4", "-w", "fields", "--prev-kv"]],
   ["get", ["get", "a"]],
-  ["get of nothing", ["get", "nothing"]],
+  ["get a missing key", ["get", "nothing"]],
   ["get as JSON", ["get", "a", "-w", "json"]],
   ["get as fields", ["get", "", "--prefix", "-w", "fields"]],
   ["get hex", ["get", "a", "--hex"]],
@@ -51,20 +51,20 @@ const steps = [
   ["txn with a duplicate key", ["txn"], "\nput d 1\nput d 2\n\n\n"],
   ["del", ["del", "a"]],
   ["del with the previous value", ["del", "b", "--prev-kv"]],
-  ["del of nothing", ["del", "nothing"]],
+  ["del a missing key", ["del", "nothing"]],
   ["del with a prefix", ["del", "t", "--prefix"]],
   ["del as JSON", ["del", "zzz", "-w", "json"]],
   ["lease grant", ["lease", "grant", "600", "-w", "fields"]],
-  ["lease revoke of nothing", ["lease", "revoke", "1234abcd"]],
-  ["lease timetolive of nothing", ["lease", "timetolive", "1234abcd"]],
-  ["lease keep-alive of nothing", ["lease", "keep-alive", "--once", "1234abcd"]],
-  ["put with a lease that is not there", ["put", "k", "v", "--lease=1234abcd"]],
+  ["lease revoke of an unknown lease", ["lease", "revoke", "1234abcd"]],
+  ["lease timetolive of an unknown lease", ["lease", "timetolive", "1234abcd"]],
+  ["lease keep-alive of an unknown lease", ["lease", "keep-alive", "--once", "1234abcd"]],
+  ["put with an unknown lease", ["put", "k", "v", "--lease=1234abcd"]],
   ["compact", ["compact", "5"]],
   ["compact again", ["compact", "5"]],
-  ["compact in the future", ["compact", "99999"]],
+  ["compact at a future revision", ["compact", "99999"]],
   ["compact, physical", ["compact", "8", "--physical"]],
-  ["get what is compacted", ["get", "a", "--rev=3"]],
-  ["watch from what is compacted", ["watch", "a", "--rev=3"]],
+  ["get at a compacted revision", ["get", "a", "--rev=3"]],
+  ["watch from a compacted revision", ["watch", "a", "--rev=3"]],
   ["endpoint health", ["endpoint", "health"]],
   ["endpoint health as JSON", ["endpoint", "health", "-w", "json"]],
   ["endpoint status", ["endpoint", "status"]],
@@ -75,7 +75,7 @@ const steps = [
   ["member list as JSON", ["member", "list", "-w", "json"]],
   ["alarm list", ["alarm", "list"]],
   [
-    "endpoint of nobody",
+    "get from an unreachable endpoint",
     ["get", "a", "--endpoints=127.0.0.1:1", "--dial-timeout=300ms", "--command-timeout=500ms"],
   ],
 ];
@@ -93,7 +93,7 @@ await checks.check("watch from an old revision", () =>
 await checks.check("watch as JSON", () =>
   compare((server) => watched(server, "json", ["w1", "-w", "json"])),
 );
-await checks.check("a key goes with its lease", () => compare(expiry));
+await checks.check("a key is deleted when its lease expires", () => compare(expiry));
 
 await Promise.all(Object.values(servers).map((server) => server.stop()));
 checks.finish();
@@ -154,7 +154,7 @@ function comparable(text, { port, peerPort }) {
 async function leaseWithKeys(server) {
   const { stdout } = await etcdctlRaw(server, ["lease", "grant", "600"]);
   const [, id] = /lease (\w+) granted/.exec(stdout) ?? [];
-  if (!id) throw new Error(`no lease: ${stdout}`);
+  if (!id) throw new Error(`lease grant printed no lease id: ${stdout}`);
   const outputs = [];
   for (const args of [
     ["put", "leased", "1", `--lease=${id}`],
@@ -191,7 +191,7 @@ async function watched(server, name, args) {
   const closed = once(child, "close");
   try {
     // The watch starts asynchronously, so put the start marker until the watch prints it.
-    await until("the watch has begun", async () => {
+    await until("the watch has started", async () => {
       await etcdctlRaw(server, ["put", "w1", begin]);
       return output.includes(printed(begin));
     });
@@ -205,7 +205,7 @@ async function watched(server, name, args) {
       await etcdctlRaw(server, write);
     }
     await until(
-      "the watch has shown all",
+      "the watch has printed all events",
       () => output.includes(printed(end)) && output.endsWith("\n"),
     );
   } finally {
@@ -226,5 +226,5 @@ async function expiry(server) {
   for (let attempt = 0; attempt < 60 && !(await isGone()); attempt += 1) {
     await new Promise((resolve) => setTimeout(resolve, 200));
   }
-  return `there: ${!before}, gone later: ${await isGone()}`;
+  return `present at first: ${!before}, deleted later: ${await isGone()}`;
 }

@@ -48,7 +48,7 @@ await checks.check("the real etcd's help lists its flags", () => {
 for (const { name, text } of real) {
   await checks.check(`--${name}`, async () => {
     const flag = flags[name];
-    if (flag === undefined) throw new Error("Portal does not know it");
+    if (flag === undefined) throw new Error("Portal does not define this flag");
     const expected = sameDefault[name] ?? [text, undefined];
     const ours = expected[1] ?? flag.defaultText;
     if (ours !== flag.defaultText) throw new Error(`the default is ${flag.defaultText}`);
@@ -94,7 +94,7 @@ function keysOf(struct) {
 const notForFiles = new Set(["grpc-additional-server-options"]);
 const fileKeys = [...new Set([...keysOf("Config"), ...keysOf("configJSON")])];
 
-await checks.check("the real etcd's sources list the keys of its file", () => {
+await checks.check("etcd's source lists the keys of its configuration file", () => {
   if (fileKeys.length < 75) throw new Error(`only ${fileKeys.length} keys found`);
 });
 
@@ -108,7 +108,7 @@ const sections = {
 };
 
 for (const key of fileKeys.filter((name) => !notForFiles.has(name))) {
-  await checks.check(`${key} in a file`, () => {
+  await checks.check(`accepts ${key} in a configuration file`, () => {
     const inner = sections[key];
     const value = inner
       ? Object.fromEntries(inner.map((name) => [name, name === "client" ? {} : sampleFor(name)]))

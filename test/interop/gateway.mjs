@@ -31,20 +31,27 @@ for (const [index, [path, body, options = {}]] of cases.entries()) {
   });
 }
 
-await suite.test("a snapshot comes as lines and is a whole database", async () => {
-  const { status, text } = await ask(portal.endpoint, {
-    path: "/v3/maintenance/snapshot",
-    body: "{}",
-  });
-  const parts = text
-    .trim()
-    .split("\n")
-    .map((line) => JSON.parse(line).result);
-  const bytes = Buffer.concat(parts.map(({ blob }) => Buffer.from(blob ?? "", "base64")));
-  if (status !== 200 || bytes.readUInt32LE(16) !== 0xed0cdaed || (bytes.length - 32) % 4096 !== 0) {
-    throw new Error(`status ${status}, ${bytes.length} bytes`);
-  }
-});
+await suite.test(
+  "streams a snapshot as JSON lines that form a complete database file",
+  async () => {
+    const { status, text } = await ask(portal.endpoint, {
+      path: "/v3/maintenance/snapshot",
+      body: "{}",
+    });
+    const parts = text
+      .trim()
+      .split("\n")
+      .map((line) => JSON.parse(line).result);
+    const bytes = Buffer.concat(parts.map(({ blob }) => Buffer.from(blob ?? "", "base64")));
+    if (
+      status !== 200 ||
+      bytes.readUInt32LE(16) !== 0xed0cdaed ||
+      (bytes.length - 32) % 4096 !== 0
+    ) {
+      throw new Error(`status ${status}, ${bytes.length} bytes`);
+    }
+  },
+);
 
 await Promise.all([etcd.stop(), portal.stop()]);
 suite.finish();
@@ -60,14 +67,14 @@ async function askSide({ endpoint, kept }, path, body, options) {
 }
 
 function shorten(body) {
-  if (typeof body === "function") return "(of an earlier answer)";
+  if (typeof body === "function") return "(built from an earlier response)";
   const text = typeof body === "string" ? body : JSON.stringify(body);
   return text.length > 90 ? `${text.slice(0, 90)}...` : text;
 }
 
 function difference(expected, seen) {
   const indent = (text) => text.replaceAll("\n", "\n          ");
-  const error = new Error("answers differ");
+  const error = new Error("the responses differ");
   error.stack = `  etcd:   ${indent(expected)}\n  Portal: ${indent(seen)}`;
   return error;
 }

@@ -33,7 +33,7 @@ const keys = {
 
 try {
   for (const [method, makeKeys] of Object.entries(keys)) {
-    await checks.check(`${method}: each takes the other's tokens`, () =>
+    await checks.check(`${method}: Portal and etcd accept each other's tokens`, () =>
       exchange(method, makeKeys),
     );
   }
@@ -116,7 +116,8 @@ async function refuseChanged(clients, token) {
         () => "taken",
         (error) => error.message,
       );
-      if (!/invalid auth token/.test(answer)) throw new Error(`${one} was answered: ${answer}`);
+      if (!/invalid auth token/.test(answer))
+        throw new Error(`expected "invalid auth token" for ${one}, got: ${answer}`);
     }
   }
 }

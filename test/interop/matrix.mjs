@@ -95,7 +95,7 @@ const cases = {
     for (let tries = 0; tries < 100 && server.cancelled() === before; tries++) {
       await new Promise((resolve) => setTimeout(resolve, 20));
     }
-    assert.equal(server.cancelled(), before + 1, "the handler heard nothing of the cancel");
+    assert.equal(server.cancelled(), before + 1, "the handler did not observe the cancellation");
   },
 };
 

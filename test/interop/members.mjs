@@ -41,7 +41,7 @@ async function runAll(kind, body, options) {
   try {
     await body(world);
   } catch (error) {
-    world.seen.set("it went wrong", String(error?.stack ?? error));
+    world.seen.set("unexpected error", String(error?.stack ?? error));
     for (const [name, server] of world.servers) {
       console.log(`        ${kind} ${name}: ${server.output.slice(-2000)}`);
     }
@@ -55,72 +55,84 @@ async function steps(world) {
   const [m0, m1, m2, m3, m4] = seats;
   await world.start([m0, m1, m2], [m0, m1, m2], "new");
   // This step must come first, while the connections are less than 5 s old.
-  await world.ctl("add before the connections have proved healthy", add(m3));
+  await world.ctl("add before the peers have been connected for 5 s", add(m3));
   await world.ctl("members of a new cluster", ["member", "list"]);
   await world.ctl("members as JSON", ["member", "list", "-w", "json"]);
   await world.ctl("members as a table", ["member", "list", "-w", "table"]);
   await world.ctl("put", ["put", "a", "1"]);
-  await world.page("page /members", "/members");
-  await world.page("page /version", "/version");
-  await world.page("page /downgrade/enabled", "/downgrade/enabled");
-  await world.page("page /nothing", "/nothing");
-  await world.page("page /members by POST", "/members", { method: "POST" });
-  await world.page("page /leases by GET", "/leases");
-  await world.page("page to promote nobody", "/members/promote/77", { method: "POST" }, true);
-  await world.page("page to promote no number", "/members/promote/x", { method: "POST" });
+  await world.page("GET /members", "/members");
+  await world.page("GET /version", "/version");
+  await world.page("GET /downgrade/enabled", "/downgrade/enabled");
+  await world.page("GET an unknown path", "/nothing");
+  await world.page("POST /members", "/members", { method: "POST" });
+  await world.page("GET /leases", "/leases");
+  await world.page(
+    "POST /members/promote with an unknown id",
+    "/members/promote/77",
+    { method: "POST" },
+    true,
+  );
+  await world.page("POST /members/promote with a malformed id", "/members/promote/x", {
+    method: "POST",
+  });
   await sleep(healthyMs);
   await world.ctl("add at an address in use", add({ name: "x", peer: m0.peer }));
   await world.ctl("add a learner", add(m3, "--learner"));
   await world.ctl("add one learner too many", add(m4, "--learner"));
-  await world.ctl("a learner that does not run is not ready", ["member", "promote", world.id(m3)]);
+  await world.ctl("promote a learner that has not started", ["member", "promote", world.id(m3)]);
   await world.start([m3], [m0, m1, m2, m3], "existing");
   await world.ctl("members with a learner", ["member", "list", "-w", "table"]);
-  await world.ctl("a learner takes no writes", ["put", "b", "2"], m3);
-  await world.ctl("a learner takes no linearizable reads", ["get", "a"], m3);
-  await world.ctl("a learner reads what it has", ["get", "a", "--consistency=s"], m3);
-  await world.ctl("a learner does not lead", ["move-leader", world.id(m3)]);
+  await world.ctl("a learner rejects writes", ["put", "b", "2"], m3);
+  await world.ctl("a learner rejects linearizable reads", ["get", "a"], m3);
+  await world.ctl("a learner serves serializable reads", ["get", "a", "--consistency=s"], m3);
+  await world.ctl("move leadership to a learner", ["move-leader", world.id(m3)]);
   const follower = await world.follower();
-  await world.ctl("promote, asked of a follower", ["member", "promote", world.id(m3)], follower);
+  await world.ctl("promote through a follower", ["member", "promote", world.id(m3)], follower);
   await world.ctl("promote a voter", ["member", "promote", world.id(m3)]);
-  await world.ctl("promote nobody", ["member", "promote", "77"]);
-  await world.ctl("a former learner takes writes", ["put", "b", "2"], m3);
-  await world.ctl("move leadership, asked of a follower only", moveTo(world, m3), follower);
-  await world.ctl("move leadership to nobody", ["move-leader", "77"]);
+  await world.ctl("promote an unknown member", ["member", "promote", "77"]);
+  await world.ctl("a promoted learner accepts writes", ["put", "b", "2"], m3);
+  await world.ctl("move leadership with only a follower as endpoint", moveTo(world, m3), follower);
+  await world.ctl("move leadership to an unknown member", ["move-leader", "77"]);
   await world.ctl("move leadership", moveTo(world, m3));
-  await world.ctl("it leads", ["endpoint", "status", "-w", "json"], m3, leaderOnly);
-  await world.ctl("move leadership to who has it", moveTo(world, m3), m3);
+  await world.ctl(
+    "the target member is the leader",
+    ["endpoint", "status", "-w", "json"],
+    m3,
+    leaderOnly,
+  );
+  await world.ctl("move leadership to the current leader", moveTo(world, m3), m3);
   await world.ctl("update", update(world, m3, `${m3.peer},${m4.peer}`));
   await world.ctl("update to an address in use", update(world, m3, m1.peer));
-  await world.ctl("update nobody", ["member", "update", "77", `--peer-urls=${m4.peer}`]);
+  await world.ctl("update an unknown member", ["member", "update", "77", `--peer-urls=${m4.peer}`]);
   await world.ctl("members after an update", ["member", "list", "-w", "fields"]);
   await sleep(healthyMs);
   // Send this to another member, because a removed leader may exit before it responds.
   await world.ctl("remove the leader", ["member", "remove", world.id(m3)], m0);
-  world.see("a removed member ends by itself", `status ${await world.statusOf(m3)}`);
+  world.see("a removed member exits", `status ${await world.statusOf(m3)}`);
   await world.settle(m0);
   await world.ctl("remove again", ["member", "remove", world.id(m3)]);
-  await world.ctl("write without it", ["put", "c", "3"]);
+  await world.ctl("write after the removal", ["put", "c", "3"]);
   await sleep(healthyMs);
   await world.kill(m2);
   await world.settle(m0);
   await world.ctl("add while one is down", add(m4));
-  await world.ctl("remove one of two that are left", ["member", "remove", world.id(m1)]);
+  await world.ctl("remove one of the two running members", ["member", "remove", world.id(m1)]);
   await world.ctl("remove the one that is down", ["member", "remove", world.id(m2)]);
   await world.ctl("add with two left", add(m4));
   await world.ctl("add while one has not started", add({ name: "x", peer: m3.peer }));
   await world.ctl("members with one that has not started", ["member", "list"]);
-  await world.ctl("remove what has not started", ["member", "remove", world.id(m4)]);
+  await world.ctl("remove the member that has not started", ["member", "remove", world.id(m4)]);
   await world.start([m2], [m0, m1, m2], "new", false);
   // Exit status 0 and 1 are both valid. Like Portal, etcd may learn of its removal during startup.
-  world.see("a member that comes back removed ends", `${(await world.statusOf(m2)) <= 1}`);
+  world.see("a removed member exits when it is restarted", `${(await world.statusOf(m2)) <= 1}`);
   await world.ctl("hashes agree", ["endpoint", "hashkv", "--cluster", "-w", "json"], m0, hashOnly);
   await world.stop(false);
-  world.see("entries that change members", world.logOf(m0));
+  world.see("configuration change entries in the log", world.logOf(m0));
   await world.start([m0], [m0, m1, m2], "new", true, ["--force-new-cluster"]);
-  await world.ctl("what is left goes on alone", ["member", "list"]);
-  await world.ctl("it has what it had", ["get", "", "--prefix"]);
-  await world.ctl("it takes writes", ["put", "d", "4"]);
-  await world.ctl("it can grow again", add(m4));
+  await world.ctl("members after --force-new-cluster", ["member", "list"]);
+  await world.ctl("the forced cluster keeps its data", ["get", "", "--prefix"]);
+  await world.ctl("the forced cluster accepts writes", ["put", "d", "4"]);
+  await world.ctl("add a member to the forced cluster", add(m4));
 }
 
 /** Runs the member commands in each output format, to compare Portal's CLI with etcdctl. */
@@ -147,7 +159,7 @@ async function printing(world) {
   await world.ctl("add without an address", ["member", "add", "x"]);
   await world.ctl("add without a name", ["member", "add"]);
   await world.ctl("remove without an id", ["member", "remove"]);
-  await world.ctl("move leadership nowhere", ["move-leader"]);
+  await world.ctl("move leadership without an id", ["move-leader"]);
 }
 
 const add = (seat, ...flags) => ["member", "add", seat.name, `--peer-urls=${seat.peer}`, ...flags];
@@ -241,7 +253,7 @@ class World {
 
   id(seat) {
     const id = this.#ids.get(seat.peer);
-    if (id === undefined) throw new Error(`${seat.name} is no member`);
+    if (id === undefined) throw new Error(`${seat.name} is not a member`);
     return id;
   }
 
@@ -263,7 +275,7 @@ class World {
       if (status === 0) return;
       await sleep(100);
     }
-    throw new Error("no leader");
+    throw new Error("the cluster did not elect a leader");
   }
 
   /** Waits up to 20 s for a member to exit, and returns its exit status. */
@@ -391,6 +403,6 @@ async function compare(prefix, ours, theirs) {
   }
   await checks.check(`${prefix}all steps`, async () => {
     if (ours.size !== theirs.size) throw new Error(`${ours.size} of ${theirs.size} steps`);
-    if (theirs.has("it went wrong")) throw new Error(theirs.get("it went wrong"));
+    if (theirs.has("unexpected error")) throw new Error(theirs.get("unexpected error"));
   });
 }

@@ -59,19 +59,21 @@ const key = Buffer.from("key");
 
 const pages = {};
 for (const kind of ["etcd", "portal"]) {
-  await checks.check(`three of ${kind} go through the same`, async () => {
+  await checks.check(`a three-member ${kind} cluster runs the workload`, async () => {
     pages[kind] = await familiesOfCluster(kind);
   });
 }
 if (pages.etcd && pages.portal) {
   for (const name of expected) {
-    await checks.check(`${name} is there`, () => {
-      if (!pages.etcd.has(name)) throw new Error("etcd does not show it: the check is wrong");
-      if (!pages.portal.has(name)) throw new Error("Portal does not show it");
+    await checks.check(`exports ${name}`, () => {
+      if (!pages.etcd.has(name))
+        throw new Error("etcd does not export this family, so the expected list is wrong");
+      if (!pages.portal.has(name)) throw new Error("Portal does not export this family");
     });
   }
   for (const [name, family] of pages.portal) {
-    if (!ours.test(name)) await checks.check(`${name} is etcd's`, () => compare(name, family));
+    if (!ours.test(name))
+      await checks.check(`${name} matches etcd's family`, () => compare(name, family));
   }
 }
 checks.finish();

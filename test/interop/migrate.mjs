@@ -23,19 +23,25 @@ const servers = {
 };
 
 try {
-  await suite.test("etcd to Portal while it is written", () => move("etcd", "portal"));
-  await suite.test("Portal to etcd while it is written", () => move("portal", "etcd"));
-  await suite.test("the source ends and comes back", () => restarted("source"));
-  await suite.test("the destination ends and comes back", () => restarted("destination"));
-  await suite.test("the source compacts what is still to be copied", compacted);
-  await suite.test("leases move with their keys", withLeases);
-  await suite.test("values as large as can be, and a destination with lower limits", limits);
-  await suite.test("users on both sides", withUsers);
-  await suite.test("what can not be moved is refused", refusals);
-  await suite.test("a migration that was interrupted goes on", resumed);
-  await suite.test("somebody else writes to the destination: not done", differing);
-  await suite.test("back from Portal to etcd by snapshot, with users and roles", backBySnapshot);
-  await suite.test("make-mirror follows, with other prefixes, over restarts", mirror);
+  await suite.test("migrates from etcd to Portal under write load", () => move("etcd", "portal"));
+  await suite.test("migrates from Portal to etcd under write load", () => move("portal", "etcd"));
+  await suite.test("survives restarts of the source", () => restarted("source"));
+  await suite.test("survives restarts of the destination", () => restarted("destination"));
+  await suite.test(
+    "recovers when the source compacts revisions that are not yet copied",
+    compacted,
+  );
+  await suite.test("migrates leases with their keys", withLeases);
+  await suite.test(
+    "migrates maximum-size values, and to a destination with a lower --max-txn-ops",
+    limits,
+  );
+  await suite.test("migrates with authentication enabled on both sides", withUsers);
+  await suite.test("rejects a non-empty destination and invalid endpoints", refusals);
+  await suite.test("resumes an interrupted migration with --replace", resumed);
+  await suite.test("fails when another client has written to the destination", differing);
+  await suite.test("moves data and users from Portal back to etcd by snapshot", backBySnapshot);
+  await suite.test("make-mirror maps prefixes and survives restarts of either side", mirror);
 } finally {
   rmSync(root, { recursive: true, force: true });
 }

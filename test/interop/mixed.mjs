@@ -35,30 +35,36 @@ async function oneOfThree() {
   const [ours, ...theirs] = cluster.members;
   const check = (name, body) => checks.check(name, body, 120_000);
   try {
-    await check("all list the same members", () => sameMemberLists(cluster));
-    await check("what is written through each is read through each", () => writeAndRead(cluster));
-    await check("a watch on each sees what is written through the others", () =>
-      watchAcross(cluster),
+    await check("all members report the same member list", () => sameMemberLists(cluster));
+    await check("a write through any member is readable through every member", () =>
+      writeAndRead(cluster),
     );
+    await check("a watch on any member sees writes through the others", () => watchAcross(cluster));
     for (const leader of [ours, ...theirs]) {
-      const who = leader === ours ? "Portal" : leader.name;
-      await check(`${who} leads: writes through each, equal hashes`, async () => {
-        await moveLeader(cluster, leader);
-        await writeAndRead(cluster);
-        await equalHashes(cluster);
-      });
-      await check(`${who} leads: a lease lives by keepalives and ends without`, async () => {
-        await moveLeader(cluster, leader);
-        await Promise.all(cluster.members.map((member) => leaseLives(cluster, member)));
-      });
-      await check(`${who} leads: compaction leaves equal hashes`, async () => {
+      const leaderName = leader === ours ? "Portal" : leader.name;
+      await check(
+        `with ${leaderName} as leader, writes through every member leave equal hashes`,
+        async () => {
+          await moveLeader(cluster, leader);
+          await writeAndRead(cluster);
+          await equalHashes(cluster);
+        },
+      );
+      await check(
+        `with ${leaderName} as leader, a lease is kept alive and expires without keepalives`,
+        async () => {
+          await moveLeader(cluster, leader);
+          await Promise.all(cluster.members.map((member) => leaseLives(cluster, member)));
+        },
+      );
+      await check(`with ${leaderName} as leader, compaction leaves equal hashes`, async () => {
         await moveLeader(cluster, leader);
         await compact(cluster);
         await equalHashes(cluster);
       });
     }
     for (const member of cluster.members) {
-      await check(`${member.name} (${member.kind}) is killed and comes back`, async () => {
+      await check(`${member.name} (${member.kind}) rejoins after it is killed`, async () => {
         await member.kill();
         try {
           for (const other of cluster.running) await put(other, "while-away", member.name);
@@ -69,15 +75,15 @@ async function oneOfThree() {
         await equalHashes(cluster);
       });
     }
-    await check("Portal was away for long and gets a snapshot from etcd", () =>
+    await check("a lagging Portal member catches up by snapshot from etcd", () =>
       lagAndReturn(cluster, ours, theirs[0]),
     );
     for (const member of theirs) {
-      await check(`${member.name} (etcd) was away for long and gets a snapshot from Portal`, () =>
+      await check(`lagging ${member.name} (etcd) catches up by snapshot from Portal`, () =>
         lagAndReturn(cluster, member, ours),
       );
     }
-    await check("through every disaster no acknowledged write is lost, and all hold the same", () =>
+    await check("injected faults lose no acknowledged write and leave equal hashes", () =>
       disastersTogether(cluster),
     );
   } finally {
@@ -97,9 +103,9 @@ async function migration() {
       ["etcd", portal],
       [portal, "etcd"],
     ]) {
-      const title = from === "etcd" ? "etcd becomes Portal" : "Portal becomes etcd";
+      const title = from === "etcd" ? "replaces etcd with Portal" : "replaces Portal with etcd";
       await checks.check(
-        `${title}, a member at a time, as learners, under writes`,
+        `${title} one member at a time, through learners, under write load`,
         () => exchangeAll(cluster, to),
         180_000,
       );
@@ -111,7 +117,7 @@ async function migration() {
 
 async function startOrReport(kinds) {
   let cluster;
-  await checks.check(`${kinds.join(", ")} found a cluster`, async () => {
+  await checks.check(`${kinds.join(", ")} form a cluster`, async () => {
     cluster = await startCluster({ kinds, etcdBinary: binary("etcd"), args });
   });
   return cluster;
@@ -205,7 +211,7 @@ async function leaseLives(cluster, member) {
     stream.send({ ID });
     const { TTL } = await stream.next();
     stream.end();
-    same(String(TTL), "4", `the TTL that ${keeper.name} tells`);
+    same(String(TTL), "4", `the TTL returned by ${keeper.name}`);
   }
   const asked = await member.client.call("leaseTimeToLive", { ID, keys: true });
   same(asked.keys.length, 1, "keys of the lease");

@@ -27,7 +27,7 @@ for (const [name, start] of [
   ["etcd", startEtcd],
   ["portal", () => startPortal()],
 ]) {
-  await suite.test(`${name}: Go's services and ours find each other`, async () => {
+  await suite.test(`${name}: Go and Portal clients resolve each other's endpoints`, async () => {
     const store = await start();
     const client = new Client({ endpoints: [store.endpoint] });
     const keys = new KeptKeys({}, { client });
@@ -96,5 +96,5 @@ async function until(condition) {
     if (await condition()) return;
     await sleep(100);
   }
-  throw new Error("it did not come to that in 30 s");
+  throw new Error("condition not met within 30 s");
 }

@@ -73,13 +73,13 @@ async function check(name, output) {
   await suite.test(name, () => {
     // Maven prints colour escape codes even in quiet mode.
     const lines = stripVTControlCharacters(text).trimEnd().split("\n");
-    if (lines.join("\n") !== expected.join("\n")) throw new Error(`it printed:\n${text}`);
+    if (lines.join("\n") !== expected.join("\n")) throw new Error(`unexpected output:\n${text}`);
   });
 }
 
 async function runChecked([program, ...args]) {
   const signal = AbortSignal.timeout(buildLimitMs);
   const { status, output } = await run(program, args, { capture: true, signal });
-  if (status !== 0) throw new Error(`${program} ended with ${status}:\n${output}`);
+  if (status !== 0) throw new Error(`${program} exited with status ${status}:\n${output}`);
   return output;
 }

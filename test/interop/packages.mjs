@@ -35,5 +35,5 @@ export function ensurePackages(suites) {
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   ensurePackages(Object.keys(needs));
-  say("the system has what the interop suites need");
+  say("all system packages for the interop suites are installed");
 }

@@ -32,21 +32,33 @@ process.exit();
 async function plainCluster() {
   const cluster = await startCluster("http");
   const { members } = cluster;
-  await check("two etcds elect a leader and keep it", () => cluster.healthy());
-  await check("all four streams with each etcd come up", () => allStreams(cluster));
-  await check("entries arrive, in order and whole", () => replicates(cluster));
-  await check("streams stay up, also when nothing is said", () => staysUp(cluster));
-  await check("round trips and clocks are measured, by both", () => probes(cluster));
-  await check("a proposal of ours is committed", () => proposes(cluster));
-  await check("a leader answers our read index", () => readsIndex(cluster));
-  await check("a large value (1 MiB) passes", () => largeValue(cluster));
-  await check("another cluster is refused with 412", () => otherCluster(cluster));
-  await check("etcd posts its messages while it has no stream to us", () => posted(cluster));
-  await check("a leader sends us a snapshot when we are far behind", () => takesSnapshot(cluster));
-  await check("etcd takes a snapshot file from us", () => givesSnapshot(cluster));
-  await check("a stopped etcd becomes inactive and comes back", () => comesBack(cluster));
-  await check("the leader is killed: our vote makes the other leader", () => failsOver(cluster));
-  await check("etcd tells us when we are removed", () => isRemoved(cluster));
+  await check("the two etcd members elect a leader", () => cluster.healthy());
+  await check("establishes all four streams with each etcd member", () => allStreams(cluster));
+  await check("receives all entries in order", () => replicates(cluster));
+  await check("keeps idle streams open", () => staysUp(cluster));
+  await check("both sides probe the round-trip time, and Portal the clock drift", () =>
+    probes(cluster),
+  );
+  await check("etcd commits a proposal from Portal", () => proposes(cluster));
+  await check("the etcd leader answers a ReadIndex request from Portal", () => readsIndex(cluster));
+  await check("receives an entry with a 1 MiB value", () => largeValue(cluster));
+  await check("etcd rejects a stream with another cluster id with status 412", () =>
+    otherCluster(cluster),
+  );
+  await check("receives messages that etcd POSTs when it has no stream to Portal", () =>
+    posted(cluster),
+  );
+  await check("receives a snapshot from the leader after falling far behind", () =>
+    takesSnapshot(cluster),
+  );
+  await check("etcd accepts a snapshot file from Portal", () => givesSnapshot(cluster));
+  await check("marks a paused etcd member inactive, and active again when it resumes", () =>
+    comesBack(cluster),
+  );
+  await check("Portal's vote elects the other etcd member after the leader is killed", () =>
+    failsOver(cluster),
+  );
+  await check("learns from etcd that it was removed", () => isRemoved(cluster));
   await cluster.scripted.stop();
   for (const member of members) await member.server.kill();
   cluster.remove();
@@ -65,11 +77,11 @@ async function tlsCluster() {
 // ---- Checks
 
 async function allStreams({ members, scripted }) {
-  await eventually("four streams with each", () =>
+  await eventually("four streams with each etcd member", () =>
     members.every(({ id }) => scripted.transport.streamsWith(id) === 4),
   );
   for (const member of members) {
-    await eventually("etcd counts us as active", async () =>
+    await eventually("etcd to report Portal as active", async () =>
       (await metricsOf(member)).includes(
         `etcd_network_active_peers{Local="${hex(member.id)}",Remote="${hex(scripted.id)}"} 1`,
       ),
@@ -108,7 +120,7 @@ async function probes({ members, scripted }) {
     if (!(Math.abs(clockDriftMs) < 500)) throw new Error(`clock drift of ${id} is ${clockDriftMs}`);
   }
   for (const member of members) {
-    await eventually("etcd has measured us", async () => {
+    await eventually("etcd to probe Portal's round-trip time", async () => {
       const name = `etcd_network_peer_round_trip_time_seconds_count{To="${hex(scripted.id)}"}`;
       return numberOf(await metricsOf(member), name) > 0;
     });
@@ -122,14 +134,14 @@ async function proposes({ members, scripted, get }) {
   ).finish();
   const entries = [{ term: 0, index: 0, type: 0, data }];
   scripted.send({ type: MessageType.prop, to: scripted.leader, term: 0, entries });
-  await eventually("the key", async () => (await get(members[0], "proposed")) === "by us");
+  await eventually("the proposed key", async () => (await get(members[0], "proposed")) === "by us");
 }
 
 async function readsIndex({ scripted }) {
   const context = Buffer.from("read-1");
   const entries = [{ term: 0, index: 0, type: 0, data: context }];
   scripted.send({ type: MessageType.readIndex, to: scripted.leader, term: 0, entries });
-  await eventually("the answer", () =>
+  await eventually("the ReadIndex response", () =>
     scripted.received.some(
       ({ type, entries: [entry], index }) =>
         type === MessageType.readIndexResp && index > 0 && entry?.data.equals(context),
@@ -142,7 +154,7 @@ async function largeValue({ members, scripted }) {
   const child = run(binary("etcdctl"), [`--endpoints=${members[0].client}`, "put", "large"]);
   child.child.stdin.end("x".repeat(1_048_000));
   await child;
-  await eventually("the entry", () =>
+  await eventually("the large entry", () =>
     [...scripted.log.values()].some(({ index, data }) => index > before && data.length > 1_048_000),
   );
 }
@@ -163,7 +175,7 @@ async function posted(cluster) {
   // Give Portal unreachable peer URLs, so that only etcd can dial. A stream carries messages to the
   // side that dialled, so etcd must POST its own.
   const scripted = await cluster.startScripted({ othersUrl: "http://127.0.0.1:1" });
-  await eventually("the etcds' dials", () =>
+  await eventually("the streams that etcd dials", () =>
     cluster.members.every(({ id }) => scripted.transport.streamsWith(id) === 2),
   );
   const before = scripted.countOf(MessageType.heartbeat);
@@ -184,7 +196,7 @@ async function takesSnapshot(cluster) {
   same(message.snapshot.metadata.confState.voters.length, 3);
   same(boltMagic(path), 0xed0cdaed);
   await put(members[0], "after-snapshot", "1");
-  await eventually("entries after it", () => scripted.log.size > 1);
+  await eventually("entries after the snapshot", () => scripted.log.size > 1);
 }
 
 async function givesSnapshot({ members, scripted }) {
@@ -193,7 +205,7 @@ async function givesSnapshot({ members, scripted }) {
   // The message has an old term, so etcd stores the file without installing it.
   const sent = { ...message, from: scripted.id, to: follower.id, term: message.term - 1 || 1 };
   scripted.transport.sendSnapshot(sent, { path, sizeBytes });
-  await eventually("the outcome", () => scripted.snapshotsSent.length > 0);
+  await eventually("the result of sending the snapshot", () => scripted.snapshotsSent.length > 0);
   same(scripted.snapshotsSent, [{ id: follower.id, ok: true }]);
   const name = `etcd_network_snapshot_receive_success{From="${hex(scripted.id)}"}`;
   same(numberOf(await metricsOf(follower), name), 1);
@@ -204,14 +216,14 @@ async function comesBack({ members, scripted }) {
   const since = () =>
     scripted.transport.health().find(({ id }) => id === follower.id).activeSinceMs;
   follower.server.signal("SIGSTOP");
-  await eventually("silence noticed", () => since() === undefined, 15_000);
+  await eventually("the paused member to become inactive", () => since() === undefined, 15_000);
   follower.server.signal("SIGCONT");
   await eventually(
-    "streams again",
+    "the streams to reconnect",
     () => scripted.transport.streamsWith(follower.id) === 4,
     15_000,
   );
-  if (since() === undefined) throw new Error("not active again");
+  if (since() === undefined) throw new Error("the resumed member is still inactive");
 }
 
 async function failsOver({ members, scripted, put }) {
@@ -219,20 +231,26 @@ async function failsOver({ members, scripted, put }) {
   const leader = members.find(({ id }) => id === scripted.leader);
   const other = members.find(({ id }) => id !== scripted.leader);
   await leader.server.kill();
-  await eventually("its end noticed", () => scripted.gone.includes(leader.id));
-  await eventually("the other leads", () => scripted.leader === other.id, 20_000);
+  await eventually("the transport to report the killed leader as gone", () =>
+    scripted.gone.includes(leader.id),
+  );
+  await eventually("the other member to become leader", () => scripted.leader === other.id, 20_000);
   await put(other, "survived", "yes");
-  await eventually("the entry", () =>
+  await eventually("the new leader's entry", () =>
     [...scripted.log.values()].some(({ data }) => data?.includes("survived")),
   );
   leader.server = leader.start();
-  await eventually("it is back", () => scripted.transport.streamsWith(leader.id) === 4, 20_000);
+  await eventually(
+    "the killed member to reconnect",
+    () => scripted.transport.streamsWith(leader.id) === 4,
+    20_000,
+  );
 }
 
 async function isRemoved({ members, scripted }) {
   const endpoints = `--endpoints=${members.map(({ client }) => client).join(",")}`;
   await eventually(
-    "etcds that agree to remove us",
+    "etcd to accept the removal of Portal's member",
     () =>
       run(binary("etcdctl"), [endpoints, "member", "remove", hex(scripted.id)]).then(
         () => true,
@@ -243,7 +261,7 @@ async function isRemoved({ members, scripted }) {
       ),
     20_000,
   );
-  await eventually("the notice", () => scripted.removedNotices > 0, 15_000);
+  await eventually("the removal notice", () => scripted.removedNotices > 0, 15_000);
 }
 
 // ---- Cluster setup
@@ -290,7 +308,7 @@ async function startCluster(scheme) {
     remove: () => rmSync(folder, { recursive: true, force: true }),
     async healthy() {
       await eventually(
-        "healthy etcds",
+        "the etcd members to become healthy",
         async () => (await Promise.all(members.map(({ port }) => isHealthy(port)))).every(Boolean),
         30_000,
       ).catch((error) => {
@@ -402,7 +420,7 @@ async function eventually(what, condition, timeoutMs = 15_000) {
   const deadline = performance.now() + timeoutMs;
   for (;;) {
     if (await condition()) return;
-    if (performance.now() > deadline) throw new Error(`never came: ${what}`);
+    if (performance.now() > deadline) throw new Error(`timed out waiting for ${what}`);
     await sleep(50);
   }
 }
@@ -410,5 +428,6 @@ async function eventually(what, condition, timeoutMs = 15_000) {
 function same(actual, expected) {
   const text = (value) =>
     JSON.stringify(value, (_, one) => (typeof one === "bigint" ? `${one}n` : one));
-  if (text(actual) !== text(expected)) throw new Error(`${text(actual)} is not ${text(expected)}`);
+  if (text(actual) !== text(expected))
+    throw new Error(`got ${text(actual)}, expected ${text(expected)}`);
 }

@@ -20,23 +20,25 @@ const checks = createChecks("porcupine");
 const histories = [];
 for (const size of [3, 5]) {
   await checks.check(
-    `${size} members through every disaster: linearizable`,
+    `${size} members stay linearizable under every fault`,
     async () => {
       const history = await recordHistory(size, new Seeded(seed + size));
       histories.push(history);
       const verdict = judge(history);
-      if (!verdict.startsWith("ok ")) throw new Error(`Porcupine says: ${verdict} (seed ${seed})`);
-      console.log(`  ${size} members: Porcupine says ${verdict} (calls, keys)`);
+      if (!verdict.startsWith("ok "))
+        throw new Error(`Porcupine's verdict is ${verdict} (seed ${seed})`);
+      console.log(`  ${size} members: Porcupine's verdict is ${verdict} (calls, keys)`);
     },
     240_000,
   );
 }
-await checks.check("a history with one answer spoiled is refused, each time", () => {
-  if (histories.length === 0) throw new Error("there is no history to spoil");
+await checks.check("Porcupine rejects every history with an injected stale read", () => {
+  if (histories.length === 0) throw new Error("no history was recorded");
   const random = new Seeded(seed);
   for (let copy = 0; copy < spoiledCopies; copy += 1) {
     const verdict = judge(spoiled(random.pick(histories), random));
-    if (!verdict.startsWith("illegal ")) throw new Error(`copy ${copy}: Porcupine says ${verdict}`);
+    if (!verdict.startsWith("illegal "))
+      throw new Error(`copy ${copy}: Porcupine's verdict is ${verdict}`);
   }
 });
 checks.finish();

@@ -35,7 +35,7 @@ for (let part = 0; part < 4; part += 1) {
     300_000,
   );
 }
-await checks.check("the hash of all history", compareHashes);
+await checks.check("the history hashes are equal after the same writes", compareHashes);
 
 for (const client of Object.values(clients)) client.close();
 await Promise.all([portal.stop(), etcd.stop()]);
@@ -149,7 +149,7 @@ async function history(name, request, base, end) {
       const done = await readUntilProgress(stream, events, base, end);
       if (done !== undefined) return done;
     }
-    return { events, problem: "no answer to ten progress requests" };
+    return { events, problem: "no response to ten progress requests" };
   } finally {
     stream.cancel();
   }

@@ -15,19 +15,19 @@ import { goBuild, goModuleFolder, goSources } from "./support/go.mjs";
 /** Portal's intentional differences from the library, as patches to the library's source. */
 const differences = [
   {
-    why: "a read request that waits is void when the term changes",
+    why: "pending ReadIndex requests are dropped when the term changes",
     file: "raft.go",
     from: "	r.readOnly = newReadOnly(r.readOnly.option)\n}",
     to: "	r.readOnly = newReadOnly(r.readOnly.option)\n	r.pendingReadIndexMessages = nil\n}",
   },
   {
-    why: "the only voter answers reads only when it has committed in its term ...",
+    why: "a sole voter serves reads only after it has committed an entry in its term",
     file: "raft.go",
     from: "if r.trk.IsSingleton() {",
     to: "if false {",
   },
   {
-    why: "... and a leader that is not this voter asks it",
+    why: "a leader that is not the sole voter confirms reads with that voter",
     file: "raft.go",
     from: "	switch r.readOnly.option {",
     to: `	_, votes := r.trk.Voters.IDs()[r.id]
@@ -38,13 +38,13 @@ const differences = [
 	switch option {`,
   },
   {
-    why: "the type of the entry in the place of a refused change is not encoded",
+    why: "the empty entry that replaces a rejected configuration change has no encoded type",
     file: "raft.go",
     from: "&pb.Entry{Type: pb.EntryNormal.Enum()}",
     to: "&pb.Entry{}",
   },
   {
-    why: "etcd's test storage can not write a snapshot and entries after it at once; a node must",
+    why: "the test storage accepts a snapshot and the entries after it in one write",
     file: "rafttest/interaction_env_handler_process_append_thread.go",
     from: `		if len(ents) > 0 {
 			return errors.New("can't apply snapshot and entries at the same time")
@@ -79,7 +79,8 @@ function buildGenerator() {
   for (const { why, file, from, to } of differences) {
     const path = join(library, file);
     const text = readFileSync(path, "utf8");
-    if (text.split(from).length !== 2) throw new Error(`cannot change ${file} so that ${why}`);
+    if (text.split(from).length !== 2)
+      throw new Error(`cannot patch ${file} so that ${why}: the text must occur exactly once`);
     writeFileSync(
       path,
       text.replace(from, () => to),

@@ -67,7 +67,7 @@ async function runUntilDecided() {
     if (failed.length === 0 || failed.some(({ name }) => !undecided.has(name))) break;
     undecided = new Set();
     for (const test of failed) {
-      console.log(`robustness: ${test.name} is undecided; it draws another history`);
+      console.log(`robustness: ${test.name} is inconclusive; rerunning it with a new history`);
       const next = await runSuite(patternOf(test.name));
       const bad = leaves(next.found).filter(({ verdict }) => verdict === "FAIL");
       test.verdict = bad.length === 0 && next.found.length > 0 ? "PASS" : "FAIL";

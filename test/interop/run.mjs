@@ -14,8 +14,8 @@ import { runSideBySide } from "./runner/side-by-side.mjs";
 import { jobsOf, listSuites, needsPrograms } from "./runner/suites.mjs";
 
 const usage = `npm run test:interop -- [--long] [--cores N] [SUITE ...]
-  --long     more seeds, rounds and minutes, and all of etcd's e2e tests
-  --cores N  keeps about so many cores busy (all); 0 runs one suite at a time
+  --long     run more seeds, rounds and minutes, and all of etcd's e2e tests
+  --cores N  keep about N cores busy (default: all); 0 runs one suite at a time
 Suites: ${listSuites().sort().join(", ")}`;
 
 const { suites, isLong, cores } = readOptions();
@@ -36,7 +36,7 @@ const started = performance.now();
 const limitMs = (isLong ? 90 : 25) * 60_000;
 const jobs = suites.flatMap((suite) => jobsOf(suite, { isLong }));
 const results = [];
-say(`interop: ${jobs.length} to run; their output is in test/interop/.cache/logs`);
+say(`interop: running ${jobs.length} jobs; their output is in test/interop/.cache/logs`);
 await runSideBySide(jobs, { cores, signal }, async (job) => {
   const result = await runJob(job, { env, signal, limitMs });
   results.push(result);
@@ -54,7 +54,8 @@ function readOptions() {
     const unknown = wanted.filter((name) => !all.includes(name));
     if (unknown.length > 0) throw new Error(`no such suite: ${unknown.join(", ")}`);
     const cores = Number(values.cores ?? availableParallelism());
-    if (!(cores >= 0)) throw new Error(`--cores takes a number, not ${values.cores}`);
+    if (!(cores >= 0))
+      throw new Error(`--cores must be a non-negative number, got ${values.cores}`);
     const suites = all.filter((name) => wanted.length === 0 || wanted.includes(name));
     return { suites, isLong: values.long, cores };
   } catch (error) {
@@ -82,7 +83,7 @@ function tell({ name, passed, failed, output, cutShort }) {
   const elapsed = formatDuration(performance.now() - started);
   const outcome = cutShort ?? `${passed} passed, ${failed} failed`;
   say(`interop ${results.length}/${jobs.length} after ${elapsed}: ${name}: ${outcome}`);
-  const notable = /^ {2}skip |at the second try|is undecided/;
+  const notable = /^ {2}skip |on the second attempt|is inconclusive/;
   for (const line of output.trimEnd().split("\n")) {
     if (failed > 0 || notable.test(line)) console.log(`    ${line}`);
   }
@@ -109,7 +110,8 @@ function report() {
   const notBegun = jobs
     .map(({ name }) => name)
     .filter((name) => !results.some((result) => result.name === name));
-  if (notBegun.length > 0) console.log(`\ninterrupted before: ${notBegun.join(", ")}`);
+  if (notBegun.length > 0)
+    console.log(`\nnot started because of the interruption: ${notBegun.join(", ")}`);
   console.log(`\n${passed} passed, ${failed} failed`);
   process.exitCode = failed === 0 && !signal.aborted ? 0 : 1;
 }

@@ -67,7 +67,7 @@ async function restoreEverywhere(from, source) {
     const wanted = await factsOf(server.endpoint);
     const saved = {};
     for (const [tool, { save }] of Object.entries(sides)) {
-      await checks.check(`${tool}'s tool saves what ${from} holds`, async () => {
+      await checks.check(`${tool}'s tool saves a snapshot of ${from}`, async () => {
         const file = newPath("db");
         await save(server.endpoint, file);
         await sameStatus(file, wanted.revision);
@@ -77,7 +77,7 @@ async function restoreEverywhere(from, source) {
     for (const [to, { restore, start }] of Object.entries(sides)) {
       const file = saved.etcd ?? saved.portal;
       if (file === undefined) return checks.skip(`${to} restores`, "nothing was saved");
-      await checks.check(`${to} serves what ${from} held`, async () => {
+      await checks.check(`${to} serves a restored snapshot of ${from}`, async () => {
         const dataDir = newPath("data");
         await restore(file, `--data-dir=${dataDir}`);
         await onServer(start, dataDir, async (endpoint) => {
@@ -87,17 +87,23 @@ async function restoreEverywhere(from, source) {
         });
         await onServer(start, dataDir, (endpoint) => goneOn(endpoint, wanted));
       });
-      await checks.check(`${to} serves what ${from} held, its revision raised`, async () => {
-        const dataDir = newPath("data");
-        await restore(file, `--data-dir=${dataDir}`, "--bump-revision=1000", "--mark-compacted");
-        await onServer(start, dataDir, async (endpoint) => {
-          const revision = wanted.revision + 1000;
-          await refusesCompacted(endpoint, { revision, compactRevision: revision });
-          const facts = await factsOf(endpoint);
-          same({ ...facts, hash: 0 }, { ...wanted, revision, compactRevision: revision, hash: 0 });
-          await writesOn(endpoint, facts);
-        });
-      });
+      await checks.check(
+        `${to} serves a snapshot of ${from} restored with --bump-revision`,
+        async () => {
+          const dataDir = newPath("data");
+          await restore(file, `--data-dir=${dataDir}`, "--bump-revision=1000", "--mark-compacted");
+          await onServer(start, dataDir, async (endpoint) => {
+            const revision = wanted.revision + 1000;
+            await refusesCompacted(endpoint, { revision, compactRevision: revision });
+            const facts = await factsOf(endpoint);
+            same(
+              { ...facts, hash: 0 },
+              { ...wanted, revision, compactRevision: revision, hash: 0 },
+            );
+            await writesOn(endpoint, facts);
+          });
+        },
+      );
     }
     await onlyPortal(from, saved.portal, wanted);
     if (from === "etcd") await copiedFile(server, wanted);
@@ -108,15 +114,18 @@ async function restoreEverywhere(from, source) {
 
 async function onlyPortal(from, file, wanted) {
   if (file === undefined) return;
-  await checks.check(`Portal puts the log of ${from}'s data elsewhere`, async () => {
-    const dataDir = newPath("data");
-    const walDir = newPath("wal");
-    await portal("snapshot", "restore", file, `--data-dir=${dataDir}`, `--wal-dir=${walDir}`);
-    await onServer(sides.portal.start, dataDir, async (endpoint) => {
-      same(await factsOf(endpoint), wanted);
-    });
-  });
-  await checks.check(`three members of Portal begin with ${from}'s data`, () =>
+  await checks.check(
+    `Portal restores a snapshot of ${from} with a separate --wal-dir`,
+    async () => {
+      const dataDir = newPath("data");
+      const walDir = newPath("wal");
+      await portal("snapshot", "restore", file, `--data-dir=${dataDir}`, `--wal-dir=${walDir}`);
+      await onServer(sides.portal.start, dataDir, async (endpoint) => {
+        same(await factsOf(endpoint), wanted);
+      });
+    },
+  );
+  await checks.check(`three Portal members start from a snapshot of ${from}`, () =>
     onCluster(file, wanted),
   );
 }
@@ -125,7 +134,7 @@ async function onlyPortal(from, file, wanted) {
  * Restores from a copy of a stopped etcd's database file, which lacks a snapshot's trailing hash.
  */
 async function copiedFile(server, wanted) {
-  await checks.check("Portal restores a copy of etcd's own file", async () => {
+  await checks.check("Portal restores a copy of etcd's database file", async () => {
     await server.terminate();
     const file = newPath("db");
     copyFileSync(join(server.dataDir, "member/snap/db"), file);
@@ -143,7 +152,7 @@ async function copiedFile(server, wanted) {
  * unchanged.
  */
 async function roundTrip() {
-  await checks.check("etcd's data come back from Portal as they were", async () => {
+  await checks.check("etcd's data survives a round trip through Portal", async () => {
     const [first, second] = [newPath("db"), newPath("db")];
     let wanted;
     await onServer(sides.etcd.start, undefined, async (endpoint) => {
@@ -172,26 +181,32 @@ async function refusals() {
   for (const [tool, { restore }] of Object.entries(sides)) {
     const dataDir = newPath("data");
     const damaged = newPath("db");
-    await checks.check(`${tool}'s tool refuses a damaged file`, async () => {
+    await checks.check(`${tool}'s tool rejects a corrupt file`, async () => {
       const copy = Buffer.from(bytes);
       copy[copy.length >> 1] ^= 0xff;
       writeFileSync(damaged, copy);
       await fails(restore(damaged, `--data-dir=${dataDir}`), "expected sha256");
     });
-    await checks.check(`${tool}'s tool refuses a directory in use`, () =>
+    await checks.check(`${tool}'s tool rejects a non-empty data directory`, () =>
       fails(restore(file, `--data-dir=${project}`), "not empty or could not be read"),
     );
-    await checks.check(`${tool}'s tool refuses a cluster without this member`, async () => {
-      const flags = ["--name=m1", "--initial-cluster=m2=http://127.0.0.1:1"];
-      const unused = newPath("data");
-      await fails(restore(file, `--data-dir=${unused}`, ...flags), "couldn't find local name");
-    });
-    await checks.check(`${tool}'s tool refuses to raise a revision only`, async () => {
-      const unused = newPath("data");
-      await fails(restore(file, `--data-dir=${unused}`, "--bump-revision=5"), "--mark-compacted");
-    });
+    await checks.check(
+      `${tool}'s tool rejects an --initial-cluster that lacks the member`,
+      async () => {
+        const flags = ["--name=m1", "--initial-cluster=m2=http://127.0.0.1:1"];
+        const unused = newPath("data");
+        await fails(restore(file, `--data-dir=${unused}`, ...flags), "couldn't find local name");
+      },
+    );
+    await checks.check(
+      `${tool}'s tool rejects --bump-revision without --mark-compacted`,
+      async () => {
+        const unused = newPath("data");
+        await fails(restore(file, `--data-dir=${unused}`, "--bump-revision=5"), "--mark-compacted");
+      },
+    );
   }
-  await checks.check("Portal refuses a file that is cut", async () => {
+  await checks.check("Portal rejects a truncated file", async () => {
     const cut = newPath("db");
     writeFileSync(cut, bytes);
     truncateSync(cut, 3 * 4096 + 32);
@@ -302,7 +317,8 @@ async function writesOn(endpoint, { revision }) {
 async function goneOn(endpoint, { count }) {
   const facts = await factsOf(endpoint);
   same(facts.count, count);
-  if (facts.leases.startsWith("501 ")) throw new Error("the lease is back");
+  if (facts.leases.startsWith("501 "))
+    throw new Error("the revoked lease exists again after the restart");
 }
 
 async function onServer(start, dataDir, use) {
@@ -368,7 +384,8 @@ async function fails(promise, reason) {
     () => "nothing",
     (error) => error.message,
   );
-  if (!said.includes(reason)) throw new Error(`expected a refusal with "${reason}", got: ${said}`);
+  if (!said.includes(reason))
+    throw new Error(`expected an error containing "${reason}", got: ${said}`);
 }
 
 function same(found, wanted) {

@@ -22,17 +22,23 @@ const portal = fileURLToPath(new URL("../../bin/portal", import.meta.url));
 let folders = 0;
 
 try {
-  await checks.check("after a stop", () => takeOver((server) => server.terminate()));
-  await checks.check("after kill -9", () => takeOver((server) => server.kill()));
-  await checks.check("with more in the log than in the database", () =>
+  await checks.check("takes over after a clean stop", () =>
+    takeOver((server) => server.terminate()),
+  );
+  await checks.check("takes over after kill -9", () => takeOver((server) => server.kill()));
+  await checks.check("takes over when the WAL is ahead of the database", () =>
     takeOver((server) => server.kill(), ["--snapshot-count=50", "--backend-batch-interval=10s"]),
   );
-  await checks.check("what etcdutl restored", () => restored({ hasServed: false }));
-  await checks.check("what etcdutl restored and etcd served", () => restored({ hasServed: true }));
-  await checks.check("without its log it is refused", withoutLog);
+  await checks.check("takes over a directory that etcdutl restored", () =>
+    restored({ hasServed: false }),
+  );
+  await checks.check("takes over a restored directory that etcd has already served", () =>
+    restored({ hasServed: true }),
+  );
+  await checks.check("rejects a directory without a WAL", withoutLog);
   await checks.check("etcd and etcdutl cannot change Portal's directory", keepsEtcdOut);
   await checks.check(
-    "a killed etcd's directory is restored, a running one is refused",
+    "restores from the directory of a killed etcd, but not of a running one",
     fromDirectory,
   );
 } finally {
@@ -221,7 +227,7 @@ async function onPortal(place, use) {
 
 function same(actual, wanted) {
   const [a, b] = [actual, wanted].map((value) => JSON.stringify(value, printable));
-  if (a !== b) throw new Error(`${a}\nis not\n${b}`);
+  if (a !== b) throw new Error(`got ${a}\nexpected ${b}`);
 }
 
 function printable(_key, value) {

@@ -16,7 +16,7 @@ const traceId = "0af7651916cd43dd8448eb211c80319c";
 const parentId = "b7ad6b7169203331";
 
 for (const kind of ["etcd", "portal"]) {
-  await suite.test(`${kind}: a call that is traced becomes a span of the collector`, async () => {
+  await suite.test(`${kind}: exports a span to the collector for each traced call`, async () => {
     const collector = await startCollector();
     const args = [
       "--enable-distributed-tracing",
@@ -47,7 +47,8 @@ for (const kind of ["etcd", "portal"]) {
       const method = [attributes["rpc.service"], attributes["rpc.method"]].filter(Boolean);
       check("method", method.join("/"), span.name);
       check("unknown bytes", span.unknown, 0);
-      if (!(span.nanos > 0 && span.nanos < 10e9)) throw new Error(`took ${span.nanos} ns`);
+      if (!(span.nanos > 0 && span.nanos < 10e9))
+        throw new Error(`implausible span duration: ${span.nanos} ns`);
       if (Math.abs(span.start / 1e6 - Date.now()) > 60_000) throw new Error(`at ${span.start}`);
     }
   });
@@ -73,7 +74,9 @@ async function startCollector() {
         if (found.every(Boolean)) return found;
         await sleep(100);
       }
-      throw new Error(`the collector has seen ${seen.map(({ name }) => name).join(", ")}`);
+      throw new Error(
+        `timed out waiting for spans; received: ${seen.map(({ name }) => name).join(", ")}`,
+      );
     },
     async stop() {
       child.stdin.end();

@@ -13,11 +13,11 @@ const root = mkdtempSync(join(tmpdir(), "portal-wal-"));
 let passed = 0;
 let failed = 0;
 
-await check("etcd reads what we wrote", () => weWrite("ours", 64_000_000));
-await check("etcd reads our log of many segments", () => weWrite("segments", 60_000));
-await check("etcd reads our log after we reopened it", weReopen);
-await check("etcd reads our log from a snapshot on, with old segments released", weRelease);
-await check("we read and continue what etcd wrote, and etcd reads that", etcdWrites);
+await check("etcd reads a WAL that Portal wrote", () => weWrite("ours", 64_000_000));
+await check("etcd reads a Portal WAL with many segments", () => weWrite("segments", 60_000));
+await check("etcd reads a WAL that Portal reopened and extended", weReopen);
+await check("etcd reads a Portal WAL from a snapshot after old segments are released", weRelease);
+await check("Portal reads and extends etcd's WAL, and etcd reads the result", etcdWrites);
 
 rmSync(root, { recursive: true });
 console.log(`${passed} passed, ${failed} failed`);

@@ -110,7 +110,7 @@ const cases: Record<string, (client: TestClient, channel: Channel) => Promise<vo
   async empty_stream(client) {
     const call = client.fullDuplexCall();
     call.end();
-    for await (const _reply of call) assert.fail("a reply to nothing");
+    for await (const _reply of call) assert.fail("received a response on an empty stream");
   },
 
   async custom_metadata(client) {

@@ -16,7 +16,7 @@ export async function waitForPort(port) {
     if (connected) return;
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
-  throw new Error(`nothing listens on ${port}`);
+  throw new Error(`timed out waiting for a listener on port ${port}`);
 }
 
 /**

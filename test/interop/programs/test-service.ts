@@ -94,7 +94,10 @@ function echoMetadata(context: CallContext): void {
 
 function checkCompressed(expected: boolean | undefined, actual: boolean): void {
   if (expected === undefined || expected === actual) return;
-  throw new StatusError(Status.INVALID_ARGUMENT, `message compressed: ${actual}, not ${expected}`);
+  throw new StatusError(
+    Status.INVALID_ARGUMENT,
+    `expected message compression to be ${expected}, but it was ${actual}`,
+  );
 }
 
 function failAs(status: EchoStatus | undefined): void {

@@ -56,7 +56,7 @@ function parseCommandLine(line: string): { name: string; args: Argument[] } {
   let rest = line.slice(name.length).trim();
   while (rest !== "") {
     const key = /^[^ =]+/.exec(rest)?.[0];
-    if (key === undefined) throw new Error(`cannot read the command line: ${line}`);
+    if (key === undefined) throw new Error(`cannot parse the command line: ${line}`);
     rest = rest.slice(key.length);
     if (!rest.startsWith("=")) {
       args.push({ key, values: [] });
@@ -94,7 +94,7 @@ function parseList(text: string): { values: string[]; length: number } {
       value += char;
     }
   }
-  throw new Error(`a list is not closed: (${text}`);
+  throw new Error(`missing closing parenthesis in list: (${text}`);
 }
 
 class LineReader {

@@ -41,7 +41,7 @@ export async function runJob({ name, script, args }, { env, signal, limitMs }) {
     signalGroup(child, "SIGTERM");
     timers.push(setTimeout(() => signalGroup(child, "SIGKILL"), graceMs));
   };
-  const timers = [setTimeout(() => end("did not end in time"), limitMs)];
+  const timers = [setTimeout(() => end("timed out"), limitMs)];
   const interrupt = () => end("interrupted");
   signal.addEventListener("abort", interrupt);
   const [[status], times] = await Promise.all([once(child, "exit"), text(child.stdio[3])]);

@@ -246,7 +246,7 @@ export async function outcomeOf(client, [name, request], token) {
       ? await firstReply(client, name, request, token)
       : await client.call(name, request, { token, timeoutMs: 20_000 });
     const { header, ...rest } = reply;
-    if (ownReplies.has(name)) return "ok: its own";
+    if (ownReplies.has(name)) return "ok: server-specific response";
     return `ok: ${textOf({ revision: header?.revision, ...rest })}`;
   } catch (error) {
     return `${error.code}: ${error.details}`;

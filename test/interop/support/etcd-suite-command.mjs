@@ -81,7 +81,7 @@ async function runEach(names, run) {
     // Print a failure immediately, so that it is visible even if the retry passes.
     for (const { verdict, name, lines } of found) {
       if (verdict === "FAIL")
-        console.log([`${name} failed at the first try:`, ...lines].join("\n    "));
+        console.log([`${name} failed on the first attempt:`, ...lines].join("\n    "));
     }
     const next = left.filter((name) => !found.some((test) => test.name === name));
     if (next.length === left.length) break;
@@ -91,7 +91,7 @@ async function runEach(names, run) {
     if ((verdict !== "FAIL" && !isUntold) || !names.includes(name)) continue;
     const again = topLevel(await run(patternOf([name]))).find((test) => test.name === name);
     if (isUntold && again !== undefined) tests[at] = again;
-    else if (again?.verdict === "PASS") tests[at] = { ...again, note: "at the second try" };
+    else if (again?.verdict === "PASS") tests[at] = { ...again, note: "on the second attempt" };
   }
   return tests;
 }

@@ -62,7 +62,8 @@ export function listTests(program, { work }, pattern = ".", skipped = undefined)
  */
 export function partOf(names, part) {
   const [index, count] = part.split("/").map(Number);
-  if (!(index >= 1 && index <= count)) throw new Error(`--part takes I/N, not ${part}`);
+  if (!(index >= 1 && index <= count))
+    throw new Error(`--part must have the form I/N with 1 <= I <= N, got ${part}`);
   return names.filter((_, position) => position % count === index - 1);
 }
 
@@ -91,7 +92,9 @@ export async function runTests(program, args, options) {
   const log = createWriteStream(prepared.log, { flags: "a" });
   const verdicts = new Verdicts();
   const tellSoFar = () => {
-    console.log(`${program} was ended in ${verdicts.running}; all output is in ${prepared.log}`);
+    console.log(
+      `${program} was interrupted during ${verdicts.running}; all output is in ${prepared.log}`,
+    );
     report(topLevel(verdicts.found));
     process.exitCode = 1;
   };
@@ -114,7 +117,7 @@ export async function runTests(program, args, options) {
   const timer = setInterval(() => {
     const now = performance.now();
     if (now - started > limitMs) {
-      verdicts.fail(`not done after ${Math.round(limitMs / 60_000)} minutes`);
+      verdicts.fail(`timed out after ${Math.round(limitMs / 60_000)} minutes`);
     } else if (verdicts.running && now - verdicts.runningSince > testLimitMs) {
       verdicts.fail(verdicts.running);
     } else {
@@ -129,7 +132,7 @@ export async function runTests(program, args, options) {
   child.endAll();
   await new Promise((resolve) => log.end(resolve));
   if (status !== 0 && verdicts.found.every(({ verdict }) => verdict !== "FAIL")) {
-    verdicts.fail(`${program} ended with status ${status}`);
+    verdicts.fail(`${program} exited with status ${status}`);
   }
   return verdicts.found;
 }
@@ -169,7 +172,7 @@ class Verdicts {
   fail(name) {
     const isTest = name === this.running;
     const seconds = isTest ? Math.round((performance.now() - this.runningSince) / 1000) : 0;
-    const note = isTest ? "did not end" : undefined;
+    const note = isTest ? "timed out" : undefined;
     this.found.push({ verdict: "FAIL", name, seconds, lines: [...this.#current], note });
   }
 }

@@ -52,7 +52,9 @@ function go(module, args, env = {}) {
     env: { ...process.env, ...settings, ...env },
   });
   if (error?.code === "ENOENT") {
-    fail("go was not found. The interop suites build foreign programs with Go 1.26 or newer.");
+    fail(
+      "go was not found. Install Go 1.26 or newer, which the interop suites need to build external programs.",
+    );
   }
   if (status !== 0) fail(`go ${args.join(" ")} failed (see above)\n${stdout}`);
   return stdout;

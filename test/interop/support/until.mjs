@@ -11,7 +11,7 @@ const patienceMs = 30_000;
 export async function until(what, holds) {
   const deadline = performance.now() + patienceMs;
   while (!(await holds())) {
-    if (performance.now() > deadline) throw new Error(`waited in vain until ${what}`);
+    if (performance.now() > deadline) throw new Error(`timed out waiting until ${what}`);
     await sleep(25);
   }
 }
