@@ -10,7 +10,7 @@ import { median } from "./report.mjs";
 import { percentile } from "./rows.mjs";
 
 const size = 3;
-const calmMs = 400;
+const quietMs = 400;
 const gapWatchedMs = 4_000;
 const settleMs = 500;
 
@@ -29,7 +29,7 @@ export async function measureCluster({
   samples,
   keys,
   say,
-  found,
+  record,
 }) {
   const wanted = (ids) => values.some(({ id }) => ids.some((name) => id.startsWith(name)));
   const start = () =>
@@ -42,7 +42,7 @@ export async function measureCluster({
       args: ["--log-level=error"],
     });
   if (rates.length > 0) {
-    await using(start, (cluster) => measureRates(cluster, { rates, seconds, tools, found }));
+    await using(start, (cluster) => measureRates(cluster, { rates, seconds, tools, record }));
   }
   if (wanted(failoverIds)) {
     await using(start, async (cluster) => {
@@ -52,13 +52,13 @@ export async function measureCluster({
       ]) {
         say(`${id}, ${samples} times ...`);
         const gaps = await measureFailover(cluster, end, samples);
-        found(id, median(gaps));
-        found(`${id}-worst`, Math.max(...gaps));
+        record(id, median(gaps));
+        record(`${id}-worst`, Math.max(...gaps));
       }
     });
   }
   if (wanted(filledIds)) {
-    await using(start, (cluster) => measureFilled(cluster, { kind, tools, keys, say, found }));
+    await using(start, (cluster) => measureFilled(cluster, { kind, tools, keys, say, record }));
   }
 }
 
@@ -71,13 +71,13 @@ async function using(start, body) {
   }
 }
 
-async function measureRates(cluster, { rates, seconds, tools, found }) {
+async function measureRates(cluster, { rates, seconds, tools, record }) {
   for (const row of rates) {
     const leader = await cluster.leader();
     const other = cluster.members.find((member) => member !== leader);
     const { endpoint } = row.at === "follower" ? other : leader;
     const server = { endpoint, pids: cluster.members.map(({ pid }) => pid) };
-    found(row.id, await row.measure({ server, seconds, benchmark: tools.benchmark }));
+    record(row.id, await row.measure({ server, seconds, benchmark: tools.benchmark }));
   }
 }
 
@@ -91,10 +91,10 @@ async function measureFailover(cluster, end, samples) {
     await cluster.waitUntilHealthy();
     const leader = await cluster.leader();
     // Let a member that has just restarted catch up, so that it can win votes.
-    await sleep(calmMs);
+    await sleep(quietMs);
     const probe = new LongestGap(cluster.members.filter((member) => member !== leader));
-    await sleep(calmMs);
-    probe.mark();
+    await sleep(quietMs);
+    probe.reset();
     const ended = end(leader);
     await sleep(gapWatchedMs);
     gaps.push(await probe.stop());
@@ -104,7 +104,7 @@ async function measureFailover(cluster, end, samples) {
   return gaps;
 }
 
-async function measureFilled(cluster, { kind, tools, keys, say, found }) {
+async function measureFilled(cluster, { kind, tools, keys, say, record }) {
   const leader = await cluster.leader();
   say(`filling ${keys.toLocaleString("en-US")} keys ...`);
   const fill = (total) =>
@@ -124,13 +124,13 @@ async function measureFilled(cluster, { kind, tools, keys, say, found }) {
     });
   await fill(keys);
   say("an empty member joins ...");
-  found("catch-up", await measureCatchUp(cluster, kind));
+  record("catch-up", await measureCatchUp(cluster, kind));
   say("writes at rest ...");
-  found("write-p99", await p99During(leader, () => sleep(5_000)));
+  record("write-p99", await p99During(leader, () => sleep(5_000)));
   say("writes during a snapshot ...");
   const file = `${leader.dataDir}.snapshot`;
   const save = ["--command-timeout=300s", "snapshot", "save", file];
-  found(
+  record(
     "write-p99-snapshot",
     await p99During(leader, () =>
       capture(tools.etcdctl, [`--endpoints=${leader.endpoint}`, ...save]),
@@ -141,7 +141,7 @@ async function measureFilled(cluster, { kind, tools, keys, say, found }) {
   await fill(Math.round(keys / 3));
   const { header } = await leader.client.call("range", { key: Buffer.from("x") });
   const revision = Number(header.revision);
-  found(
+  record(
     "write-p99-compaction",
     await p99During(leader, () =>
       leader.client.call("compact", { revision, physical: true }, { timeoutMs: 300_000 }),
@@ -177,7 +177,7 @@ async function measureCatchUp(cluster, kind) {
 async function p99During(leader, action) {
   const writes = new PacedWrites(leader, 500);
   await sleep(settleMs);
-  writes.forget();
+  writes.reset();
   await action();
   const timesMs = await writes.stop();
   return percentile(timesMs, 99);

@@ -79,10 +79,10 @@ async function measure(pid, url, work) {
   await work(url).finally(() => clearInterval(sampler));
   const cpu = cpuSeconds(pid) - cpuBefore;
   reader.postMessage("stop");
-  const [waits] = await once(reader, "message");
+  const [latencies] = await once(reader, "message");
   await reader.terminate();
-  const p99 = waits[Math.floor(waits.length * 0.99)];
-  return [cpu.toFixed(2), ...[peak - memoryBefore, p99, waits.at(-1)].map(Math.round)];
+  const p99 = latencies[Math.floor(latencies.length * 0.99)];
+  return [cpu.toFixed(2), ...[peak - memoryBefore, p99, latencies.at(-1)].map(Math.round)];
 }
 
 /**
@@ -90,20 +90,20 @@ async function measure(pid, url, work) {
  * generator cannot delay it.
  */
 async function probe(url) {
-  const waits = [];
-  let isOver = false;
+  const latencies = [];
+  let isStopped = false;
   parentPort.once("message", () => {
-    isOver = true;
+    isStopped = true;
   });
   await repeat(100, 1, () => post(url, "kv/range", oneKey));
   parentPort.postMessage("ready");
-  while (!isOver) {
+  while (!isStopped) {
     const startMs = performance.now();
     await post(url, "kv/range", oneKey);
-    waits.push(performance.now() - startMs);
+    latencies.push(performance.now() - startMs);
     await sleep(2);
   }
-  parentPort.postMessage(waits.sort((a, b) => a - b));
+  parentPort.postMessage(latencies.sort((a, b) => a - b));
 }
 
 function grpcWatch(url) {
@@ -142,12 +142,12 @@ function base64Of(bytes) {
   return Buffer.alloc(bytes, "v").toString("base64");
 }
 
-async function repeat(count, atOnce, work) {
+async function repeat(count, concurrency, work) {
   let left = count;
-  const lane = async () => {
+  const worker = async () => {
     while (left-- > 0) await work();
   };
-  await Promise.all(Array.from({ length: atOnce }, lane));
+  await Promise.all(Array.from({ length: concurrency }, worker));
 }
 
 async function post(url, path, body, status) {

@@ -29,14 +29,14 @@ else if (role === "ask") console.log(JSON.stringify(await ask(...rest)));
 else await compare(Number(role), Number(rest[0] ?? 3));
 
 async function compare(seconds, rounds) {
-  const found = [];
+  const results = [];
   const kinds = buildGo() ? ["portal", "go"] : ["portal"];
   for (let round = 0; round < rounds; round++) {
-    found.push({ kind: "lru", figures: { local: await measureLru(seconds) } });
-    for (const kind of kinds) found.push({ kind, figures: await measurePair(kind, seconds) });
+    results.push({ kind: "lru", figures: { local: await measureLru(seconds) } });
+    for (const kind of kinds) results.push({ kind, figures: await measurePair(kind, seconds) });
   }
   const cell = (kind, row, field) => {
-    const ofKind = found.filter((one) => one.kind === kind && one.figures[row]);
+    const ofKind = results.filter((one) => one.kind === kind && one.figures[row]);
     return formatNumber(median(ofKind.map(({ figures }) => figures[row][field])));
   };
   for (const line of describeMachine()) console.log(`- ${line}`);
@@ -66,13 +66,13 @@ function buildGo() {
 
 async function measurePair(kind, seconds) {
   const ports = await freePorts(2);
-  const [owner, asker] = ports.map((port) =>
+  const [owner, requester] = ports.map((port) =>
     kind === "go" ? `http://127.0.0.1:${port}` : `127.0.0.1:${port}`,
   );
   const command = kind === "go" ? [goProgram] : [process.execPath, fileURLToPath(import.meta.url)];
   const start = (...args) =>
     spawn(command[0], [...command.slice(1), ...args], { stdio: ["ignore", "pipe", "inherit"] });
-  const child = start("own", owner, asker);
+  const child = start("own", owner, requester);
   try {
     await new Promise((resolve, reject) => {
       child.stdout.once("data", resolve);
@@ -80,9 +80,9 @@ async function measurePair(kind, seconds) {
         reject(new Error(`${kind}: the owner process exited during startup`)),
       );
     });
-    const asking = start("ask", asker, owner, String(seconds));
+    const requesting = start("ask", requester, owner, String(seconds));
     let text = "";
-    for await (const chunk of asking.stdout) text += chunk;
+    for await (const chunk of requesting.stdout) text += chunk;
     return JSON.parse(text);
   } finally {
     child.kill("SIGKILL");
@@ -131,18 +131,18 @@ async function measure(...args) {
  * Runs `callers` concurrent loops of gets. A synchronous result is not awaited, because the await
  * would dominate the measurement.
  */
-async function run(get, asked, callers, seconds) {
+async function run(get, requestKeys, callers, seconds) {
   const startedAt = performance.now();
   const cpuBefore = process.cpuUsage();
   const endAt = startedAt + seconds * 1_000;
   let count = 0;
   const call = async (first) => {
     for (let at = first, own = 0; own % 256 !== 0 || performance.now() < endAt; own++) {
-      const got = get(asked[at]);
+      const got = get(requestKeys[at]);
       if (got instanceof Promise) await got;
       count++;
       at += callers;
-      if (at >= asked.length) at = (at + 1) % callers;
+      if (at >= requestKeys.length) at = (at + 1) % callers;
     }
   };
   await Promise.all(Array.from({ length: callers }, (_, caller) => call(caller)));

@@ -22,7 +22,7 @@ enum { KEY_BYTES = 16, PIPELINE_MAX = 1024, INPUT_BYTES = 1 << 20, TIMES_MAX = 1
 
 typedef struct {
   int socket;
-  int under_way;
+  int in_flight;
   // When each request went out; a ring, since replies come in order.
   uint64_t sent_ns[PIPELINE_MAX];
   unsigned first, next;
@@ -112,7 +112,7 @@ static void send_requests(Connection *connection, int count) {
     if (n > 0) at += n;
     else if (errno != EAGAIN && errno != EINTR) fail("write");
   }
-  connection->under_way += count;
+  connection->in_flight += count;
 }
 
 // The length of the first reply in [at, end), or 0 when it is not all there. Ends the program at an error.
@@ -157,7 +157,7 @@ static void on_readable(Connection *connection) {
   }
   connection->input_bytes = end - at;
   memmove(connection->input, at, connection->input_bytes);
-  connection->under_way -= answered;
+  connection->in_flight -= answered;
   all_replies += answered;
   if (is_measuring) replies += answered;
   // At once, as a client that waits for each reply does, whole bursts where requests are pipelined.

@@ -20,10 +20,10 @@ export const operation = ($case, value) => ({ request: { $case, value } });
 /** Calls `work` for each index from 0 to `count - 1`, with `width` calls in flight. */
 export async function each(width, count, work) {
   let next = 0;
-  const lane = async () => {
+  const worker = async () => {
     while (next < count) await work(next++);
   };
-  await Promise.all(Array.from({ length: width }, lane));
+  await Promise.all(Array.from({ length: width }, worker));
 }
 
 export class LargeLoad {
@@ -57,18 +57,18 @@ export class LargeLoad {
    * received messages and bytes.
    */
   open(name) {
-    const got = { messages: 0, bytes: 0, isOver: false };
+    const received = { messages: 0, bytes: 0, isOver: false };
     let wake = () => {};
     const handle = this.#channel.start({ ...methods[name], kind: "bidi" }, this.options, {
       onHeaders() {},
       onDrain() {},
       onMessage(_, start, end) {
-        got.messages += 1;
-        got.bytes += end - start;
+        received.messages += 1;
+        received.bytes += end - start;
         wake();
       },
       onEnd(code, text) {
-        Object.assign(got, {
+        Object.assign(received, {
           isOver: code === 0,
           error: new Error(`the ${name} stream ended with status ${code}: ${text}`),
         });
@@ -79,9 +79,9 @@ export class LargeLoad {
       const bytes = encode(methods[name], request);
       handle.write(bytes, 0, bytes.length);
     };
-    const until = (holds) =>
+    const until = (predicate) =>
       new Promise((resolve, reject) => {
-        wake = () => (holds(got) ? resolve() : got.error && reject(got.error));
+        wake = () => (predicate(received) ? resolve() : received.error && reject(received.error));
         wake();
       });
     return { handle, send, until };

@@ -122,19 +122,19 @@ async function watches(load, times, row) {
     each(10, 100, async (one) => {
       streams[one] = await load.watch(share, (at) => requestOf(one * share + at));
     });
-  const told = (rounds) =>
+  const delivered = (rounds) =>
     Promise.all(streams.map(({ until }) => until(({ messages }) => messages >= share * rounds)));
   await row("creating watchers of a key each, on 100 streams", count, () =>
     create((at) => ({ key: keyOf(at) })),
   );
-  await row("a put for each", count, () => load.fill(count).then(() => told(2)));
+  await row("a put for each", count, () => load.fill(count).then(() => delivered(2)));
   await row("one delete for all", count, () =>
-    load.call("deleteRange", prefix).then(() => told(3)),
+    load.call("deleteRange", prefix).then(() => delivered(3)),
   );
   for (const { handle } of streams) handle.cancel();
   await create(() => prefix);
   await row("one put for as many watchers of one prefix", count, () =>
-    load.call("put", { key: keyOf(0) }).then(() => told(2)),
+    load.call("put", { key: keyOf(0) }).then(() => delivered(2)),
   );
 }
 

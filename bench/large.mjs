@@ -97,16 +97,16 @@ async function startSeveral() {
 
 async function measure(pid, probe, work) {
   let megabytes = 0;
-  const weigh = () => {
+  const sampleMemory = () => {
     megabytes = Math.max(megabytes, memoryMegabytes(pid).anonymous);
   };
-  const weighing = setInterval(weigh, 50);
+  const memorySampler = setInterval(sampleMemory, 50);
   probe.postMessage("start");
   const [startedMs, cpuBefore] = [performance.now(), cpuSeconds(pid)];
-  await work().finally(() => clearInterval(weighing));
+  await work().finally(() => clearInterval(memorySampler));
   const spent = [performance.now() - startedMs, 1000 * (cpuSeconds(pid) - cpuBefore)];
-  weigh();
+  sampleMemory();
   probe.postMessage("stop");
-  const [waits] = await once(probe, "message");
-  return [...spent, waits[Math.floor(waits.length * 0.99)], waits.at(-1), megabytes];
+  const [latencies] = await once(probe, "message");
+  return [...spent, latencies[Math.floor(latencies.length * 0.99)], latencies.at(-1), megabytes];
 }

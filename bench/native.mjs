@@ -44,7 +44,7 @@ export function prepareNative() {
  * Measures a server of `kind` ("redis" or "portal"). Calls `record` with each row's rate, latencies
  * and CPU time.
  */
-export async function measureNative({ kind, rows, seconds, nodeFlags, found }) {
+export async function measureNative({ kind, rows, seconds, nodeFlags, record }) {
   const [port] = await freePorts(1);
   const args = [`--listen-native-urls=127.0.0.1:${port}`];
   const server = await (kind === "redis" ? startRedis(port) : startPortal({ args, nodeFlags }));
@@ -60,7 +60,7 @@ export async function measureNative({ kind, rows, seconds, nodeFlags, found }) {
       const result = await load(operation, 50, pipeline, seconds);
       const cpu = cpuSeconds(server.pid) - cpuBefore;
       const cpuMicros = (cpu / result.allRequests) * 1e6;
-      found(id, { ...result, rate: result.requests / result.seconds, cpuMicros });
+      record(id, { ...result, rate: result.requests / result.seconds, cpuMicros });
     }
   } finally {
     await server.stop();

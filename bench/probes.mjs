@@ -23,7 +23,7 @@ export class LongestGap {
   }
 
   /** Restarts the measurement. */
-  mark() {
+  reset() {
     this.#longestMs = 0;
     this.#lastMs = performance.now();
   }
@@ -47,7 +47,7 @@ export class LongestGap {
  */
 export class PacedWrites {
   #timesMs = [];
-  #open = new Set();
+  #inFlight = new Set();
   #timer;
 
   constructor({ client }, perSecond) {
@@ -64,12 +64,12 @@ export class PacedWrites {
       () => this.#timesMs.push(performance.now() - dueMs),
       () => this.#timesMs.push(probeTimeoutMs),
     );
-    this.#open.add(written);
-    written.finally(() => this.#open.delete(written));
+    this.#inFlight.add(written);
+    written.finally(() => this.#inFlight.delete(written));
   }
 
   /** Discards the latencies recorded so far. */
-  forget() {
+  reset() {
     this.#timesMs = [];
   }
 
@@ -79,7 +79,7 @@ export class PacedWrites {
    */
   async stop() {
     clearInterval(this.#timer);
-    await Promise.all(this.#open);
+    await Promise.all(this.#inFlight);
     return this.#timesMs.sort((a, b) => a - b);
   }
 }

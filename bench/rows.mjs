@@ -73,12 +73,12 @@ export function h2loadRow(id, title, goal, request, connections, streams) {
       // Warm up twice. A request count derived from a cold process's rate would end the row far too
       // early.
       for (let i = 0; i < 2; i += 1)
-        warm = await load(server, wholeCount(warm.rate * warmUpSeconds, connections));
-      const count = wholeCount(warm.rate * seconds, connections);
+        warm = await load(server, roundToConnections(warm.rate * warmUpSeconds, connections));
+      const count = roundToConnections(warm.rate * seconds, connections);
       const cpuBefore = cpuOf(server);
       const { rate } = await load(server, count);
       const cpuMicros = ((cpuOf(server) - cpuBefore) / count) * 1e6;
-      const samples = wholeCount(Math.min(latencySamples, rate), connections);
+      const samples = roundToConnections(Math.min(latencySamples, rate), connections);
       const { timesMs } = await load(server, samples, true);
       return {
         rate,
@@ -128,7 +128,7 @@ function cpuOf({ pid, pids = [pid] }) {
 }
 
 /** Rounds `count` so that every connection sends the same number of requests, and at least one. */
-function wholeCount(count, connections) {
+function roundToConnections(count, connections) {
   return Math.max(1, Math.round(count / connections)) * connections;
 }
 

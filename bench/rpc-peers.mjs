@@ -195,17 +195,17 @@ async function load(library, kind, address, [connections, calls, seconds]) {
     const cpuBefore = process.cpuUsage();
     const deadline = started + forSeconds * 1000;
     let requests = 0;
-    const ask = async (client) => {
-      const askOnce = kind === "unary" ? client.unary : client.stream();
+    const runCaller = async (client) => {
+      const callOnce = kind === "unary" ? client.unary : client.stream();
       while (performance.now() < deadline) {
-        const { value } = await askOnce();
+        const { value } = await callOnce();
         if (value.length !== message.value.length)
           throw new Error("the echoed message has the wrong length");
         requests += 1;
       }
     };
     await Promise.all(
-      Array.from({ length: calls }, (_, index) => ask(clients[index % connections])),
+      Array.from({ length: calls }, (_, index) => runCaller(clients[index % connections])),
     );
     const { user, system } = process.cpuUsage(cpuBefore);
     const elapsed = (performance.now() - started) / 1000;

@@ -53,8 +53,8 @@ const memoryRows = {
   residentBytes: "resident",
   garbageBytes: "garbage on the heap, start to end",
 };
-const found = [];
-const loadBefore = loadNow();
+const results = [];
+const loadBefore = loadAverage();
 /** A google.protobuf.BytesValue of 100 bytes, after gRPC's 5-byte message prefix. */
 const echoRequest = {
   path: "/bench.Echo/Unary",
@@ -88,11 +88,11 @@ async function measureServer(peer) {
       const { rate } = await h2load({ ...load, streams, count });
       count = Math.ceil(rate * time);
     }
-    await noteServer(peer, "server-unary", server.pid, async () => {
+    await recordServer(peer, "server-unary", server.pid, async () => {
       const result = await h2load({ ...load, streams, count });
       return { requests: count, seconds: count / result.rate };
     });
-    note(peer, "server-stream", await streamTo(server));
+    record(peer, "server-stream", await streamTo(server));
   } finally {
     await server.stop();
   }
@@ -118,7 +118,7 @@ async function measureClient(peer) {
   const server = await startServer("grpc-go");
   try {
     for (const kind of ["unary", "stream"]) {
-      note(peer, `client-${kind}`, (await askWith(peer, kind, server.address)).at(-1));
+      record(peer, `client-${kind}`, (await runClient(peer, kind, server.address)).at(-1));
     }
   } finally {
     await server.stop();
@@ -129,7 +129,7 @@ async function measureMemory(peer) {
   const [command, args] = commandOf(peer, "memory", connections, heldCalls);
   const output = await capture(command, args.map(String), { timeoutMs: 120_000 });
   for (const [row, bytes] of Object.entries(JSON.parse(output))) {
-    found.push({ peer, row, mebibytes: bytes / 2 ** 20 });
+    results.push({ peer, row, mebibytes: bytes / 2 ** 20 });
   }
 }
 
@@ -137,7 +137,7 @@ async function measureMemory(peer) {
  * Runs a peer's client against a server. Resolves to the results of the warm-up and of the measured
  * run, in that order.
  */
-async function askWith(peer, kind, address) {
+async function runClient(peer, kind, address) {
   const [command, args] = commandOf(peer, kind, address, connections, calls, seconds);
   const output = await capture(command, args.map(String), { timeoutMs: 60_000 });
   return output
@@ -146,16 +146,16 @@ async function askWith(peer, kind, address) {
     .map((line) => JSON.parse(line));
 }
 
-async function noteServer(peer, row, pid, run) {
+async function recordServer(peer, row, pid, run) {
   const cpuBefore = cpuSeconds(pid);
   const result = await run();
-  note(peer, row, { ...result, cpuSeconds: cpuSeconds(pid) - cpuBefore });
+  record(peer, row, { ...result, cpuSeconds: cpuSeconds(pid) - cpuBefore });
 }
 
-function note(peer, row, result) {
+function record(peer, row, result) {
   const rate = result.requests / result.seconds;
   const cpuMicros = (result.cpuSeconds / result.requests) * 1e6;
-  found.push({ peer, row, rate, cpuMicros });
+  results.push({ peer, row, rate, cpuMicros });
   const micros = formatNumber(cpuMicros);
   console.log(`bench:   ${rows[row]}: ${formatNumber(rate)}/s, ${micros} µs of CPU each`);
 }
@@ -179,7 +179,7 @@ async function startServer(peer) {
 function report() {
   const pick = (peer, row, name) =>
     formatNumber(
-      median(found.filter((one) => one.peer === peer && one.row === row).map((one) => one[name])),
+      median(results.filter((one) => one.peer === peer && one.row === row).map((one) => one[name])),
     );
   const tableOf = (heading, titles, name) =>
     table(
@@ -193,7 +193,7 @@ function report() {
   const tables = [
     `${rounds} round${rounds === 1 ? "" : "s"}, medians; requests a ` +
       "second, and CPU time of the measured process for each.",
-    `- ${cores}\n- ${node}\n- load of the machine at the beginning and at the end: ${loadBefore}, ${loadNow()}`,
+    `- ${cores}\n- ${node}\n- load of the machine at the beginning and at the end: ${loadBefore}, ${loadAverage()}`,
     tableOf("a second", rows, "rate"),
     tableOf("CPU µs each", rows, "cpuMicros"),
     tableOf(`MiB for ${formatNumber(heldCalls)} calls under way`, memoryRows, "mebibytes"),
@@ -207,6 +207,6 @@ function report() {
 /**
  * Returns the one-minute load average. Rates are unreliable when it exceeds the number of cores.
  */
-function loadNow() {
+function loadAverage() {
   return loadavg()[0].toFixed(1);
 }

@@ -140,7 +140,7 @@ async function measureNatives() {
         seconds,
         rows: wantedNatives,
         nodeFlags: servingFlags,
-        found: (row, value) => {
+        record: (row, value) => {
           measurements.push({ row, server: kind, value });
           const { title } = nativeRows.find(({ id }) => id === row);
           const cpu = `${formatNumber(value.cpuMicros)} µs of CPU each`;
@@ -170,7 +170,7 @@ async function measureClusters() {
         rates: wantedClusterRates,
         samples: options.quick ? 5 : 20,
         say: (text) => say(`  ${text}`),
-        found: (row, value) => {
+        record: (row, value) => {
           measurements.push({ row, server: kind, value });
           const text =
             typeof value === "number" ? formatNumber(value) : `${formatNumber(value.rate)}/s`;

@@ -36,7 +36,7 @@ const server = await member();
 const node = (...args) => commandMs([process.execPath, ...args]);
 const both = (words, env) =>
   [portal, etcdctl].map((tool) => () => commandMs([tool, ...words], env));
-const there = `--endpoints=${server.endpoint}`;
+const endpointFlag = `--endpoints=${server.endpoint}`;
 const importing = 'import { Client } from "portal-kv"';
 
 /**
@@ -47,17 +47,21 @@ const rows = [
   ["a member, until `/health` is good", "350", () => memberMs(member), () => memberMs(etcd)],
   ["the same without kept code", "", () => memberMs(() => member(uncached))],
   ["`version`", "100", ...both(["version"])],
-  ["`put`", "100", ...both(["put", "greeting", "hello", there])],
-  ["`get`", "100", ...both([there, "get", "greeting"])],
-  ["the same without kept code", "", () => commandMs([portal, there, "get", "greeting"], uncached)],
+  ["`put`", "100", ...both(["put", "greeting", "hello", endpointFlag])],
+  ["`get`", "100", ...both([endpointFlag, "get", "greeting"])],
+  [
+    "the same without kept code",
+    "",
+    () => commandMs([portal, endpointFlag, "get", "greeting"], uncached),
+  ],
   [`a program of \`${importing}\``, "100", () => node("--input-type=module", "-e", importing)],
   ['a program of `require("portal-kv")`', "100", () => node("-e", 'require("portal-kv")')],
   ["Node's own part of each: an empty program", "", () => node("-e", "0")],
-].map(([title, goal, ...ways]) => ({ title, goal, ways, samples: [[], []] }));
+].map(([title, goal, ...measures]) => ({ title, goal, measures, samples: [[], []] }));
 
 for (let round = 0; round < Number(options.rounds); round += 1) {
-  for (const { ways, samples } of rows) {
-    for (const [at, measure] of ways.entries()) samples[at].push(await measure());
+  for (const { measures, samples } of rows) {
+    for (const [at, measure] of measures.entries()) samples[at].push(await measure());
   }
 }
 await server.stop();

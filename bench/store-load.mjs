@@ -82,9 +82,9 @@ export class StoreLoad {
   async #measure(calls, inFlight, keysPerCall, call) {
     const { pid } = this.server;
     const [startedMs, cpuBefore] = [performance.now(), cpuSeconds(pid)];
-    let [next, slowestMs, ownMegabytes] = [0, 0, 0];
-    const weighing = setInterval(() => {
-      ownMegabytes = Math.max(ownMegabytes, memoryMegabytes(pid).anonymous);
+    let [next, slowestMs, anonymousMegabytes] = [0, 0, 0];
+    const memorySampler = setInterval(() => {
+      anonymousMegabytes = Math.max(anonymousMegabytes, memoryMegabytes(pid).anonymous);
     }, 100);
     const caller = async () => {
       while (next < calls) {
@@ -94,7 +94,7 @@ export class StoreLoad {
       }
     };
     await Promise.all(Array.from({ length: inFlight }, caller)).finally(() =>
-      clearInterval(weighing),
+      clearInterval(memorySampler),
     );
     const keys = calls * keysPerCall;
     const rate = (1000 * keys) / (performance.now() - startedMs);
@@ -102,7 +102,7 @@ export class StoreLoad {
       rate,
       cpuMicros: (1e6 * (cpuSeconds(pid) - cpuBefore)) / keys,
       slowestMs,
-      ownMegabytes,
+      anonymousMegabytes,
     };
   }
 }

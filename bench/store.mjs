@@ -20,7 +20,7 @@ import { binary } from "../test/interop/binaries.mjs";
 import { portalScript, startEtcd, startPortal } from "../test/support/servers.mjs";
 import { ensureBuilt } from "../tools/build.mjs";
 import { root } from "../tools/support.mjs";
-import { compactionBesideCalm } from "./compaction-beside-calm.mjs";
+import { measureCompactionLatency } from "./compaction-latency.mjs";
 import { describeMachine } from "./machine.mjs";
 import { withinMemory } from "./memory-limit.mjs";
 import { memoryMegabytes } from "./process-stats.mjs";
@@ -50,7 +50,7 @@ const command = [
   "server",
 ];
 
-const measures = { million: measureMillion, upkeep: measureUpkeep, many: measureMany };
+const measures = { million: measureMillion, upkeep: measureMaintenance, many: measureMany };
 for (const [part, measure] of Object.entries(measures)) {
   if ((options.only ?? part) !== part) continue;
   const table = await tableOf(measure);
@@ -67,20 +67,20 @@ async function tableOf(measure) {
   const measurements = [];
   for (let round = 0; round < Number(options.rounds); round += 1) {
     for (const kind of options.server ? [options.server] : ["etcd", "portal"]) {
-      const found = (title, goal, value, unit) => {
+      const record = (title, goal, value, unit) => {
         rows.set(title, { id: title, title, goal, unit });
         measurements.push({ row: title, server: kind, value });
         console.log(`bench: ${kind}: ${title}: ${formatNumber(value)} ${unit}`);
       };
-      await withMember(kind, {}, (load) => measure(load, found));
+      await withMember(kind, {}, (load) => measure(load, record));
     }
   }
   return valueTable([...rows.values()], measurements);
 }
 
-async function withMember(kind, place, use) {
+async function withMember(kind, location, use) {
   const settings = {
-    ...place,
+    ...location,
     args: [`--quota-backend-bytes=${2 ** 36}`],
     readyTimeoutMs: 600_000,
   };
@@ -96,48 +96,52 @@ async function withMember(kind, place, use) {
   }
 }
 
-async function measureMillion(load, found) {
+async function measureMillion(load, record) {
   const { pid } = load.server;
   await load.put(0, million);
-  found("resident memory", "1/2", memoryMegabytes(pid).total, "MiB");
-  found("count of all keys", "under 10 ms", await load.countMs(million), "ms");
+  record("resident memory", "1/2", memoryMegabytes(pid).total, "MiB");
+  record("count of all keys", "under 10 ms", await load.countMs(million), "ms");
   const reads = await load.read(million, 200_000);
-  found("random reads", "2 x", reads.rate, "/s");
-  found("processor time a read", "", reads.cpuMicros, "µs");
-  found("full scan", "", await load.scanSeconds(million), "s");
-  found("resident memory after the scan", "1/2", memoryMegabytes(pid).total, "MiB");
+  record("random reads", "2 x", reads.rate, "/s");
+  record("processor time a read", "", reads.cpuMicros, "µs");
+  record("full scan", "", await load.scanSeconds(million), "s");
+  record("resident memory after the scan", "1/2", memoryMegabytes(pid).total, "MiB");
 }
 
-async function measureUpkeep(load, found) {
+async function measureMaintenance(load, record) {
   const { dataDir } = load.server;
   await load.put(0, million);
-  await measureCompaction(load, found);
+  await measureCompaction(load, record);
   const bytes = Number.parseInt(execFileSync("du", ["-sb", "--exclude=wal", dataDir]), 10);
-  found(
+  record(
     "disk then, without the log, to keys and values",
     "1.3 x",
     bytes / (million * liveBytesPerKey),
     "x",
   );
-  await measureBackups(load.server, found);
+  await measureBackups(load.server, record);
 }
 
-async function measureCompaction(load, found) {
+async function measureCompaction(load, record) {
   const { revision } = await load.put(0, million);
-  const { seconds, busy, calm } = await withMember(load.server.name, {}, async (twin) => {
-    await twin.put(0, million);
-    await twin.put(0, million);
-    return compactionBesideCalm(load, twin, revision);
-  });
-  found("compaction of a million versions", "", seconds, "s");
-  found("p99 of 1,000 puts a second without it", "", calm.p99Ms, "ms");
-  found("p99 meanwhile", "", busy.p99Ms, "ms");
-  found("the second to the first, round by round", "2 x", busy.p99Ms / calm.p99Ms, "x");
-  found("of a core taken by the host, without it", "", calm.stolenPercent, "%");
-  found("the same meanwhile", "", busy.stolenPercent, "%");
+  const { seconds, busy, baseline } = await withMember(
+    load.server.name,
+    {},
+    async (baselineLoad) => {
+      await baselineLoad.put(0, million);
+      await baselineLoad.put(0, million);
+      return measureCompactionLatency(load, baselineLoad, revision);
+    },
+  );
+  record("compaction of a million versions", "", seconds, "s");
+  record("p99 of 1,000 puts a second without it", "", baseline.p99Ms, "ms");
+  record("p99 meanwhile", "", busy.p99Ms, "ms");
+  record("the second to the first, round by round", "2 x", busy.p99Ms / baseline.p99Ms, "x");
+  record("of a core taken by the host, without it", "", baseline.stolenPercent, "%");
+  record("the same meanwhile", "", busy.stolenPercent, "%");
 }
 
-async function measureBackups({ name, endpoint }, found) {
+async function measureBackups({ name, endpoint }, record) {
   const isEtcd = name === "etcd";
   const snapshot = (tool, ...words) =>
     runProgram(isEtcd ? binary(tool) : portalScript, ["snapshot", ...words]);
@@ -147,12 +151,12 @@ async function measureBackups({ name, endpoint }, found) {
     const what = flags.length > 0 ? "an archive" : "a snapshot";
     try {
       const saving = () => snapshot("etcdctl", "save", file, `--endpoints=${endpoint}`, ...flags);
-      found(`saving ${what}`, "", await secondsOf(saving), "s");
+      record(`saving ${what}`, "", await secondsOf(saving), "s");
       const seconds = await secondsOf(() =>
         snapshot("etcdutl", "restore", file, `--data-dir=${dataDir}`),
       );
       await withMember(name, { dataDir }, async (restored) => {
-        found(
+        record(
           `restoring ${what}, until it is served`,
           "",
           seconds + restored.server.readyAfterMs / 1000,
@@ -172,34 +176,34 @@ async function secondsOf(work) {
   return (performance.now() - startedMs) / 1000;
 }
 
-async function measureMany(load, found) {
+async function measureMany(load, record) {
   const { server } = load;
   const millions = Number((server.name === "etcd" && options["etcd-millions"]) || options.millions);
   const parts = [];
   for (let at = 0; at < millions; at += 1) {
     parts.push(await load.put(at * million, (at + 1) * million));
-    const { rate, cpuMicros, slowestMs, ownMegabytes } = parts.at(-1);
-    const figures = [rate, cpuMicros, slowestMs, ownMegabytes].map(formatNumber);
+    const { rate, cpuMicros, slowestMs, anonymousMegabytes } = parts.at(-1);
+    const figures = [rate, cpuMicros, slowestMs, anonymousMegabytes].map(formatNumber);
     console.log(`bench:   million ${at + 1}: ${figures.join("  ")}  (/s, µs, slowest ms, own MiB)`);
   }
   const [first, last] = [parts[0], parts.at(-1)];
-  found("keys", "", millions, "million");
-  found("the first million", "", first.rate, "/s");
-  found("the last million", "", last.rate, "/s");
-  found("the last to the first, round by round", "70 %", (100 * last.rate) / first.rate, "%");
-  found("processor time a put, last million", "", last.cpuMicros, "µs");
-  found("slowest call", "250 ms", Math.max(...parts.map((part) => part.slowestMs)), "ms");
-  found(
+  record("keys", "", millions, "million");
+  record("the first million", "", first.rate, "/s");
+  record("the last million", "", last.rate, "/s");
+  record("the last to the first, round by round", "70 %", (100 * last.rate) / first.rate, "%");
+  record("processor time a put, last million", "", last.cpuMicros, "µs");
+  record("slowest call", "250 ms", Math.max(...parts.map((part) => part.slowestMs)), "ms");
+  record(
     "own memory, at most",
     "400 MiB",
-    Math.max(...parts.map((part) => part.ownMegabytes)),
+    Math.max(...parts.map((part) => part.anonymousMegabytes)),
     "MiB",
   );
   await server.kill();
   const { dataDir, port, peerPort } = server;
   await withMember(server.name, { dataDir, port, peerPort }, async (again) => {
-    found("ready after kill -9", "1 s", again.server.readyAfterMs / 1000, "s");
+    record("ready after kill -9", "1 s", again.server.readyAfterMs / 1000, "s");
     await again.countMs(millions * million);
-    found("random reads then", "", (await again.read(millions * million, 100_000)).rate, "/s");
+    record("random reads then", "", (await again.read(millions * million, 100_000)).rate, "/s");
   });
 }

@@ -34,7 +34,7 @@ const { ByteCache } = await import("../../dist/src/groupcache/cache/byte-cache.j
 const { sizeOf } = await import("../../dist/src/groupcache/cache/eviction-policy.js");
 const zeros = new Uint8Array(1 << 24);
 const entries = new Map();
-const own = {
+const measuredCaches = {
   "lru-cache": makeLru,
   "Portal, lru": (bytesMax) => new ByteCache(bytesMax, "lru"),
   "Portal, s3-fifo": (bytesMax) => new ByteCache(bytesMax, "s3-fifo"),
@@ -43,7 +43,9 @@ const own = {
 const python = installSimulator();
 fetchTraces(python);
 const steps =
-  traces.length * shares.length * (Object.keys(own).length + Object.keys(simulated).length);
+  traces.length *
+  shares.length *
+  (Object.keys(measuredCaches).length + Object.keys(simulated).length);
 let done = 0;
 for (const line of describeMachine()) console.log(`- ${line}`);
 for (const trace of traces) await compare(trace);
@@ -51,14 +53,14 @@ for (const trace of traces) await compare(trace);
 async function compare(description) {
   const trace = readTrace(description, (key, bytes) => sizeOf(entryOf(bytes), key));
   const sizes = shares.map((share) => Math.round(share * trace.bytes));
-  const found = [];
+  const results = [];
   for (const bytes of sizes) {
-    for (const [policy, make] of Object.entries(own)) {
+    for (const [policy, make] of Object.entries(measuredCaches)) {
       showProgress(policy);
-      found.push({ policy, bytes, ...play(trace, make(bytes)) });
+      results.push({ policy, bytes, ...play(trace, make(bytes)) });
     }
   }
-  for await (const one of simulate(writeForSimulator(trace, description), sizes)) found.push(one);
+  for await (const one of simulate(writeForSimulator(trace, description), sizes)) results.push(one);
   showProgress("");
   const { keys, objects, bytes } = trace;
   const count = (number) => number.toLocaleString("en-US");
@@ -66,17 +68,17 @@ async function compare(description) {
     `\n${description.title}. ${count(keys.length)} requests for ${count(objects)} objects`,
   );
   console.log(`of ${count(Math.round(bytes / 1e6))} MB. Hits in percent of requests / of bytes:\n`);
-  const policies = [...Object.keys(own), ...Object.values(simulated)];
+  const policies = [...Object.keys(measuredCaches), ...Object.values(simulated)];
   const percent = (share) => (100 * share).toFixed(1);
   const rows = sizes.map((size, at) => [
     `${Math.round(100 * shares[at])} % of the bytes`,
     ...policies.map((policy) => {
-      const one = found.find((some) => some.policy === policy && some.bytes === size);
+      const one = results.find((some) => some.policy === policy && some.bytes === size);
       return `${percent(one.hits)} / ${percent(one.byteHits)}`;
     }),
   ]);
   console.log(table(["room for", ...policies], rows));
-  const costs = Object.entries(own).map(([policy, make]) => {
+  const costs = Object.entries(measuredCaches).map(([policy, make]) => {
     const { get, set } = measureCost(trace, make(Math.round(costShare * bytes)));
     return [policy, Math.round(get), Math.round(set)];
   });

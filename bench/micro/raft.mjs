@@ -13,7 +13,7 @@ const { RawNode } = await import(`${dist}/src/store/raft/raw-node.js`);
 
 const data = new Uint8Array(300);
 /** Number of entries that a member retains in memory for lagging followers. */
-const kept = 5000;
+const retainedEntries = 5000;
 
 for (const voters of [1, 3]) {
   for (const count of [1, 10, 100, 1000]) measure(voters, count);
@@ -83,8 +83,8 @@ function settle(group) {
         else if (message.type !== MessageType.storageApply) deliver(group, message);
         for (const response of message.responses) deliver(group, response);
       }
-      if (storage.lastIndex() - storage.firstIndex() > 2 * kept) {
-        storage.compact(Math.min(node.applied, storage.lastIndex() - kept));
+      if (storage.lastIndex() - storage.firstIndex() > 2 * retainedEntries) {
+        storage.compact(Math.min(node.applied, storage.lastIndex() - retainedEntries));
       }
     }
   }

@@ -18,7 +18,7 @@ const instances = Number(count);
 const services = Math.ceil(instances / 10);
 const followed = 5;
 const steadySeconds = 20;
-const atOnce = 50;
+const batchSize = 50;
 
 const started = endpoint === undefined ? await startPortal() : undefined;
 const member = started ?? { endpoint, pid: Number(pid) };
@@ -44,7 +44,7 @@ const all = Array.from({ length: instances }, () => {
   };
 });
 
-await measure("register", () => inTurns((registry, i) => registry.register(record(i))));
+await measure("register", () => inBatches((registry, i) => registry.register(record(i))));
 const { kvs } = await all[0].client.getAll({ prefix: "/micro/registry/" });
 const bytes = kvs.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
 console.log(`  ${kvs.length} keys, ${Math.round(bytes / kvs.length)} bytes each`);
@@ -52,7 +52,7 @@ console.log(`  ${kvs.length} keys, ${Math.round(bytes / kvs.length)} bytes each`
 await measure(`only renew, for ${steadySeconds} s`, () => sleep(steadySeconds * 1_000));
 
 await measure(`find ${followed} services each`, () =>
-  inTurns((registry, i) => Promise.all(calledBy(i).map((name) => registry.getService(name)))),
+  inBatches((registry, i) => Promise.all(calledBy(i).map((name) => registry.getService(name)))),
 );
 
 await measure(`renew and watch, for ${steadySeconds} s`, () => sleep(steadySeconds * 1_000));
@@ -75,7 +75,7 @@ await measure(
   },
 );
 
-await measure("deregister", () => inTurns((registry) => registry.close()));
+await measure("deregister", () => inBatches((registry) => registry.close()));
 await Promise.all(all.map(({ client }) => client.close()));
 await started?.stop();
 
@@ -83,9 +83,9 @@ await started?.stop();
  * Runs `work` for the instances in batches. They all share this process, which would miss its
  * deadlines if they ran at once.
  */
-async function inTurns(work) {
-  for (let i = 0; i < instances; i += atOnce) {
-    await Promise.all(all.slice(i, i + atOnce).map(({ registry }, k) => work(registry, i + k)));
+async function inBatches(work) {
+  for (let i = 0; i < instances; i += batchSize) {
+    await Promise.all(all.slice(i, i + batchSize).map(({ registry }, k) => work(registry, i + k)));
   }
 }
 

@@ -44,7 +44,7 @@ try {
       300_000,
     );
   }
-  await together();
+  await checkMixedCluster();
 } finally {
   rmSync(folder, { recursive: true, force: true });
 }
@@ -60,15 +60,15 @@ async function compare(seed) {
   /** Pairs of an etcd token and a Portal token for the same user, oldest first. */
   const tokens = [];
   const source = new AuthSteps(random);
-  const trail = [];
+  const history = [];
   const send = async (step, pair) => {
     const [theirs, ours] = await Promise.all(
       clients.map((client, i) => outcomeOf(client, step, pair?.[i])),
     );
-    trail.push(`${pair ? pair.user : "nobody"} ${stepText(step)} -> ${theirs}`);
+    history.push(`${pair ? pair.user : "nobody"} ${stepText(step)} -> ${theirs}`);
     if (theirs !== ours) {
       throw new Error(
-        `step ${trail.length}: Portal returned ${ours}\n${trail.slice(-25).join("\n")}`,
+        `step ${history.length}: Portal returned ${ours}\n${history.slice(-25).join("\n")}`,
       );
     }
     return theirs;
@@ -84,16 +84,16 @@ async function compare(seed) {
       ),
     );
   };
-  const asker = () => {
-    const dice = random.next();
-    if (dice < 0.05) return undefined;
-    if (dice < 0.07) return Object.assign(["bad.1", "bad.1"], { user: "bad" });
+  const pickTokens = () => {
+    const roll = random.next();
+    if (roll < 0.05) return undefined;
+    if (roll < 0.07) return Object.assign(["bad.1", "bad.1"], { user: "bad" });
     const roots = tokens.filter(({ user }) => user === "root");
-    if (dice < 0.5) return roots.at(-1) ?? tokens.at(-1);
+    if (roll < 0.5) return roots.at(-1) ?? tokens.at(-1);
     return tokens.length > 0 ? random.pick(tokens.slice(-8)) : undefined;
   };
   try {
-    for (const step of source.beginning()) await send(step);
+    for (const step of source.setupSteps()) await send(step);
     for (const name of ["root", "ada", "bob"])
       await authenticate(["authenticate", { name, password: "p" }]);
     for (let i = 0; i < steps; i++) {
@@ -103,7 +103,7 @@ async function compare(seed) {
         await authenticate(step);
         continue;
       }
-      const outcome = await send(step, asker());
+      const outcome = await send(step, pickTokens());
       // Status 16 (UNAUTHENTICATED) means that the tokens were invalidated, for example by
       // disabling authentication. Get new ones.
       if (!outcome.startsWith("16")) continue;
@@ -117,7 +117,7 @@ async function compare(seed) {
   }
 }
 
-async function together() {
+async function checkMixedCluster() {
   let cluster;
   await checks.check("one Portal and two etcd members form a cluster", async () => {
     cluster = await startCluster({
@@ -134,7 +134,7 @@ async function together() {
       "users and roles created through any member are identical on all members",
       async () => {
         const source = new AuthSteps(new Seeded(5));
-        for (const [i, step] of source.beginning().entries()) {
+        for (const [i, step] of source.setupSteps().entries()) {
           await cluster.members[i % 3].client.call(...step);
         }
         await signInAsRoot(cluster);
@@ -157,16 +157,16 @@ async function together() {
         },
       );
       await check(`with ${leaderKind} as leader, a lease on root's keys expires`, () =>
-        leaseEnds(cluster, leader),
+        checkLeaseExpiry(cluster, leader),
       );
     }
-    for (const [away, leader] of [
+    for (const [lagging, leader] of [
       [ours, theirs[0]],
       [theirs[0], ours],
     ]) {
-      const [a, l] = [away, leader].map(({ kind }) => (kind === "etcd" ? "etcd" : "Portal"));
+      const [a, l] = [lagging, leader].map(({ kind }) => (kind === "etcd" ? "etcd" : "Portal"));
       await check(`${a} receives users and roles in a snapshot from ${l} after downtime`, () =>
-        lagAndReturn(cluster, away, leader),
+        lagAndReturn(cluster, lagging, leader),
       );
     }
     await check("every member keeps its auth state across a restart", async () => {
@@ -212,7 +212,7 @@ async function signInAsRoot(cluster) {
   const tokens = [];
   for (const { client } of cluster.members) {
     client.token = undefined;
-    await retry(() => client.call("authEnable").catch(needsToken), 15_000);
+    await retry(() => client.call("authEnable").catch(ignoreAlreadyEnabled), 15_000);
     const { token } = await retry(() =>
       client.call("authenticate", { name: "root", password: "p" }),
     );
@@ -225,7 +225,7 @@ async function signInAsRoot(cluster) {
 /**
  * Ignores the error that AuthEnable returns without a token when authentication is already enabled.
  */
-function needsToken(error) {
+function ignoreAlreadyEnabled(error) {
   if (!error.details.includes("user name is empty")) throw error;
 }
 
@@ -294,7 +294,7 @@ async function equalHashes(cluster) {
   for (const hash of hashes) same(hash, hashes[0], "hash");
 }
 
-async function leaseEnds(cluster, leader) {
+async function checkLeaseExpiry(cluster, leader) {
   await moveLeader(cluster, leader);
   const writer = cluster.members.find((member) => member !== leader);
   const { ID } = await writer.client.call("leaseGrant", { TTL: 2 });
@@ -306,23 +306,23 @@ async function leaseEnds(cluster, leader) {
 }
 
 /**
- * Kills `away`, adds a user and writes more entries than the log retains. Then restarts `away` and
+ * Kills `lagging`, adds a user and writes more entries than the log retains. Then restarts `lagging` and
  * checks its state.
  */
-async function lagAndReturn(cluster, away, leader) {
+async function lagAndReturn(cluster, lagging, leader) {
   await moveLeader(cluster, leader);
-  await away.kill();
+  await lagging.kill();
   const { client } = leader;
-  const name = `made-while-${away.name}-was-away`;
+  const name = `made-while-${lagging.name}-was-away`;
   await client.call("userAdd", { name, password: "p" });
   await client.call("roleAdd", { name });
   await client.call("userGrantRole", { user: name, role: name });
   for (let i = 0; i < 400; i++) {
     await client.call("put", { key: bytes(`lag/${i % 20}`), value: bytes(`${i}`) });
   }
-  await away.start();
+  await lagging.start();
   await signInAsRoot(cluster);
-  const { roles } = await away.client.call("userGet", { name });
+  const { roles } = await lagging.client.call("userGet", { name });
   same(roles, [name], "roles");
   await sameRows(cluster);
   await equalHashes(cluster);

@@ -32,7 +32,7 @@ let names = 0;
 const fresh = (what) => join(root, `${what}-${++names}`);
 
 try {
-  for (const [name, start] of Object.entries(servers)) await chain(name, start);
+  for (const [name, start] of Object.entries(servers)) await checkBackupChain(name, start);
 } finally {
   rmSync(root, { recursive: true, force: true });
 }
@@ -73,7 +73,7 @@ async function stateAt(client, revision) {
  * Starts a mix of puts, deletes and transactions. Returns a function that stops them once more than
  * 200 have been made.
  */
-function writeOn(client, leases) {
+function startWrites(client, leases) {
   let isStopped = false;
   let i = 0;
   const done = (async () => {
@@ -98,7 +98,7 @@ function writeOn(client, leases) {
   };
 }
 
-async function chain(name, start) {
+async function checkBackupChain(name, start) {
   const source = await start();
   const client = new Client({ endpoints: [source.endpoint] });
   const endpoint = `--endpoints=${source.endpoint}`;
@@ -107,7 +107,7 @@ async function chain(name, start) {
   const hashes = new Map();
   try {
     const leases = [await client.lease(600), await client.lease(900)];
-    const stop = writeOn(client, leases);
+    const stop = startWrites(client, leases);
     await test("takes a full backup and increments under write load", async () => {
       for (let i = 0; i < 4; i++) {
         await sleep(700);
@@ -172,8 +172,8 @@ async function chain(name, start) {
         }
       });
     }
-    await damaged(test, folder, later.at(-1));
-    await refused(test, name, start, { client, endpoint, folder });
+    await checkCorruption(test, folder, later.at(-1));
+    await checkRejections(test, name, start, { client, endpoint, folder });
   } finally {
     await client.close();
     await source.stop();
@@ -184,7 +184,7 @@ async function chain(name, start) {
  * Checks that flipped bits and truncated or extended files are detected, and that corrupt data is
  * not restored.
  */
-async function damaged(test, folder, revision) {
+async function checkCorruption(test, folder, revision) {
   const files = readdirSync(folder);
   const increment = files.find((file) => file.endsWith(".inc"));
   const full = files.find((file) => file.endsWith(".db"));
@@ -233,7 +233,7 @@ async function damaged(test, folder, revision) {
   }
 }
 
-async function refused(test, name, start, { client, endpoint, folder }) {
+async function checkRejections(test, name, start, { client, endpoint, folder }) {
   const files = readdirSync(folder);
   const full = join(
     folder,

@@ -16,7 +16,7 @@ import { startEtcd } from "../support/servers.mjs";
 import { binary } from "./binaries.mjs";
 import { ctl, putLoad, putUsers } from "./support/snapshot-load.mjs";
 
-const judge = binary("bboltcheck");
+const bboltcheck = binary("bboltcheck");
 const etcdctl = binary("etcdctl");
 const etcdutl = binary("etcdutl");
 const root = mkdtempSync(join(tmpdir(), "portal-bbolt-"));
@@ -43,10 +43,10 @@ class RecordHash {
 }
 
 try {
-  for (let seed = 1; seed <= filesEach; seed++) await weWrite(seed);
-  for (let seed = 1; seed <= filesEach; seed++) await theyWrite(seed);
+  for (let seed = 1; seed <= filesEach; seed++) await checkPortalFile(seed);
+  for (let seed = 1; seed <= filesEach; seed++) await checkBboltFile(seed);
   await checks.check("bbolt reads a large file that Portal wrote", writeLarge);
-  await onEtcd();
+  await checkEtcdSnapshot();
 } finally {
   rmSync(root, { recursive: true, force: true });
 }
@@ -56,25 +56,25 @@ checks.finish();
  * Writes a random file with Portal. bbolt reads it and modifies it in place, and then Portal reads
  * the result.
  */
-async function weWrite(seed) {
+async function checkPortalFile(seed) {
   const path = join(root, `ours-${seed}.db`);
   let written;
   await checks.check(`bbolt reads a file that Portal wrote, seed ${seed}`, async () => {
     written = await writeRandom(path, new Random(seed));
-    same(run(judge, "dump", path), written);
+    same(run(bboltcheck, "dump", path), written);
     same(await dump(path), written);
   });
   await checks.check(`Portal reads its file after bbolt modified it, seed ${seed}`, async () => {
-    const changed = run(judge, "churn", `${seed}`, path);
+    const changed = run(bboltcheck, "churn", `${seed}`, path);
     same(await dump(path), changed);
     rmSync(path);
   });
 }
 
-async function theyWrite(seed) {
+async function checkBboltFile(seed) {
   await checks.check(`Portal reads a file that bbolt wrote, seed ${seed}`, async () => {
     const path = join(root, `theirs-${seed}.db`);
-    const written = run(judge, "write", `${seed}`, path);
+    const written = run(bboltcheck, "write", `${seed}`, path);
     same(await dump(path), written);
     rmSync(path);
   });
@@ -90,14 +90,14 @@ async function writeLarge() {
     if (!bucket.add(key, Buffer.alloc(i % 300, i))) await writer.drained();
   }
   await writer.finish();
-  same(run(judge, "dump", path), await dump(path));
+  same(run(bboltcheck, "dump", path), await dump(path));
   rmSync(path);
 }
 
 /**
  * Checks that Portal reads a real etcd snapshot, and that etcd accepts a copy that Portal rewrote.
  */
-async function onEtcd() {
+async function checkEtcdSnapshot() {
   const etcd = await startEtcd({ binary: binary("etcd") });
   const client = connect(etcd.endpoint);
   const saved = join(root, "saved.db");
@@ -107,13 +107,13 @@ async function onEtcd() {
     putUsers(etcdctl, etcd.endpoint);
     ctl(etcdctl, etcd.endpoint, "snapshot", "save", saved);
     await checks.check("Portal reads etcd's snapshot", async () => {
-      same(await dump(saved), run(judge, "dump", saved));
+      same(await dump(saved), run(bboltcheck, "dump", saved));
     });
     await checks.check(
       "etcdutl reports the same hash and revision for etcd's snapshot and Portal's copy",
       async () => {
         await copyFile(saved, copy);
-        same(await dump(copy), run(judge, "dump", copy));
+        same(await dump(copy), run(bboltcheck, "dump", copy));
         const [ours, theirs] = [copy, saved].map((path) => statusOf(path));
         if (ours.hash !== theirs.hash || ours.revision !== theirs.revision) {
           throw new Error(`${JSON.stringify(ours)} instead of ${JSON.stringify(theirs)}`);
@@ -148,7 +148,7 @@ async function startOnCopy(copy, wanted) {
   } finally {
     await etcd.terminate();
   }
-  run(judge, "dump", join(dataDir, "member/snap/db"));
+  run(bboltcheck, "dump", join(dataDir, "member/snap/db"));
 }
 
 function statusOf(path) {

@@ -12,7 +12,7 @@ import { goBuild, goDownload, goSources } from "./support/go.mjs";
 
 const here = dirname(fileURLToPath(import.meta.url));
 const cacheFolder = join(here, ".cache/bin");
-const givenFolder = process.env.PORTAL_INTEROP_BIN || undefined;
+const prebuiltFolder = process.env.PORTAL_INTEROP_BIN || undefined;
 
 /**
  * Maps each module directory under go/ to its binaries and the packages that they are built from.
@@ -61,20 +61,20 @@ const benchModules = {
  * seconds, so inlining costs more build time than it saves. They share only the standard library's
  * build cache with etcd. Do not add a program that a benchmark runs.
  */
-const moreFlags = { judges: ["-gcflags=all=-dwarf=false -l", "-gcflags=std=-dwarf=false"] };
+const extraBuildFlags = { judges: ["-gcflags=all=-dwarf=false -l", "-gcflags=std=-dwarf=false"] };
 
 /**
  * Builds the missing binaries of the suites and returns their directory. Exits if a build fails.
  */
 export function ensureBinaries() {
   for (const name of Object.values(modules).flatMap(Object.keys)) binary(name);
-  return givenFolder ?? cacheFolder;
+  return prebuiltFolder ?? cacheFolder;
 }
 
 /** Returns the path of a binary, after building its module if necessary. */
 export function binary(name) {
-  const path = join(givenFolder ?? cacheFolder, name);
-  if (givenFolder === undefined) {
+  const path = join(prebuiltFolder ?? cacheFolder, name);
+  if (prebuiltFolder === undefined) {
     const all = Object.entries({ ...modules, ...benchModules });
     buildModule(...all.find(([, binaries]) => name in binaries));
   } else if (!existsSync(path)) {
@@ -86,13 +86,13 @@ export function binary(name) {
 function buildModule(module, binaries) {
   const stamp = join(cacheFolder, `.${module}.stamp`);
   const inputs = hashOf(goSources(module), binaries);
-  const isThere = Object.keys(binaries).every((name) => existsSync(join(cacheFolder, name)));
-  if (isThere && existsSync(stamp) && readFileSync(stamp, "utf8") === inputs) return;
+  const isBuilt = Object.keys(binaries).every((name) => existsSync(join(cacheFolder, name)));
+  if (isBuilt && existsSync(stamp) && readFileSync(stamp, "utf8") === inputs) return;
   mkdirSync(cacheFolder, { recursive: true });
   timed(`fetched the sources of go/${module}`, () => goDownload(module));
   for (const [name, target] of Object.entries(binaries)) {
     timed(`built ${name}`, () =>
-      goBuild(module, target, join(cacheFolder, name), moreFlags[module]),
+      goBuild(module, target, join(cacheFolder, name), extraBuildFlags[module]),
     );
   }
   writeFileSync(stamp, inputs);

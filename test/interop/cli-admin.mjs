@@ -179,7 +179,7 @@ async function session(server, { theirs, ours }) {
 }
 
 /** Waits until `wanted` clients hold or are queued for the lock or election `name`. */
-async function untilInLine(endpoint, name, wanted) {
+async function untilQueued(endpoint, name, wanted) {
   for (let tries = 0; tries < 100; tries++) {
     const args = ["get", "--prefix", `${name}/`, "--count-only", "-w", "fields"];
     const { stdout } = run(binary("etcdctl"), endpoint, args);
@@ -193,34 +193,34 @@ async function locks(server, endpoint) {
   const test = (name, body) => suite.test(`${server}: ${name}`, body);
   await test("a lock passes between etcdctl and Portal's CLI in order", async () => {
     const first = start(binary("etcdctl"), ["lock", "shared"], endpoint);
-    await first.says(/^shared\//);
+    await first.waitForOutput(/^shared\//);
     const second = start(portalPath, ["lock", "shared"], endpoint);
-    await untilInLine(endpoint, "shared", 2);
+    await untilQueued(endpoint, "shared", 2);
     const third = start(binary("etcdctl"), ["lock", "shared"], endpoint);
-    await untilInLine(endpoint, "shared", 3);
+    await untilQueued(endpoint, "shared", 3);
     assert.equal(second.output(), "");
     first.child.kill("SIGINT");
-    assert.equal(await first.ended, 0);
-    await second.says(/^shared\/[0-9a-f]+\n\n$/);
+    assert.equal(await first.exited, 0);
+    await second.waitForOutput(/^shared\/[0-9a-f]+\n\n$/);
     assert.equal(third.output(), "");
     second.child.kill("SIGTERM");
-    assert.equal(await second.ended, 0);
-    await third.says(/^shared\//);
+    assert.equal(await second.exited, 0);
+    await third.waitForOutput(/^shared\//);
     third.child.kill("SIGKILL"); // The lock is released only when its lease expires.
     const fourth = start(portalPath, ["lock", "shared", "--", "echo", "mine"], endpoint);
-    await fourth.says(/^mine\n$/);
-    assert.equal(await fourth.ended, 0);
+    await fourth.waitForOutput(/^mine\n$/);
+    assert.equal(await fourth.exited, 0);
   });
   await test("an interrupted waiter leaves the lock's queue", async () => {
     const holder = start(portalPath, ["lock", "held"], endpoint);
-    await holder.says(/^held\//);
+    await holder.waitForOutput(/^held\//);
     const waiting = start(portalPath, ["lock", "held"], endpoint);
-    await untilInLine(endpoint, "held", 2);
+    await untilQueued(endpoint, "held", 2);
     waiting.child.kill("SIGINT");
-    assert.equal(await waiting.ended, 1);
-    await untilInLine(endpoint, "held", 1);
+    assert.equal(await waiting.exited, 1);
+    await untilQueued(endpoint, "held", 1);
     holder.child.kill("SIGINT");
-    await holder.ended;
+    await holder.exited;
   });
 }
 
@@ -231,20 +231,20 @@ async function elections(server, endpoint) {
       const tools = [binary("etcdctl"), portalPath];
       const watching = tools.map((path) => start(path, ["elect", "e", "--listen"], endpoint));
       const first = start(portalPath, ["elect", "e", "one"], endpoint);
-      await first.says(/^e\/[0-9a-f]+\none\n$/);
-      for (const watcher of watching) await watcher.says(/\none\n$/);
+      await first.waitForOutput(/^e\/[0-9a-f]+\none\n$/);
+      for (const watcher of watching) await watcher.waitForOutput(/\none\n$/);
       const second = start(binary("etcdctl"), ["elect", "e", "two"], endpoint);
-      await untilInLine(endpoint, "e", 2);
+      await untilQueued(endpoint, "e", 2);
       assert.equal(second.output(), "");
       first.child.kill("SIGINT");
-      assert.equal(await first.ended, 0);
-      await second.says(/^e\/[0-9a-f]+\ntwo\n$/);
+      assert.equal(await first.exited, 0);
+      await second.waitForOutput(/^e\/[0-9a-f]+\ntwo\n$/);
       for (const watcher of watching) {
-        await watcher.says(/^e\/[0-9a-f]+\none\ne\/[0-9a-f]+\ntwo\n$/);
+        await watcher.waitForOutput(/^e\/[0-9a-f]+\none\ne\/[0-9a-f]+\ntwo\n$/);
         watcher.child.kill("SIGINT");
       }
       second.child.kill("SIGINT");
-      await Promise.all([second.ended, ...watching.map(({ ended }) => ended)]);
+      await Promise.all([second.exited, ...watching.map(({ exited }) => exited)]);
     },
   );
 }
@@ -264,12 +264,12 @@ function start(path, args, endpoint) {
   child.stderr.on("data", (chunk) => {
     errors += chunk;
   });
-  const ended = new Promise((resolve) => child.on("exit", resolve));
+  const exited = new Promise((resolve) => child.on("exit", resolve));
   return {
     child,
-    ended,
+    exited,
     output: () => output,
-    async says(pattern) {
+    async waitForOutput(pattern) {
       for (let tries = 0; tries < 300 && !pattern.test(output); tries++) await sleep(100);
       assert.match(output, pattern, errors);
     },

@@ -18,16 +18,16 @@ const portalPath = fileURLToPath(new URL("../../bin/portal", import.meta.url));
 const plainEnv = { PATH: process.env.PATH, HOME: process.env.HOME };
 const etcd = await startEtcd();
 try {
-  await sideBySide(etcd.endpoint);
-  await ownHabits("etcd", etcd.endpoint);
+  await compareWithEtcdctl(etcd.endpoint);
+  await checkExtensions("etcd", etcd.endpoint);
 } finally {
   await etcd.stop();
 }
 await completion();
 const member = await startPortal();
 try {
-  await sideBySide(member.endpoint);
-  await ownHabits("portal", member.endpoint);
+  await compareWithEtcdctl(member.endpoint);
+  await checkExtensions("portal", member.endpoint);
 } finally {
   await member.stop();
 }
@@ -68,7 +68,7 @@ function mask(output) {
     .replace(/(:\d+, )\d+, \d+$/gm, "$1H, N");
 }
 
-async function sideBySide(endpoint) {
+async function compareWithEtcdctl(endpoint) {
   const both = (args, options) => ({
     ours: runTool(portalPath, endpoint, args, options),
     theirs: runTool(binary("etcdctl"), endpoint, args, options),
@@ -235,7 +235,7 @@ async function firstOutput(path, args, last) {
 }
 
 /** Checks the features that Portal's CLI adds to etcdctl's. */
-async function ownHabits(server, endpoint) {
+async function checkExtensions(server, endpoint) {
   const portal = (args, options) => runTool(portalPath, endpoint, args, options);
   const test = (name, body) => suite.test(`${server}: ${name}`, body);
 

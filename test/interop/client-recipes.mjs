@@ -86,7 +86,7 @@ async function locks(test, open, server) {
     const lock = await a.lock("left");
     const abort = new AbortController();
     const waiting = b.lock("left", { signal: abort.signal });
-    await untilInLine(a, "left", 2);
+    await untilQueued(a, "left", 2);
     abort.abort();
     await assert.rejects(waiting, (error) => hasReason(error, "canceled"));
     assert.equal((await a.getAll(prefix("left/"))).count, 1);
@@ -96,7 +96,7 @@ async function locks(test, open, server) {
   await test("a lock passes to the next waiter when its lease is lost", async () => {
     const lock = await a.lock("lost", { ttlSeconds: 10 });
     const next = b.lock("lost", { ttlSeconds: 10 });
-    await untilInLine(a, "lost", 2);
+    await untilQueued(a, "lost", 2);
     await b.leases.revoke(lock.lease.id);
     const second = await next;
     assert.ok(second.revision > lock.revision);
@@ -109,23 +109,23 @@ async function locks(test, open, server) {
     const lock = await a.lock("shared", { ttlSeconds: 10 });
     const flag = `--endpoints=${server.endpoint}`;
     const theirs = spawn(binary("etcdctl"), ["lock", "shared", flag], { stdio: "pipe" });
-    let said = "";
+    let output = "";
     theirs.stdout.on("data", (chunk) => {
-      said += chunk;
+      output += chunk;
     });
-    await untilInLine(a, "shared", 2);
+    await untilQueued(a, "shared", 2);
     const third = b.lock("shared", { ttlSeconds: 10 });
-    await untilInLine(a, "shared", 3);
-    assert.equal(said, "");
+    await untilQueued(a, "shared", 3);
+    assert.equal(output, "");
     await lock.unlock();
-    await until("etcdctl has the lock", () => said !== "");
-    assert.match(said, /^shared\/[0-9a-f]+\n/);
+    await until("etcdctl has the lock", () => output !== "");
+    assert.match(output, /^shared\/[0-9a-f]+\n/);
     theirs.kill("SIGINT");
     await (await third).unlock();
   });
 }
 
-function untilInLine(client, name, wanted) {
+function untilQueued(client, name, wanted) {
   const count = async () => (await client.getAll(prefix(`${name}/`))).count;
   return until(`${wanted} clients are queued for ${name}`, async () => (await count()) === wanted);
 }
@@ -145,7 +145,7 @@ async function elections(test, open) {
     const waiting = b.election("e").campaign("b1", { ttlSeconds: 10 });
     await first.proclaim("a2");
     assert.equal((await c.election("e").leader())?.text, "a2");
-    await untilInLine(a, "e", 2);
+    await untilQueued(a, "e", 2);
     await until("a2 is seen", () => seen.includes("a2"));
     await first.resign();
     const second = await waiting;
@@ -162,7 +162,7 @@ async function elections(test, open) {
   await test("the next candidate is elected when the leader's lease is lost", async () => {
     const first = await a.election("f").campaign("a", { ttlSeconds: 10 });
     const waiting = b.election("f").campaign("b", { ttlSeconds: 10 });
-    await untilInLine(a, "f", 2);
+    await untilQueued(a, "f", 2);
     await b.leases.revoke(first.lease.id);
     const second = await waiting;
     assert.equal((await c.election("f").leader())?.text, "b");

@@ -7,7 +7,7 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { binary } from "./binaries.mjs";
 import { buildProgram } from "./programs/build.mjs";
-import { runProgram } from "./programs/judge.mjs";
+import { runProgram } from "./programs/harness.mjs";
 
 const cache = join(dirname(fileURLToPath(import.meta.url)), ".cache");
 const config = join(cache, "conformance.yaml");

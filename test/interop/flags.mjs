@@ -21,7 +21,7 @@ const checks = createChecks("flags");
  * Flags whose default in etcd's help differs from Portal's default text but means the same. Each
  * pair is [etcd's help, Portal].
  */
-const sameDefault = {
+const equivalentDefaults = {
   "data-dir": ["${name}.etcd", ""],
   "initial-cluster": ["default=http://localhost:2380", ""],
   "max-concurrent-streams": ["math.MaxUint32", "4294967295"],
@@ -34,27 +34,29 @@ const sameDefault = {
 };
 
 /** Flags that are valid only together with another flag, and the value to use for that one. */
-const needed = { "listen-client-urls": { "advertise-client-urls": "http://localhost:2379" } };
+const companionFlags = {
+  "listen-client-urls": { "advertise-client-urls": "http://localhost:2379" },
+};
 
 const helpText = spawnSync(binary("etcd"), ["--help"], { encoding: "utf8" });
-const real = [
+const etcdFlags = [
   ...(helpText.stdout + helpText.stderr).matchAll(/^ {2}--([a-z0-9-]+)(?: '?(.*?)'?)?$/gm),
 ].map(([, name, text]) => ({ name, text }));
 
 await checks.check("the real etcd's help lists its flags", () => {
-  if (real.length < 100) throw new Error(`only ${real.length} flags found`);
+  if (etcdFlags.length < 100) throw new Error(`only ${etcdFlags.length} flags found`);
 });
 
-for (const { name, text } of real) {
+for (const { name, text } of etcdFlags) {
   await checks.check(`--${name}`, async () => {
     const flag = flags[name];
     if (flag === undefined) throw new Error("Portal does not define this flag");
-    const expected = sameDefault[name] ?? [text, undefined];
+    const expected = equivalentDefaults[name] ?? [text, undefined];
     const ours = expected[1] ?? flag.defaultText;
     if (ours !== flag.defaultText) throw new Error(`the default is ${flag.defaultText}`);
     const hasSameDefault = expected[1] !== undefined || same(flag, text, ours);
     if (!hasSameDefault) throw new Error(`etcd: ${text}, Portal: ${ours}`);
-    await takes(name, flag);
+    await checkAccepted(name, flag);
   });
 }
 
@@ -66,8 +68,8 @@ function same({ kind }, theirs, ours) {
 }
 
 /** Checks that the flag is recognized on the command line and in the environment. */
-async function takes(name, { defaultText }) {
-  const texts = Object.entries({ [name]: defaultText, ...needed[name] });
+async function checkAccepted(name, { defaultText }) {
+  const texts = Object.entries({ [name]: defaultText, ...companionFlags[name] });
   const argv = texts.map(([key, text]) => `--${key}=${text}`);
   const variables = texts.map(([key, text]) => [environmentName(key), text]);
   const warnings = [

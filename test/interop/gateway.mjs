@@ -5,14 +5,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { startEtcd, startPortal } from "../support/servers.mjs";
 import { binary } from "./binaries.mjs";
 import { cases } from "./support/gateway-cases.mjs";
-import { ask, comparable } from "./support/gateway-client.mjs";
+import { comparable, sendRequest } from "./support/gateway-client.mjs";
 import { Suite } from "./support/suite.mjs";
 
 const suite = new Suite("gateway");
 const [etcd, portal] = await Promise.all([startEtcd({ binary: binary("etcd") }), startPortal()]);
 const sides = [
-  { endpoint: etcd.endpoint, kept: {} },
-  { endpoint: portal.endpoint, kept: {} },
+  { endpoint: etcd.endpoint, saved: {} },
+  { endpoint: portal.endpoint, saved: {} },
 ];
 const only = process.argv[2];
 
@@ -21,7 +21,7 @@ for (const [index, [path, body, options = {}]] of cases.entries()) {
   await suite.test(name, async () => {
     if (options.pauseMs) await sleep(options.pauseMs);
     const [expected, seen] = await Promise.all(
-      sides.map((side) => askSide(side, path, body, options)),
+      sides.map((side) => sendToSide(side, path, body, options)),
     );
     if (only !== undefined && name.includes(only)) console.log(`${name}\n${seen}\n`);
     // etcd keeps a watch stream open even when it has no watchers and can receive no more requests.
@@ -34,7 +34,7 @@ for (const [index, [path, body, options = {}]] of cases.entries()) {
 await suite.test(
   "streams a snapshot as JSON lines that form a complete database file",
   async () => {
-    const { status, text } = await ask(portal.endpoint, {
+    const { status, text } = await sendRequest(portal.endpoint, {
       path: "/v3/maintenance/snapshot",
       body: "{}",
     });
@@ -56,13 +56,13 @@ await suite.test(
 await Promise.all([etcd.stop(), portal.stop()]);
 suite.finish();
 
-async function askSide({ endpoint, kept }, path, body, options) {
-  const content = typeof body === "function" ? body(kept) : body;
+async function sendToSide({ endpoint, saved }, path, body, options) {
+  const content = typeof body === "function" ? body(saved) : body;
   const text = typeof content === "string" ? content : JSON.stringify(content);
   const headers = { ...options.headers };
-  if (options.token) headers[options.token] = kept.token;
-  const reply = await ask(endpoint, { ...options, path, body: text, headers });
-  if (options.keep) kept[options.keep] = JSON.parse(reply.text)[options.keep];
+  if (options.token) headers[options.token] = saved.token;
+  const reply = await sendRequest(endpoint, { ...options, path, body: text, headers });
+  if (options.keep) saved[options.keep] = JSON.parse(reply.text)[options.keep];
   return comparable(reply, options);
 }
 

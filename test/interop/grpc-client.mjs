@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { freePorts } from "../support/free-ports.mjs";
 import { binary } from "./binaries.mjs";
 import { buildProgram } from "./programs/build.mjs";
-import { coreCases, runProgram, Score, startServer, stopServer } from "./programs/judge.mjs";
+import { coreCases, runProgram, Score, startServer, stopServer } from "./programs/harness.mjs";
 import { goModuleFolder } from "./support/go.mjs";
 
 const program = buildProgram("grpc-test-client");

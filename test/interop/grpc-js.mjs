@@ -36,7 +36,7 @@ const test = (name, body) => name.includes(process.argv[2] ?? "") && suite.test(
 
 process.on("exit", () => rmSync(outer, { recursive: true, force: true }));
 await install();
-layOut();
+createProject();
 
 for (const name of [
   "proto-loader.mjs",
@@ -78,7 +78,7 @@ async function install() {
   writeFileSync(stamp, lock);
 }
 
-function layOut() {
+function createProject() {
   cpSync(sources, project, { recursive: true });
   writeFileSync(join(project, "package.json"), '{ "type": "module" }');
   symlinkSync(join(packages, "node_modules"), join(project, "node_modules"));
@@ -110,17 +110,17 @@ async function compile(library) {
 }
 
 async function check(name, flags, library) {
-  const promised = [...readFileSync(join(project, name), "utf8").matchAll(/\/\/ -> (.*)$/gm)].map(
+  const expected = [...readFileSync(join(project, name), "utf8").matchAll(/\/\/ -> (.*)$/gm)].map(
     (match) => match[1],
   );
   assert.deepEqual((await node(...flags, name)).trimEnd().split("\n"), [
-    ...promised,
+    ...expected,
     `by ${library}`,
   ]);
 }
 
 function node(...args) {
-  return run(process.execPath, "--require", "./tell-library.cjs", ...args);
+  return run(process.execPath, "--require", "./report-library.cjs", ...args);
 }
 
 async function run(command, ...args) {

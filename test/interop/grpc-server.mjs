@@ -12,7 +12,7 @@ import {
   Score,
   startServer,
   stopServer,
-} from "./programs/judge.mjs";
+} from "./programs/harness.mjs";
 import { goModuleFolder } from "./support/go.mjs";
 
 const program = buildProgram("grpc-test-server");

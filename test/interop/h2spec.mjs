@@ -9,7 +9,7 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { freePorts } from "../support/free-ports.mjs";
 import { binary } from "./binaries.mjs";
-import { runProgram, waitForPort } from "./programs/judge.mjs";
+import { runProgram, waitForPort } from "./programs/harness.mjs";
 
 const main = join(dirname(fileURLToPath(import.meta.url)), "../../dist/src/main.js");
 

@@ -70,7 +70,7 @@ async function exchange(method, makeKeys) {
     const tokens = await Promise.all(clients.map((client) => logIn(client)));
     for (const token of tokens) {
       for (const client of clients) await put(client, token);
-      await refuseChanged(clients, token);
+      await checkAlteredTokens(clients, token);
     }
   } finally {
     await Promise.all(servers.map((server) => server.stop()));
@@ -95,7 +95,7 @@ function put(client, token) {
  * Checks that the servers reject a token with an altered part or with another signing method in its
  * header.
  */
-async function refuseChanged(clients, token) {
+async function checkAlteredTokens(clients, token) {
   const [header, claims, signature] = token.split(".");
   const other = (part) => `${part.slice(0, -2)}${part.endsWith("AA") ? "BB" : "AA"}`;
   const encoded = (value) => Buffer.from(JSON.stringify(value)).toString("base64url");

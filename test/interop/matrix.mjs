@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { buildProgram } from "./programs/build.mjs";
-import { Score } from "./programs/judge.mjs";
+import { Score } from "./programs/harness.mjs";
 import { connectNode, grpcJs, ours } from "./programs/matrix-peers.mjs";
 
 const program = buildProgram("grpc-test-server");

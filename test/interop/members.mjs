@@ -24,7 +24,7 @@ const checks = createChecks("members");
 const healthyMs = 5500;
 const names = ["m0", "m1", "m2", "m3", "m4"];
 const ports = await freePorts(2 * names.length);
-const seats = names.map((name, i) => ({
+const members = names.map((name, i) => ({
   name,
   client: `http://127.0.0.1:${ports[2 * i]}`,
   peer: `http://127.0.0.1:${ports[2 * i + 1]}`,
@@ -37,134 +37,163 @@ const commands = {
 
 /** Runs `body` on a new cluster, and resolves to the recorded output of each step. */
 async function runAll(kind, body, options) {
-  const world = new World(kind, options);
+  const cluster = new RecordedCluster(kind, options);
   try {
-    await body(world);
+    await body(cluster);
   } catch (error) {
-    world.seen.set("unexpected error", String(error?.stack ?? error));
-    for (const [name, server] of world.servers) {
+    cluster.seen.set("unexpected error", String(error?.stack ?? error));
+    for (const [name, server] of cluster.servers) {
       console.log(`        ${kind} ${name}: ${server.output.slice(-2000)}`);
     }
   } finally {
-    await world.stop();
+    await cluster.stop();
   }
-  return world.seen;
+  return cluster.seen;
 }
 
-async function steps(world) {
-  const [m0, m1, m2, m3, m4] = seats;
-  await world.start([m0, m1, m2], [m0, m1, m2], "new");
+async function steps(cluster) {
+  const [m0, m1, m2, m3, m4] = members;
+  await cluster.start([m0, m1, m2], [m0, m1, m2], "new");
   // This step must come first, while the connections are less than 5 s old.
-  await world.ctl("add before the peers have been connected for 5 s", add(m3));
-  await world.ctl("members of a new cluster", ["member", "list"]);
-  await world.ctl("members as JSON", ["member", "list", "-w", "json"]);
-  await world.ctl("members as a table", ["member", "list", "-w", "table"]);
-  await world.ctl("put", ["put", "a", "1"]);
-  await world.page("GET /members", "/members");
-  await world.page("GET /version", "/version");
-  await world.page("GET /downgrade/enabled", "/downgrade/enabled");
-  await world.page("GET an unknown path", "/nothing");
-  await world.page("POST /members", "/members", { method: "POST" });
-  await world.page("GET /leases", "/leases");
-  await world.page(
-    "POST /members/promote with an unknown id",
-    "/members/promote/77",
-    { method: "POST" },
-    true,
-  );
-  await world.page("POST /members/promote with a malformed id", "/members/promote/x", {
+  await cluster.ctl("add before the peers have been connected for 5 s", add(m3));
+  await cluster.ctl("members of a new cluster", ["member", "list"]);
+  await cluster.ctl("members as JSON", ["member", "list", "-w", "json"]);
+  await cluster.ctl("members as a table", ["member", "list", "-w", "table"]);
+  await cluster.ctl("put", ["put", "a", "1"]);
+  await cluster.request("GET /members", "/members");
+  await cluster.request("GET /version", "/version");
+  await cluster.request("GET /downgrade/enabled", "/downgrade/enabled");
+  await cluster.request("GET an unknown path", "/nothing");
+  await cluster.request("POST /members", "/members", { method: "POST" });
+  await cluster.request("GET /leases", "/leases");
+  await cluster.request("POST /members/promote with an unknown id", "/members/promote/77", {
+    method: "POST",
+  });
+  await cluster.request("POST /members/promote with a malformed id", "/members/promote/x", {
     method: "POST",
   });
   await sleep(healthyMs);
-  await world.ctl("add at an address in use", add({ name: "x", peer: m0.peer }));
-  await world.ctl("add a learner", add(m3, "--learner"));
-  await world.ctl("add one learner too many", add(m4, "--learner"));
-  await world.ctl("promote a learner that has not started", ["member", "promote", world.id(m3)]);
-  await world.start([m3], [m0, m1, m2, m3], "existing");
-  await world.ctl("members with a learner", ["member", "list", "-w", "table"]);
-  await world.ctl("a learner rejects writes", ["put", "b", "2"], m3);
-  await world.ctl("a learner rejects linearizable reads", ["get", "a"], m3);
-  await world.ctl("a learner serves serializable reads", ["get", "a", "--consistency=s"], m3);
-  await world.ctl("move leadership to a learner", ["move-leader", world.id(m3)]);
-  const follower = await world.follower();
-  await world.ctl("promote through a follower", ["member", "promote", world.id(m3)], follower);
-  await world.ctl("promote a voter", ["member", "promote", world.id(m3)]);
-  await world.ctl("promote an unknown member", ["member", "promote", "77"]);
-  await world.ctl("a promoted learner accepts writes", ["put", "b", "2"], m3);
-  await world.ctl("move leadership with only a follower as endpoint", moveTo(world, m3), follower);
-  await world.ctl("move leadership to an unknown member", ["move-leader", "77"]);
-  await world.ctl("move leadership", moveTo(world, m3));
-  await world.ctl(
+  await cluster.ctl("add at an address in use", add({ name: "x", peer: m0.peer }));
+  await cluster.ctl("add a learner", add(m3, "--learner"));
+  await cluster.ctl("add one learner too many", add(m4, "--learner"));
+  await cluster.ctl("promote a learner that has not started", [
+    "member",
+    "promote",
+    cluster.id(m3),
+  ]);
+  await cluster.start([m3], [m0, m1, m2, m3], "existing");
+  await cluster.ctl("members with a learner", ["member", "list", "-w", "table"]);
+  await cluster.ctl("a learner rejects writes", ["put", "b", "2"], m3);
+  await cluster.ctl("a learner rejects linearizable reads", ["get", "a"], m3);
+  await cluster.ctl("a learner serves serializable reads", ["get", "a", "--consistency=s"], m3);
+  await cluster.ctl("move leadership to a learner", ["move-leader", cluster.id(m3)]);
+  const follower = await cluster.follower();
+  await cluster.ctl("promote through a follower", ["member", "promote", cluster.id(m3)], follower);
+  await cluster.ctl("promote a voter", ["member", "promote", cluster.id(m3)]);
+  await cluster.ctl("promote an unknown member", ["member", "promote", "77"]);
+  await cluster.ctl("a promoted learner accepts writes", ["put", "b", "2"], m3);
+  await cluster.ctl(
+    "move leadership with only a follower as endpoint",
+    moveTo(cluster, m3),
+    follower,
+  );
+  await cluster.ctl("move leadership to an unknown member", ["move-leader", "77"]);
+  await cluster.ctl("move leadership", moveTo(cluster, m3));
+  await cluster.ctl(
     "the target member is the leader",
     ["endpoint", "status", "-w", "json"],
     m3,
     leaderOnly,
   );
-  await world.ctl("move leadership to the current leader", moveTo(world, m3), m3);
-  await world.ctl("update", update(world, m3, `${m3.peer},${m4.peer}`));
-  await world.ctl("update to an address in use", update(world, m3, m1.peer));
-  await world.ctl("update an unknown member", ["member", "update", "77", `--peer-urls=${m4.peer}`]);
-  await world.ctl("members after an update", ["member", "list", "-w", "fields"]);
+  await cluster.ctl("move leadership to the current leader", moveTo(cluster, m3), m3);
+  await cluster.ctl("update", update(cluster, m3, `${m3.peer},${m4.peer}`));
+  await cluster.ctl("update to an address in use", update(cluster, m3, m1.peer));
+  await cluster.ctl("update an unknown member", [
+    "member",
+    "update",
+    "77",
+    `--peer-urls=${m4.peer}`,
+  ]);
+  await cluster.ctl("members after an update", ["member", "list", "-w", "fields"]);
   await sleep(healthyMs);
   // Send this to another member, because a removed leader may exit before it responds.
-  await world.ctl("remove the leader", ["member", "remove", world.id(m3)], m0);
-  world.see("a removed member exits", `status ${await world.statusOf(m3)}`);
-  await world.settle(m0);
-  await world.ctl("remove again", ["member", "remove", world.id(m3)]);
-  await world.ctl("write after the removal", ["put", "c", "3"]);
+  await cluster.ctl("remove the leader", ["member", "remove", cluster.id(m3)], m0);
+  cluster.record("a removed member exits", `status ${await cluster.waitForExit(m3)}`);
+  await cluster.waitForLeader(m0);
+  await cluster.ctl("remove again", ["member", "remove", cluster.id(m3)]);
+  await cluster.ctl("write after the removal", ["put", "c", "3"]);
   await sleep(healthyMs);
-  await world.kill(m2);
-  await world.settle(m0);
-  await world.ctl("add while one is down", add(m4));
-  await world.ctl("remove one of the two running members", ["member", "remove", world.id(m1)]);
-  await world.ctl("remove the one that is down", ["member", "remove", world.id(m2)]);
-  await world.ctl("add with two left", add(m4));
-  await world.ctl("add while one has not started", add({ name: "x", peer: m3.peer }));
-  await world.ctl("members with one that has not started", ["member", "list"]);
-  await world.ctl("remove the member that has not started", ["member", "remove", world.id(m4)]);
-  await world.start([m2], [m0, m1, m2], "new", false);
+  await cluster.kill(m2);
+  await cluster.waitForLeader(m0);
+  await cluster.ctl("add while one is down", add(m4));
+  await cluster.ctl("remove one of the two running members", ["member", "remove", cluster.id(m1)]);
+  await cluster.ctl("remove the one that is down", ["member", "remove", cluster.id(m2)]);
+  await cluster.ctl("add with two left", add(m4));
+  await cluster.ctl("add while one has not started", add({ name: "x", peer: m3.peer }));
+  await cluster.ctl("members with one that has not started", ["member", "list"]);
+  await cluster.ctl("remove the member that has not started", ["member", "remove", cluster.id(m4)]);
+  await cluster.start([m2], [m0, m1, m2], "new", false);
   // Exit status 0 and 1 are both valid. Like Portal, etcd may learn of its removal during startup.
-  world.see("a removed member exits when it is restarted", `${(await world.statusOf(m2)) <= 1}`);
-  await world.ctl("hashes agree", ["endpoint", "hashkv", "--cluster", "-w", "json"], m0, hashOnly);
-  await world.stop(false);
-  world.see("configuration change entries in the log", world.logOf(m0));
-  await world.start([m0], [m0, m1, m2], "new", true, ["--force-new-cluster"]);
-  await world.ctl("members after --force-new-cluster", ["member", "list"]);
-  await world.ctl("the forced cluster keeps its data", ["get", "", "--prefix"]);
-  await world.ctl("the forced cluster accepts writes", ["put", "d", "4"]);
-  await world.ctl("add a member to the forced cluster", add(m4));
+  cluster.record(
+    "a removed member exits when it is restarted",
+    `${(await cluster.waitForExit(m2)) <= 1}`,
+  );
+  await cluster.ctl(
+    "hashes agree",
+    ["endpoint", "hashkv", "--cluster", "-w", "json"],
+    m0,
+    hashOnly,
+  );
+  await cluster.stop(false);
+  cluster.record("configuration change entries in the log", cluster.logOf(m0));
+  await cluster.start([m0], [m0, m1, m2], "new", true, ["--force-new-cluster"]);
+  await cluster.ctl("members after --force-new-cluster", ["member", "list"]);
+  await cluster.ctl("the forced cluster keeps its data", ["get", "", "--prefix"]);
+  await cluster.ctl("the forced cluster accepts writes", ["put", "d", "4"]);
+  await cluster.ctl("add a member to the forced cluster", add(m4));
 }
 
 /** Runs the member commands in each output format, to compare Portal's CLI with etcdctl. */
-async function printing(world) {
-  const [m0, m1, m2, m3, m4] = seats;
-  await world.start([m0, m1, m2], [m0, m1, m2], "new");
-  await world.ctl("list (fields)", ["member", "list", "-w", "fields"]);
+async function printing(cluster) {
+  const [m0, m1, m2, m3, m4] = members;
+  await cluster.start([m0, m1, m2], [m0, m1, m2], "new");
+  await cluster.ctl("list (fields)", ["member", "list", "-w", "fields"]);
   for (const format of ["simple", "json"]) {
     // A member id is derived from the current second, and a removed id cannot be reused.
     await sleep(1100);
-    const ctl = (name, words, seat) =>
-      world.ctl(`${name} (${format})`, [...words, "-w", format], seat);
+    const ctl = (name, words, member) =>
+      cluster.ctl(`${name} (${format})`, [...words, "-w", format], member);
     await ctl("list", ["member", "list"]);
     await ctl("add", add(m3));
-    await ctl("update", update(world, m3, `${m3.peer},${m4.peer}`));
-    await ctl("promote a voter", ["member", "promote", world.id(m3)]);
-    await ctl("remove", ["member", "remove", world.id(m3)]);
+    await ctl("update", update(cluster, m3, `${m3.peer},${m4.peer}`));
+    await ctl("promote a voter", ["member", "promote", cluster.id(m3)]);
+    await ctl("remove", ["member", "remove", cluster.id(m3)]);
     await ctl("add a learner", add(m4, "--learner"));
-    await ctl("remove a learner", ["member", "remove", world.id(m4)]);
-    await ctl("remove again", ["member", "remove", world.id(m4)]);
-    await ctl("move leadership", moveTo(world, await world.follower()));
-    await world.settle(m0);
+    await ctl("remove a learner", ["member", "remove", cluster.id(m4)]);
+    await ctl("remove again", ["member", "remove", cluster.id(m4)]);
+    await ctl("move leadership", moveTo(cluster, await cluster.follower()));
+    await cluster.waitForLeader(m0);
   }
-  await world.ctl("add without an address", ["member", "add", "x"]);
-  await world.ctl("add without a name", ["member", "add"]);
-  await world.ctl("remove without an id", ["member", "remove"]);
-  await world.ctl("move leadership without an id", ["move-leader"]);
+  await cluster.ctl("add without an address", ["member", "add", "x"]);
+  await cluster.ctl("add without a name", ["member", "add"]);
+  await cluster.ctl("remove without an id", ["member", "remove"]);
+  await cluster.ctl("move leadership without an id", ["move-leader"]);
 }
 
-const add = (seat, ...flags) => ["member", "add", seat.name, `--peer-urls=${seat.peer}`, ...flags];
-const moveTo = (world, seat) => ["move-leader", world.id(seat)];
-const update = (world, seat, urls) => ["member", "update", world.id(seat), `--peer-urls=${urls}`];
+const add = (member, ...flags) => [
+  "member",
+  "add",
+  member.name,
+  `--peer-urls=${member.peer}`,
+  ...flags,
+];
+const moveTo = (cluster, member) => ["move-leader", cluster.id(member)];
+const update = (cluster, member, urls) => [
+  "member",
+  "update",
+  cluster.id(member),
+  `--peer-urls=${urls}`,
+];
 const leaderOnly = (text) =>
   JSON.stringify(JSON.parse(text).map(({ Status }) => Status.leader === Status.header.member_id));
 const hashOnly = (text) => {
@@ -173,7 +202,7 @@ const hashOnly = (text) => {
 };
 
 /** Controls one cluster and records the output of each step. */
-class World {
+class RecordedCluster {
   seen = new Map();
   servers = new Map();
   #kind;
@@ -183,7 +212,7 @@ class World {
   /** Member ids by peer URL. The ids of added members differ between runs. */
   #ids = new Map();
   #added = new Map();
-  #founders = new Set();
+  #initialIds = new Set();
 
   constructor(kind, { flags = [], tool = etcdctlTool } = {}) {
     this.#kind = kind;
@@ -192,86 +221,88 @@ class World {
     this.#folder = mkdtempSync(join(tmpdir(), `members-${kind}-`));
   }
 
-  see(name, text) {
+  record(name, text) {
     this.seen.set(name, text);
   }
 
   /** Starts the members in `group` together. With `waits`, it also waits until they are ready. */
-  async start(group, cluster, state, waits = true, flags = []) {
-    for (const seat of group) {
-      this.servers.set(seat.name, this.#spawn(seat, cluster, state, flags));
+  async start(group, initialMembers, state, waits = true, flags = []) {
+    for (const member of group) {
+      this.servers.set(member.name, this.#spawn(member, initialMembers, state, flags));
     }
     if (!waits) return;
     await Promise.all(
-      group.map((seat) => this.servers.get(seat.name).waitUntilReady(performance.now(), 30_000)),
+      group.map((member) =>
+        this.servers.get(member.name).waitUntilReady(performance.now(), 30_000),
+      ),
     );
     await this.#learnIds();
   }
 
-  #spawn(seat, cluster, state, flags) {
+  #spawn(member, initialMembers, state, flags) {
     const command = [
       ...commands[this.#kind],
-      `--name=${seat.name}`,
-      `--data-dir=${this.#dataDir(seat)}`,
-      `--listen-client-urls=${seat.client}`,
-      `--advertise-client-urls=${seat.client}`,
-      `--listen-peer-urls=${seat.peer}`,
-      `--initial-advertise-peer-urls=${seat.peer}`,
-      `--initial-cluster=${cluster.map((one) => `${one.name}=${one.peer}`).join(",")}`,
+      `--name=${member.name}`,
+      `--data-dir=${this.#dataDir(member)}`,
+      `--listen-client-urls=${member.client}`,
+      `--advertise-client-urls=${member.client}`,
+      `--listen-peer-urls=${member.peer}`,
+      `--initial-advertise-peer-urls=${member.peer}`,
+      `--initial-cluster=${initialMembers.map((one) => `${one.name}=${one.peer}`).join(",")}`,
       `--initial-cluster-state=${state}`,
       "--initial-cluster-token=members",
       ...this.#flags,
       ...flags,
     ];
-    const port = Number(new URL(seat.client).port);
-    return spawnServer({ name: `${this.#kind}-${seat.name}`, command, port });
+    const port = Number(new URL(member.client).port);
+    return spawnServer({ name: `${this.#kind}-${member.name}`, command, port });
   }
 
   /**
    * Runs the command-line tool against `member`, or against all running members, and records its
    * output.
    */
-  async ctl(name, words, seat, pick) {
-    const endpoints = seat ? [seat.client] : this.#running().map((one) => one.client);
+  async ctl(name, words, member, pick) {
+    const endpoints = member ? [member.client] : this.#running().map((one) => one.client);
     const { status, stdout, stderr } = await run(words, endpoints, this.#tool);
     await this.#learnIds(endpoints);
     const output = pick && status === 0 ? pick(stdout) : stdout;
     // Compare only the error lines, because hints and log lines differ between the tools.
-    const said = stderr.split("\n").filter((line) => /^Error: /.test(line));
-    this.see(name, this.#comparable(`status ${status}\n${output}${said.join("\n")}`));
+    const errors = stderr.split("\n").filter((line) => /^Error: /.test(line));
+    this.record(name, this.#comparable(`status ${status}\n${output}${errors.join("\n")}`));
   }
 
   /** Requests `path` from the first member's peer URL, and records the response. */
-  async page(name, path, options = {}) {
-    const response = await fetch(`${seats[0].peer}${path}`, options);
+  async request(name, path, options = {}) {
+    const response = await fetch(`${members[0].peer}${path}`, options);
     const type = response.headers.get("content-type");
-    const cluster = response.headers.get("x-etcd-cluster-id");
+    const initialMembers = response.headers.get("x-etcd-cluster-id");
     const allow = response.headers.get("allow");
     const body = await response.text();
-    this.see(name, `${response.status} ${type} ${cluster} ${allow}\n${body}`);
+    this.record(name, `${response.status} ${type} ${initialMembers} ${allow}\n${body}`);
   }
 
-  id(seat) {
-    const id = this.#ids.get(seat.peer);
-    if (id === undefined) throw new Error(`${seat.name} is not a member`);
+  id(member) {
+    const id = this.#ids.get(member.peer);
+    if (id === undefined) throw new Error(`${member.name} is not a member`);
     return id;
   }
 
   async follower() {
     const { stdout } = await run(
       ["endpoint", "status", "-w", "json"],
-      seats.slice(0, 3).map((one) => one.client),
+      members.slice(0, 3).map((one) => one.client),
     );
     const index = JSON.parse(stdout).findIndex(
       ({ Status }) => Status.leader !== Status.header.member_id,
     );
-    return seats[index];
+    return members[index];
   }
 
   /** Waits until `member` serves a linearizable read, which shows that the cluster has a leader. */
-  async settle(seat) {
+  async waitForLeader(member) {
     for (let i = 0; i < 100; i++) {
-      const { status } = await run(["get", "nothing"], [seat.client]);
+      const { status } = await run(["get", "nothing"], [member.client]);
       if (status === 0) return;
       await sleep(100);
     }
@@ -279,19 +310,19 @@ class World {
   }
 
   /** Waits up to 20 s for a member to exit, and returns its exit status. */
-  async statusOf(seat) {
-    const server = this.servers.get(seat.name);
+  async waitForExit(member) {
+    const server = this.servers.get(member.name);
     const { status, signal } = await Promise.race([
       server.exited,
       sleep(20_000, { status: "still runs" }, { ref: false }),
     ]);
-    this.servers.delete(seat.name);
+    this.servers.delete(member.name);
     return status ?? signal;
   }
 
-  async kill(seat) {
-    await this.servers.get(seat.name).kill();
-    this.servers.delete(seat.name);
+  async kill(member) {
+    await this.servers.get(member.name).kill();
+    this.servers.delete(member.name);
   }
 
   async stop(removes = true) {
@@ -300,8 +331,8 @@ class World {
     if (removes) rmSync(this.#folder, { recursive: true, force: true });
   }
 
-  logOf(seat) {
-    const lines = confChanges(join(this.#dataDir(seat), "member", "wal")).map((change) => {
+  logOf(member) {
+    const lines = confChanges(join(this.#dataDir(member), "member", "wal")).map((change) => {
       // The initial members' entries are byte-identical. Later entries contain ids that depend on
       // the time.
       return change.index <= 3
@@ -312,12 +343,12 @@ class World {
     return this.#comparable(lines.join("\n")).replaceAll(/"id":(\d{17,20}|ADDED\d)/g, '"id":ID');
   }
 
-  #dataDir(seat) {
-    return join(this.#folder, seat.name);
+  #dataDir(member) {
+    return join(this.#folder, member.name);
   }
 
   #running() {
-    return seats.filter((seat) => this.servers.has(seat.name));
+    return members.filter((member) => this.servers.has(member.name));
   }
 
   async #learnIds(endpoints = this.#running().map((one) => one.client)) {
@@ -331,14 +362,14 @@ class World {
     // Quote the ids, which exceed the precision of a JavaScript number.
     const text = stdout.replace(/"(ID|cluster_id|member_id)":(\d+)/g, '"$1":"$2"');
     for (const { ID, peerURLs } of JSON.parse(text).members) {
-      for (const url of peerURLs) this.#note(url, BigInt(ID));
+      for (const url of peerURLs) this.#recordId(url, BigInt(ID));
     }
   }
 
-  #note(url, id) {
+  #recordId(url, id) {
     this.#ids.set(url, id.toString(16));
-    if (this.#founders.size < 3) this.#founders.add(id);
-    if (this.#founders.has(id) || this.#added.has(id)) return;
+    if (this.#initialIds.size < 3) this.#initialIds.add(id);
+    if (this.#initialIds.has(id) || this.#added.has(id)) return;
     this.#added.set(id, `ADDED${this.#added.size}`);
   }
 

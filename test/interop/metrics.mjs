@@ -7,7 +7,7 @@ import { retry, startCluster } from "../support/cluster.mjs";
 import { binary } from "./binaries.mjs";
 
 /** Node runtime metrics, which replace etcd's go_* families and are not compared. */
-const ours = /^nodejs_/;
+const nodeRuntimeFamily = /^nodejs_/;
 /** Families that cluster dashboards and alerts use. Portal must export all of them. */
 const expected = [
   "etcd_server_has_leader",
@@ -72,7 +72,7 @@ if (pages.etcd && pages.portal) {
     });
   }
   for (const [name, family] of pages.portal) {
-    if (!ours.test(name))
+    if (!nodeRuntimeFamily.test(name))
       await checks.check(`${name} matches etcd's family`, () => compare(name, family));
   }
 }
@@ -107,8 +107,8 @@ async function familiesOfCluster(kind) {
     await retry(async () => {
       const families = await familiesOf(cluster);
       const last = "etcd_network_peer_round_trip_time_seconds";
-      if (!families.get(last)?.hasMoved) throw new Error(`no ${last} yet`);
-      if (!families.get("etcd_network_snapshot_send_success")?.hasMoved)
+      if (!families.get(last)?.isNonZero) throw new Error(`no ${last} yet`);
+      if (!families.get("etcd_network_snapshot_send_success")?.isNonZero)
         throw new Error("no snapshot yet");
     });
     await retry(() => refusePromotion(cluster));
@@ -159,7 +159,7 @@ function readPage(text, families) {
       families.set(name, family);
     }
     if (line === "" || line.startsWith("#")) continue;
-    family.hasMoved ||= !line.endsWith(" 0");
+    family.isNonZero ||= !line.endsWith(" 0");
     const labels = [...line.matchAll(/(\w+)="((?:[^"\\]|\\.)*)"/g)];
     const names = labels.map(([, label]) => label).filter((label) => label !== "le");
     family.labels.add(`{${names.sort().join(",")}}`);

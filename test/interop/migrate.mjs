@@ -93,7 +93,7 @@ async function fill(client, keys) {
  * Starts a mix of puts, deletes and transactions that tolerates server downtime. Returns a function
  * that stops them.
  */
-function writeOn(client) {
+function startWrites(client) {
   let isStopped = false;
   let writes = 0;
   const done = (async () => {
@@ -136,7 +136,7 @@ function start(args) {
     events: () => out.split("\n").flatMap((line) => (line === "" ? [] : [JSON.parse(line)])),
     out: () => out,
     err: () => err,
-    async says(pattern) {
+    async waitForOutput(pattern) {
       for (let tries = 0; tries < 250 && !pattern.test(out + err); tries++) await sleep(100);
       assert.match(out + err, pattern);
     },
@@ -181,12 +181,12 @@ async function done(migration, pair) {
 function move(from, to) {
   return withPair(from, to, async (pair) => {
     await fill(pair.a, 3_000);
-    const stop = writeOn(pair.a);
+    const stop = startWrites(pair.a);
     const migration = migrate(pair);
-    await migration.says(/initial copy complete: /);
+    await migration.waitForOutput(/initial copy complete: /);
     await sleep(1_500);
     migration.cutOver();
-    await migration.says(/cutting over/);
+    await migration.waitForOutput(/cutting over/);
     await sleep(1_500);
     // The cut-over waits while the source is still being written to.
     assert.equal(migration.child.exitCode, null);
@@ -198,9 +198,9 @@ function move(from, to) {
 function restarted(side) {
   return withPair("etcd", "portal", async (pair) => {
     await fill(pair.a, 2_000);
-    const stop = writeOn(pair.a);
+    const stop = startWrites(pair.a);
     const migration = migrate(pair, "--cut-over");
-    await migration.says(/initial copy complete: /);
+    await migration.waitForOutput(/initial copy complete: /);
     for (let i = 0; i < 2; i++) {
       await pair.restart(side);
       await sleep(1_200);
@@ -215,9 +215,9 @@ function compacted() {
   return withPair("etcd", "portal", async (pair) => {
     await fill(pair.a, 1_000);
     const migration = migrate(pair);
-    await migration.says(/caught up with the source/);
+    await migration.waitForOutput(/caught up with the source/);
     migration.child.kill("SIGSTOP");
-    const stop = writeOn(pair.a);
+    const stop = startWrites(pair.a);
     await sleep(1_500);
     await stop();
     await pair.a.delete({ prefix: "base/0000" });
@@ -226,7 +226,7 @@ function compacted() {
     // Restart the source, because the open watch stream may still buffer the compacted events.
     await pair.restart("source");
     migration.child.kill("SIGCONT");
-    await migration.says(/compacted changes that were not copied yet; comparing again/);
+    await migration.waitForOutput(/compacted changes that were not copied yet; comparing again/);
     migration.cutOver();
     await done(migration, pair);
   });
@@ -239,7 +239,7 @@ function withLeases() {
     const short = await pair.a.lease(2, { keepAlive: false });
     await pair.a.put("short", "1", { lease: short });
     const migration = migrate(pair);
-    await migration.says(/caught up with the source/);
+    await migration.waitForOutput(/caught up with the source/);
     const later = await pair.a.lease(3);
     await pair.a.put("later", "1", { lease: later });
     const ended = await pair.a.lease(60);
@@ -273,7 +273,7 @@ async function limits() {
     for (let i = 0; i < 3; i++) await a.put(`large/${i}`, Buffer.alloc(most, i));
     const pair = { source, destination, a, b };
     const migration = migrate(pair);
-    await migration.says(/caught up with the source/);
+    await migration.waitForOutput(/caught up with the source/);
     await a.put("large/later", Buffer.alloc(most, 7));
     for (let i = 0; i < 50; i++) await a.delete(`k/${i}`);
     await a.delete({ prefix: "k/1" });
@@ -295,14 +295,14 @@ function withUsers() {
       await client.auth.userAdd("ann", { password: "ap" });
       await client.auth.enable();
     }
-    const nobody = migrate(pair);
-    assert.equal(await nobody.ended, 1);
-    assert.match(nobody.err(), /user name is empty\nHint: .*--from-user/);
+    const anonymous = migrate(pair);
+    assert.equal(await anonymous.ended, 1);
+    assert.match(anonymous.err(), /user name is empty\nHint: .*--from-user/);
     const less = migrate(pair, "--from-user=ann:ap", "--user=root:rp");
     assert.equal(await less.ended, 1);
     assert.match(less.err(), /permission denied/);
     const migration = migrate(pair, "--from-user=root:rp", "--user=root:rp");
-    await migration.says(/the source has users, .*\n[\s\S]*caught up with the source/);
+    await migration.waitForOutput(/the source has users, .*\n[\s\S]*caught up with the source/);
     const auth = { name: "root", password: "rp" };
     const a = new Client({ endpoints: [pair.source.endpoint], auth });
     const b = new Client({ endpoints: [pair.destination.endpoint], auth });
@@ -338,7 +338,7 @@ function resumed() {
   return withPair("etcd", "portal", async (pair) => {
     await fill(pair.a, 1_000);
     const first = migrate(pair);
-    await first.says(/caught up with the source/);
+    await first.waitForOutput(/caught up with the source/);
     first.child.kill("SIGINT");
     assert.equal(await first.ended, 5);
     assert.match(first.err(), /interrupted before the cutover.*\nHint: .*--replace/);
@@ -358,7 +358,7 @@ function differing() {
   return withPair("etcd", "portal", async (pair) => {
     await fill(pair.a, 100);
     const migration = migrate(pair);
-    await migration.says(/caught up with the source/);
+    await migration.waitForOutput(/caught up with the source/);
     await pair.b.put("base/000001", "by somebody else");
     migration.cutOver();
     assert.equal(await migration.ended, 1);

@@ -54,7 +54,7 @@ async function oneOfThree() {
         `with ${leaderName} as leader, a lease is kept alive and expires without keepalives`,
         async () => {
           await moveLeader(cluster, leader);
-          await Promise.all(cluster.members.map((member) => leaseLives(cluster, member)));
+          await Promise.all(cluster.members.map((member) => checkLeaseLifetime(cluster, member)));
         },
       );
       await check(`with ${leaderName} as leader, compaction leaves equal hashes`, async () => {
@@ -106,7 +106,7 @@ async function migration() {
       const title = from === "etcd" ? "replaces etcd with Portal" : "replaces Portal with etcd";
       await checks.check(
         `${title} one member at a time, through learners, under write load`,
-        () => exchangeAll(cluster, to),
+        () => replaceAllMembers(cluster, to),
         180_000,
       );
     }
@@ -201,7 +201,7 @@ async function equalHashes(cluster) {
  * Grants a lease at `member` and renews it through each member in turn. Then lets it expire, and
  * checks that its key is deleted everywhere.
  */
-async function leaseLives(cluster, member) {
+async function checkLeaseLifetime(cluster, member) {
   const { ID } = await member.client.call("leaseGrant", { TTL: 4 });
   const key = bytes(`leased-${ID}`);
   await member.client.call("put", { key, value: bytes("1"), lease: ID });
@@ -264,7 +264,7 @@ async function disastersTogether(cluster) {
   } finally {
     await load.stop();
   }
-  await lost(cluster, load.calls);
+  await checkNoLostWrites(cluster, load.calls);
   await equalHashes(cluster);
 }
 
@@ -272,7 +272,7 @@ async function disastersTogether(cluster) {
  * Checks that every acknowledged put is in each member's history, at the revision that its response
  * reported.
  */
-async function lost(cluster, calls) {
+async function checkNoLostWrites(cluster, calls) {
   for (const member of cluster.members) {
     const { changes } = await readChangesSinceCompaction(member);
     const oldest = Math.min(...changes.keys());
@@ -291,7 +291,7 @@ async function readChangesSinceCompaction(member) {
   return readChanges(member, Math.max(2, compactRevision + 1));
 }
 
-async function exchangeAll(cluster, kind) {
+async function replaceAllMembers(cluster, kind) {
   let isOver = false;
   let acknowledged = 0;
   const writing = (async () => {

@@ -20,7 +20,7 @@ import { startEtcd } from "./support/etcd-process.mjs";
 import { Suite } from "./support/suite.mjs";
 
 const suite = new Suite("naming");
-const judge = binary("naming");
+const namingBinary = binary("naming");
 const service = "shop/orders";
 
 for (const [name, start] of [
@@ -38,7 +38,7 @@ for (const [name, start] of [
     const leave = await registerEndpoint(keys, service, { address: ours });
     const theirs = await serveInGo(store.endpoint);
 
-    assert.deepEqual(await askInGo(store.endpoint), [ours, theirs.address].sort());
+    assert.deepEqual(await callFromGo(store.endpoint), [ours, theirs.address].sort());
     const channel = new Channel(`etcd:///${service}`, {
       resolvers: channelResolvers(client),
       balancer: "round_robin",
@@ -70,7 +70,9 @@ for (const [name, start] of [
 suite.finish();
 
 async function serveInGo(endpoint) {
-  const child = spawn(judge, ["serve", endpoint, service], { stdio: ["pipe", "pipe", "inherit"] });
+  const child = spawn(namingBinary, ["serve", endpoint, service], {
+    stdio: ["pipe", "pipe", "inherit"],
+  });
   const [address] = await once(createInterface({ input: child.stdout }), "line");
   return {
     address,
@@ -82,10 +84,10 @@ async function serveInGo(endpoint) {
 }
 
 /** Calls the service from the Go program, and returns the distinct addresses that responded. */
-async function askInGo(endpoint) {
+async function callFromGo(endpoint) {
   const seen = new Set();
   for (let attempt = 0; attempt < 10 && seen.size < 2; attempt++) {
-    const { stdout } = await promisify(execFile)(judge, ["ask", endpoint, service, "20"]);
+    const { stdout } = await promisify(execFile)(namingBinary, ["ask", endpoint, service, "20"]);
     for (const address of stdout.trim().split("\n")) seen.add(address);
   }
   return [...seen].sort();

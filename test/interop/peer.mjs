@@ -49,9 +49,9 @@ async function plainCluster() {
     posted(cluster),
   );
   await check("receives a snapshot from the leader after falling far behind", () =>
-    takesSnapshot(cluster),
+    receivesSnapshot(cluster),
   );
-  await check("etcd accepts a snapshot file from Portal", () => givesSnapshot(cluster));
+  await check("etcd accepts a snapshot file from Portal", () => sendsSnapshot(cluster));
   await check("marks a paused etcd member inactive, and active again when it resumes", () =>
     comesBack(cluster),
   );
@@ -185,7 +185,7 @@ async function posted(cluster) {
   await cluster.startScripted();
 }
 
-async function takesSnapshot(cluster) {
+async function receivesSnapshot(cluster) {
   const { members, put } = cluster;
   await cluster.scripted.stop();
   for (let i = 0; i < 60; i++) await put(members[0], `more-${i}`, "x".repeat(1000));
@@ -199,7 +199,7 @@ async function takesSnapshot(cluster) {
   await eventually("entries after the snapshot", () => scripted.log.size > 1);
 }
 
-async function givesSnapshot({ members, scripted }) {
+async function sendsSnapshot({ members, scripted }) {
   const [{ message, path, sizeBytes }] = scripted.snapshots;
   const follower = members.find(({ id }) => id !== scripted.leader);
   // The message has an old term, so etcd stores the file without installing it.

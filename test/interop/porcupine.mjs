@@ -14,7 +14,7 @@ import { binary } from "./binaries.mjs";
 
 const seed = Number(process.env.PORTAL_TEST_SEED ?? 41);
 const kind = process.argv.includes("--etcd") ? "etcd" : "portal";
-const spoiledCopies = 6;
+const corruptedCopies = 6;
 const checks = createChecks("porcupine");
 
 const histories = [];
@@ -24,7 +24,7 @@ for (const size of [3, 5]) {
     async () => {
       const history = await recordHistory(size, new Seeded(seed + size));
       histories.push(history);
-      const verdict = judge(history);
+      const verdict = checkHistory(history);
       if (!verdict.startsWith("ok "))
         throw new Error(`Porcupine's verdict is ${verdict} (seed ${seed})`);
       console.log(`  ${size} members: Porcupine's verdict is ${verdict} (calls, keys)`);
@@ -35,8 +35,8 @@ for (const size of [3, 5]) {
 await checks.check("Porcupine rejects every history with an injected stale read", () => {
   if (histories.length === 0) throw new Error("no history was recorded");
   const random = new Seeded(seed);
-  for (let copy = 0; copy < spoiledCopies; copy += 1) {
-    const verdict = judge(spoiled(random.pick(histories), random));
+  for (let copy = 0; copy < corruptedCopies; copy += 1) {
+    const verdict = checkHistory(withStaleRead(random.pick(histories), random));
     if (!verdict.startsWith("illegal "))
       throw new Error(`copy ${copy}: Porcupine's verdict is ${verdict}`);
   }
@@ -69,7 +69,7 @@ async function recordHistory(size, random) {
   }
 }
 
-function judge(history) {
+function checkHistory(history) {
   const clients = new Map();
   const numberOf = (client) => {
     const lane = client.split(".")[0];
@@ -103,7 +103,7 @@ function toLine({ key, input, output, invokedAt, returnedAt }, client) {
  * Returns a copy of the history in which one read returns a value that was overwritten before the
  * read started.
  */
-function spoiled(history, random) {
+function withStaleRead(history, random) {
   const candidates = [];
   for (const [index, call] of history.entries()) {
     if (call.input.kind !== "read") continue;

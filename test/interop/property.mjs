@@ -98,9 +98,9 @@ async function answer(name, { name: method, request }, base) {
     const message = withBase(request, base);
     const reply =
       method === "rangeStream"
-        ? joined(await client.collect(method, message))
+        ? mergeChunks(await client.collect(method, message))
         : await client.call(method, message);
-    return settled(method, normalized(reply, base));
+    return withoutVolatileFields(method, normalized(reply, base));
   } catch (error) {
     return { code: error.code, text: error.details };
   }
@@ -109,7 +109,7 @@ async function answer(name, { name: method, request }, base) {
 /**
  * Merges the messages of a streamed range, because each server chooses its own chunk boundaries.
  */
-function joined(messages) {
+function mergeChunks(messages) {
   const parts = messages.map((message) => message.rangeResponse);
   const last = parts.at(-1);
   return {
@@ -124,13 +124,12 @@ function joined(messages) {
  * Removes what may legitimately differ in lease responses: the remaining TTL and the order of
  * lists.
  */
-function settled(method, reply) {
+function withoutVolatileFields(method, reply) {
   if (method === "leaseTimeToLive")
     return { ...reply, TTL: reply.TTL > 0, keys: reply.keys?.toSorted() };
   if (method === "leaseLeases")
     return { ...reply, leases: reply.leases.map((each) => each.ID).toSorted() };
-  if (method !== "rangeStream") return reply;
-  return { ...reply, header: reply.header };
+  return reply;
 }
 
 /**

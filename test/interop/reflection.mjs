@@ -18,7 +18,7 @@ import {
   ReflectionService,
 } from "portal-kv/grpc";
 import { binary } from "./binaries.mjs";
-import { runProgram } from "./programs/judge.mjs";
+import { runProgram } from "./programs/harness.mjs";
 import { Suite } from "./support/suite.mjs";
 
 const here = fileURLToPath(new URL(".", import.meta.url));

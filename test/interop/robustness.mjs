@@ -15,7 +15,7 @@ import { binary } from "./binaries.mjs";
 import { leaves, prepareFolder, report, runTests } from "./support/etcd-suite.mjs";
 
 /** Maximum number of reruns of a test whose result is inconclusive. */
-const drawnAgainMax = 4;
+const maxReruns = 4;
 const { values: options } = parseArgs({
   options: {
     etcd: { type: "boolean", default: false },
@@ -36,7 +36,7 @@ const needsFailpoints = "Issue(14370|14685|17529|17780|19179|18089)";
  * - The machine was too slow for the minimum request rate.
  * - The machine was too slow to make a partitioned member fall behind by a snapshot.
  */
-const undecidedLine =
+const inconclusiveLine =
   /linearization: (Timeout|DeadlineExceeded)|for test results to be reliable|failed triggering failpoint, err: context deadline exceeded/;
 /**
  * Matches another inconclusive failure. For its report, the suite copies a running member's
@@ -44,14 +44,14 @@ const undecidedLine =
  */
 const copyFailedLine = /main_test\.go:\d+: \w+ member\/tables\/\S+: no such file or directory/;
 /** Matches a real validation failure, which takes precedence over any inconclusive one. */
-const wrongLine =
+const violationLine =
   /(assumptions|linearization|watch|serializable): Failure|mismatch|nodes should be the same/;
 
 const prepared = prepareFolder(
   "robustness",
   options.etcd ? binary("etcd-with-endpoint") : undefined,
 );
-const tests = await runUntilDecided();
+const tests = await runUntilConclusive();
 report(tests, { showPassed: options.verbose });
 if (options.keep || tests.some(({ verdict }) => verdict === "FAIL")) {
   console.log(`robustness: the suite's own output is in ${prepared.log}`);
@@ -60,19 +60,19 @@ if (options.keep || tests.some(({ verdict }) => verdict === "FAIL")) {
 }
 
 /** Runs the suite, and reruns the failed tests only if all of their failures are inconclusive. */
-async function runUntilDecided() {
-  let { found, undecided } = await runSuite(options.run);
-  for (let again = 0; again < drawnAgainMax; again += 1) {
+async function runUntilConclusive() {
+  let { found, inconclusive } = await runSuite(options.run);
+  for (let again = 0; again < maxReruns; again += 1) {
     const failed = leaves(found.filter(({ verdict }) => verdict === "FAIL"));
-    if (failed.length === 0 || failed.some(({ name }) => !undecided.has(name))) break;
-    undecided = new Set();
+    if (failed.length === 0 || failed.some(({ name }) => !inconclusive.has(name))) break;
+    inconclusive = new Set();
     for (const test of failed) {
       console.log(`robustness: ${test.name} is inconclusive; rerunning it with a new history`);
       const next = await runSuite(patternOf(test.name));
       const bad = leaves(next.found).filter(({ verdict }) => verdict === "FAIL");
       test.verdict = bad.length === 0 && next.found.length > 0 ? "PASS" : "FAIL";
-      if (bad.length > 0 && bad.every(({ name }) => next.undecided.has(name))) {
-        undecided.add(test.name);
+      if (bad.length > 0 && bad.every(({ name }) => next.inconclusive.has(name))) {
+        inconclusive.add(test.name);
       }
     }
     for (const parent of found) {
@@ -100,8 +100,8 @@ function patternOf(name) {
 async function runSuite(pattern) {
   const args = [`-test.count=${options.count}`, `-test.run=${pattern}`];
   if (options.etcd) args.push(`-test.skip=/${needsFailpoints}`);
-  const undecided = new Set();
-  const wrong = new Set();
+  const inconclusive = new Set();
+  const violations = new Set();
   let running = "";
   const found = await runTests("robustness.test", args, {
     prepared,
@@ -109,10 +109,10 @@ async function runSuite(pattern) {
     limitMs: endMs - performance.now(),
     onLine: (line) => {
       running = /^=== (?:RUN|NAME|CONT) +(\S+)/.exec(line)?.[1] ?? running;
-      if (undecidedLine.test(line) || copyFailedLine.test(line)) undecided.add(running);
-      if (wrongLine.test(line)) wrong.add(running);
+      if (inconclusiveLine.test(line) || copyFailedLine.test(line)) inconclusive.add(running);
+      if (violationLine.test(line)) violations.add(running);
     },
   });
-  for (const name of wrong) undecided.delete(name);
-  return { found, undecided };
+  for (const name of violations) inconclusive.delete(name);
+  return { found, inconclusive };
 }

@@ -9,8 +9,8 @@ import { fail, formatDuration, say } from "../../tools/support.mjs";
 import { ensureBinaries } from "./binaries.mjs";
 import { ensurePackages } from "./packages.mjs";
 import { buildPrograms } from "./programs/build.mjs";
+import { runConcurrently } from "./runner/run-concurrently.mjs";
 import { runJob } from "./runner/run-job.mjs";
-import { runSideBySide } from "./runner/side-by-side.mjs";
 import { jobsOf, listSuites, needsPrograms } from "./runner/suites.mjs";
 
 const usage = `npm run test:interop -- [--long] [--cores N] [SUITE ...]
@@ -37,10 +37,10 @@ const limitMs = (isLong ? 90 : 25) * 60_000;
 const jobs = suites.flatMap((suite) => jobsOf(suite, { isLong }));
 const results = [];
 say(`interop: running ${jobs.length} jobs; their output is in test/interop/.cache/logs`);
-await runSideBySide(jobs, { cores, signal }, async (job) => {
+await runConcurrently(jobs, { cores, signal }, async (job) => {
   const result = await runJob(job, { env, signal, limitMs });
   results.push(result);
-  tell(result);
+  printResult(result);
 });
 report();
 
@@ -79,9 +79,9 @@ function prepare(work) {
  * Prints a job's counts. It also prints all output of a failed job, and the skips and retries of a
  * passing one.
  */
-function tell({ name, passed, failed, output, cutShort }) {
+function printResult({ name, passed, failed, output, stopReason }) {
   const elapsed = formatDuration(performance.now() - started);
-  const outcome = cutShort ?? `${passed} passed, ${failed} failed`;
+  const outcome = stopReason ?? `${passed} passed, ${failed} failed`;
   say(`interop ${results.length}/${jobs.length} after ${elapsed}: ${name}: ${outcome}`);
   const notable = /^ {2}skip |on the second attempt|is inconclusive/;
   for (const line of output.trimEnd().split("\n")) {
@@ -98,20 +98,20 @@ function report() {
     `${busy.toFixed(0)} s`,
     (busy / seconds).toFixed(2),
   ];
-  console.log(`\n${row("", ["passed", "failed", "skipped", "took", "processor", "cores"])}`);
+  console.log(`\n${row("", ["passed", "failed", "skipped", "elapsed", "CPU", "cores"])}`);
   for (const result of results.toSorted((a, b) => a.name.localeCompare(b.name))) {
-    const { name, passed, failed, skipped, seconds, processorSeconds, cutShort } = result;
-    const mark = failed > 0 ? `  <-- ${cutShort ?? "FAILED"}` : "";
-    console.log(row(name, [passed, failed, skipped, ...cost(seconds, processorSeconds)]) + mark);
+    const { name, passed, failed, skipped, seconds, cpuSeconds, stopReason } = result;
+    const mark = failed > 0 ? `  <-- ${stopReason ?? "FAILED"}` : "";
+    console.log(row(name, [passed, failed, skipped, ...cost(seconds, cpuSeconds)]) + mark);
   }
   const [passed, failed, skipped] = ["passed", "failed", "skipped"].map(sum);
   const seconds = (performance.now() - started) / 1000;
-  console.log(row("all", [passed, failed, skipped, ...cost(seconds, sum("processorSeconds"))]));
-  const notBegun = jobs
+  console.log(row("all", [passed, failed, skipped, ...cost(seconds, sum("cpuSeconds"))]));
+  const notStarted = jobs
     .map(({ name }) => name)
     .filter((name) => !results.some((result) => result.name === name));
-  if (notBegun.length > 0)
-    console.log(`\nnot started because of the interruption: ${notBegun.join(", ")}`);
+  if (notStarted.length > 0)
+    console.log(`\nnot started because of the interruption: ${notStarted.join(", ")}`);
   console.log(`\n${passed} passed, ${failed} failed`);
   process.exitCode = failed === 0 && !signal.aborted ? 0 : 1;
 }

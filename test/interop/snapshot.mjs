@@ -64,7 +64,7 @@ async function restoreEverywhere(from, source) {
   const server = await source.start({});
   try {
     await load(server.endpoint, from);
-    const wanted = await factsOf(server.endpoint);
+    const wanted = await stateOf(server.endpoint);
     const saved = {};
     for (const [tool, { save }] of Object.entries(sides)) {
       await checks.check(`${tool}'s tool saves a snapshot of ${from}`, async () => {
@@ -81,11 +81,11 @@ async function restoreEverywhere(from, source) {
         const dataDir = newPath("data");
         await restore(file, `--data-dir=${dataDir}`);
         await onServer(start, dataDir, async (endpoint) => {
-          same(await factsOf(endpoint), wanted);
+          same(await stateOf(endpoint), wanted);
           await refusesCompacted(endpoint, wanted);
-          await writesOn(endpoint, wanted);
+          await checkWrites(endpoint, wanted);
         });
-        await onServer(start, dataDir, (endpoint) => goneOn(endpoint, wanted));
+        await onServer(start, dataDir, (endpoint) => checkWritesSurvived(endpoint, wanted));
       });
       await checks.check(
         `${to} serves a snapshot of ${from} restored with --bump-revision`,
@@ -95,12 +95,12 @@ async function restoreEverywhere(from, source) {
           await onServer(start, dataDir, async (endpoint) => {
             const revision = wanted.revision + 1000;
             await refusesCompacted(endpoint, { revision, compactRevision: revision });
-            const facts = await factsOf(endpoint);
+            const state = await stateOf(endpoint);
             same(
-              { ...facts, hash: 0 },
+              { ...state, hash: 0 },
               { ...wanted, revision, compactRevision: revision, hash: 0 },
             );
-            await writesOn(endpoint, facts);
+            await checkWrites(endpoint, state);
           });
         },
       );
@@ -121,7 +121,7 @@ async function onlyPortal(from, file, wanted) {
       const walDir = newPath("wal");
       await portal("snapshot", "restore", file, `--data-dir=${dataDir}`, `--wal-dir=${walDir}`);
       await onServer(sides.portal.start, dataDir, async (endpoint) => {
-        same(await factsOf(endpoint), wanted);
+        same(await stateOf(endpoint), wanted);
       });
     },
   );
@@ -142,7 +142,7 @@ async function copiedFile(server, wanted) {
     await fails(sides.portal.restore(file, `--data-dir=${dataDir}`), "missing hash");
     await sides.portal.restore(file, `--data-dir=${dataDir}`, "--skip-hash-check");
     await onServer(sides.portal.start, dataDir, async (endpoint) => {
-      same(await factsOf(endpoint), wanted);
+      same(await stateOf(endpoint), wanted);
     });
   });
 }
@@ -157,7 +157,7 @@ async function roundTrip() {
     let wanted;
     await onServer(sides.etcd.start, undefined, async (endpoint) => {
       await load(endpoint, "etcd");
-      wanted = { ...(await factsOf(endpoint)), users: await usersOf(endpoint) };
+      wanted = { ...(await stateOf(endpoint)), users: await usersOf(endpoint) };
       await sides.etcd.save(endpoint, first);
     });
     const there = newPath("data");
@@ -166,7 +166,7 @@ async function roundTrip() {
     const back = newPath("data");
     await sides.etcd.restore(second, `--data-dir=${back}`);
     await onServer(sides.etcd.start, back, async (endpoint) => {
-      same({ ...(await factsOf(endpoint)), users: await usersOf(endpoint) }, wanted);
+      same({ ...(await stateOf(endpoint)), users: await usersOf(endpoint) }, wanted);
     });
   });
 }
@@ -235,7 +235,7 @@ async function load(endpoint, from, options = {}) {
 }
 
 /** Returns the state that must be equal on both servers: hash, revisions, key count and leases. */
-async function factsOf(endpoint) {
+async function stateOf(endpoint) {
   const client = connect(endpoint);
   try {
     const { hash, compactRevision, hashRevision } = await client.call("hashKV", { revision: 0 });
@@ -255,10 +255,10 @@ async function factsOf(endpoint) {
 }
 
 /** Like `stateOf`, but retries until a newly started cluster has elected a leader. */
-async function settledFacts(endpoint) {
+async function stateAfterElection(endpoint) {
   for (let attempt = 1; ; attempt++) {
     try {
-      return await factsOf(endpoint);
+      return await stateOf(endpoint);
     } catch (error) {
       if (error.code !== unavailable || attempt === 50) throw error;
       await sleep(100);
@@ -268,9 +268,9 @@ async function settledFacts(endpoint) {
 
 async function usersOf(endpoint) {
   const at = `--endpoints=${endpoint}`;
-  const said = [await etcdctl("user", "list", at), await etcdctl("role", "get", "reader", at)];
-  for (const name of ["root", "alice"]) said.push(await etcdctl("user", "get", name, at));
-  return said.join("");
+  const output = [await etcdctl("user", "list", at), await etcdctl("role", "get", "reader", at)];
+  for (const name of ["root", "alice"]) output.push(await etcdctl("user", "get", name, at));
+  return output.join("");
 }
 
 /** Checks that both tools print the same `snapshot status` for the file. */
@@ -299,7 +299,7 @@ async function refusesCompacted(endpoint, { compactRevision }) {
 }
 
 /** Checks that a put gets the next revision, and that revoking a restored lease deletes its key. */
-async function writesOn(endpoint, { revision }) {
+async function checkWrites(endpoint, { revision }) {
   const client = connect(endpoint);
   try {
     const put = { key: Buffer.from("after"), value: Buffer.from("restored") };
@@ -314,10 +314,10 @@ async function writesOn(endpoint, { revision }) {
 }
 
 /** Checks that the changes made by `checkWrites` survived a restart. */
-async function goneOn(endpoint, { count }) {
-  const facts = await factsOf(endpoint);
-  same(facts.count, count);
-  if (facts.leases.startsWith("501 "))
+async function checkWritesSurvived(endpoint, { count }) {
+  const state = await stateOf(endpoint);
+  same(state.count, count);
+  if (state.leases.startsWith("501 "))
     throw new Error("the revoked lease exists again after the restart");
 }
 
@@ -356,9 +356,10 @@ async function onCluster(file, wanted) {
   const servers = results.flatMap(({ value }) => (value ? [value] : []));
   try {
     for (const { reason } of results) if (reason) throw reason;
-    for (const { endpoint } of servers) same(await settledFacts(endpoint), wanted);
-    await writesOn(servers[1].endpoint, wanted);
-    for (const { endpoint } of servers) same((await settledFacts(endpoint)).count, wanted.count);
+    for (const { endpoint } of servers) same(await stateAfterElection(endpoint), wanted);
+    await checkWrites(servers[1].endpoint, wanted);
+    for (const { endpoint } of servers)
+      same((await stateAfterElection(endpoint)).count, wanted.count);
   } finally {
     await Promise.all(servers.map((server) => server.stop()));
   }
@@ -380,12 +381,12 @@ function run(program, args) {
 }
 
 async function fails(promise, reason) {
-  const said = await promise.then(
+  const output = await promise.then(
     () => "nothing",
     (error) => error.message,
   );
-  if (!said.includes(reason))
-    throw new Error(`expected an error containing "${reason}", got: ${said}`);
+  if (!output.includes(reason))
+    throw new Error(`expected an error containing "${reason}", got: ${output}`);
 }
 
 function same(found, wanted) {

@@ -47,44 +47,44 @@ try {
 checks.finish();
 
 async function takeOver(end, args = []) {
-  const place = await newPlace();
-  const etcd = await startEtcd({ ...place, binary: binary("etcd"), args });
+  const location = await newLocation();
+  const etcd = await startEtcd({ ...location, binary: binary("etcd"), args });
   let wanted;
   try {
     await load(etcd.endpoint);
-    wanted = await factsOf(etcd.endpoint);
+    wanted = await stateOf(etcd.endpoint);
     await end(etcd);
   } finally {
     await etcd.stop();
   }
   for (const again of [false, true]) {
-    await onPortal(place, async (endpoint) => {
-      same(await factsOf(endpoint), wanted);
+    await onPortal(location, async (endpoint) => {
+      same(await stateOf(endpoint), wanted);
       if (again) return;
       const key = Buffer.from("afterwards");
       const client = connect(endpoint);
       const { header } = await client.call("put", { key, value: key });
       client.close();
       same(Number(header.revision), wanted.revision + 1);
-      wanted = await factsOf(endpoint);
+      wanted = await stateOf(endpoint);
     });
   }
-  same(existsSync(join(place.dataDir, "member/snap/db.adopted")), true);
+  same(existsSync(join(location.dataDir, "member/snap/db.adopted")), true);
 }
 
 async function restored({ hasServed }) {
   const file = join(root, "backup.db");
-  const place = await newPlace();
-  const etcd = await startEtcd({ ...place, binary: binary("etcd") });
+  const location = await newLocation();
+  const etcd = await startEtcd({ ...location, binary: binary("etcd") });
   let wanted;
   try {
     await load(etcd.endpoint);
-    wanted = await factsOf(etcd.endpoint);
+    wanted = await stateOf(etcd.endpoint);
     ctl(binary("etcdctl"), etcd.endpoint, "snapshot", "save", file);
   } finally {
     await etcd.stop();
   }
-  const next = await newPlace();
+  const next = await newLocation();
   rmSync(next.dataDir, { recursive: true, force: true });
   const args = ["snapshot", "restore", file, `--data-dir=${next.dataDir}`];
   execFileSync(binary("etcdutl"), args, { stdio: "ignore" });
@@ -95,28 +95,28 @@ async function restored({ hasServed }) {
   }
   // A restore creates a new cluster with a new member, so ignore the member list.
   const data = ({ members, ...rest }) => rest;
-  await onPortal(next, async (endpoint) => same(data(await factsOf(endpoint)), data(wanted)));
+  await onPortal(next, async (endpoint) => same(data(await stateOf(endpoint)), data(wanted)));
 }
 
 async function withoutLog() {
-  const place = await newPlace();
-  const etcd = await startEtcd({ ...place, binary: binary("etcd") });
+  const location = await newLocation();
+  const etcd = await startEtcd({ ...location, binary: binary("etcd") });
   await etcd.terminate();
   await etcd.stop();
-  rmSync(join(place.dataDir, "member/wal"), { recursive: true });
-  const failed = await onPortal(place, () => {}).then(
+  rmSync(join(location.dataDir, "member/wal"), { recursive: true });
+  const failed = await onPortal(location, () => {}).then(
     () => false,
     () => true,
   );
   same(failed, true);
-  same(existsSync(join(place.dataDir, "member/snap/db")), true);
+  same(existsSync(join(location.dataDir, "member/snap/db")), true);
 }
 
 async function keepsEtcdOut() {
-  const place = await newPlace();
-  const other = await newPlace();
-  const placeholder = join(place.dataDir, "member/snap/db");
-  const dataDir = `--data-dir=${place.dataDir}`;
+  const location = await newLocation();
+  const other = await newLocation();
+  const placeholder = join(location.dataDir, "member/snap/db");
+  const dataDir = `--data-dir=${location.dataDir}`;
   const attempts = [
     [
       "etcd",
@@ -151,17 +151,17 @@ async function keepsEtcdOut() {
     );
   };
   let wanted;
-  await onPortal(place, async (endpoint) => {
+  await onPortal(location, async (endpoint) => {
     await load(endpoint);
-    wanted = await factsOf(endpoint);
+    wanted = await stateOf(endpoint);
     tryAll(() => [placeholder]);
   });
   tryAll(() =>
-    readdirSync(place.dataDir, { recursive: true, withFileTypes: true })
+    readdirSync(location.dataDir, { recursive: true, withFileTypes: true })
       .filter((entry) => entry.isFile())
       .map((entry) => join(entry.parentPath, entry.name)),
   );
-  await onPortal(place, async (endpoint) => same(await factsOf(endpoint), wanted));
+  await onPortal(location, async (endpoint) => same(await stateOf(endpoint), wanted));
 }
 
 function sha256Of(file) {
@@ -169,15 +169,15 @@ function sha256Of(file) {
 }
 
 async function fromDirectory() {
-  const [place, next] = [await newPlace(), await newPlace()];
+  const [location, next] = [await newLocation(), await newLocation()];
   const args = ["--backend-batch-interval=10s"];
-  const etcd = await startEtcd({ ...place, binary: binary("etcd"), args });
-  const words = ["snapshot", "restore", place.dataDir, `--data-dir=${next.dataDir}`];
+  const etcd = await startEtcd({ ...location, binary: binary("etcd"), args });
+  const words = ["snapshot", "restore", location.dataDir, `--data-dir=${next.dataDir}`];
   const restore = () => spawnSync(portal, words, { encoding: "utf8" });
   let wanted;
   try {
     await load(etcd.endpoint);
-    wanted = await factsOf(etcd.endpoint);
+    wanted = await stateOf(etcd.endpoint);
     same(restore().stderr.includes("a running member"), true);
     await etcd.kill();
   } finally {
@@ -185,7 +185,7 @@ async function fromDirectory() {
   }
   same(restore().stderr, "");
   const data = ({ members, ...rest }) => rest;
-  await onPortal(next, async (endpoint) => same(data(await factsOf(endpoint)), data(wanted)));
+  await onPortal(next, async (endpoint) => same(data(await stateOf(endpoint)), data(wanted)));
 }
 
 async function load(endpoint) {
@@ -195,7 +195,7 @@ async function load(endpoint) {
   putUsers(binary("etcdctl"), endpoint);
 }
 
-async function factsOf(endpoint) {
+async function stateOf(endpoint) {
   const client = connect(endpoint);
   try {
     const { hash, compactRevision, hashRevision } = await client.call("hashKV", { revision: 0 });
@@ -210,14 +210,14 @@ async function factsOf(endpoint) {
   }
 }
 
-async function newPlace() {
+async function newLocation() {
   const [port, peerPort] = await freePorts(2);
   folders += 1;
   return { dataDir: join(root, String(folders)), port, peerPort };
 }
 
-async function onPortal(place, use) {
-  const server = await startPortal({ ...place, command });
+async function onPortal(location, use) {
+  const server = await startPortal({ ...location, command });
   try {
     await use(server.endpoint);
   } finally {

@@ -7,11 +7,11 @@ import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { startEtcd, startPortal } from "../support/servers.mjs";
 import { binary } from "./binaries.mjs";
-import { ask } from "./support/gateway-client.mjs";
+import { sendRequest } from "./support/gateway-client.mjs";
 import { Suite } from "./support/suite.mjs";
 
 const suite = new Suite("tracing");
-const judge = binary("otlpcollector");
+const collectorBinary = binary("otlpcollector");
 const traceId = "0af7651916cd43dd8448eb211c80319c";
 const parentId = "b7ad6b7169203331";
 
@@ -29,9 +29,9 @@ for (const kind of ["etcd", "portal"]) {
       : startPortal({ args }));
     const headers = { "grpc-metadata-traceparent": `00-${traceId}-${parentId}-01` };
     const put = { path: "/v3/kv/put", body: '{"key":"YQ==","value":"YQ=="}' };
-    await ask(server.endpoint, { ...put, headers });
-    await ask(server.endpoint, put);
-    await ask(server.endpoint, { path: "/v3/lease/revoke", body: '{"ID":5}', headers });
+    await sendRequest(server.endpoint, { ...put, headers });
+    await sendRequest(server.endpoint, put);
+    await sendRequest(server.endpoint, { path: "/v3/lease/revoke", body: '{"ID":5}', headers });
     const names = ["etcdserverpb.KV/Put", "etcdserverpb.Lease/LeaseRevoke"];
     const spans = await collector.spans(names);
     await server.stop();
@@ -60,7 +60,7 @@ function check(what, seen, expected) {
 }
 
 async function startCollector() {
-  const child = spawn(judge, { stdio: ["pipe", "pipe", "inherit"] });
+  const child = spawn(collectorBinary, { stdio: ["pipe", "pipe", "inherit"] });
   const lines = createInterface({ input: child.stdout });
   const [address] = await once(lines, "line");
   const seen = [];

@@ -13,40 +13,43 @@ const root = mkdtempSync(join(tmpdir(), "portal-wal-"));
 let passed = 0;
 let failed = 0;
 
-await check("etcd reads a WAL that Portal wrote", () => weWrite("ours", 64_000_000));
-await check("etcd reads a Portal WAL with many segments", () => weWrite("segments", 60_000));
-await check("etcd reads a WAL that Portal reopened and extended", weReopen);
-await check("etcd reads a Portal WAL from a snapshot after old segments are released", weRelease);
+await check("etcd reads a WAL that Portal wrote", () => portalWrites("ours", 64_000_000));
+await check("etcd reads a Portal WAL with many segments", () => portalWrites("segments", 60_000));
+await check("etcd reads a WAL that Portal reopened and extended", portalReopens);
+await check(
+  "etcd reads a Portal WAL from a snapshot after old segments are released",
+  portalReleases,
+);
 await check("Portal reads and extends etcd's WAL, and etcd reads the result", etcdWrites);
 
 rmSync(root, { recursive: true });
 console.log(`${passed} passed, ${failed} failed`);
 process.exitCode = failed === 0 ? 0 : 1;
 
-async function weWrite(name, segmentBytes) {
+async function portalWrites(name, segmentBytes) {
   const folder = join(root, name);
   const ids = { nodeId: 0x8e9e05c52164694dn, clusterId: 0xcdf818194e3a8c32n };
   const wal = await Wal.create({ folder, segmentBytes, ...ids }, { disk });
   const log = [];
   for (let i = 0; i < 150; i++) await append(wal, log, 1 + (i % 7));
   await wal.close();
-  same(judge(folder), linesOf(log, "08cdd2918bd2b881cf8e0110b298eaf1948386fccd01"));
+  same(readWithEtcd(folder), linesOf(log, "08cdd2918bd2b881cf8e0110b298eaf1948386fccd01"));
   return { folder, log, segmentBytes };
 }
 
-async function weReopen() {
-  const { folder, log, segmentBytes } = await weWrite("reopened", 60_000);
+async function portalReopens() {
+  const { folder, log, segmentBytes } = await portalWrites("reopened", 60_000);
   for (let i = 0; i < 3; i++) {
     const { wal, recovered } = await Wal.open({ folder, segmentBytes }, { disk });
     same(recovered.entries.map(lineOf), log.map(lineOf));
     await append(wal, log, 20);
     await wal.close();
-    same(judge(folder).slice(2), log.map(lineOf));
+    same(readWithEtcd(folder).slice(2), log.map(lineOf));
   }
 }
 
-async function weRelease() {
-  const { folder, log, segmentBytes } = await weWrite("released", 60_000);
+async function portalReleases() {
+  const { folder, log, segmentBytes } = await portalWrites("released", 60_000);
   const { wal } = await Wal.open({ folder, segmentBytes }, { disk });
   await wal.saveSnapshot({ index: 400, term: 2, confState: Buffer.from([8, 7]) });
   const before = wal.segmentCount;
@@ -54,19 +57,19 @@ async function weRelease() {
   if (wal.segmentCount >= before) throw new Error("no segment was released");
   await append(wal, log, 5);
   await wal.close();
-  same(judge(folder, "400", "2").slice(2), log.slice(400).map(lineOf));
+  same(readWithEtcd(folder, "400", "2").slice(2), log.slice(400).map(lineOf));
 }
 
 async function etcdWrites() {
   const folder = join(root, "theirs");
-  const said = execFileSync(walcheck, ["write", folder, "500"], { encoding: "utf8" });
+  const output = execFileSync(walcheck, ["write", folder, "500"], { encoding: "utf8" });
   const { wal, recovered } = await Wal.open({ folder }, { disk });
   const log = [...recovered.entries];
-  same([...log.map(lineOf)], said.slice(0, -1).split("\n").slice(2));
+  same([...log.map(lineOf)], output.slice(0, -1).split("\n").slice(2));
   same([recovered.nodeId, recovered.clusterId, recovered.hardState.commit], [7n, 9n, 499]);
   await append(wal, log, 10, 4);
   await wal.close();
-  same(judge(folder).slice(2), log.map(lineOf));
+  same(readWithEtcd(folder).slice(2), log.map(lineOf));
 }
 
 async function append(wal, log, count, term = 2) {
@@ -81,7 +84,7 @@ async function append(wal, log, count, term = 2) {
   await wal.append(batch, { term, vote: 0x8e9e05c52164694dn, commit }, true);
 }
 
-function judge(folder, ...start) {
+function readWithEtcd(folder, ...start) {
   const options = { encoding: "utf8", maxBuffer: 1 << 28 };
   return execFileSync(walcheck, ["read", folder, ...start], options)
     .slice(0, -1)

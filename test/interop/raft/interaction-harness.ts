@@ -221,19 +221,19 @@ export class InteractionHarness {
 
   /** Delivers or drops the in-flight messages to a member, and returns their number. */
   #deliver(to: bigint, type: MessageType | undefined, isDrop: boolean): number {
-    const isMeant = (message: Message) =>
+    const isSelected = (message: Message) =>
       message.to === to &&
       (type === undefined || message.type === type) &&
       !(isDrop && isLocal(message));
-    const meant = this.#messages.filter(isMeant);
-    this.#messages = this.#messages.filter((message) => !isMeant(message));
-    for (const message of meant) {
+    const selected = this.#messages.filter(isSelected);
+    this.#messages = this.#messages.filter((message) => !isSelected(message));
+    for (const message of selected) {
       this.#write(`${isDrop ? "dropped: " : ""}${describeMessage(message)}\n`);
       if (isDrop) continue;
       const refused = this.#member(Number(to)).raft.step(message);
       if (refused !== undefined) this.#write(`${refusals[refused]}\n`);
     }
-    return meant.length;
+    return selected.length;
   }
 
   #processReady(member: Member): void {

@@ -10,7 +10,7 @@ import { InteractionHarness } from "./interaction-harness.ts";
 import { runCommand } from "./run-command.ts";
 import { readTranscript } from "./transcript.ts";
 
-const mostShown = 3;
+const maxFailures = 3;
 
 const [folder = ""] = process.argv.slice(2);
 let passed = 0;
@@ -26,7 +26,7 @@ for (const name of readdirSync(folder).sort()) {
     differing.push(name);
     break;
   }
-  if (differing.length === mostShown) break;
+  if (differing.length === maxFailures) break;
 }
 if (differing.length > 0)
   console.log(`seeds: ${differing.map((name) => Number.parseInt(name, 10)).join(" ")}`);

@@ -35,9 +35,9 @@ export async function runJob({ name, script, args }, { env, signal, limitMs }) {
     stdio: ["ignore", log, log, "pipe"],
   });
   closeSync(log);
-  let cutShort;
+  let stopReason;
   const end = (why) => {
-    cutShort = why;
+    stopReason = why;
     signalGroup(child, "SIGTERM");
     timers.push(setTimeout(() => signalGroup(child, "SIGKILL"), graceMs));
   };
@@ -52,17 +52,17 @@ export async function runJob({ name, script, args }, { env, signal, limitMs }) {
   return {
     name,
     output,
-    cutShort,
-    ...countsOf(output, status === 0 && cutShort === undefined),
+    stopReason,
+    ...countsOf(output, status === 0 && stopReason === undefined),
     seconds: (performance.now() - started) / 1000,
-    processorSeconds: secondsOf(times),
+    cpuSeconds: secondsOf(times),
   };
 }
 
-function countsOf(output, hasEndedWell) {
+function countsOf(output, exitedCleanly) {
   const line = [...output.matchAll(/^(\d+) passed, (\d+) failed(?:, (\d+) skipped)?/gm)].at(-1);
   const [passed, failed, skipped] = [1, 2, 3].map((at) => Number(line?.[at] ?? 0));
-  return { passed, failed: failed || (hasEndedWell && passed > 0 ? 0 : 1), skipped };
+  return { passed, failed: failed || (exitedCleanly && passed > 0 ? 0 : 1), skipped };
 }
 
 /** Returns the total seconds in the output of `times`, such as "0m1.50s 0m0.25s ...". */

@@ -3,7 +3,7 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../../../tools/support.mjs";
-import { hasOwnNetwork } from "../support/own-network.mjs";
+import { hasNetworkNamespaces } from "../support/network-namespace.mjs";
 
 const folder = join(root, "test/interop");
 const notSuites = ["run", "binaries", "packages"];
@@ -12,7 +12,7 @@ const notSuites = ["run", "binaries", "packages"];
  * etcd's test programs use fixed ports, so they exclude each other unless each gets its own network
  * namespace.
  */
-const fixedPorts = hasOwnNetwork() ? undefined : "the ports of etcd's tests";
+const fixedPorts = hasNetworkNamespaces() ? undefined : "the ports of etcd's tests";
 
 /**
  * Settings by suite, in start order with the longest first:
@@ -24,7 +24,7 @@ const fixedPorts = hasOwnNetwork() ? undefined : "the ports of etcd's tests";
  * - `hasPrograms`: whether the suite runs programs from ../programs.
  * - `alone`: a pattern for the tests that need an otherwise idle machine.
  */
-const known = {
+const suiteSettings = {
   // This suite runs alone. Its result is inconclusive unless a cluster answers 100 requests in its
   // first second, each within 200 ms.
   robustness: { cores: Number.POSITIVE_INFINITY, long: ["--count=3"] },
@@ -62,17 +62,17 @@ export function listSuites() {
     .filter((file) => file.endsWith(".mjs"))
     .map((file) => file.slice(0, -".mjs".length))
     .filter((name) => !notSuites.includes(name));
-  return [...new Set([...Object.keys(known), ...scripts])];
+  return [...new Set([...Object.keys(suiteSettings), ...scripts])];
 }
 
 /** Returns whether a suite needs the programs in ../programs to be built. */
 export function needsPrograms(suite) {
-  return known[suite]?.hasPrograms === true;
+  return suiteSettings[suite]?.hasPrograms === true;
 }
 
 /** Splits a suite into the jobs that run it. */
 export function jobsOf(suite, { isLong }) {
-  const { cores = 0.5, parts = 1, holds, long = [], alone } = known[suite] ?? {};
+  const { cores = 0.5, parts = 1, holds, long = [], alone } = suiteSettings[suite] ?? {};
   const job = {
     name: suite,
     script: join(folder, `${suite}.mjs`),

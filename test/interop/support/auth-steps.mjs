@@ -23,7 +23,7 @@ export class AuthSteps {
    * Returns the setup calls. They create users and roles with a mix of permissions, and enable
    * authentication.
    */
-  beginning() {
+  setupSteps() {
     const permit = (name, permType, key, rangeEnd = "") => [
       "roleGrantPermission",
       { name, perm: { permType, key: bytes(key), rangeEnd: bytes(rangeEnd) } },
@@ -50,14 +50,14 @@ export class AuthSteps {
   /** Returns the next call as [method name, request]. */
   next() {
     const random = this.#random;
-    const dice = random.next();
-    if (dice < 0.04) return [random.pick(["authEnable", "authEnable", "authDisable"]), {}];
-    if (dice < 0.16) return this.#authenticate();
-    if (dice < 0.3) return this.#user();
-    if (dice < 0.44) return this.#role();
-    if (dice < 0.54) return this.#question();
-    if (dice < 0.64) return this.#lease();
-    if (dice < 0.7) return this.#operation();
+    const roll = random.next();
+    if (roll < 0.04) return [random.pick(["authEnable", "authEnable", "authDisable"]), {}];
+    if (roll < 0.16) return this.#authenticate();
+    if (roll < 0.3) return this.#user();
+    if (roll < 0.44) return this.#role();
+    if (roll < 0.54) return this.#query();
+    if (roll < 0.64) return this.#lease();
+    if (roll < 0.7) return this.#operation();
     return this.#keys();
   }
 
@@ -112,7 +112,7 @@ export class AuthSteps {
     }
   }
 
-  #question() {
+  #query() {
     const random = this.#random;
     return random.pick([
       ["authStatus", {}],
@@ -146,21 +146,21 @@ export class AuthSteps {
    */
   #operation() {
     const random = this.#random;
-    const nobody = 12_345n;
+    const unknownId = 12_345n;
     return random.pick([
       ["status", {}],
       ["hash", {}],
       ["hashKV", { revision: 0 }],
       ["defragment", {}],
       ["compact", { revision: 1_000_000, physical: false }],
-      ["moveLeader", { targetID: nobody }],
+      ["moveLeader", { targetID: unknownId }],
       ["downgrade", { action: 0, version: "3.6.0" }],
       ["downgrade", { action: 2, version: "" }],
-      ["alarm", { action: 2, memberID: nobody, alarm: 1 }],
+      ["alarm", { action: 2, memberID: unknownId, alarm: 1 }],
       ["memberAdd", { peerURLs: ["no address"], isLearner: false }],
-      ["memberRemove", { ID: nobody }],
-      ["memberUpdate", { ID: nobody, peerURLs: ["http://127.0.0.1:1"] }],
-      ["memberPromote", { ID: nobody }],
+      ["memberRemove", { ID: unknownId }],
+      ["memberUpdate", { ID: unknownId, peerURLs: ["http://127.0.0.1:1"] }],
+      ["memberPromote", { ID: unknownId }],
       ["watch", { key: bytes(random.pick(keys)), rangeEnd: bytes(random.pick(ends)) }],
       ["watch", { key: bytes(random.pick(keys)), rangeEnd: bytes(random.pick(ends)) }],
       ["leaseKeepAlive", { ID: random.pick(leases) }],
@@ -227,7 +227,7 @@ export class AuthSteps {
 }
 
 /** Methods whose responses are specific to one server and are not compared. */
-const ownReplies = new Set([
+const serverSpecificMethods = new Set([
   "memberList",
   "authenticate",
   "status",
@@ -246,7 +246,7 @@ export async function outcomeOf(client, [name, request], token) {
       ? await firstReply(client, name, request, token)
       : await client.call(name, request, { token, timeoutMs: 20_000 });
     const { header, ...rest } = reply;
-    if (ownReplies.has(name)) return "ok: server-specific response";
+    if (serverSpecificMethods.has(name)) return "ok: server-specific response";
     return `ok: ${textOf({ revision: header?.revision, ...rest })}`;
   } catch (error) {
     return `${error.code}: ${error.details}`;

@@ -87,10 +87,10 @@ async function runEach(names, run) {
     if (next.length === left.length) break;
     left = next;
   }
-  for (const [at, { verdict, name, isUntold }] of tests.entries()) {
-    if ((verdict !== "FAIL" && !isUntold) || !names.includes(name)) continue;
+  for (const [at, { verdict, name, isInconclusive }] of tests.entries()) {
+    if ((verdict !== "FAIL" && !isInconclusive) || !names.includes(name)) continue;
     const again = topLevel(await run(patternOf([name]))).find((test) => test.name === name);
-    if (isUntold && again !== undefined) tests[at] = again;
+    if (isInconclusive && again !== undefined) tests[at] = again;
     else if (again?.verdict === "PASS") tests[at] = { ...again, note: "on the second attempt" };
   }
   return tests;

@@ -10,7 +10,7 @@ import { fileURLToPath } from "node:url";
 import { spawnTogether } from "../../support/process-group.mjs";
 import { binary } from "../binaries.mjs";
 import { goModuleFolder } from "./go.mjs";
-import { workingNetwork } from "./own-network.mjs";
+import { namespacePrefix } from "./network-namespace.mjs";
 
 const interop = dirname(dirname(fileURLToPath(import.meta.url)));
 /** Number of output lines kept for a failed test. The suite's routine log lines are excluded. */
@@ -83,7 +83,7 @@ export function patternOf(names) {
  */
 export async function runTests(program, args, options) {
   const { prepared, env = {}, limitMs, testLimitMs = limitMs, endsOnFailure, onLine } = options;
-  const [command, ...before] = [...workingNetwork(), binary(program)];
+  const [command, ...before] = [...namespacePrefix(), binary(program)];
   const child = spawnTogether(
     command,
     [...before, "-test.v", ...args, `-bin-dir=${prepared.programs}`],
@@ -91,14 +91,14 @@ export async function runTests(program, args, options) {
   );
   const log = createWriteStream(prepared.log, { flags: "a" });
   const verdicts = new Verdicts();
-  const tellSoFar = () => {
+  const reportOnExit = () => {
     console.log(
       `${program} was interrupted during ${verdicts.running}; all output is in ${prepared.log}`,
     );
     report(topLevel(verdicts.found));
     process.exitCode = 1;
   };
-  process.on("exit", tellSoFar);
+  process.on("exit", reportOnExit);
   let rest = "";
   const take = (chunk) => {
     log.write(chunk);
@@ -127,7 +127,7 @@ export async function runTests(program, args, options) {
     child.endAll();
   }, 1000);
   const status = await new Promise((resolve) => child.on("close", resolve));
-  process.off("exit", tellSoFar);
+  process.off("exit", reportOnExit);
   clearInterval(timer);
   child.endAll();
   await new Promise((resolve) => log.end(resolve));
@@ -147,10 +147,10 @@ class Verdicts {
   #current = [];
 
   take(line) {
-    const begun = /^=== RUN {3}([^/]+)$/.exec(line);
-    if (begun) {
+    const startLine = /^=== RUN {3}([^/]+)$/.exec(line);
+    if (startLine) {
       this.#current = [];
-      this.running = begun[1];
+      this.running = startLine[1];
       this.runningSince = performance.now();
     }
     if (!routine.test(line)) this.#current.push(line.slice(0, lineLength));
@@ -160,8 +160,8 @@ class Verdicts {
       const [, verdict, name, seconds] = match;
       const lines = verdict === "FAIL" && !name.includes("/") ? [...this.#current] : [];
       // A skip caused by another test's leaked goroutines is not a result for this test.
-      const isUntold = verdict === "SKIP" && this.#current.some((one) => leftover.test(one));
-      this.found.push({ verdict, name, seconds: Number(seconds), lines, isUntold });
+      const isInconclusive = verdict === "SKIP" && this.#current.some((one) => leftover.test(one));
+      this.found.push({ verdict, name, seconds: Number(seconds), lines, isInconclusive });
       if (name !== this.running) return;
       this.running = undefined;
       this.hasFailed ||= verdict === "FAIL";

@@ -9,7 +9,7 @@ const replyMs = 5000;
  * Sends a request and resolves to { status, headers, text, ended }. With `lines`, it resolves as
  * soon as that many lines have arrived.
  */
-export function ask(endpoint, { method = "POST", path, headers = {}, body = "", lines }) {
+export function sendRequest(endpoint, { method = "POST", path, headers = {}, body = "", lines }) {
   const [host, port] = endpoint.split(":");
   return new Promise((resolve, reject) => {
     const bytes = Buffer.isBuffer(body) ? body : Buffer.from(body);

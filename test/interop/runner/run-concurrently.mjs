@@ -6,7 +6,7 @@
  * the running jobs sum to at most `cores`, unless a job runs alone. Jobs with the same `holds`
  * value never overlap. No job starts after `signal` is aborted.
  */
-export async function runSideBySide(jobs, { cores, signal }, run) {
+export async function runConcurrently(jobs, { cores, signal }, run) {
   const waiting = new Set(jobs);
   const running = new Map();
   const fits = (job) => {

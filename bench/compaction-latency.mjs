@@ -20,13 +20,13 @@ const settleMs = 20_000;
  * the same data. The result's `seconds` counts only the time in which the compacting member was
  * running.
  */
-export async function compactionBesideCalm(busy, calm, revision) {
-  const [compacting, resting] = [new Turns(busy), new Turns(calm)];
+export async function measureCompactionLatency(busy, baseline, revision) {
+  const [compacting, resting] = [new AlternatingLoad(busy), new AlternatingLoad(baseline)];
   try {
     // Discard the warm-up. JIT compilation and the merges left over from the fill would inflate the
     // baseline.
-    for (const turns of [compacting, resting]) await turns.take(settleMs);
-    for (const turns of [compacting, resting]) turns.forget();
+    for (const turns of [compacting, resting]) await turns.runTurn(settleMs);
+    for (const turns of [compacting, resting]) turns.reset();
     let seconds;
     const done = busy.compact(revision).finally(() => {
       seconds = compacting.seconds;
@@ -35,48 +35,48 @@ export async function compactionBesideCalm(busy, calm, revision) {
     // Run for two more turns after the compaction ends, to include the time in which its disk space
     // is released.
     for (let left = 2; left > 0; left -= seconds === undefined ? 0 : 1) {
-      await compacting.take(turnMs);
-      await resting.take(turnMs);
+      await compacting.runTurn(turnMs);
+      await resting.runTurn(turnMs);
     }
     await done;
-    return { seconds, busy: compacting.figures, calm: resting.figures };
+    return { seconds, busy: compacting.figures, baseline: resting.figures };
   } finally {
-    for (const { server } of [busy, calm]) process.kill(server.pid, "SIGCONT");
+    for (const { server } of [busy, baseline]) process.kill(server.pid, "SIGCONT");
   }
 }
 
-class Turns {
+class AlternatingLoad {
   #load;
   #timesMs = [];
   #ranMs = 0;
   #stolenSeconds = 0;
-  #begunMs;
+  #turnStartedMs;
 
   constructor(load) {
     this.#load = load;
     process.kill(load.server.pid, "SIGSTOP");
   }
 
-  async take(ms) {
+  async runTurn(ms) {
     const { pid } = this.#load.server;
     const stolenBefore = stolenSeconds();
-    this.#begunMs = performance.now();
+    this.#turnStartedMs = performance.now();
     process.kill(pid, "SIGCONT");
     this.#timesMs.push(...(await this.#load.putTimesDuring(() => sleep(ms))));
     process.kill(pid, "SIGSTOP");
-    this.#ranMs += performance.now() - this.#begunMs;
-    this.#begunMs = undefined;
+    this.#ranMs += performance.now() - this.#turnStartedMs;
+    this.#turnStartedMs = undefined;
     this.#stolenSeconds += stolenSeconds() - stolenBefore;
   }
 
-  forget() {
+  reset() {
     this.#timesMs = [];
     this.#ranMs = this.#stolenSeconds = 0;
   }
 
   get seconds() {
     const nowMs = performance.now();
-    return (this.#ranMs + nowMs - (this.#begunMs ?? nowMs)) / 1000;
+    return (this.#ranMs + nowMs - (this.#turnStartedMs ?? nowMs)) / 1000;
   }
 
   /**

@@ -6,7 +6,7 @@ import { spawnSync } from "node:child_process";
  * A command prefix that sets up the new namespace's interfaces. Besides loopback, it adds a veth
  * pair that leads nowhere, because some tests need a non-loopback address.
  */
-const insideNetwork = [
+const setUpInterfaces = [
   "sh",
   "-c",
   `ip link set lo up || exit
@@ -14,25 +14,25 @@ const insideNetwork = [
     ip link set e2e0 up && ip link set e2e1 up && ip route add default dev e2e0; } 2>/dev/null
   exec "$0" "$@"`,
 ];
-const ownNetwork = [
-  ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", ...insideNetwork],
-  ["unshare", "--net", ...insideNetwork],
+const namespacePrefixes = [
+  ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc", ...setUpInterfaces],
+  ["unshare", "--net", ...setUpInterfaces],
 ];
 
 /**
  * Returns whether network namespaces are available, so that several test programs can run
  * concurrently.
  */
-export function hasOwnNetwork() {
-  return workingNetwork().length > 0;
+export function hasNetworkNamespaces() {
+  return namespacePrefix().length > 0;
 }
 
 /**
  * Returns the command prefix that runs a program in its own network namespace, or an empty list if
  * that is not permitted.
  */
-export function workingNetwork() {
+export function namespacePrefix() {
   const works = ([command, ...words]) =>
     spawnSync(command, [...words, "true"], { stdio: "ignore" }).status === 0;
-  return ownNetwork.find(works) ?? [];
+  return namespacePrefixes.find(works) ?? [];
 }
