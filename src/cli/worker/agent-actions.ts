@@ -5,8 +5,8 @@ import { agentView, agentViews } from "../../scheduler/view/agent-view.ts";
 import { readClusterState } from "../../scheduler/view/read-cluster-state.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { agentTable, instanceTable } from "./describe.ts";
+import { isJson, printJson } from "./report-changes.ts";
 import { onlyName, withAuthor } from "./scheduler-run.ts";
-import { isJson, printJson } from "./tell-change.ts";
 import { screenOf } from "./worker-actions.ts";
 
 export interface DrainFlags {

@@ -26,7 +26,7 @@ import { workerView } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { withAuthor } from "./scheduler-run.ts";
-import { waitForChanges } from "./wait-for-worker.ts";
+import { waitForChanges } from "./wait-for-changes.ts";
 
 export interface ExecFlags {
   readonly remote?: boolean;

@@ -9,16 +9,16 @@ import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 import { spellQuotedCommands } from "../tool-name.ts";
 import { commandOf } from "./describe.ts";
+import type { Format } from "./import/formats.ts";
 import {
   type ImportedWorker,
   type ImportSelection,
   type ValidatedWorkers,
   validateDrafts,
-} from "./import/checked-workers.ts";
-import type { Format } from "./import/formats.ts";
+} from "./import/validate-drafts.ts";
+import { appliedText, isJson, printJson, type WaitFlags, waitIfAsked } from "./report-changes.ts";
 import { withAuthor } from "./scheduler-run.ts";
 import { type ForeignFile, readForeignFile } from "./spec-file.ts";
-import { appliedText, isJson, printJson, type WaitFlags, waitIfAsked } from "./tell-change.ts";
 
 export interface ImportFlags extends ImportSelection, WaitFlags {
   readonly format?: Format;

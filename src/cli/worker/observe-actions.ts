@@ -11,8 +11,8 @@ import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments } from "../exit-code.ts";
 import { onInterrupt } from "../interrupt.ts";
 import { plainTable } from "../output/plain-table.ts";
+import { isJson, printJson } from "./report-changes.ts";
 import { onlyName, withAuthor } from "./scheduler-run.ts";
-import { isJson, printJson } from "./tell-change.ts";
 import { usageText } from "./usage-text.ts";
 import { screenOf } from "./worker-actions.ts";
 

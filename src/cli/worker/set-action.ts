@@ -12,10 +12,10 @@ import { badArguments } from "../exit-code.ts";
 import { parseDurationMs } from "../text/duration.ts";
 import { parseSize } from "../text/parse-size.ts";
 import { type Fields, isFields } from "./import/draft.ts";
+import { reportChanges, type WaitFlags } from "./report-changes.ts";
 import { withAuthor } from "./scheduler-run.ts";
 import { readEnvFiles } from "./spec-file.ts";
 import { runOf, type SpecFlags, settingsOfFlags } from "./spec-flags.ts";
-import { reportChanges, type WaitFlags } from "./tell-change.ts";
 
 export interface SetFlags extends SpecFlags, WaitFlags {
   readonly unset?: readonly string[];

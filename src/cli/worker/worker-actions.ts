@@ -34,8 +34,6 @@ import {
   workerTable,
   workerText,
 } from "./describe.ts";
-import { onlyName, withAuthor } from "./scheduler-run.ts";
-import { requestOfFlags, type SpecFlags } from "./spec-flags.ts";
 import {
   appliedText,
   isJson,
@@ -43,7 +41,9 @@ import {
   reportChanges,
   type WaitFlags,
   waitIfAsked,
-} from "./tell-change.ts";
+} from "./report-changes.ts";
+import { onlyName, withAuthor } from "./scheduler-run.ts";
+import { requestOfFlags, type SpecFlags } from "./spec-flags.ts";
 
 export async function create(
   run: CommandRun,

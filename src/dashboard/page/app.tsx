@@ -15,12 +15,12 @@ import { focusSearch, isHelpOpen, listenForShortcuts, moveInList } from "./lib/s
 import { useStore } from "./lib/store.ts";
 import { switchTheme } from "./lib/theme.ts";
 import { useResource } from "./lib/use-resource.ts";
+import { pageLinks } from "./page-links.ts";
 import { Empty } from "./parts/empty.tsx";
 import { Help } from "./parts/help.tsx";
 import { Menu } from "./parts/menu.tsx";
 import { FailureNotice } from "./parts/notice.tsx";
 import { ToastList } from "./parts/toast-list.tsx";
-import { pageLinks } from "./places.ts";
 import { DeploymentsPage } from "./scheduler/deployments-page.tsx";
 import { EventsPage } from "./scheduler/events-page.tsx";
 import { SignIn } from "./sign-in.tsx";

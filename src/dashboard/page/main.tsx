@@ -5,7 +5,7 @@ import "uplot/dist/uPlot.min.css";
 import "./styles/tokens.css";
 import "./styles/base.css";
 import "./styles/shell.css";
-import "./styles/parts.css";
+import "./styles/components.css";
 import "./styles/pages.css";
 import "./styles/scheduler.css";
 import { App } from "./app.tsx";

@@ -4,8 +4,8 @@
 import { useState } from "preact/hooks";
 import type { SessionView } from "../api.ts";
 import { RequestFailure, request, session } from "./lib/request.ts";
-import { userKey } from "./lib/use-rights.ts";
-import { Logo } from "./parts/mark.tsx";
+import { userKey } from "./lib/use-permissions.ts";
+import { Logo } from "./parts/logo.tsx";
 import { FailureNotice } from "./parts/notice.tsx";
 
 export function SignIn() {

@@ -7,7 +7,7 @@ import { type Reading, readMetrics, sampleBetween } from "../../base/metrics/met
 import type { Client, Member, MemberStatus } from "../../client/index.ts";
 import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
 import type { ClusterTick, ClusterView, MemberSample, MemberView } from "../api.ts";
-import { historyTicks } from "./kept-ticks.ts";
+import { historyTicks } from "./history-ticks.ts";
 import { leaseText as idText } from "./values.ts";
 
 const intervalMs = 2_000;

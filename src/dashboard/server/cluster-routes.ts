@@ -9,8 +9,8 @@ import type {
   LeasesView,
   LocksView,
 } from "../api.ts";
-import { parseInput } from "./checked.ts";
 import { readLeases, readLocks } from "./leases.ts";
+import { parseInput } from "./parse-input.ts";
 import type { RouteContext } from "./route-context.ts";
 
 const clusterQuery = z.strictObject({ after: z.coerce.number().min(0).default(0) });

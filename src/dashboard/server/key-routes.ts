@@ -16,9 +16,9 @@ import type {
 import { keyText } from "../key-text.ts";
 import { readLevel } from "./browse-keys.ts";
 import { deleteKey, deletePrefix, putKey, restore } from "./change-keys.ts";
-import { parseInput } from "./checked.ts";
 import { EventStream } from "./event-stream.ts";
 import { readEarlier, readVersions } from "./key-history.ts";
+import { parseInput } from "./parse-input.ts";
 import { RequestError } from "./request-error.ts";
 import type { RouteContext } from "./route-context.ts";
 import { keyOf, keyVersion } from "./values.ts";

@@ -5,8 +5,8 @@ import { z } from "zod";
 import { hasReason } from "../../client/index.ts";
 import { sessionCookie } from "../../scheduler/transfer/session.ts";
 import type { OwnPrefixesView, SessionView, SignInRequest } from "../api.ts";
-import { parseInput } from "./checked.ts";
 import { readOwnPrefixes } from "./own-prefixes.ts";
+import { parseInput } from "./parse-input.ts";
 import { RequestError, toRequestError } from "./request-error.ts";
 import type { RouteContext } from "./route-context.ts";
 

@@ -6,6 +6,7 @@ import { badArguments } from "../../exit-code.ts";
 import type { ExecFlags } from "../../worker/exec-action.ts";
 import type { ImportFlags } from "../../worker/import-action.ts";
 import type { LogFlags, UsageFlags } from "../../worker/observe-actions.ts";
+import type { WaitFlags } from "../../worker/report-changes.ts";
 import type { SetFlags } from "../../worker/set-action.ts";
 import {
   addSpecFlags,
@@ -14,7 +15,6 @@ import {
   pairs,
   type SpecFlags,
 } from "../../worker/spec-flags.ts";
-import type { WaitFlags } from "../../worker/tell-change.ts";
 import { type AddAction, addingActions, type Cli, commandGroup } from "../command-run.ts";
 
 type Add = AddAction<typeof import("../../worker/worker-actions.ts")>;

@@ -8,7 +8,7 @@ import { request } from "../lib/request.ts";
 import { linkTo } from "../lib/route.ts";
 import { attempt, showUndoToast } from "../lib/toasts.ts";
 import { useNow } from "../lib/use-now.ts";
-import { usePermissions } from "../lib/use-rights.ts";
+import { usePermissions } from "../lib/use-permissions.ts";
 import { Confirm } from "../parts/confirm.tsx";
 import { Empty } from "../parts/empty.tsx";
 import { Header } from "../parts/header.tsx";

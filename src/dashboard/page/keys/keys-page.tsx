@@ -5,7 +5,7 @@
 import { useLayoutEffect, useState } from "preact/hooks";
 import { goTo, linkTo } from "../lib/route.ts";
 import { listenForShortcuts } from "../lib/shortcuts.ts";
-import { usePermissions } from "../lib/use-rights.ts";
+import { usePermissions } from "../lib/use-permissions.ts";
 import { Header } from "../parts/header.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { KeyPanel } from "./key-panel.tsx";

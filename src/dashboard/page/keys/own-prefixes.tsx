@@ -1,7 +1,7 @@
 // Lists the readable prefixes for a user who cannot read the requested one.
 
 import { linkTo } from "../lib/route.ts";
-import { usePermissions } from "../lib/use-rights.ts";
+import { usePermissions } from "../lib/use-permissions.ts";
 import { Empty } from "../parts/empty.tsx";
 import { Icon } from "../parts/icon.tsx";
 

@@ -3,8 +3,8 @@
 // is hidden.
 
 import { useCallback, useEffect, useRef, useState } from "preact/hooks";
-import { cachedResponse, cacheResponse } from "./kept-answers.ts";
 import { RequestFailure, request } from "./request.ts";
+import { cachedResponse, cacheResponse } from "./response-cache.ts";
 
 const retryMs = 2_000;
 /** Delay before a reload that was requested while another load was in flight. */

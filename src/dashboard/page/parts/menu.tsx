@@ -9,10 +9,10 @@ import { isHelpOpen } from "../lib/shortcuts.ts";
 import { useStore } from "../lib/store.ts";
 import { switchTheme, theme } from "../lib/theme.ts";
 import { attempt } from "../lib/toasts.ts";
-import { userKey } from "../lib/use-rights.ts";
-import type { PageLink } from "../places.ts";
+import { userKey } from "../lib/use-permissions.ts";
+import type { PageLink } from "../page-links.ts";
 import { Icon } from "./icon.tsx";
-import { Logo } from "./mark.tsx";
+import { Logo } from "./logo.tsx";
 
 interface MenuProps {
   readonly places: readonly PageLink[];

@@ -11,7 +11,7 @@ import { Pill, type Tone } from "../parts/pill.tsx";
 import { useScheduler } from "./live-scheduler.ts";
 import { ReasonRow } from "./reason-row.tsx";
 import { SchedulerNotice } from "./scheduler-notice.tsx";
-import { reasonsOf } from "./troubles.ts";
+import { reasonsOf } from "./worker-health.ts";
 
 type Deployed = WorkerView & { readonly deployment: DeploymentView };
 

@@ -7,7 +7,7 @@ import { Pill } from "../parts/pill.tsx";
 import { phaseLabel, phaseTone } from "./phases.ts";
 import { ReasonRow } from "./reason-row.tsx";
 import { slotName } from "./slot-names.ts";
-import { messageOf } from "./troubles.ts";
+import { messageOf } from "./worker-health.ts";
 
 interface InstanceTableProps {
   readonly instances: readonly InstanceView[];

@@ -3,8 +3,8 @@
 import { useMemo, useState } from "preact/hooks";
 import type { UsageView } from "../../../scheduler/transfer/api.ts";
 import { formatBytes, formatPercent } from "../lib/format.ts";
+import { usePermissions } from "../lib/use-permissions.ts";
 import { useResource } from "../lib/use-resource.ts";
-import { usePermissions } from "../lib/use-rights.ts";
 import { Choice } from "../parts/choice.tsx";
 import { Loading } from "../parts/loading.tsx";
 import { FailureNotice, Notice } from "../parts/notice.tsx";

@@ -6,7 +6,7 @@ import type { WorkerView } from "../../../scheduler/transfer/api.ts";
 import { formatDuration } from "../lib/format.ts";
 import { linkTo, type Route } from "../lib/route.ts";
 import { useNow } from "../lib/use-now.ts";
-import { useMayChangeWorker } from "../lib/use-rights.ts";
+import { useMayChangeWorker } from "../lib/use-permissions.ts";
 import { Empty } from "../parts/empty.tsx";
 import { Header } from "../parts/header.tsx";
 import { Pill } from "../parts/pill.tsx";

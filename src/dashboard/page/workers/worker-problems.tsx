@@ -6,7 +6,7 @@ import { linkTo } from "../lib/route.ts";
 import { useResource } from "../lib/use-resource.ts";
 import { Sentence } from "../parts/sentence.tsx";
 import { LastLines } from "../scheduler/reason-row.tsx";
-import { reasonsOf } from "../scheduler/troubles.ts";
+import { reasonsOf } from "../scheduler/worker-health.ts";
 import { workerUrl } from "./change-worker.ts";
 
 const settledStatuses = new Set<WorkerView["status"]>([

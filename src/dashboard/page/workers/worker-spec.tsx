@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
 import { JsonText } from "../keys/json-text.tsx";
 import { RequestFailure } from "../lib/request.ts";
-import { useMayChangeWorker } from "../lib/use-rights.ts";
+import { useMayChangeWorker } from "../lib/use-permissions.ts";
 import { FailureNotice } from "../parts/notice.tsx";
 import { changeWorker } from "./change-worker.ts";
 

@@ -7,7 +7,7 @@ import { linkTo } from "../lib/route.ts";
 import { Pill } from "../parts/pill.tsx";
 import { statusTone } from "../scheduler/phases.ts";
 import { ReasonRow } from "../scheduler/reason-row.tsx";
-import { isUnhealthy, lastRunOf, reasonsOf } from "../scheduler/troubles.ts";
+import { isUnhealthy, lastRunOf, reasonsOf } from "../scheduler/worker-health.ts";
 import { RunMarks } from "./run-table.tsx";
 
 const metricLabels = { restarts: "Restarts", cpuUsed: "CPU", memoryBytes: "Memory" } as const;

@@ -5,7 +5,7 @@ import type { WorkerView } from "../../../scheduler/transfer/api.ts";
 import { formatNumberOf } from "../lib/format.ts";
 import { listenForShortcuts } from "../lib/shortcuts.ts";
 import { useNow } from "../lib/use-now.ts";
-import { useMayChangeWorker } from "../lib/use-rights.ts";
+import { useMayChangeWorker } from "../lib/use-permissions.ts";
 import { Empty } from "../parts/empty.tsx";
 import { Header } from "../parts/header.tsx";
 import { Icon } from "../parts/icon.tsx";
@@ -13,7 +13,7 @@ import { Pill } from "../parts/pill.tsx";
 import { SearchField } from "../parts/search-field.tsx";
 import { useScheduler } from "../scheduler/live-scheduler.ts";
 import { SchedulerNotice } from "../scheduler/scheduler-notice.tsx";
-import { isUnhealthy } from "../scheduler/troubles.ts";
+import { isUnhealthy } from "../scheduler/worker-health.ts";
 import { NewWorker } from "./new-worker.tsx";
 import { WorkerTable } from "./worker-table.tsx";
 

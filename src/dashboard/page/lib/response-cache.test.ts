@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { cachedResponse, cacheResponse } from "./kept-answers.ts";
 import { session } from "./request.ts";
+import { cachedResponse, cacheResponse } from "./response-cache.ts";
 
 test("clears cached responses on sign-out", () => {
   session.set({ state: "signed-in", hasScheduler: true });

@@ -11,7 +11,7 @@ import {
 } from "../../scheduler/control/worker-changes.ts";
 import { PlanWorld, specOf, type TestSpec } from "../../scheduler/planner/testing/plan-world.ts";
 import type { AwaitedChange } from "../../scheduler/view/change-outcome.ts";
-import { waitForChanges } from "./wait-for-worker.ts";
+import { waitForChanges } from "./wait-for-changes.ts";
 
 const web = { name: "web", count: 2 };
 const job = { name: "job", kind: "job" } as const;

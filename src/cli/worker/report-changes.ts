@@ -8,7 +8,7 @@ import { readClusterState } from "../../scheduler/view/read-cluster-state.ts";
 import { workerView } from "../../scheduler/view/worker-view.ts";
 import type { CommandRun } from "../commands/command-run.ts";
 import { spellQuotedCommands } from "../tool-name.ts";
-import { waitForChanges } from "./wait-for-worker.ts";
+import { waitForChanges } from "./wait-for-changes.ts";
 
 export interface WaitFlags {
   /**
