@@ -1,5 +1,6 @@
-// The tests that need only Node; docs/internals/testing.md tells of them. By itself vitest runs the sources, each file in a
-// process of its own. With `--mode=compiled`, as `npm test` calls it after a build, it is several times as fast.
+// Configures the tests that need only Node (see docs/internals/testing.md). By default, Vitest runs
+// the sources, with one process per file. `npm test` builds first and passes `--mode=compiled`,
+// which is several times faster.
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { defineConfig } from "vitest/config";
@@ -15,7 +16,7 @@ const tests = repository.files.filter(isTestFile);
 
 const common = {
   pool: "forks",
-  // Limits are for what hangs: a busy machine may take forty times as long as a good one.
+  // The timeouts only catch hangs. A busy machine can be forty times slower than an idle one.
   testTimeout: 600_000,
   hookTimeout: 300_000,
   expect: { poll: patience },
@@ -38,7 +39,7 @@ function project(name: "shared" | "alone" | "source") {
 
 export default defineConfig(({ mode }) => ({
   test: {
-    // Half of the tests' time is waiting.
+    // Tests spend about half of their time waiting, so use more workers than cores.
     maxWorkers: Math.min(10, availableParallelism() + 2),
     sequence: { sequencer: LongestFirst },
     teardownTimeout: patience.timeout,

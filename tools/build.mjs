@@ -1,7 +1,8 @@
-// Builds dist/ from src/: generated wire code first, then one tsc run that checks and emits, then the bundles and the
-// dashboard's page. Does nothing, quickly, when no source is newer than the last good build.
+// Builds dist/ from src/. It generates the wire codecs, runs tsc once to check and emit, and then
+// bundles the program and the dashboard. It returns quickly if no source is newer than the last
+// successful build.
 //
-//   node tools/build.mjs [--force]
+//     node tools/build.mjs [--force]
 import { spawnSync } from "node:child_process";
 import {
   existsSync,
@@ -30,17 +31,21 @@ import {
 
 const stamp = join(root, "dist/.stamp");
 const lock = join(root, "dist/.lock");
-/** Not for the package. `files` can not say so: given a "!" there, yarn 1 packs everything, node_modules too. */
+/**
+ * Matches the declarations of test helpers, which must stay out of the package. `files` in
+ * package.json cannot exclude them, because a "!" pattern makes yarn 1 pack everything, including
+ * node_modules.
+ */
 const typesOfTestParts = /(\btesting\b|\/(test|fake)-).*\.d\.ts$/;
 const lockPatienceMs = 120_000;
 
-/** Installs and builds what is missing. Ends the process when the sources do not compile. */
+/** Installs and builds whatever is missing. Exits the process if the sources do not compile. */
 export function ensureBuilt(options) {
   ensureInstalled();
   buildIfStale(options);
 }
 
-/** The same for what only runs the build: a clone that was built and then pruned stays as it is. */
+/** Like `ensureBuilt`, but accepts a built clone whose development packages have been pruned. */
 export function ensureRunnable() {
   if (!isInstalled() || !isBuilt()) ensureBuilt();
 }
@@ -53,7 +58,8 @@ export function buildIfStale({ force = false } = {}) {
 }
 
 function isBuilt() {
-  // The lockfile by its content: `npm install` and `npm prune` write it even when nothing changes.
+  // Compare the lockfile by content, because `npm install` and `npm prune` rewrite it even when
+  // nothing changes.
   if (!existsSync(stamp) || readFileSync(stamp, "utf8") !== lockHash()) return false;
   const builtAt = statSync(stamp).mtimeMs;
   const settings = ["tsconfig.json", "tsconfig.build.json", "tools/codegen.mjs", "package.json"];
@@ -65,7 +71,10 @@ function isBuilt() {
   );
 }
 
-/** The latest change in a folder: of its files, and of itself (a file added or removed). */
+/**
+ * Returns the latest modification time in a directory tree. Directories count too, so that added
+ * and removed files are noticed.
+ */
 function newestIn(folder) {
   let newest = statSync(folder).mtimeMs;
   for (const entry of readdirSync(folder, { withFileTypes: true })) {
@@ -83,8 +92,8 @@ function build(force) {
   say("building dist/ ...");
   const started = performance.now();
   runOrFail(process.execPath, ["tools/codegen.mjs", ...(force ? ["--force"] : [])], "codegen");
-  // Taken before reading the sources: what changes during the build is built again next time. Codegen changes the folder
-  // that it writes to, which is no reason to build again.
+  // Take the timestamp before tsc reads the sources, so that a file changed during the build
+  // triggers another build. Take it after codegen, whose output must not trigger one.
   const startedAt = new Date();
   if (force) rmSync(join(root, "dist/.tsbuildinfo"), { force: true });
   runOrFail(packageCommand("tsc"), ["-p", "tsconfig.build.json"], "the TypeScript build");
@@ -103,7 +112,7 @@ function runOrFail(command, args, what) {
   }
 }
 
-/** Removes output whose source is gone, so that nothing old can be imported by mistake. */
+/** Removes output files whose source no longer exists, so that stale modules cannot be imported. */
 function removeOrphans(folder) {
   for (const entry of readdirSync(folder, { withFileTypes: true })) {
     const path = join(folder, entry.name);
@@ -119,11 +128,11 @@ function removeOrphans(folder) {
 
 function writeStamp(at) {
   writeFileSync(stamp, lockHash());
-  // The file's own time says when the build began, not when it ended.
+  // The stamp's modification time records when the build began.
   utimesSync(stamp, at, at);
 }
 
-/** One build at a time in this folder; a second one waits, and then finds the work done. */
+/** Runs `work` under the build lock. A concurrent build waits and then finds dist/ up to date. */
 function withLock(work) {
   mkdirSync(join(root, "dist"), { recursive: true });
   const deadline = performance.now() + lockPatienceMs;
@@ -151,7 +160,7 @@ function tryLock() {
   }
 }
 
-/** A lock whose owner is gone (killed in mid-build) is removed. */
+/** Removes the lock if its owner was killed during a build. */
 function breakStaleLock() {
   try {
     const owner = Number(readFileSync(lock, "utf8"));

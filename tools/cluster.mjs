@@ -1,9 +1,9 @@
-// `npm run cluster`: a cluster of Portal on this machine, with a screen that shows how its members fare and
-// keys to kill, stop and start them. Without a terminal it prints a line for each event instead.
+// `npm run cluster` runs a local cluster with a status screen and hotkeys to kill, stop and start
+// members. Without a terminal, it prints one line per event instead.
 //
-//   npm run cluster [-- --members 5 --data-dir DIR --port 2379 --temp --plain] [-- FLAGS OF EVERY MEMBER]
+//     npm run cluster [-- --members 5 --data-dir DIR --port 2379 --temp --plain] [-- MEMBER FLAGS]
 //
-// The data lies in ./portal-cluster and is there the next time; --temp throws it away.
+// The data is kept in ./portal-cluster between runs, unless --temp is set.
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -122,7 +122,10 @@ class InteractiveView {
   }
 }
 
-/** Lines for a log or a pipe: events, and how to reach the cluster once it has a leader. */
+/**
+ * The output for a log or pipe. It prints events, and connection instructions once the cluster has
+ * a leader.
+ */
 class PlainView {
   #hasToldHow = false;
 
@@ -168,7 +171,7 @@ function readArguments(words) {
   }
 }
 
-/** Relative where that is shorter. */
+/** Formats a path relative to the working directory if it is inside it. */
 function shown(path) {
   const short = relative(process.cwd(), path);
   return short.startsWith("..") ? path : `./${short}`;

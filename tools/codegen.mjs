@@ -1,7 +1,7 @@
-// Generates src/wire/generated from proto/. The output is never committed; it is rebuilt when a
-// .proto file or this file is newer than the stamp.
+// Generates src/wire/generated from proto/. The output is not committed, and is regenerated when a
+// .proto file or this script is newer than the stamp.
 //
-//   node tools/codegen.mjs [--force]
+//     node tools/codegen.mjs [--force]
 import { execFileSync } from "node:child_process";
 import {
   existsSync,
@@ -47,7 +47,7 @@ function generate() {
         local: [process.execPath, plugin],
         out: output,
         opt: [
-          // Ids are bigint; revisions, terms and indexes carry jstype = JS_NUMBER and are checked
+          // IDs are bigints. Revisions, terms and indexes have jstype = JS_NUMBER and decode to
           // safe integers.
           "forceLong=bigint",
           "useJsTypeOverride=true",
@@ -90,9 +90,12 @@ function generate() {
 }
 
 /**
- * An int64 beyond the safe integers becomes the nearest one instead of an error: a limit or a revision of 2^63 - 1
- * is a legal way to say "as much as there is", and every comparison still comes out right. Messages may nest as
- * deeply as a transaction of 128 operations can.
+ * Patches the generated decoders in two ways:
+ *
+ * - An int64 outside the safe integer range is clamped instead of rejected. Clients legitimately
+ *   send 2^63 - 1 as a limit or revision to mean "no bound", and comparisons still give the right
+ *   result.
+ * - The nesting limit is raised to fit a transaction with 128 nested operations.
  */
 function adjustDecoders(path) {
   const source = readFileSync(path, "utf8");
@@ -106,8 +109,9 @@ function adjustDecoders(path) {
 }
 
 /**
- * An empty array for each field that is about to be read costs more than reading it. Not in responses: users get those,
- * and may transfer their memory.
+ * Makes requests share one empty array as the default of their bytes fields, because allocating one
+ * per field costs more than decoding the field. Responses keep their own arrays, because users
+ * receive them and may transfer their memory.
  */
 function sharingEmptyBytes(source) {
   const shared = source.replace(/^function createBase(?:\w+Request|Compare)\(.*?^}/gms, (base) =>

@@ -1,11 +1,12 @@
-// Programs of the system that some suites need: installed from Debian's packages where that can be done, asked for where not.
+// Installs the system programs that some test suites need from Debian packages, or reports which
+// ones are missing.
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { say } from "./support.mjs";
 
 /**
- * Sees to it that all of `needs` are there: { package: command or absolute file that it brings }. Throws an Error that says what
- * to install.
+ * Ensures that the given packages are present. `needs` maps each package to a command or absolute
+ * path that it provides. Throws an error with the install command if they cannot be installed.
  */
 export function needPackages(needs) {
   const missing = () => Object.keys(needs).filter((name) => !isThere(needs[name]));
@@ -17,7 +18,7 @@ export function needPackages(needs) {
     const env = { ...process.env, DEBIAN_FRONTEND: "noninteractive" };
     const install = () => spawnSync(command[0], command.slice(1), { env, encoding: "utf8" });
     if (install().status !== 0) {
-      // The lists of packages are old, or there are none yet.
+      // The package lists may be missing or out of date.
       spawnSync("apt-get", ["update"], { env });
       install();
     }

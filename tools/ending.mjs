@@ -1,9 +1,10 @@
-// When `npm start` and `npm run cluster` end: by a signal, or with npm. Under nohup they outlive the terminal.
+// Detects when `npm start` and `npm run cluster` should stop: on a signal, or when npm exits. Under
+// nohup, they outlive the terminal.
 const startedBy = process.ppid;
 
-/** Calls `end` with the signal to pass on. Needs the build. */
+/** Calls `end` with the signal to forward to child processes. It requires a built dist/. */
 export async function onEnding(end) {
-  // npm itself does not pass on a signal, it just ends.
+  // npm exits on a signal without forwarding it, so watch for the parent process to disappear.
   const parentWatch = setInterval(() => {
     if (process.ppid === startedBy) return;
     clearInterval(parentWatch);
@@ -15,6 +16,6 @@ export async function onEnding(end) {
   );
   closeDeadTerminalsOnExit();
   const outlivesTerminal = ignoresHangups(process.env);
-  // A hangup ends npm even under nohup.
+  // SIGHUP terminates npm even under nohup, so stop watching the parent in that case.
   process.on("SIGHUP", () => (outlivesTerminal ? clearInterval(parentWatch) : end("SIGTERM")));
 }

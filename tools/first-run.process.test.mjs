@@ -1,4 +1,4 @@
-// The scripts of a clone, when the environment or the arguments are not what they expect.
+// Tests a clone's scripts with unexpected environments and arguments.
 import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import {
@@ -121,7 +121,7 @@ function run(cwd, [command, ...args], more = {}) {
   return { status, output: stdout + stderr };
 }
 
-/** The tools, with nothing installed. */
+/** Returns a directory that has only tools/ and no installed packages. */
 function bareClone() {
   const folder = newFolder();
   cpSync(join(root, "tools"), join(folder, "tools"), { recursive: true });

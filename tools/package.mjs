@@ -1,7 +1,8 @@
-// `npm run package`: one executable for machines like this one that have no Node, with its man page and completion,
-// laid out so that the folder can be copied over /usr/local.
+// `npm run package` builds a standalone executable for this platform, with a man page and shell
+// completions. The output directory can be copied over /usr/local. The executable embeds the Node
+// that runs this script.
 //
-//   npm run package [-- --out FOLDER]     default: dist/package. The Node that runs this is the one inside.
+//     npm run package [-- --out DIRECTORY]     The default is dist/package.
 import { execFileSync } from "node:child_process";
 import {
   existsSync,
@@ -21,7 +22,7 @@ const out = resolve(readOptions().out ?? join(root, "dist/package"));
 
 requireNode();
 ensureBuilt();
-// They import what has just been installed and built.
+// Import these dynamically, because they depend on the install and build above.
 const { writeExecutable } = await import("./package/executable.mjs");
 const { manPage } = await import("./package/man-page.mjs");
 
@@ -51,7 +52,10 @@ function readOptions() {
   }
 }
 
-/** Free for a new file, even while the old one runs. */
+/**
+ * Returns an output path after removing any existing file, which works even while the old
+ * executable is running.
+ */
 function place(name) {
   const path = join(out, name);
   mkdirSync(dirname(path), { recursive: true });

@@ -1,10 +1,11 @@
-// What npm, pnpm and yarn run after they have installed in a clone, also in their own clone of a git URL: the only chance
-// to build a package that is installed so. Their packages are taken as they are; only `npm pack` (--pack) in a bare
-// clone installs first.
+// The `prepare` script, which npm, pnpm and yarn run after installing in a clone. For an install
+// from a git URL, it is the only opportunity to build. It uses the packages that are already
+// installed, except that `npm pack` (--pack) in a bare clone installs them first.
 import { buildIfStale, ensureBuilt } from "./build.mjs";
 import { fail, hasBuildTools, requireNode, say } from "./support.mjs";
 
-// npm passes --global on to the install in its clone. That installs no tools, and leaves a link to the clone, which is then removed.
+// npm passes --global on to the install inside its temporary clone. That installs no build tools
+// and leaves a link to the clone, which npm then deletes.
 const isGlobalFromGit =
   process.env.npm_config_global === "true" && "_PACOTE_NO_PREPARE_" in process.env;
 

@@ -1,5 +1,5 @@
-// `npm run sim`: builds what has changed and hands over to sim/run.ts. `--member N` (or only N) runs the crash
-// simulation of one member instead, for the seed that a failed test named.
+// `npm run sim` builds if necessary and runs sim/run.ts. With `--member SEED`, or just a seed, it
+// runs the single-member crash simulation instead.
 import { join } from "node:path";
 import { ensureBuilt } from "./build.mjs";
 import { requireNode, root, run, say } from "./support.mjs";

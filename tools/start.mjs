@@ -1,6 +1,8 @@
-// `npm start`: from a fresh clone to a running member with a dashboard and a scheduler. Installs and builds what is
-// missing, then runs one member on 127.0.0.1:2379 with its data in ./portal-data, and, in a process of its own so that
-// nothing there can harm the member, the dashboard on 127.0.0.1:2377 and this machine's agent.
+// `npm start` takes a fresh clone to a running member with a dashboard and a scheduler.
+//
+// It installs and builds whatever is missing, and then runs one member on 127.0.0.1:2379 with its
+// data in ./portal-data. The dashboard (127.0.0.1:2377) and the local agent run in a separate
+// process, so that their failures cannot affect the member.
 
 import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
@@ -12,7 +14,10 @@ import { onEnding } from "./ending.mjs";
 import { fail, requireNode, root, say, servingFlags } from "./support.mjs";
 
 const main = join(root, "dist/src/main.js");
-/** A scheduler that ends sooner would end again. */
+/**
+ * The scheduler is restarted only if it ran at least this long. A quicker failure would probably
+ * repeat.
+ */
 const worthAgainMs = 10_000;
 const usage = `Usage: npm start [-- FLAGS]
 
@@ -60,7 +65,7 @@ async function start({ hasTransfer, hasAgent, listen, memberArguments }) {
     scheduler.on("error", (error) => say(`the scheduler could not be started: ${error.message}`));
     scheduler.on("exit", () => {
       if (isEnding) return;
-      // Its workers run on meanwhile, and are taken up again.
+      // Its workers keep running, and the restarted agent adopts them.
       if (performance.now() - startedMs > worthAgainMs) setTimeout(startScheduler, 1_000, args);
       else say("the scheduler and the dashboard do not run, the member does; see above");
     });
@@ -72,14 +77,17 @@ async function start({ hasTransfer, hasAgent, listen, memberArguments }) {
       "--endpoints",
       endpoint,
       "--quiet",
-      // The certificate is that of a process next to it.
+      // The member is our own child process, so its certificate needs no verification.
       ...(url.startsWith("https:") ? ["--insecure-skip-tls-verify"] : []),
       ...(address ? ["--listen", address] : ["--no-http"]),
       ...(hasAgent ? ["--agent-dir", join(dataDir, "agent")] : []),
     ];
   }
 
-  /** The workers first: they may need the member until they have ended. The second time is for the impatient. */
+  /**
+   * Stops the scheduler before the member, because workers may need the store while they shut down.
+   * A second signal is forwarded to hurry the scheduler.
+   */
   function end(signal) {
     const isFirst = !isEnding;
     isEnding = true;
@@ -91,17 +99,23 @@ async function start({ hasTransfer, hasAgent, listen, memberArguments }) {
   await onEnding(end);
 }
 
-/** In a group of its own: Ctrl-C reaches this process alone, which ends the others in their order. */
+/**
+ * Spawns a child in its own process group. Ctrl-C then reaches only this process, which stops the
+ * children in order.
+ */
 function run(args, environment = {}) {
   return spawn(process.execPath, args, {
     stdio: ["ignore", "inherit", "inherit", "ipc"],
     detached: true,
-    // How the hints on the screen name the command line tool.
+    // PORTAL_TOOL is the name by which printed hints refer to the command.
     env: { ...ownEnvironment(), PORTAL_TOOL: "bin/portal", ...environment },
   });
 }
 
-/** Without what npm adds: workers inherit it, and are to run here as they do under any other agent. */
+/**
+ * Returns the environment without npm's additions. Workers inherit it and must behave as they do
+ * under any other agent.
+ */
 function ownEnvironment() {
   const isNpms = (name) => /^(npm_|INIT_CWD$)/.test(name);
   const own = Object.fromEntries(Object.entries(process.env).filter(([name]) => !isNpms(name)));
@@ -126,7 +140,7 @@ function ownOptions(args) {
   return options;
 }
 
-/** `port` on this machine, or another one when somebody has it. */
+/** Returns a loopback address with `port`, or with a free port if that one is in use. */
 function freeAddress(port) {
   return new Promise((resolve) => {
     const probe = createServer();
@@ -138,7 +152,10 @@ function freeAddress(port) {
   });
 }
 
-/** Where the data goes, where it listens and to whom, unless the arguments say so, or name a file that does. */
+/**
+ * Adds defaults for the data directory, listen address and allowed origins, unless the user set
+ * them or named a configuration file.
+ */
 function withDefaults(userArguments) {
   const settingOf = (flag) => {
     const at = userArguments.findIndex((one) => new RegExp(`^--?${flag}(=|$)`).test(one));
@@ -153,7 +170,8 @@ function withDefaults(userArguments) {
   const address = "http://127.0.0.1:2379";
   setDefault("data-dir", "./portal-data");
   setDefault("listen-client-urls", address);
-  // What the store says is run on this machine: no page that somebody opens in a browser here may write to it.
+  // The agent runs commands that it reads from the store, so web pages open in a local browser must
+  // not be able to write to it.
   setDefault("cors", address);
   const urls = (settingOf("listen-client-urls") ?? address).split(",");
   const isLocal = urls.every((url) => /^https?:\/\/(localhost|127\.0\.0\.1)(:\d+)?\/?$/.test(url));

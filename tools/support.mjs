@@ -1,6 +1,5 @@
-// What the tools share: where the repository is, whether the installed packages and the build are
-// fresh, and how to run a command with one clear line about it. Only node: modules, since it runs
-// before anything is installed.
+// Helpers that the scripts share: the repository root, checks of the installed packages, and
+// running commands. It imports only node: modules, because it runs before anything is installed.
 import { spawn, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, lstatSync, readFileSync, statSync, writeFileSync } from "node:fs";
@@ -11,7 +10,7 @@ export const root = join(dirname(fileURLToPath(import.meta.url)), "..");
 
 const oldestNode = [20, 19];
 
-/** Ends the process with a clear message when this Node is too old to go on. */
+/** Exits with a clear message if this Node version is too old. */
 export function requireNode() {
   const [major, minor] = process.versions.node.split(".").map(Number);
   if (major > oldestNode[0] || (major === oldestNode[0] && minor >= oldestNode[1])) return;
@@ -21,7 +20,7 @@ export function requireNode() {
   );
 }
 
-/** Prints `message` in red on a terminal and ends the process with status 1. */
+/** Prints `message`, in red on a terminal, and exits with status 1. */
 export function fail(message) {
   const text = `portal: ${message}`;
   console.error(process.stderr.isTTY ? `\u001b[31m${text}\u001b[39m` : text);
@@ -32,7 +31,7 @@ export function say(message) {
   console.log(`portal: ${message}`);
 }
 
-/** 850 -> "0.9 s", 65000 -> "1 min 5 s". */
+/** Formats a duration, for example as "0.9 s" or "1 min 5 s". */
 export function formatDuration(durationMs) {
   const seconds = durationMs / 1000;
   if (seconds < 60) return `${seconds.toFixed(1)} s`;
@@ -43,39 +42,45 @@ export function formatDuration(durationMs) {
 const lockFile = join(root, "package-lock.json");
 const installStamp = join(root, "node_modules/.portal-installed");
 
-/** True when node_modules holds exactly what the lockfile says. */
+/** Reports whether node_modules matches the lockfile. */
 export function isInstalled() {
   if (!existsSync(join(root, "node_modules/.package-lock.json"))) return false;
   if (existsSync(installStamp)) return readFileSync(installStamp, "utf8") === lockHash();
-  // Installed by hand: npm's own copy of the lockfile is written last.
+  // There is no stamp after a manual install, so compare with the copy of the lockfile that npm
+  // writes last.
   return (
     statSync(join(root, "node_modules/.package-lock.json")).mtimeMs >= statSync(lockFile).mtimeMs
   );
 }
 
-/** False after an install for production, which can run a build but not make one. */
+/**
+ * Reports whether the compiler is installed. A production install can run a build but cannot create
+ * one.
+ */
 export function hasBuildTools() {
   return existsSync(packageCommand("tsc"));
 }
 
-/** Installs the locked packages when they are missing or not those of the lockfile. */
+/** Installs the locked packages if they are missing or do not match the lockfile. */
 export function ensureInstalled() {
   if (isInstalled() && hasBuildTools()) return;
   if (lstatSync(join(root, "node_modules"), { throwIfNoEntry: false })?.isSymbolicLink()) {
-    // npm ci empties the folder that the link leads to, which may be someone else's.
+    // npm ci would empty the link's target, which may belong to another checkout.
     fail("node_modules is a link and its packages are not those of the lockfile. Remove the link.");
   }
   say("installing packages (npm ci) ...");
   const started = performance.now();
   const npm = process.platform === "win32" ? "npm.cmd" : "npm";
-  // NODE_ENV=production or an `omit` setting would leave out the compiler, or its native part.
+  // NODE_ENV=production or an `omit` setting would otherwise skip the compiler or its native
+  // binary.
   const everything = ["--include=dev", "--include=optional"];
   const result = spawnSync(
     npm,
     ["ci", ...everything, "--no-audit", "--no-fund", "--loglevel=error"],
     {
       cwd: root,
-      // So that sources that do not compile are not taken for a registry that fails.
+      // Skip the build in the prepare script, so that a compile error is not reported as a registry
+      // failure.
       env: { ...process.env, PORTAL_BUILD_FOLLOWS: "1" },
       stdio: ["ignore", "inherit", "inherit"],
     },
@@ -95,8 +100,8 @@ export function lockHash() {
 }
 
 /**
- * Runs a command with inherited output. Resolves to its exit status (128 + number for a signal).
- * `capture` collects standard output and error as text instead of showing them.
+ * Runs a command and resolves to `{ status, signal, output }`. The status is 128 if a signal killed
+ * it. Its output is shown, or collected in `output` if `capture` is set.
  */
 export function run(command, args, options = {}) {
   const { capture = false, ...rest } = options;
@@ -120,10 +125,10 @@ export function run(command, args, options = {}) {
   });
 }
 
-/** The path of a command that an installed package brings. */
+/** Returns the path of a command that an installed package provides. */
 export function packageCommand(name) {
   return join(root, "node_modules/.bin", name);
 }
 
-/** Node's options for a process that serves, as in bin/portal.sh, which says why. */
+/** Node's options for a server process. bin/portal.sh uses the same ones and explains them. */
 export const servingFlags = ["--max-semi-space-size=32", "--initial-old-space-size=96"];

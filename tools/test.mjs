@@ -1,5 +1,6 @@
-// `npm test` and its relatives: installs and builds what is missing, checks the sources and runs tests that need only
-// Node. The last line says it all, also of a run that is interrupted. docs/internals/testing.md tells what runs when.
+// The runner behind `npm test` and its variants. It installs and builds whatever is missing, checks
+// the sources and runs the tests that need only Node. Its last line has the totals, even after an
+// interruption. See docs/internals/testing.md.
 import { constants } from "node:os";
 import { ensureBuilt } from "./build.mjs";
 import { fail, formatDuration, requireNode, root, say } from "./support.mjs";

@@ -1,7 +1,8 @@
-// What runs is bundled: finding, reading and linking 500 modules costs three times what running them does.
+// Bundles the code that runs in production. Resolving, reading and linking 500 modules takes three
+// times as long as running them.
 //
-// Rolldown, because it splits CommonJS into chunks that are loaded when they are needed, and leaves classes and
-// constants as they are written; esbuild does neither. Nothing is minified, so that stack traces can be read.
+// It uses Rolldown, which splits CommonJS into lazily loaded chunks and leaves classes and
+// constants as written. esbuild does neither. Nothing is minified, so stack traces stay readable.
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,12 +12,15 @@ import { groupedBy } from "./chunk-groups.mjs";
 
 const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 
-/** What programs import: "src/index", "src/micro/index" ... */
+/** The package's entry points, such as "src/index" and "src/micro/index". */
 export const entries = Object.values(manifest.exports).flatMap(
   (target) => /^\.\/dist\/(.*)\.js$/.exec(target.default)?.[1] ?? [],
 );
 
-/** Bundled with the entries, so that a thread and the module that it runs have the same `worker`. */
+/**
+ * Thread entry points. They are bundled with the library, so that a thread and the module that it
+ * runs share one `worker` object.
+ */
 export const threads = [
   "src/scheduler/worker/thread-entry",
   "src/store/storage/lsm/compaction/compaction-thread",
@@ -29,13 +33,19 @@ export const agentPrograms = [
 
 export const nativePackages = ["@node-rs/bcrypt", "@node-rs/crc32"];
 
-/** An old Node would fail with the name of some function that it lacks. `globalThis`: a chunk may have a `process` of its own. */
+/**
+ * A version check that replaces the obscure error an old Node would throw. It uses `globalThis`
+ * because a chunk may declare its own `process`.
+ */
 const nodeCheck = `{
 	const [major, minor] = (globalThis.process?.versions?.node ?? "99").split(".");
 	if (major < 20 || (major === "20" && minor < 19)) throw new Error("Portal needs Node 20.19 or newer; this is " + globalThis.process.versions.node);
 }`;
 
-/** The entries as ES modules, in the place of what tsc has made of them. They share chunks, and so their classes. */
+/**
+ * Bundles the entry points as ES modules that replace tsc's output. They share chunks, so each
+ * class exists only once.
+ */
 export function bundleLibrary() {
   const starts = {
     client: "src/index.ts",
@@ -49,13 +59,17 @@ export function bundleLibrary() {
       entryFileNames: "[name].js",
       chunkFileNames: "esm/[name].js",
       codeSplitting: groupedBy(starts),
-      // Imports run first, so it is in every chunk: one of its own would cost each start a file.
+      // Imports run before the importing module, so every chunk needs the check. A separate chunk
+      // for it would add a file to every start.
       intro: nodeCheck,
     },
   );
 }
 
-/** For what can not `require` an ES module: Jest, and Node 21 to 22.11. */
+/**
+ * Bundles the entry points for loaders that cannot `require` an ES module: Jest, and Node 21 to
+ * 22.11.
+ */
 export function bundleLibraryAsCommonJs() {
   return bundle(
     { input: inputsOf(entries), external: isInstalledWithUs },
@@ -69,7 +83,10 @@ export function bundleLibraryAsCommonJs() {
   );
 }
 
-/** The command, with every package in it that has no native code. CommonJS: Node's other loader takes 10 ms to start. */
+/**
+ * Bundles the command with all packages that have no native code. It is CommonJS because Node's ES
+ * module loader takes 10 ms to start.
+ */
 export function bundleProgram(options = {}) {
   const starts = { main: "src/main.ts", cli: "src/cli/cli.ts", client: "src/client/client.ts" };
   const names = "program/[name].cjs";
@@ -79,7 +96,7 @@ export function bundleProgram(options = {}) {
   );
 }
 
-/** One source and all that it imports, as one chunk. */
+/** Bundles one source file and its imports into a single chunk. */
 export async function bundleAlone(input, output = commonJs, plugins = []) {
   const [chunk] = await bundle({ input, plugins }, { ...output, codeSplitting: false });
   return chunk;
@@ -87,7 +104,10 @@ export async function bundleAlone(input, output = commonJs, plugins = []) {
 
 const commonJs = { format: "cjs", dynamicImportInCjs: false, strict: true };
 
-/** Resolves to chunks, `{ fileName, code, moduleIds }`, with names from dist/ on. Writes nothing. */
+/**
+ * Bundles in memory and resolves to `{ fileName, code, moduleIds }` chunks, with file names
+ * relative to dist/.
+ */
 async function bundle(options, output) {
   const built = await build({
     cwd: root,
@@ -103,15 +123,17 @@ async function bundle(options, output) {
 }
 
 /**
- * `dependencies` are the packages that have native code, or that the entries share with their users' programs. What
- * only the command, Transfer, the dashboard or --auto-tls need is among the `devDependencies`, and so bundled. That
- * keeps fastify, which is well kept and quick, and spares who embeds a client its 50 packages. (package.json holds
- * its light-my-request at the last version that takes Node 20.)
+ * Reports whether a package stays external because it is installed with Portal.
+ *
+ * `dependencies` lists the packages that have native code or that are shared with users' programs.
+ * Packages that only the command, Transfer, the dashboard or --auto-tls need are `devDependencies`
+ * and are bundled. Client users therefore do not install fastify's 50 packages. package.json pins
+ * fastify's light-my-request to the last version that supports Node 20.
  */
 function isInstalledWithUs(name) {
-  // Six small files that every client needs.
+  // Bundle these six small files, which every client needs.
   if (name === "@bufbuild/protobuf/wire") return false;
-  // Not every Node and bundler imports JSON.
+  // Not every Node version or bundler can import JSON.
   if (name.endsWith(".json")) return false;
   return Object.keys(manifest.dependencies).some((one) => `${name}/`.startsWith(`${one}/`));
 }

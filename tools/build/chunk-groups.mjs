@@ -1,12 +1,19 @@
-// Left alone, the bundler cuts the client into 30 chunks, one for each mix of users, and each costs a start half a
-// millisecond. Only some starts have to be quick: what they need is cut by which of them needs it, and no finer.
+// Groups modules into few chunks. By default, the bundler splits the client into 30 chunks, and
+// each adds half a millisecond to startup. Only some entry points must start quickly, so modules
+// are grouped only by which of those need them.
 import { join } from "node:path";
 import { root } from "../support.mjs";
 
-/** In a shared chunk it would lead the bundlers of all entries' users to the whole server, and to its native code. */
+/**
+ * This module stays out of shared chunks. Otherwise users' bundlers would follow it from every
+ * entry point to the whole server and its native addons.
+ */
 const embeddedMember = join(root, "src/portal.ts");
 
-/** `starts`: name -> source. The value of Rolldown's option `codeSplitting`. */
+/**
+ * Returns Rolldown's `codeSplitting` option. `starts` maps names to the sources that must start
+ * quickly.
+ */
 export function groupedBy(starts) {
   let needs;
   const name = (id, graph) => {
@@ -21,7 +28,7 @@ export function groupedBy(starts) {
   return { groups: [{ name, debugName: "starts", includeDependenciesRecursively: false }] };
 }
 
-/** All that is loaded with a module. */
+/** Returns all modules that a module imports statically, directly or not. */
 function importsOf(id, graph) {
   const direct = (one) => graph.getModuleInfo(one)?.importedIds ?? [];
   const found = new Set(direct(id));

@@ -1,11 +1,14 @@
-// The licences of the packages that are bundled: they ask to go along with their code.
+// Collects the licences of bundled packages, which must be distributed with their code.
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../support.mjs";
 
 const ofThePage = ["preact", "uplot"].map((name) => join(root, "node_modules", name));
 
-/** One text for the packages that these files belong to, and those of the dashboard's page. */
+/**
+ * Returns the combined licence text of the dashboard's packages and the packages that contain
+ * `files`.
+ */
 export function licensesOf(files) {
   const folderOf = (file) => /^[^\0]*\/node_modules\/(@[^/]+\/)?[^/.][^/]*/.exec(file)?.[0] ?? [];
   const folders = new Set([...files.flatMap(folderOf), ...ofThePage]);

@@ -1,5 +1,6 @@
-// Makes dist/dashboard/ of src/dashboard/page: one script and one style sheet whose names carry a hash of what is in
-// them, so that browsers may keep them for ever, an index.html that names them, and a gzip of each.
+// Builds dist/dashboard/ from src/dashboard/page: one script, one style sheet, index.html and a
+// gzipped copy of each. The script and style sheet have content hashes in their names, so browsers
+// can cache them indefinitely.
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { gzipSync } from "node:zlib";
@@ -8,7 +9,7 @@ import { fail, root } from "../support.mjs";
 
 const from = join(root, "src/dashboard/page");
 const to = join(root, "dist/dashboard");
-/** Browsers of 2024: they know `light-dark()`. */
+/** The oldest browser versions that support `light-dark()`. */
 const target = ["chrome123", "firefox120", "safari17.5"];
 
 const files = bundle();
@@ -20,7 +21,7 @@ files.push(["index.html", Buffer.from(index)]);
 files.push(["icon.svg", readFileSync(join(from, "icon.svg"))]);
 replaceFolder();
 
-/** Names and contents. */
+/** Returns the bundled files as `[name, content]` pairs. */
 function bundle() {
   try {
     const { outputFiles } = buildSync({
@@ -42,7 +43,10 @@ function bundle() {
   }
 }
 
-/** At once: a server that starts meanwhile finds the old page or the new one. */
+/**
+ * Writes to a temporary directory and then swaps it in, so that a starting server never loads a
+ * half-written page.
+ */
 function replaceFolder() {
   const fresh = `${to}.new`;
   rmSync(fresh, { recursive: true, force: true });

@@ -1,5 +1,6 @@
-// After tsc: writes the bundles to dist/, and the small files that lead to them. All else in dist/src stays one module
-// for each source, for tests and benchmarks; of that the package takes the types alone.
+// Writes the bundles and their small entry files to dist/, after tsc has run. The rest of dist/src
+// keeps one module per source file for tests and benchmarks, and the package includes only its type
+// declarations.
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { root } from "../support.mjs";
@@ -34,7 +35,10 @@ for (const folder of ["esm", "cjs", "program"]) {
   }
 }
 
-/** The same declarations and no copy: to TypeScript a class with private fields differs from its copy. */
+/**
+ * Returns CommonJS declarations that re-export the ES module's. A copy would not work, because
+ * TypeScript treats copies of a class with private fields as different types.
+ */
 function typesForCommonJs(entry) {
   const why = "// @ts-ignore: with `module: node16`, CommonJS may not name an ES module";
   return `${why}\nexport * from "./${basename(entry)}.js";\n`;

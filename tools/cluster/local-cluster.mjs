@@ -1,5 +1,5 @@
-// The members of a cluster on this machine, one process each: starts them, ends them, and knows how each fares.
-// Ports and the number of members are kept with the data, since a cluster knows its members by their addresses.
+// Starts, stops and monitors the members of a local cluster, one process each. The ports and the
+// number of members are stored with the data, because a cluster identifies its members by address.
 import { spawn } from "node:child_process";
 import { createWriteStream, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
@@ -18,7 +18,7 @@ export class LocalCluster {
   #events = [];
   #folder;
   #layout;
-  /** Hears of each event line. */
+  /** Called with each event line. */
   onEvent = () => {};
 
   constructor({ folder, size, port, Client, serverArguments = [] }) {
@@ -45,7 +45,7 @@ export class LocalCluster {
     return this.members.map(({ endpoint }) => endpoint);
   }
 
-  /** The newest few, oldest first. */
+  /** The most recent event lines, oldest first. */
   get events() {
     return this.#events;
   }
@@ -54,7 +54,7 @@ export class LocalCluster {
     return this.members.find(({ role }) => role === "leader");
   }
 
-  /** Rejects when a port is taken. */
+  /** Starts all members. Rejects if a port is in use. */
   async start() {
     for (const { clientPort, peerPort } of this.members) {
       for (const port of [clientPort, peerPort]) {
@@ -65,13 +65,14 @@ export class LocalCluster {
         );
       }
     }
-    // Not sooner: after a refusal the folder is still free for other ports.
+    // Record the layout only after the port check, so that a retry can use the directory with other
+    // ports.
     mkdirSync(this.#folder, { recursive: true });
     writeFileSync(join(this.#folder, layoutName), `${JSON.stringify(this.#layout)}\n`);
     for (const member of this.members) member.start();
   }
 
-  /** Asks every member how it fares. Tells of a new leader. */
+  /** Polls every member's status and reports a change of leader. */
   async refresh() {
     const before = this.leader?.name;
     await Promise.all(this.members.map((member) => member.refresh()));
@@ -102,11 +103,14 @@ export class LocalCluster {
 }
 
 class LocalMember {
-  /** starting, leader, follower, learner, no leader, paused, stopped */
+  /**
+   * One of "starting", "leader", "follower", "learner", "no leader", "paused", "silent" and
+   * "stopped".
+   */
   role = "stopped";
-  /** The last Status that it gave, while it runs. */
+  /** The member's last Status response, while it is running. */
   status;
-  /** Log entries a second. */
+  /** Log entries appended per second. */
   rate = 0;
   client;
   #facts;
@@ -188,17 +192,17 @@ class LocalMember {
     this.#tell(`${this.name} has ended (${why})`);
   }
 
-  /** kill -9. */
+  /** Kills the member with SIGKILL. */
   kill() {
     this.#child?.kill("SIGKILL");
   }
 
-  /** SIGTERM: in order. */
+  /** Stops the member gracefully with SIGTERM. */
   terminate() {
     this.#child?.kill("SIGTERM");
   }
 
-  /** Stands still, or goes on. */
+  /** Pauses the member with SIGSTOP, or resumes it. */
   togglePause() {
     if (!this.#child) return;
     this.#isPaused = !this.#isPaused;
@@ -231,7 +235,7 @@ class LocalMember {
     this.#measuredMs = nowMs;
   }
 
-  /** SIGTERM, and SIGKILL when that takes too long. */
+  /** Stops the member with SIGTERM, and kills it if it does not exit in time. */
   async stop() {
     const child = this.#child;
     void this.client.close().catch(() => {});
@@ -244,13 +248,13 @@ class LocalMember {
     await ended;
   }
 
-  /** Synchronously, when there is no time for more. */
+  /** Kills the member synchronously, for use in an exit handler. */
   abandon() {
     this.#child?.kill("SIGKILL");
   }
 }
 
-/** As an earlier run made it; throws when something else is asked for. */
+/** Returns the layout of an earlier run, or the requested one. Throws if the two conflict. */
 function readLayout(folder, asked) {
   const file = join(folder, layoutName);
   if (!existsSync(file)) return { size: asked.size ?? 3, port: asked.port ?? 2379 };

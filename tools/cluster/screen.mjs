@@ -1,9 +1,13 @@
-// One screen for a cluster, 80 columns wide: a row a member, what to type next, the last events, the keys.
-// Pure but for Screen, which owns the terminal and gives it back as it was.
+// Renders the 80-column status screen of a local cluster: one row per member, example commands,
+// recent events and hotkeys. Only `Screen` touches the terminal, and it restores the terminal when
+// it closes.
 
 const width = 80;
 
-/** The lines of the screen. `selected` is the index of the chosen member, `paint` colours words. */
+/**
+ * Returns the screen's lines. `selected` is the index of the selected member, and `paint` colours
+ * text.
+ */
 export function screenLines({ members, events, selected, uptimeMs, folder, tool }, paint) {
   const furthest = Math.max(0, ...members.map(({ status }) => status?.raftIndex ?? 0));
   const leader = members.find(({ role }) => role === "leader");
@@ -85,14 +89,14 @@ export function formatBytes(bytes) {
   return `${amount >= 100 || power === 0 ? Math.round(amount) : amount.toFixed(1)} ${units[power]}`;
 }
 
-/** 3725000 -> "1:02:05" */
+/** Formats a duration as hours, minutes and seconds, for example "1:02:05". */
 export function formatUptime(uptimeMs) {
   const seconds = Math.floor(uptimeMs / 1000);
   const parts = [Math.floor(seconds / 3600), Math.floor(seconds / 60) % 60, seconds % 60];
   return parts.map((part, index) => (index === 0 ? part : String(part).padStart(2, "0"))).join(":");
 }
 
-/** The alternate screen of a terminal, redrawn in place. */
+/** A terminal's alternate screen, which is redrawn in place. */
 export class Screen {
   #output;
   #isOpen = false;
@@ -110,7 +114,8 @@ export class Screen {
     if (!this.#isOpen) return;
     const rows = this.#output.rows ?? 24;
     const visible = lines.slice(0, rows);
-    // Each line is cleared to its end, and all below: nothing of an earlier screen stays.
+    // Clear the rest of each line and everything below, so that nothing of the previous frame
+    // remains.
     const body = visible.map((line) => `${line}\u001b[K`).join("\r\n");
     this.#output.write(`\u001b[H${body}\u001b[J`);
   }

@@ -1,13 +1,13 @@
-// Writes the descriptors of the services that every gRPC server may offer (health, reflection, statistics), so
-// that server reflection can tell clients about them too.
+// Generates the descriptors of gRPC's standard services (health, reflection and channelz), so that
+// server reflection can describe them too.
 import { fromJson, toBinary } from "@bufbuild/protobuf";
 import { FileDescriptorSetSchema } from "@bufbuild/protobuf/wkt";
 
-/** The TypeScript text. `image` is what `buf build` prints as JSON. */
+/** Returns the TypeScript source. `image` is the JSON output of `buf build`. */
 export function grpcDescriptors(image) {
   const file = image.file
     .filter((one) => one.package.startsWith("grpc."))
-    // Named as everywhere, so that a program may have a health.proto of its own.
+    // Use the canonical paths, so that a program can have its own health.proto.
     .map(({ sourceCodeInfo, ...one }) => ({ ...one, name: pathOf(one.package, one.name) }))
     .flatMap((one) => (one.package === "grpc.reflection.v1" ? [one, olderReflection(one)] : [one]));
   const set = fromJson(FileDescriptorSetSchema, { file }, { ignoreUnknownFields: true });
@@ -25,7 +25,7 @@ function pathOf(packageName, name) {
   return `${packageName.replaceAll(".", "/")}/${name}`;
 }
 
-/** grpc.reflection.v1alpha: the same under another name. */
+/** Returns grpc.reflection.v1alpha, which is identical to v1 apart from its name. */
 function olderReflection(file) {
   return JSON.parse(JSON.stringify(file).replace(/grpc([./])reflection[./]v1\b/g, "$&alpha"));
 }

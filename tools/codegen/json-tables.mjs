@@ -1,7 +1,7 @@
-// Writes what the JSON gateway knows of the messages: one row per field, one per enum value, one per
-// method, out of the same .proto files as the codecs. Only what a call can carry is in it.
+// Generates the JSON gateway's tables of fields, enum values and methods from the same .proto files
+// as the codecs. It includes only the types that a request or response can contain.
 
-/** The TypeScript text. `image` is what `buf build` prints as JSON. */
+/** Returns the TypeScript source. `image` is the JSON output of `buf build`. */
 export function jsonTables(image) {
   const messages = new Map();
   const enums = new Map();
@@ -9,7 +9,7 @@ export function jsonTables(image) {
   for (const file of image.file) {
     for (const message of file.messageType ?? []) collect(`${file.package}.`, message);
     for (const one of file.enumType ?? []) enums.set(`${file.package}.${one.name}`, one);
-    // The gateway calls what a member serves.
+    // The gateway exposes only the services of a member.
     if (!/^(?:etcdserverpb|v3lockpb|v3electionpb|grpc\.health\.v1)$/.test(file.package)) continue;
     for (const service of file.service ?? []) services.push([`${file.package}.`, service]);
   }

@@ -1,4 +1,5 @@
-// What is inside the executable, under the names by which src/launch/executable-installation.ts asks for it.
+// Collects the executable's assets, under the names that src/launch/executable-installation.ts
+// looks up.
 import { readdirSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
@@ -20,7 +21,10 @@ const withOwnInstallation = {
   resolveId: (name) => (name.endsWith("io/installation.ts") ? installation : null),
 };
 
-/** A thread has no loader of chunks, which would do this. */
+/**
+ * Redirects imports of native addons in thread bundles, which lack the chunk loader that normally
+ * does this.
+ */
 const loadingAddons = {
   name: "loading-addons",
   resolveId: (name) => (nativePackages.includes(name) ? `\0addon:${name}` : null),
@@ -32,7 +36,7 @@ const loadingAddons = {
   },
 };
 
-/** Resolves to the main script, a Map of the assets, and the licences of all that is in them. */
+/** Resolves to the main script, a Map of the assets and the licences of the bundled packages. */
 export async function gatherAssets() {
   const main = await bundleAlone("src/launch/from-executable.ts");
   const input = ["src/main", ...agentPrograms].map((name) => `${name}.ts`);
@@ -54,11 +58,11 @@ export async function gatherAssets() {
 
 async function threadAsset(name) {
   const { code } = await bundleAlone(`${name}.ts`, { format: "esm" }, [loadingAddons]);
-  // Without a name, each line of a stack trace would hold the whole data: URL.
+  // Without a sourceURL, every line of a stack trace would contain the whole data: URL.
   return [`${name}.js`, `${code}\n//# sourceURL=${name}.js`];
 }
 
-/** The file that the package itself chooses for this machine and this Node. */
+/** Returns the addon file that the package selects for this platform and Node version. */
 function addonOf(name) {
   require(name);
   return Object.keys(require.cache).find(

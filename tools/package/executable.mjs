@@ -1,4 +1,5 @@
-// Puts the assets into a copy of this Node, in the steps of https://nodejs.org/api/single-executable-applications.html
+// Injects the assets into a copy of the running Node, as described at
+// https://nodejs.org/api/single-executable-applications.html.
 import { execFileSync } from "node:child_process";
 import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,7 +10,7 @@ import { gatherAssets } from "./assets.mjs";
 const fuse = "NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2";
 const isMac = process.platform === "darwin";
 
-/** Resolves to the licences of the packages in it. */
+/** Writes the executable and resolves to the licences of the bundled packages. */
 export async function writeExecutable(path) {
   requireWholeNode();
   const { main, assets, licenses } = await gatherAssets();
@@ -18,7 +19,7 @@ export async function writeExecutable(path) {
     output: "portal.blob",
     assets: Object.fromEntries([...assets.keys()].map((name) => [name, name])),
     disableExperimentalSEAWarning: true,
-    // Node 20 passes over it.
+    // Node 20 ignores this setting.
     execArgv: servingFlags,
   };
   const folder = mkdtempSync(join(tmpdir(), "portal-executable-"));
@@ -47,7 +48,10 @@ export async function writeExecutable(path) {
   return licenses;
 }
 
-/** Distributions build Node as a small program that needs their libraries. */
+/**
+ * Fails if this Node is dynamically linked, as distributions' builds are. The executable would not
+ * run on other machines.
+ */
 function requireWholeNode() {
   const { node_shared, node_shared_libuv, node_shared_openssl } = process.config.variables;
   if (!node_shared && !node_shared_libuv && !node_shared_openssl) return;

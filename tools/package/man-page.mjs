@@ -1,4 +1,5 @@
-// portal(1), made of the command tree and the server's table of flags, so that it never lags behind --help.
+// Generates the portal(1) man page from the command tree and the server's flag table, so that it
+// always matches --help.
 import { Cli } from "../../dist/src/cli/commands/command-run.js";
 import { mainCommand } from "../../dist/src/cli/main-command.js";
 import { portalVersion } from "../../dist/src/cli/versions.js";
@@ -64,7 +65,10 @@ function item(term, meaning) {
   return `.TP\n\\fB${text(term)}\\fR\n${text(meaning)}`;
 }
 
-/** So that roff takes nothing for a request, and what is copied from the page can be typed. */
+/**
+ * Escapes text for roff, so that no line is parsed as a request and text copied from the page is
+ * plain ASCII.
+ */
 function text(plain) {
   const names = { "\\": "\\e", "-": "\\-", "'": "\\(aq", '"': "\\(dq", "`": "\\(ga", "~": "\\(ti" };
   return plain

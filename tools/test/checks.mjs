@@ -1,5 +1,5 @@
-// The checks of the sources that run beside the tests. The types of src/ and sim/ are not among them: the build has
-// checked those.
+// The source checks that run alongside the tests. They omit the type check of src/ and sim/, which
+// the build performs.
 import { packageCommand, say } from "../support.mjs";
 
 const tsc = (project) => [packageCommand("tsc"), "--noEmit", "-p", project];
@@ -19,7 +19,7 @@ const checks = {
   testTypes: { title: "types of the tests", command: tsc("tsconfig.json"), script: "typecheck" },
 };
 
-/** All of them, even when one fails. */
+/** Runs all the named checks, even if one fails. */
 export async function runChecks(names, scope, tally) {
   for (const name of names) {
     const { title, command, script } = checks[name];

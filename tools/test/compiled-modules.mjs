@@ -1,11 +1,12 @@
-// A plugin for vitest that gives tests the modules in dist/ for the sources that they import. Node loads these itself,
-// several times as fast as vitest transforms and links them, and they run without its wrappers around every import.
+// A Vitest plugin that resolves imported sources to their compiled modules in dist/. Node loads
+// those several times faster than Vitest can transform them, and they run without Vitest's import
+// wrappers.
 import { existsSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 import { root } from "../support.mjs";
 
 export function compiledModules(manifest) {
-  // In their place dist/ has bundles, with their own copy of every class.
+  // dist/ has bundles in place of these modules, and a bundle has its own copy of every class.
   const bundled = Object.values(manifest.exports)
     .flatMap((target) => /^\.\/dist\/(.*)\.js$/.exec(target.default)?.[1] ?? [])
     .concat("src/scheduler/agent/guard-process");

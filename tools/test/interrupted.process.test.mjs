@@ -1,4 +1,5 @@
-// The runner runs this very file, whose tests then pass, fail and hang, and is interrupted.
+// Tests an interrupted run. It starts the runner on this same file, whose inner tests then pass,
+// fail and hang.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
@@ -11,7 +12,7 @@ if (process.env.PORTAL_TEST_HANG) {
   test("passes", () => {});
   test("fails", () => expect(1).toBe(2));
   test("hangs", async () => {
-    // Like the worker of a dead agent: in a group of its own, and nobody's child.
+    // Imitate the worker of a dead agent, which is an orphan in its own process group.
     const orphan = ["-c", "sleep 600 >/dev/null 2>&1 & echo $!"];
     const { output } = await run("sh", orphan, { capture: true, detached: true });
     const bare = spawn("/bin/sleep", ["600"], { env: {}, detached: true });

@@ -1,5 +1,5 @@
-// A reporter for vitest that writes each result down at once, as a line of JSON for the Tally: vitest's own reporters
-// give their account at the end, which a run that is interrupted does not reach.
+// A Vitest reporter that immediately appends each result to a JSON Lines journal for `Tally`. The
+// built-in reporters summarize only at the end, which an interrupted run never reaches.
 import { appendFileSync } from "node:fs";
 
 export default class JournalReporter {
@@ -15,7 +15,7 @@ export default class JournalReporter {
 
   onTestModuleEnd(module) {
     const file = module.relativeModuleId;
-    // Of loading the file, and of hooks.
+    // These are errors from loading the file and from hooks.
     const errors = [module, ...module.children.allSuites()].flatMap((suite) => suite.errors());
     for (const { message } of errors) note({ type: "failed", name: file, message });
     note({ type: "ended", file });

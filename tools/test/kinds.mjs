@@ -1,9 +1,10 @@
-// A test's kind stands in its file's name: `x.process.test.ts` starts other programs, `x.member.test.ts` a real member
-// in its own process, and `x.test.ts` neither. What a test starts is told by what it and its helpers import.
+// Classifies tests by file name. `x.process.test.ts` starts other programs, `x.member.test.ts`
+// starts an embedded member, and `x.test.ts` does neither. The imports of a test and its helpers
+// show what it starts.
 import { posix } from "node:path";
 import { importsOf } from "../tidy/source-text.mjs";
 
-/** From the lightest to the heaviest. */
+/** The kinds, from lightest to heaviest. */
 const kinds = ["pure", "member", "process"];
 
 const kindOfImport = new Map([
@@ -17,12 +18,12 @@ const kindOfImport = new Map([
   ["src/store/server/start-server.ts", "member"],
 ]);
 
-/** Of the tests that need Node alone. */
+/** Reports whether a file is one of the tests that need only Node. */
 export function isTestFile(path) {
   return /\.test\.(?:ts|mjs)$/.test(path) && !/^test\/(?:interop|install)\//.test(path);
 }
 
-/** A test, or what only tests use. */
+/** Reports whether a file is a test or a test helper. */
 export function isTestCode(path) {
   return isTestFile(path) || /^test\/|\/testing\/|-testing\.ts$|\/(?:test|fake)-/.test(path);
 }
@@ -32,12 +33,16 @@ export function kindOf(path) {
 }
 
 /**
- * "shared": runs in a process that other files have used, with the modules that they have loaded. "alone": in a new
- * one, since it starts programs, measures its process or plants bugs. "source": also needs vitest to load every module.
+ * Returns how a test file must be isolated:
+ *
+ * - "shared" reuses a process and its loaded modules.
+ * - "alone" gets a new process, because the test starts programs, measures its process or plants
+ *   bugs.
+ * - "source" also has Vitest load every module, because the test mocks modules.
  */
 export function isolationOf(path, text) {
   if (/\bvi\.(?:mock|doMock|resetModules)\(/.test(text)) return "source";
-  // One AsyncLocalStorage slows every promise of its process, for good.
+  // A single AsyncLocalStorage permanently slows every promise in its process.
   const needsProcess = /memoryUsage|getActiveResourcesInfo|node:v8|node:async_hooks/.test(text);
   return kindOf(path) === "process" || needsProcess || path.startsWith("sim/planted/")
     ? "alone"
@@ -45,8 +50,8 @@ export function isolationOf(path, text) {
 }
 
 /**
- * The problems, as tidy lists them, of a test whose name promises less than it starts. A name may say more than the
- * imports show. `read` gives the text of a file, or undefined.
+ * Returns a tidy problem if a test's imports show that it is heavier than its name says. A name may
+ * declare a heavier kind than the imports show. `read` returns a file's text, or undefined.
  */
 export function checkKind(path, read) {
   let needed = { kind: kindOf(path) };

@@ -1,10 +1,13 @@
-// The order of test files: long ones first, so that none runs alone at the end. Those that share a process follow each
-// other, since vitest keeps a process only if the very next file can use it.
+// Orders test files with the long ones first, so that none runs alone at the end. Files that share
+// a process are adjacent, because Vitest reuses a process only if the next file can use it.
 import { relative } from "node:path";
 import { BaseSequencer } from "vitest/node";
 import { root } from "../support.mjs";
 
-/** Named, not measured: a fresh clone has no measurements. Those that wait are mixed with those that compute. */
+/**
+ * The long tests are listed by hand, because a fresh clone has no timings. The order alternates
+ * tests that mostly wait with CPU-bound ones.
+ */
 export const longTests = [
   "test/cluster/disasters.",
   "test/cluster/kill.",

@@ -1,5 +1,7 @@
-// What a command line asks for: which test files, at which length, with which checks of the sources.
-// `npm test` and `--rest` together are `--all`, whatever has changed: the rest is chosen without a look at git.
+// Turns the runner's arguments into a plan: the test files, their length and the source checks.
+//
+// `npm test` and `--rest` together always cover `--all`, because the selection for `--rest` does
+// not depend on git.
 import { isTestFile, kindOf } from "./kinds.mjs";
 import { testsReaching } from "./reach.mjs";
 
@@ -13,16 +15,16 @@ export const usage = `npm test -- [PATH...] [options] [options of vitest]
   --since=REF   what has changed is counted from this commit
   --list        prints the files and runs nothing`;
 
-/** What always runs, beside the pure tests. */
+/** The heavier tests that always run, in addition to the pure tests. */
 export const tellingTests = [
   "src/store/server/member-auth.",
   "src/store/server/native/native-client.",
   "src/scheduler/transfer/routes.member.",
   "src/dashboard/server/key-routes.",
-  "test/cluster/kill.", // a member as a process
-  "test/cluster/disasters.", // a cluster
+  "test/cluster/kill.", // A member in its own process.
+  "test/cluster/disasters.", // A whole cluster.
   "test/worker.",
-  "test/start.", // what a newcomer starts, with a worker and the dashboard
+  "test/start.", // `npm start`, with a worker and the dashboard.
   "test/dashboard/first-page.",
   "test/package",
 ];
@@ -32,7 +34,10 @@ const sourceChecks = ["tidy", "lint", "pageTypes"];
 
 export class UsageError extends Error {}
 
-/** `{ title, files, length, checks, vitestOptions, isListing }`. Throws a UsageError for what can not be meant. */
+/**
+ * Returns `{ title, files, length, checks, vitestOptions, isListing }`. Throws a `UsageError` for
+ * invalid arguments.
+ */
 export function makePlan(words, repository) {
   const { options, paths, vitestOptions } = parseWords(words);
   const tests = repository.files.filter(isTestFile);

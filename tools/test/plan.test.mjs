@@ -1,4 +1,4 @@
-// On this very repository, with changes that are made up.
+// These tests plan runs on this repository, with simulated changes.
 import { expect, test } from "vitest";
 import { root } from "../support.mjs";
 import { kindOf } from "./kinds.mjs";

@@ -1,14 +1,15 @@
-// Which tests can notice that a file has changed. A test reaches what it imports, and what it names in a string: a
-// program that it starts, a page or a folder that it reads; and all that those reach. In doubt it does reach.
+// Finds the tests that a changed file can affect. A file depends on its imports and on any program,
+// page or directory that it names in a string, transitively. In case of doubt, a test is considered
+// affected.
 import { posix } from "node:path";
 import { isTestCode, isTestFile, kindOf } from "./kinds.mjs";
 
-/** What every test is built or run with. */
+/** Files that every test depends on. */
 const foundations =
   /^(?:package(?:-lock)?\.json|tsconfig\.|vitest\.config\.|proto\/|tools\/(?:build|codegen))/;
 const program = "src/main.ts";
 
-/** Those of `tests` that reach one of the `changed` files, which may be gone. */
+/** Returns the `tests` that depend on any of the `changed` files, which may have been deleted. */
 export function testsReaching(changed, tests, repository) {
   if (changed.length === 0) return [];
   if (changed.some((path) => foundations.test(path))) return tests;
@@ -38,7 +39,7 @@ class Graph {
     return this.#edges.get(path);
   }
 
-  /** What no text shows. */
+  /** Returns the dependencies that cannot be seen in the file's text. */
   #implied(path) {
     if (path === program) return this.#below("src/launch");
     if (path === "src/scheduler/agent/guard-supervisor.ts")
@@ -53,7 +54,8 @@ class Graph {
   }
 
   #named(path) {
-    // The build names every source, and is a foundation.
+    // Build scripts are skipped. They name every source, and a change to them selects all tests
+    // anyway.
     if (!/\.(?:tsx?|[mc]?js|md)$/.test(path) || foundations.test(path)) return [];
     const text = this.#repository.read(path).replace(/^(?:import|export) type [^;]*;/gm, "");
     const names = [...text.matchAll(/"([\w./-]*\w)\/?"/g)].map(([, name]) => name);
@@ -67,7 +69,7 @@ class Graph {
       const path = posix.normalize(place).replace(/^dist\//, "");
       const file = [path, path.replace(/\.js$/, ".ts")].find((one) => this.#files.has(one));
       if (file !== undefined) return [file];
-      // Most words that are also the name of a folder do not mean it.
+      // A bare word that happens to match a directory name rarely refers to it.
       const mayBeFolder = name.includes("/") || ["bin", "docs", "examples"].includes(name);
       return mayBeFolder && isTestCode(from) ? this.#below(path) : [];
     });

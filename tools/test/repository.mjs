@@ -1,4 +1,5 @@
-// The files of a checkout, by their paths from its root, and which of them have changed. Only the latter needs git.
+// Lists a checkout's files, relative to its root, and finds the changed ones. Only the latter needs
+// git.
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,18 +13,18 @@ export class Repository {
     this.files = this.#list("").sort();
   }
 
-  /** Empty for a file that is gone. */
+  /** Returns a file's text, or an empty string if it does not exist. */
   read(path) {
     const file = join(this.root, path);
     return existsSync(file) ? readFileSync(file, "utf8") : "";
   }
 
   /**
-   * What is edited, new, gone or committed since this branch left `since`: by default what it was cloned or pulled
-   * from. Undefined when git can not tell.
+   * Returns the files that were modified, added or deleted since this branch diverged from `since`,
+   * which defaults to its upstream. Returns undefined if git cannot determine them.
    */
   changedFiles(since) {
-    // An unpacked archive may lie inside somebody's repository.
+    // An unpacked archive may be inside an unrelated repository.
     if (!existsSync(join(this.root, ".git"))) return undefined;
     for (const other of since === undefined ? ["@{upstream}", "origin/HEAD", "HEAD"] : [since]) {
       const base = this.#git("merge-base", "--end-of-options", "HEAD", other)?.trim();

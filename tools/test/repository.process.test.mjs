@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { root } from "../support.mjs";
 import { Repository } from "./repository.mjs";
 
-// In a hook of git its variables name the real repository.
+// Inside a git hook, git's environment variables would point the test at the real repository.
 const hasGit =
   new Repository(root).changedFiles() !== undefined &&
   !process.env.GIT_INDEX_FILE &&

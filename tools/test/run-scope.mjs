@@ -1,7 +1,8 @@
-// The processes and temporary files of one run of the tests, so that none is left however the run ends.
+// Owns the processes and temporary files of one test run, so that none remain however the run ends.
 //
-// A process group does not hold them: agents, guards and workers leave theirs on purpose, and outlive their parents.
-// But all inherit TMPDIR, which is a folder of this run alone. Without /proc only the groups are ended.
+// A process group is not enough, because agents, guards and workers deliberately leave theirs and
+// outlive their parents. They all inherit TMPDIR, however, which is unique to this run. Without
+// /proc, only the process groups are killed.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
@@ -10,7 +11,7 @@ import { join } from "node:path";
 import { root, say } from "../support.mjs";
 
 export class RunScope {
-  /** Short, since the path of a socket in it has about 100 bytes. */
+  /** The name is short because socket paths inside it are limited to about 100 bytes. */
   folder = mkdtempSync(join(tmpdir(), "pt"));
   isEnded = false;
   #children = new Set();
@@ -20,14 +21,16 @@ export class RunScope {
     chmodSync(this.folder, 0o711);
   }
 
-  /** Resolves to `{ status, output }`; what is not captured is shown. */
+  /**
+   * Runs a command and resolves to `{ status, output }`. Output is shown unless `capture` is set.
+   */
   async run([program, ...words], { capture = false, env } = {}) {
     const stream = capture ? "pipe" : "inherit";
     const child = spawn(program, words, {
       cwd: root,
       env: { ...process.env, ...env, TMPDIR: this.folder },
       stdio: ["ignore", stream, stream],
-      // Ctrl-C is for the runner alone: servers that heard it would fail their tests.
+      // Only the runner may receive Ctrl-C. Servers that received it would fail their tests.
       detached: true,
     });
     const chunks = [];
@@ -41,7 +44,8 @@ export class RunScope {
   endProcesses() {
     this.isEnded = true;
     const groups = [...this.#children].map(({ pid }) => -pid);
-    // All stand still first: none starts another meanwhile, or reports that another has died.
+    // Stop all processes before killing them, so that none can spawn another or report another's
+    // death.
     for (const group of groups) signal(group, "SIGSTOP");
     const ours = new Set();
     for (let known = -1; known < ours.size; ) {
@@ -76,7 +80,7 @@ function listProcesses() {
         .find((one) => one.startsWith("TMPDIR="));
       return [{ pid, parent, temporary: setting?.slice("TMPDIR=".length) }];
     } catch {
-      // Gone, or somebody else's.
+      // The process has exited or belongs to another user.
       return [];
     }
   });
@@ -86,6 +90,6 @@ function signal(pid, name) {
   try {
     process.kill(pid, name);
   } catch {
-    // Gone already.
+    // The process has already exited.
   }
 }

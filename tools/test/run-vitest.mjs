@@ -1,4 +1,4 @@
-// Runs the files of a plan with vitest, on this very Node, and takes what it has found from its journal.
+// Runs a plan's files with Vitest, on the current Node, and reads the results from the journal.
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../support.mjs";
@@ -21,11 +21,12 @@ export async function runVitest({ files, length, vitestOptions }, scope, tally) 
   const env = {
     PORTAL_TEST_LENGTH: length,
     PORTAL_TEST_JOURNAL: journal,
-    // Every Node would read them at its start, for 50 ms, and no test leaves this machine.
+    // Loading extra CA certificates adds 50 ms to every Node start, and no test connects to other
+    // machines.
     NODE_EXTRA_CA_CERTS: undefined,
   };
   const { status } = await scope.run(command, { env });
-  // What follows the last line's end is nothing, or was cut off.
+  // The text after the last newline is empty or an incomplete record.
   const lines = readFileSync(journal, "utf8").split("\n").slice(0, -1);
   for (const line of lines) tally.add(JSON.parse(line));
   tally.add({ type: "exited", status });

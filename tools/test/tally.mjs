@@ -1,5 +1,5 @@
-// What a run has found so far. A run is good only if every file of its plan came to its end, a test passed, and vitest
-// agrees.
+// Accumulates the results of a run. A run succeeds only if every planned file finished, at least
+// one test passed and Vitest exited with 0.
 
 export class Tally {
   #files;
@@ -9,12 +9,15 @@ export class Tally {
     this.#files = files;
   }
 
-  /** By `type`: a `file` has "begun" or "ended", a `name` "passed" or "failed" with a `message`, vitest "exited". */
+  /**
+   * Records an event. Its `type` is "begun" or "ended" for a `file`, "passed" or "failed" for a
+   * test `name`, or "exited" for Vitest itself.
+   */
   add(event) {
     this.#events.push(event);
   }
 
-  /** The counts, and lines for people. */
+  /** Returns the counts and the summary lines to print. */
   summary({ isInterrupted }) {
     const passed = this.#all("passed").length;
     const lines = this.#all("failed").map(

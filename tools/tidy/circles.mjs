@@ -1,9 +1,11 @@
-// The one rule that needs all files at once: no source imports itself through others, not even for types. A circle can not be
-// read from one end. Dynamic imports count too.
+// Finds import cycles, including those through type-only and dynamic imports. This is the only rule
+// that needs all files at once.
 import { posix } from "node:path";
 import { importsOf } from "./source-text.mjs";
 
-/** `sources` maps paths to texts. One problem for each import that closes a circle. */
+/**
+ * Returns one problem for each import that closes a cycle. `sources` maps paths to file contents.
+ */
 export function checkCircles(sources) {
   const problems = [];
   const seen = new Set();

@@ -1,7 +1,10 @@
-// The import table: which folder of src/ may use which, which packages and which parts of Node each may
-// use, and which folders are pure. It says the same as the table in ARCHITECTURE.md.
+// The layering rules: which folders, packages and Node modules each folder of src/ may import, and
+// which folders must be pure. A test checks that ARCHITECTURE.md has the same table.
 
-/** Folder -> folders whose code it may import. `base` and `wire` are open to all. "*": everything. */
+/**
+ * Maps each folder to the folders whose code it may import, or to "*" for all. Every folder may
+ * also import `base` and `wire`.
+ */
 export const layers = {
   base: [],
   wire: [],
@@ -43,40 +46,46 @@ export const layers = {
   client: ["client/key-queue", "rpc", "io"],
   micro: ["client", "rpc/frames", "rpc", "io"],
   groupcache: ["client", "rpc", "io"],
-  // rpc: for gRPC health checks of workers.
+  // The scheduler uses rpc for the gRPC health checks of workers.
   scheduler: ["client", "rpc", "io"],
   dashboard: ["client", "scheduler", "io"],
   "store/proxy": ["store/api", "client", "store/config", "rpc", "io"],
   cli: "*",
-  // Files directly in src/: main.ts and index.ts put everything together.
+  // The files directly in src/ assemble the whole program.
   "": "*",
 };
 
 export const openToAll = ["base", "wire"];
 
-/** Folders whose types alone may be imported, beyond what the table reaches through other folders. */
+/**
+ * Additional folders from which only types may be imported. Types from folders reachable through
+ * `layers` are always allowed.
+ */
 export const typeExceptions = {
-  // They are handed a Backend and call nothing else of storage/.
+  // Both receive a `Backend` and use nothing else from storage.
   "store/mvcc": ["store/storage"],
   "store/lease": ["store/storage"],
-  // Messages are plain data; it knows nothing of the core.
+  // The transport carries Raft messages as plain data and does not use the Raft core.
   "store/peer": ["store/raft"],
   // Each group of flags is checked against the options of the component that consumes it.
   "store/config": ["store/member", "store/api"],
 };
 
-/** Files that a folder may use although the table does not give it their folder. */
+/** Individual files that a folder may import although `layers` does not allow their folder. */
 export const fileExceptions = {
-  // The interface of the backend and its batch: plain data, no I/O.
+  // This file has only the backend's interface and its batch type, and does no I/O.
   "store/mvcc": ["src/store/storage/backend.ts"],
-  // The messages' shape and numbers: plain data.
+  // This file has only the message types and their numbers.
   "store/peer": ["src/store/raft/message.ts"],
 };
 
-/** No clock, chance, I/O or timers: the same input gives the same output, on every member and in the simulator. */
+/**
+ * Folders that use no clock, randomness, I/O or timers, so that they behave identically on every
+ * member and in the simulator.
+ */
 export const pureFolders = ["store/raft", "store/mvcc", "store/lease", "store/auth"];
 
-/** What a pure folder may not name, and what to do instead. */
+/** The globals that a pure folder may not use, each with the alternative. */
 export const impureNames = [
   [/\bDate\b/, "Date", "take the time as an argument"],
   [/\bperformance\b/, "performance", "take the time as an argument"],
@@ -89,7 +98,7 @@ export const impureNames = [
   [/\bfetch\s*\(/, "fetch", "leave I/O to io/"],
 ];
 
-/** Node modules with an owner: only these folders may import their values. Types are free. */
+/** Node modules that only the listed folders may import. Type-only imports are unrestricted. */
 export const nodeModuleOwners = [
   [/^node:http2$/, [], "HTTP/2 is our own: src/rpc/http2"],
   [/^node:(net|tls|dgram|dns)(\/|$)/, ["io", "cli"], "use the Network of src/io/net/network.ts"],
@@ -110,7 +119,7 @@ export const nodeModuleOwners = [
   [/^node:(repl|trace_events|wasi)(\/|$)/, [], "Portal does not need it"],
 ];
 
-/** npm packages and the folders that may import them. A package that is not here may not be imported. */
+/** The npm packages that src/ may import, each with the folders that may use it. */
 export const packageOwners = {
   "@bufbuild/protobuf": ["wire"],
   "@node-rs/bcrypt": ["store/api", "micro"],
@@ -135,7 +144,7 @@ export const packageOwners = {
   "@opentelemetry/api": ["micro"],
 };
 
-/** Every folder that `folder` reaches through the table, itself included. */
+/** Returns every folder that `folder` may import directly or transitively, including itself. */
 export function reachable(folder) {
   const seen = new Set();
   const visit = (name) => {

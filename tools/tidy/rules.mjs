@@ -1,5 +1,5 @@
-// The tidy rules, each a pure function of one file's path and text. A problem is
-// `{ path, line, message }`, and every message says what to do next.
+// The tidy rules. Each is a pure function of one file's path and text, and returns `{ path, line,
+// message }` problems whose message includes the remedy.
 import { posix } from "node:path";
 import {
   fileExceptions,
@@ -16,7 +16,7 @@ import { codeOnly, importsOf, lineAt } from "./source-text.mjs";
 
 export const maxLines = 500;
 
-// Spelt in two halves, so that this file passes its own check.
+// The words are split in two so that this file passes its own check.
 const unfinishedMarks = new RegExp(
   `\\b(?:${["TO" + "DO", "FIX" + "ME", "XX" + "X", "HA" + "CK"].join("|")})\\b`,
 );
@@ -43,13 +43,15 @@ const isTest = (path) =>
 const isCode = (path) => /\.(?:ts|tsx|mts|mjs|js)$/.test(path);
 const isGenerated = (path) => path.startsWith("src/wire/generated/");
 
-/** All problems of one file. `allowance` is its line limit when it has an exception. */
+/**
+ * Returns all problems in one file. `allowance` is the file's line limit if it has an exception.
+ */
 export function checkFile(path, text, allowance) {
   if (isGenerated(path)) return [];
   const problems = [...checkMarks(path, text), ...checkMachinePaths(path, text)];
   if (!isCode(path)) return problems;
   problems.push(...checkLength(path, text, allowance));
-  // A test beside its source needs no header: its name says what it is about.
+  // Tests need no header comment, because their file name identifies the subject.
   if (isTest(path)) return problems;
   problems.push(...checkHeader(path, text));
   const folder = folderOf(path);

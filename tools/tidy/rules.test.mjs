@@ -1,5 +1,4 @@
-// The tidy rules on small made-up files: what passes, what fails, and that comments and strings do
-// not count as code.
+// Tests the tidy rules on small synthetic files.
 
 import { describe, expect, it } from "vitest";
 import { checkCircles } from "./circles.mjs";

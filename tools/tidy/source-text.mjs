@@ -1,17 +1,17 @@
-// Splits TypeScript and JavaScript text into code, comments and strings, as far as the tidy rules need
-// it: enough to know that a word is code and not prose. It is a scanner, not a parser.
+// A scanner that separates code from comments and strings in TypeScript and JavaScript. It is not a
+// parser, and is only as precise as the tidy rules require.
 
 const keywordsBeforeRegex =
   /(?:^|[^\w$.])(?:return|typeof|case|of|in|do|else|void|delete|await|yield)$/;
 
 /**
- * The text with comments and the insides of strings, templates and regular expressions replaced by
- * spaces, line for line; code inside `${}` is kept.
+ * Returns the text with comments, strings, templates and regular expressions replaced by spaces.
+ * Positions and the code inside `${}` are preserved.
  */
 export function codeOnly(text) {
   let output = "";
   let at = 0;
-  /** Open braces inside each template expression that we are in. */
+  /** The number of open braces in each enclosing template expression. */
   const templateDepths = [];
 
   const blank = (end) => {
@@ -54,7 +54,10 @@ export function codeOnly(text) {
   return output;
 }
 
-/** Blanks template text from `from` up to its end or to the next `${`, and returns where to go on. */
+/**
+ * Blanks template text from `from` to the template's end or the next `${`, and returns the position
+ * after it.
+ */
 function blankTemplate(from, blank, templateDepths, text) {
   let end = from;
   while (end < text.length) {
@@ -97,7 +100,7 @@ function endOfRegex(text, start) {
   return Math.min(text.length, end + 1);
 }
 
-/** A slash after a value divides; anywhere else it opens a regular expression. */
+/** A slash after a value is a division. Anywhere else, it starts a regular expression. */
 function startsRegex(before) {
   const code = before.slice(-400).trimEnd();
   if (code === "") return true;
@@ -111,8 +114,8 @@ function indexOrEnd(text, wanted, from) {
 }
 
 /**
- * Every import and re-export: `{ specifier, line, typeOnly }`. `typeOnly` is true for `import type`,
- * `export type` and an import whose every name says `type`.
+ * Returns every import and re-export as `{ specifier, line, typeOnly }`. `typeOnly` is true for
+ * `import type`, `export type` and imports whose names are all marked `type`.
  */
 export function importsOf(text) {
   const code = codeOnly(text);
@@ -141,9 +144,13 @@ export function importsOf(text) {
   return found;
 }
 
-/** Where the specifier's quote stands; undefined when this was no import statement. */
+/**
+ * Returns the position of the specifier's opening quote, or undefined if the match was not an
+ * import statement.
+ */
 function firstQuote(text, from, code) {
-  // The scanner blanked the string, so the match may have swallowed it: look back over the blanks.
+  // The scanner replaced the string with spaces, which the match may have consumed, so back up over
+  // them.
   let at = from;
   while (at > 0 && /\s/.test(code[at - 1] ?? "")) at -= 1;
   const rest = text.slice(at);
@@ -162,7 +169,10 @@ function isTypeOnly(clause) {
   return list.length > 0 && list.every((name) => /^\s*type\s/.test(name));
 }
 
-/** `import("./x.ts").Name` in a type: after `:`, `<`, `|`, `&`, `typeof` or `type X =`. */
+/**
+ * Reports whether an `import()` is in a type position: after `:`, `<`, `|`, `&`, `typeof` or `type
+ * X =`.
+ */
 function isTypePosition(code, index) {
   const before = code.slice(Math.max(0, index - 200), index).trimEnd();
   return /(?:[:<|&]|\btypeof)$/.test(before) || /\btype\s+\w+[^=]*=$/.test(before);

@@ -1,6 +1,6 @@
-// Checks every source file against the rules in rules.mjs and fails with one line for each problem.
+// Checks every source file against the rules in rules.mjs and prints one line per problem.
 //
-//   node tools/tidy/tidy.mjs [path ...]      only files whose path begins so
+//     node tools/tidy/tidy.mjs [PREFIX ...]      Checks only the files whose path has such a prefix.
 
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join, relative } from "node:path";
