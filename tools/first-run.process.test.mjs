@@ -66,7 +66,7 @@ test("a clone that was built and then pruned runs without an install", () => {
   });
 });
 
-test("a global install from git, which npm cannot build, fails and says what works", () => {
+test("a global install from git fails and names a method that works", () => {
   const env = { npm_config_global: "true", _PACOTE_NO_PREPARE_: "git+file:///portal" };
   expect(run(bareClone(), ["node", "tools/prepare.mjs"], env)).toEqual({
     status: 1,
@@ -83,7 +83,7 @@ test.each([
 });
 
 test.each(["start", "build", "test", "cluster", "package", "sim"])(
-  "npm run %s names the Node that it needs",
+  "npm run %s reports the required Node version",
   (script) => {
     const old = 'Object.defineProperty(process, "versions", { value: { node: "18.20.8" } })';
     const command = ["node", `--import=data:text/javascript,${old}`, `tools/${script}.mjs`];
@@ -94,7 +94,7 @@ test.each(["start", "build", "test", "cluster", "package", "sim"])(
   },
 );
 
-test("a cluster whose port is taken leaves its folder free for other ports", async () => {
+test("a cluster whose port is in use leaves its directory empty", async () => {
   const other = createServer().listen(0, "127.0.0.1");
   onTestFinished(() => void other.close());
   await once(other, "listening");
@@ -104,7 +104,7 @@ test("a cluster whose port is taken leaves its folder free for other ports", asy
   expect(readdirSync(folder)).toEqual([]);
 });
 
-test("a cluster says why a member does not start", async () => {
+test("a cluster reports why a member fails to start", async () => {
   const [port] = await freePorts(1);
   const Client = class {};
   const serverArguments = ["--snapshot-cont=1"];

@@ -18,7 +18,7 @@ const member = (number, role, status) => ({
   },
 });
 
-test("seven busy members fit 80 columns and 30 rows, with what stands where", () => {
+test("fits seven busy members into 80 columns and 30 rows, with aligned values", () => {
   const members = [1, 2, 3, 4, 5, 6].map((number) =>
     member(number, number === 2 ? "leader" : "follower", {}),
   );
@@ -41,7 +41,7 @@ test("seven busy members fit 80 columns and 30 rows, with what stands where", ()
   expect(lines[9]).toMatch(/^> m7 +stopped +127\.0\.0\.1:2391( +-){5}$/);
 });
 
-test("sizes and times", () => {
+test("formats sizes and uptimes", () => {
   expect([0, 999, 1000, 20_480, 303_104_000].map(formatBytes)).toEqual([
     "0 B",
     "999 B",
@@ -52,7 +52,7 @@ test("sizes and times", () => {
   expect(formatUptime(59_999)).toBe("0:00:59");
 });
 
-test("the terminal is given back as it was, once", () => {
+test("restores the terminal exactly once", () => {
   const written = [];
   const screen = new Screen({ rows: 2, write: (text) => written.push(text) });
   screen.draw(["before it is open"]);

@@ -25,31 +25,34 @@ if (process.env.PORTAL_TEST_HANG) {
   test.runIf(existsSync("/proc")).for([
     ["SIGINT", 130],
     ["SIGTERM", 143],
-  ])("at %s a run says what it had found, and leaves nothing", async ([signal, status]) => {
-    const bystander = spawn("sleep", ["600"]);
-    const runner = spawn(process.execPath, ["tools/test.mjs", import.meta.filename], {
-      cwd: root,
-      env: { ...process.env, PORTAL_TEST_HANG: "1" },
-    });
-    onTestFinished(() => {
-      for (const child of [bystander, runner]) child.kill();
-    });
-    let output = "";
-    runner.stdout.on("data", (chunk) => {
-      output += chunk;
-    });
-    const hanging = /hangs with (\[.*\])/;
-    await expect.poll(() => output).toMatch(hanging);
-    const [folder, ...pids] = JSON.parse(hanging.exec(output)[1]);
+  ])(
+    "on %s, a run reports its results so far and leaves no processes or files",
+    async ([signal, status]) => {
+      const bystander = spawn("sleep", ["600"]);
+      const runner = spawn(process.execPath, ["tools/test.mjs", import.meta.filename], {
+        cwd: root,
+        env: { ...process.env, PORTAL_TEST_HANG: "1" },
+      });
+      onTestFinished(() => {
+        for (const child of [bystander, runner]) child.kill();
+      });
+      let output = "";
+      runner.stdout.on("data", (chunk) => {
+        output += chunk;
+      });
+      const hanging = /hangs with (\[.*\])/;
+      await expect.poll(() => output).toMatch(hanging);
+      const [folder, ...pids] = JSON.parse(hanging.exec(output)[1]);
 
-    runner.kill(signal);
-    expect(await once(runner, "close")).toEqual([status, null]);
-    expect(output).toContain("> fails: expected 1 to be 2");
-    expect(output).toContain("not finished: tools/test/interrupted.process.test.mjs");
-    expect(output).toMatch(/interrupted by .*\n1 passed, 1 failed\n$/);
-    const processes = systemProcesses();
-    for (const pid of pids) await expect.poll(() => processes.startTimeOf(pid)).toBeUndefined();
-    expect(await processes.startTimeOf(bystander.pid)).toBeDefined();
-    expect(existsSync(folder)).toBe(false);
-  });
+      runner.kill(signal);
+      expect(await once(runner, "close")).toEqual([status, null]);
+      expect(output).toContain("> fails: expected 1 to be 2");
+      expect(output).toContain("not finished: tools/test/interrupted.process.test.mjs");
+      expect(output).toMatch(/interrupted by .*\n1 passed, 1 failed\n$/);
+      const processes = systemProcesses();
+      for (const pid of pids) await expect.poll(() => processes.startTimeOf(pid)).toBeUndefined();
+      expect(await processes.startTimeOf(bystander.pid)).toBeDefined();
+      expect(existsSync(folder)).toBe(false);
+    },
+  );
 }

@@ -12,7 +12,7 @@ test.each([
   ["a.process.test.ts", 'import { a } from "./testing/world.ts";', undefined],
   ["a.test.ts", 'import type { Portal } from "../portal.ts";', undefined],
   ["a.test.ts", 'import { a } from "./a.ts";', undefined],
-])("%s with %s is to be renamed to %s", (name, text, wanted) => {
+])("suggests renaming %s with %s to %s", (name, text, wanted) => {
   const [problem] = checkKind(`src/a/${name}`, (path) => helpers[path] ?? text);
   expect(problem?.message.split("call it ")[1]).toBe(wanted);
 });

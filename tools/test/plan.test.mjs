@@ -16,7 +16,7 @@ const all = plan(["--all"]);
 const quick = plan([], []);
 const addedFor = (path) => plan([], [path]).files.filter((file) => !quick.files.includes(file));
 
-test("npm test and the rest are all tests and all checks, whatever has changed", () => {
+test("npm test and --rest together cover all tests and checks, regardless of changes", () => {
   const rest = plan(["--rest"], ["src/main.ts"]);
   expect(new Set([...quick.files, ...rest.files])).toEqual(new Set(all.files));
   expect([...quick.checks, ...rest.checks]).toEqual(all.checks);
@@ -33,12 +33,12 @@ test("all pure tests always run, also without git", () => {
   expect(plan([], undefined).files).toEqual(quick.files);
 });
 
-test("the tests that the runner names are there", () => {
+test("every test that the runner lists by name exists", () => {
   const isGone = (start) => !all.files.some((file) => file.startsWith(start));
   expect([...tellingTests, ...longTests].filter(isGone)).toEqual([]);
 });
 
-test("only tests import the length, or the rest would miss them", () => {
+test("only test files import the length, so that --rest finds all of its users", () => {
   const users = repository.files.filter(
     (file) => /\.(?:ts|mjs)$/.test(file) && /support\/length\.ts/.test(repository.read(file)),
   );
@@ -55,18 +55,18 @@ test.each([
   ["bin/etcd", "src/cli/server/etcd-launcher.process.test.ts"],
   ["test/released/1/surface.txt", "test/released/surface.process.test.mjs"],
   ["package-lock.json", "src/io/process/processes.process.test.ts"],
-])("a change of %s brings %s", (path, file) => {
+])("a change to %s selects %s", (path, file) => {
   expect(addedFor(path)).toContain(file);
 });
 
-test("a change brings no test that can not notice it", () => {
+test("a change does not select tests that it cannot affect", () => {
   const file = "test/cluster/damage.process.test.ts";
   expect(addedFor(file)).toEqual([file]);
   expect(addedFor("STYLE.md")).toEqual([]);
   expect(addedFor("src/groupcache/local-group.ts")).not.toContain(file);
 });
 
-test("paths choose tests of any kind, and other options are vitest's", () => {
+test("paths select tests of any kind, and unknown options go to Vitest", () => {
   expect(plan(["-t", "kills", "./test/cluster/kill", "--length=long"])).toMatchObject({
     files: ["test/cluster/kill.process.test.ts"],
     vitestOptions: ["-t", "kills"],
@@ -75,7 +75,7 @@ test("paths choose tests of any kind, and other options are vitest's", () => {
   });
 });
 
-test("what can not be meant is refused", () => {
+test("rejects invalid paths, lengths and commits", () => {
   expect(() => plan(["src/store/wal", "src/wall"])).toThrow('no test file has "src/wall"');
   expect(() => plan(["--length=brief"])).toThrow("short, full, long");
   expect(() => plan(["--since=nowhere"])).toThrow('commit "nowhere"');

@@ -12,7 +12,7 @@ const hasGit =
   !process.env.GIT_INDEX_FILE &&
   !process.env.GIT_DIR;
 
-test.runIf(hasGit)("changed is what a clone has, or lacks, and its origin does not", () => {
+test.runIf(hasGit)("lists the files that differ between a clone and its origin", () => {
   const cwd = mkdtempSync(join(tmpdir(), "portal-git-"));
   onTestFinished(() => rmSync(cwd, { recursive: true }));
   const shell = (line) => execSync(line, { cwd, env: { PATH: process.env.PATH }, stdio: "pipe" });

@@ -11,7 +11,7 @@ test.each([
   ["vitest ends badly", [passed, ended, exited(1)], 1],
   ["a file does not run", [passed, exited(0)], 1],
   ["every test is skipped", [{ type: "skipped" }, ended, exited(0)], 1],
-])("failures when %s", (_, events, failed) => {
+])("counts the failures when %s", (_, events, failed) => {
   const tally = new Tally(["a"]);
   for (const event of events) tally.add(event);
   expect(tally.summary({ isInterrupted: false }).failed).toBe(failed);

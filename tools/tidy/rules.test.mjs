@@ -9,7 +9,7 @@ const header = "// A header that says what the file owns.\n";
 const messages = (path, body) => checkFile(path, header + body).map((problem) => problem.message);
 
 describe("imports", () => {
-  it("lets a folder import what the table says", () => {
+  it("allows the imports that the table lists", () => {
     expect(messages("src/store/wal/wal.ts", 'import { a } from "../../io/disk.ts";\n')).toEqual([]);
     expect(
       messages("src/store/raft/raft.ts", 'import { a } from "../../base/assert.ts";\n'),
@@ -17,7 +17,7 @@ describe("imports", () => {
     expect(messages("src/main.ts", 'import { a } from "./api/kv.ts";\n')).toEqual([]);
   });
 
-  it("refuses an import upward and says what may be imported", () => {
+  it("rejects an import from a higher layer and lists the allowed folders", () => {
     const [message] = messages(
       "src/store/wal/wal.ts",
       'import { a } from "../member/replica.ts";\n',
@@ -26,7 +26,7 @@ describe("imports", () => {
     expect(message).toContain("base, wire, io");
   });
 
-  it("sees imports over several lines, re-exports and dynamic imports", () => {
+  it("detects multi-line imports, re-exports and dynamic imports", () => {
     const upward = [
       'import {\n  a,\n  b,\n} from "../member/replica.ts";\n',
       'export * from "../member/replica.ts";\n',
@@ -37,7 +37,7 @@ describe("imports", () => {
     for (const body of upward) expect(messages("src/store/wal/wal.ts", body)).toHaveLength(1);
   });
 
-  it("lets types come from wherever the table reaches through other folders", () => {
+  it("allows type imports from transitively reachable folders", () => {
     expect(
       messages("src/store/api/kv/kv-service.ts", 'import type { S } from "../../mvcc/store.ts";\n'),
     ).toEqual([]);
@@ -61,7 +61,7 @@ describe("imports", () => {
     ).toHaveLength(1);
   });
 
-  it("keeps packages and parts of Node to their owners", () => {
+  it("restricts packages and Node modules to the listed folders", () => {
     expect(messages("src/store/config/file.ts", 'import { parse } from "yaml";\n')).toEqual([]);
     expect(messages("src/store/mvcc/store.ts", 'import { parse } from "yaml";\n')).toHaveLength(1);
     expect(
@@ -77,11 +77,11 @@ describe("imports", () => {
     );
   });
 
-  it("refuses a folder that the table does not know", () => {
+  it("rejects a folder that is missing from the table", () => {
     expect(messages("src/misc/a.ts", "")).toHaveLength(1);
   });
 
-  it("leaves tests free", () => {
+  it("exempts tests", () => {
     expect(
       messages("src/store/mvcc/a.test.ts", 'import { S } from "../storage/memory.ts";\n'),
     ).toEqual([]);
@@ -89,7 +89,7 @@ describe("imports", () => {
 });
 
 describe("purity", () => {
-  it("refuses clocks, chance and timers in pure folders only", () => {
+  it("rejects clocks, randomness and timers only in pure folders", () => {
     for (const body of [
       "const now = Date.now();\n",
       "const r = Math.random();\n",
@@ -102,13 +102,13 @@ describe("purity", () => {
     }
   });
 
-  it("does not mind the words in comments and strings", () => {
+  it("ignores forbidden words in comments and strings", () => {
     const body =
       '// No Date here, nor setTimeout.\nconst s = "Math.random()";\nconst t = `Date`;\n';
     expect(messages("src/store/raft/a.ts", body)).toEqual([]);
   });
 
-  it("looks into template expressions", () => {
+  it("checks expressions inside template literals", () => {
     expect(
       messages("src/store/raft/a.ts", "const s = `at ${Date.now()} ms`;\n".replace("$ {", "${")),
     ).toHaveLength(1);
@@ -116,7 +116,7 @@ describe("purity", () => {
 });
 
 describe("files", () => {
-  it("wants a header", () => {
+  it("requires a header comment", () => {
     expect(checkFile("src/store/raft/a.ts", "export const a = 1;\n")).toHaveLength(1);
     expect(checkFile("tools/a.mjs", `#!/usr/bin/env node\n${header}`)).toEqual([]);
   });
@@ -131,21 +131,21 @@ describe("files", () => {
     expect(checkFile("test/a.ts", lines(400), 600)[0].message).toContain("remove its line");
   });
 
-  it("refuses marks of unfinished work and paths of one machine", () => {
+  it("rejects markers of unfinished work and machine-specific paths", () => {
     const mark = "TO" + "DO";
     expect(messages("src/store/raft/a.ts", `// ${mark}: later\n`)).toHaveLength(1);
     expect(checkFile("README.md", `see /${"ro"}${"ot"}/thing`)).toHaveLength(1);
     expect(checkFile("README.md", "POST /v3/kv/put")).toEqual([]);
   });
 
-  it("names the line", () => {
+  it("reports the line number", () => {
     const [problem] = checkFile("src/store/raft/a.ts", `${header}\n\nconst now = Date.now();\n`);
     expect(problem.line).toBe(4);
   });
 });
 
 describe("scanner", () => {
-  it("keeps positions and tells division from regular expressions", () => {
+  it("preserves positions and distinguishes division from regular expressions", () => {
     const text =
       'const a = b / c; // "x"\nconst r = /["`]/.test(s) ? 1 / 2 : 3;\nreturn /"/;\nDate;';
     const code = codeOnly(text);
@@ -156,7 +156,7 @@ describe("scanner", () => {
     expect(code).not.toContain('"');
   });
 
-  it("reads import forms", () => {
+  it("recognizes every form of import", () => {
     const text =
       'import a, { b } from "x";\nimport type { C } from "y";\nimport * as d from "z";\n';
     expect(importsOf(text)).toEqual([
@@ -167,7 +167,7 @@ describe("scanner", () => {
   });
 });
 
-describe("circles", () => {
+describe("import cycles", () => {
   const sources = (last) =>
     new Map([
       ["src/a.ts", 'import { b } from "./x/b.ts";\nimport { c } from "./c.ts";'],
@@ -175,11 +175,11 @@ describe("circles", () => {
       ["src/c.ts", last],
     ]);
 
-  it("lets two ways lead to one file", () => {
+  it("allows two import paths to the same file", () => {
     expect(checkCircles(sources(""))).toEqual([]);
   });
 
-  it("names the files of one that a type closes", () => {
+  it("lists the files of a cycle that a type import closes", () => {
     const message = expect.stringContaining("c.ts -> a.ts -> b.ts -> c.ts");
     expect(checkCircles(sources('import type { A } from "./a.ts";'))).toEqual([
       { path: "src/c.ts", line: 1, message },
