@@ -60,7 +60,7 @@ export async function checkPerf(
       throw new CommandError(ExitCode.error, "interrupted before the check finished");
     return evaluate(times, load);
   });
-  if (run.globals.writeOut === "json") await run.cli.print(`${goJson(verdict.facts)}\n`);
+  if (run.globals.writeOut === "json") await run.cli.print(`${goJson(verdict.summary)}\n`);
   else await run.cli.print(verdict.lines.map((line) => `${line}\n`).join(""));
   if (!verdict.passed) throw new CommandError(ExitCode.error, "");
 }
@@ -139,5 +139,5 @@ function evaluate(times: CallStats, load: Load) {
     standardDeviationSeconds: Number(deviation.toFixed(6)),
     errors: [...times.errors].map(([error, count]) => ({ error, count })),
   };
-  return { passed, lines, facts: summary };
+  return { passed, lines, summary };
 }

@@ -19,7 +19,7 @@ const usageMessage = "put command needs 1 argument and input from stdin or 2 arg
 
 export function addPutFlags(command: Command): Command {
   return command
-    .option("--lease <id>", "attach the key to this lease (hexadecimal)", "0")
+    .option("--lease <id>", "hexadecimal ID of the lease to attach the key to", "0")
     .option("--prev-kv", "print the previous key and value")
     .option("--ignore-value", "keep the current value, e.g. to change only the lease")
     .option("--ignore-lease", "keep the current lease");

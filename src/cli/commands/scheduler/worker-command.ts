@@ -238,8 +238,8 @@ function addObserveCommands(
     )
     .option("--all", "show all retained lines")
     .option("--search <text>", "only lines that contain this text (case-insensitive)")
-    .option("--stdout", "only standard output (workers with --stderr-apart)")
-    .option("--stderr", "only standard error (workers with --stderr-apart)")
+    .option("--stdout", "only standard output (requires a worker with --stderr-apart)")
+    .option("--stderr", "only standard error (requires a worker with --stderr-apart)")
     .option("--agent <name>", "only output from this agent")
     .option("--list", "list the available logs, including those of past instances");
   add<UsageFlags>(
