@@ -3,7 +3,7 @@
 import { StatusError, statusName } from "../../base/status.ts";
 import { PortalError } from "../../client/errors.ts";
 import { repliesAreStreamed, requestsAreStreamed } from "../../micro/call/call.ts";
-import { findEndpoint } from "../../micro/client/found-endpoint.ts";
+import { findEndpoint } from "../../micro/client/find-endpoint.ts";
 import { NetworkClient } from "../../micro/client/network-client.ts";
 import { PortalRegistry } from "../../micro/registry/portal-registry.ts";
 import type { Registry, ServiceRecord } from "../../micro/registry/registry.ts";

@@ -25,7 +25,7 @@ import {
   secretSchema,
 } from "./auth-schemas.ts";
 import type { RuleTable } from "./rule-table.ts";
-import { SecretHasher } from "./secrets.ts";
+import { SecretHasher } from "./secret-hasher.ts";
 import { tokenKeys } from "./token-keys.ts";
 
 export interface AuthOptions extends TokenTimes {

@@ -5,7 +5,7 @@ import { inRootContext } from "../../base/async/call-context.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { type Middleware, untilEnded } from "../call/middleware.ts";
-import { asUsageError } from "../mistakes.ts";
+import { asUsageError } from "../usage-error.ts";
 import type { Auth, Token } from "./auth.ts";
 
 export interface AsAccountOptions {

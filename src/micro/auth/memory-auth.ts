@@ -3,7 +3,7 @@
 
 import { Status, StatusError } from "../../base/status.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import { ComponentRules } from "../part-rules.ts";
+import { ComponentRules } from "../component-rules.ts";
 import {
   AccountAuth,
   type AccountRecord,

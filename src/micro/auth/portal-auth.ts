@@ -11,8 +11,8 @@ import { ClientKeySource, type KeyChange } from "../../client/watch/key-source.t
 import { LiveView } from "../../client/watch/live-view.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { waitAtMost } from "../../io/time/delay.ts";
-import { type CommonOptions, ComponentRules, commonKinds } from "../part-rules.ts";
-import { readConstructorArguments } from "../required-first.ts";
+import { type CommonOptions, ComponentRules, commonKinds } from "../component-rules.ts";
+import { readConstructorArguments } from "../constructor-arguments.ts";
 import {
   AccountAuth,
   type AccountRecord,

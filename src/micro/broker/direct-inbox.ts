@@ -16,7 +16,7 @@ import type { CallHandler, CallHead, Reply } from "../transport/transport.ts";
 import type { BrokerEvent, SubscribeOptions } from "./broker.ts";
 import { type DirectMessage, type DirectSender, directService } from "./direct-sender.ts";
 import { reportHandlerError } from "./handler-errors.ts";
-import { LossReporter } from "./lost-messages.ts";
+import { LossReporter } from "./loss-reporter.ts";
 import { type EventHandler, TopicBroker } from "./topic-broker.ts";
 
 export interface DirectInboxDependencies {

@@ -11,12 +11,12 @@ import { warningLog } from "../../base/log/text-log.ts";
 import { hint } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
+import { type CommonOptions, ComponentRules, commonKinds } from "../component-rules.ts";
+import { readConstructorArguments } from "../constructor-arguments.ts";
 import type { ConsumerOptions } from "../events/consumer.ts";
 import { consumerKinds } from "../events/consumer.ts";
 import { checkMessage, checkName } from "../events/topics.ts";
-import { type CommonOptions, ComponentRules, commonKinds } from "../part-rules.ts";
 import type { Registry } from "../registry/registry.ts";
-import { readConstructorArguments } from "../required-first.ts";
 import { advertised } from "../transport/calls/address.ts";
 import { HttpTransport } from "../transport/http-transport.ts";
 import type { Transport, TransportListener, TransportTls } from "../transport/transport.ts";
@@ -24,7 +24,7 @@ import type { Broker, BrokerMessage, SubscribeOptions, Subscription } from "./br
 import { DirectInbox, type DirectSubscription } from "./direct-inbox.ts";
 import { DirectSender, serviceOf } from "./direct-sender.ts";
 import { checkHandler } from "./handler-errors.ts";
-import { rejectClosed } from "./late-calls.ts";
+import { rejectClosed } from "./reject-closed.ts";
 import { subscribeRules } from "./subscribe-rules.ts";
 import type { EventHandler } from "./topic-broker.ts";
 

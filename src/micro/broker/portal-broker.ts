@@ -1,6 +1,8 @@
 // A broker that stores messages in Portal or etcd. A queue group resumes from its last position.
 
 import type { KeyspaceClient } from "../../client/index.ts";
+import { type CommonOptions, ComponentRules, commonKinds } from "../component-rules.ts";
+import { readConstructorArguments } from "../constructor-arguments.ts";
 import type { ConsumerOptions } from "../events/consumer.ts";
 import { consumerKinds } from "../events/consumer.ts";
 import {
@@ -9,8 +11,6 @@ import {
   type PortalTopicsOptions,
   topicsKinds,
 } from "../events/portal/portal-topics.ts";
-import { type CommonOptions, ComponentRules, commonKinds } from "../part-rules.ts";
-import { readConstructorArguments } from "../required-first.ts";
 import { TopicBroker } from "./topic-broker.ts";
 
 export type PortalBrokerOptions = PortalTopicsOptions & ConsumerOptions;

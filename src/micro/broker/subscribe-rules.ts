@@ -3,7 +3,7 @@
 
 import { hint } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
-import { ComponentRules } from "../part-rules.ts";
+import { ComponentRules } from "../component-rules.ts";
 import type { SubscribeOptions } from "./broker.ts";
 
 export const subscribeRules = new ComponentRules<SubscribeOptions>(

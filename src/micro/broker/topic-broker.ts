@@ -16,7 +16,7 @@ import type {
   Subscription,
 } from "./broker.ts";
 import { checkHandler, reportHandlerError } from "./handler-errors.ts";
-import { rejectClosed } from "./late-calls.ts";
+import { rejectClosed } from "./reject-closed.ts";
 import { subscribeRules } from "./subscribe-rules.ts";
 
 export interface TopicBrokerDependencies {

@@ -2,9 +2,9 @@
 
 import { AsyncResource } from "node:async_hooks";
 import { typeName } from "../../base/encoding/to-bytes.ts";
-import { usageError } from "../mistakes.ts";
+import { usageError } from "../usage-error.ts";
 import { type Call, runWithin } from "./call.ts";
-import { abortReason } from "./call-time.ts";
+import { abortReason } from "./call-deadline.ts";
 
 export async function* mapEach<From, To>(
   messages: AsyncIterable<From>,

@@ -2,7 +2,7 @@
 
 import { hint, insteadOf } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
-import { ComponentRules } from "../part-rules.ts";
+import { ComponentRules } from "../component-rules.ts";
 import type { CallOptions, PublishOptions } from "./client.ts";
 
 export const callRules = new ComponentRules<CallOptions>(

@@ -5,7 +5,7 @@
 import { Kind } from "../../base/options/option-rules.ts";
 import { Status, type StatusCode, type StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { ComponentRules } from "../part-rules.ts";
+import { ComponentRules } from "../component-rules.ts";
 
 export interface BreakerOptions {
   /** The fraction of failed calls, from 0 to 1, that opens the circuit. Default 0.5. */

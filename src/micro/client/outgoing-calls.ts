@@ -5,7 +5,7 @@ import { inOwnContext } from "../../base/async/call-context.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { type Call, currentCall, requestsAreStreamed } from "../call/call.ts";
-import { CallDeadline } from "../call/call-time.ts";
+import { CallDeadline } from "../call/call-deadline.ts";
 import { bindToCurrentContext, mapEach, untilAborted } from "../call/message-streams.ts";
 import { type Middleware, runMiddleware } from "../call/middleware.ts";
 import { jsonCodec } from "../codec/json-codec.ts";

@@ -3,7 +3,7 @@
 
 import { asPossiblyExecuted } from "../transport/calls/call-error.ts";
 import type { CallHead, Connection, Socket } from "../transport/transport.ts";
-import { ReplayBuffer } from "./repeatable-messages.ts";
+import { ReplayBuffer } from "./replay-buffer.ts";
 
 export class StreamAttempt {
   readonly #requests: ReplayBuffer;

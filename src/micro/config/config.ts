@@ -11,9 +11,9 @@ import { warningLog } from "../../base/log/text-log.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { systemClock } from "../../io/time/clock.ts";
+import { ComponentRules } from "../component-rules.ts";
 import { checkMessage, checkSchema, validValue } from "../contract/check-message.ts";
-import { asUsageError, usageError } from "../mistakes.ts";
-import { ComponentRules } from "../part-rules.ts";
+import { asUsageError, usageError } from "../usage-error.ts";
 import { type ConfigLayer, type ConfigTree, isTree, mergeAll, valueAt } from "./config-tree.ts";
 import { type ConfigSource, fromObject } from "./sources.ts";
 

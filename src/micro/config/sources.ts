@@ -17,9 +17,9 @@ import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import { readSmallFile } from "../../io/disk/text-file.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { waitAtMost } from "../../io/time/delay.ts";
-import { usageError } from "../mistakes.ts";
-import { type CommonOptions, ComponentRules, commonKinds } from "../part-rules.ts";
-import { readConstructorArguments } from "../required-first.ts";
+import { type CommonOptions, ComponentRules, commonKinds } from "../component-rules.ts";
+import { readConstructorArguments } from "../constructor-arguments.ts";
+import { usageError } from "../usage-error.ts";
 import {
   type ConfigLayer,
   type ConfigTree,

@@ -12,7 +12,7 @@ import type {
   ServiceDefinition,
 } from "../../rpc/grpc/types.ts";
 import type { ProtoType } from "../codec/codec.ts";
-import { ComponentRules } from "../part-rules.ts";
+import { ComponentRules } from "../component-rules.ts";
 import { checkSchema } from "./check-message.ts";
 
 /** Describes an endpoint with schemas from zod, valibot or any other Standard Schema library. */

@@ -7,8 +7,8 @@ import { readProcessStats } from "../../io/runtime/process-stats.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { Call } from "../call/call.ts";
 import type { Middleware } from "../call/middleware.ts";
-import { ComponentRules } from "../part-rules.ts";
-import { CallRecorder } from "./call-record.ts";
+import { ComponentRules } from "../component-rules.ts";
+import { CallRecorder } from "./call-recorder.ts";
 import type { DebugSpan, DebugStats, LogRequest } from "./debug-contract.ts";
 import { RecentLines } from "./recent-lines.ts";
 

@@ -4,7 +4,7 @@
 import { Status, StatusError } from "../../base/status.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import type { LogRequest } from "./debug-contract.ts";
-import { RingBuffer } from "./recent.ts";
+import { RingBuffer } from "./ring-buffer.ts";
 
 const maxLineCharacters = 4_096;
 const maxReaders = 100;

@@ -11,7 +11,7 @@ import { warningLog } from "../../base/log/text-log.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { ProcessKeepAlive } from "../../io/runtime/process-keep-alive.ts";
 import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
-import { aboveZero, ComponentRules } from "../part-rules.ts";
+import { aboveZero, ComponentRules } from "../component-rules.ts";
 import { deadLetter } from "./dead-letters.ts";
 import type { StoredMessage, TakenMessage, TopicReader, Topics } from "./topics.ts";
 import { isDeadLetterTopic } from "./topics.ts";

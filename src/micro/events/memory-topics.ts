@@ -6,7 +6,7 @@ import type { Logger } from "../../base/log/logger.ts";
 import { warningLog } from "../../base/log/text-log.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { aboveZero, type CommonOptions, ComponentRules, commonKinds } from "../part-rules.ts";
+import { aboveZero, type CommonOptions, ComponentRules, commonKinds } from "../component-rules.ts";
 import {
   checkMessage,
   checkName,

@@ -6,9 +6,9 @@ import { inspect } from "node:util";
 import { toBytes, typeName } from "../../base/encoding/to-bytes.ts";
 import { validateText } from "../../base/options/validate-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { usageError } from "../mistakes.ts";
 import { headerEntries } from "../transport/calls/call-head.ts";
 import type { Headers } from "../transport/transport.ts";
+import { usageError } from "../usage-error.ts";
 
 export interface TopicMessage {
   readonly headers: Headers;

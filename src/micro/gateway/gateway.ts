@@ -13,8 +13,8 @@ import { requestsAreStreamed } from "../call/call.ts";
 import type { Middleware } from "../call/middleware.ts";
 import { NetworkClient, type NetworkClientOptions } from "../client/network-client.ts";
 import { bytesCodec } from "../codec/bytes-codec.ts";
+import { ComponentRules } from "../component-rules.ts";
 import type { Endpoint } from "../contract/contract.ts";
-import { ComponentRules } from "../part-rules.ts";
 import type { Registry } from "../registry/registry.ts";
 import {
   openStatusPages,
@@ -33,8 +33,8 @@ import type {
   TransportListener,
 } from "../transport/transport.ts";
 import { readListen } from "../transport/transport-rules.ts";
-import { EndpointCatalog } from "./catalogue.ts";
-import { forwardHeaders } from "./handed-on.ts";
+import { EndpointCatalog } from "./endpoint-catalog.ts";
+import { forwardHeaders } from "./forward-headers.ts";
 
 export interface GatewayOptions {
   /** The registry for service discovery. Closing the gateway does not close it. */

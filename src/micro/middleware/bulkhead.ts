@@ -4,9 +4,9 @@
 import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Call } from "../call/call.ts";
-import { abortReason } from "../call/call-time.ts";
+import { abortReason } from "../call/call-deadline.ts";
 import { type Middleware, untilEnded } from "../call/middleware.ts";
-import { ComponentRules } from "../part-rules.ts";
+import { ComponentRules } from "../component-rules.ts";
 
 export interface BulkheadOptions {
   /** Maximum number of concurrent calls per endpoint. Default 10. */

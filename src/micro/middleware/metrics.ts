@@ -5,7 +5,7 @@ import { Gauge, Histogram, type Registry, register } from "prom-client";
 import { hint } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { codeNameOf, type Middleware, untilEnded } from "../call/middleware.ts";
-import { ComponentRules } from "../part-rules.ts";
+import { ComponentRules } from "../component-rules.ts";
 
 export interface MetricsOptions {
   /** The prom-client registry to add the metrics to. Default: its global registry. */

@@ -6,7 +6,7 @@ import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import type { Call } from "../call/call.ts";
 import type { Middleware } from "../call/middleware.ts";
-import { ComponentRules } from "../part-rules.ts";
+import { ComponentRules } from "../component-rules.ts";
 
 export interface RateLimitOptions {
   readonly perSecond: number;

@@ -9,7 +9,7 @@ import { Kind } from "../../base/options/option-rules.ts";
 import { ClosedError } from "../../client/errors.ts";
 import { type Clock, systemClock, type Timer } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
-import { type CommonOptions, ComponentRules, commonKinds } from "../part-rules.ts";
+import { type CommonOptions, ComponentRules, commonKinds } from "../component-rules.ts";
 import { EventHub, type WatchOptions } from "./event-hub.ts";
 import {
   type Announcement,

@@ -3,7 +3,7 @@
 
 import { Kind } from "../../base/options/option-rules.ts";
 import { ClosedError } from "../../client/errors.ts";
-import { ComponentRules } from "../part-rules.ts";
+import { ComponentRules } from "../component-rules.ts";
 import { type EventFeed, EventHub, type WatchOptions } from "./event-hub.ts";
 import type { Registry, RegistryEvent, ServiceRecord } from "./registry.ts";
 import { isStillListed, type NodeRecord, nodeRecords } from "./service-record.ts";

@@ -7,9 +7,9 @@ import { validateText } from "../../base/options/validate-text.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
-import { CallDeadline } from "../call/call-time.ts";
+import { CallDeadline } from "../call/call-deadline.ts";
 import type { Contract } from "../contract/contract.ts";
-import { isPermanent } from "../events/portal/lasting.ts";
+import { isPermanent } from "../events/portal/store-errors.ts";
 import { describeRegistry } from "./not-found.ts";
 import type { Registry } from "./registry.ts";
 

@@ -4,11 +4,11 @@
 
 import { Kind } from "../../base/options/option-rules.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { type CommonOptions, ComponentRules, commonKinds } from "../part-rules.ts";
+import { type CommonOptions, ComponentRules, commonKinds } from "../component-rules.ts";
+import { readConstructorArguments } from "../constructor-arguments.ts";
 import { CachedRegistry } from "../registry/cached-registry.ts";
 import { nodeNotFound, serviceNotFound } from "../registry/not-found.ts";
 import type { Registry, ServiceNode, ServiceRecord } from "../registry/registry.ts";
-import { readConstructorArguments } from "../required-first.ts";
 import { applyFilters } from "./filters.ts";
 import { NodeState } from "./node-state.ts";
 import type { Mark, SelectOptions, Selector } from "./selector.ts";

@@ -7,7 +7,7 @@ import { Status, StatusError, statusName } from "../../base/status.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { HandlerErrors } from "../../rpc/grpc/server/handler-errors.ts";
 import { type Call, repliesAreStreamed, requestsAreStreamed, runWithin } from "../call/call.ts";
-import { abortReason } from "../call/call-time.ts";
+import { abortReason } from "../call/call-deadline.ts";
 import {
   bindToCurrentContext,
   iterateWithin,
@@ -20,7 +20,7 @@ import { checkReceived } from "../contract/check-received.ts";
 import type { Contract, Endpoint, EndpointTypes, TypesByEndpoint } from "../contract/contract.ts";
 import { asPossiblyExecuted } from "../transport/calls/call-error.ts";
 import type { Headers } from "../transport/transport.ts";
-import { classifyHandlerError } from "./own-faults.ts";
+import { classifyHandlerError } from "./classify-handler-error.ts";
 
 export interface ServerOptions {
   /** Middleware around every handler and subscriber, outermost first. */

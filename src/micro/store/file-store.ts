@@ -10,8 +10,8 @@ import type { Bytes } from "../../client/bytes.ts";
 import { type Disk, systemDisk } from "../../io/disk/disk.ts";
 import { readTextFile, writeTextFile } from "../../io/disk/text-file.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { usageError } from "../mistakes.ts";
-import { ComponentRules } from "../part-rules.ts";
+import { ComponentRules } from "../component-rules.ts";
+import { usageError } from "../usage-error.ts";
 import { type Expiry, FileExpiry } from "./file-expiry.ts";
 import {
   checkKey,

@@ -5,7 +5,7 @@ import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
 import type { Bytes } from "../../client/bytes.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { ComponentRules } from "../part-rules.ts";
+import { ComponentRules } from "../component-rules.ts";
 import {
   checkKey,
   checkRecord,

@@ -7,8 +7,8 @@ import { type Bytes, toBytes } from "../../client/bytes.ts";
 import type { KeyspaceClient } from "../../client/index.ts";
 import { prefixEnd } from "../../client/kv/key-range.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
-import { type CommonOptions, ComponentRules, commonKinds } from "../part-rules.ts";
-import { readConstructorArguments } from "../required-first.ts";
+import { type CommonOptions, ComponentRules, commonKinds } from "../component-rules.ts";
+import { readConstructorArguments } from "../constructor-arguments.ts";
 import { SharedLeases } from "./shared-leases.ts";
 import {
   checkKey,

@@ -7,8 +7,8 @@ import { Kind } from "../../base/options/option-rules.ts";
 import { ttlOptions } from "../../base/options/ttl.ts";
 import { validateText } from "../../base/options/validate-text.ts";
 import { type Bytes, toText } from "../../client/bytes.ts";
-import { usageError } from "../mistakes.ts";
-import { ComponentRules } from "../part-rules.ts";
+import { ComponentRules } from "../component-rules.ts";
+import { usageError } from "../usage-error.ts";
 
 export interface StoreOptions {
   /**

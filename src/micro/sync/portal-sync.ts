@@ -5,8 +5,8 @@ import { hint } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { leaseSecondsOf } from "../../base/options/ttl.ts";
 import type { KeyspaceClient } from "../../client/index.ts";
-import { type CommonOptions, ComponentRules, commonKinds } from "../part-rules.ts";
-import { readConstructorArguments } from "../required-first.ts";
+import { type CommonOptions, ComponentRules, commonKinds } from "../component-rules.ts";
+import { readConstructorArguments } from "../constructor-arguments.ts";
 import {
   keyOf,
   type Sync,

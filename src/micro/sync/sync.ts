@@ -5,7 +5,7 @@ import { typeName } from "../../base/encoding/to-bytes.ts";
 import { hint } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
 import { Status, StatusError } from "../../base/status.ts";
-import { ComponentRules } from "../part-rules.ts";
+import { ComponentRules } from "../component-rules.ts";
 
 export interface SyncOptions {
   /** Cancels the wait. */

@@ -6,7 +6,7 @@ import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { networkAddressOf, networkListenOptionsOf, tlsFor } from "./calls/address.ts";
 import { wasNotExecuted } from "./calls/call-error.ts";
 import { type Session, SharedConnection } from "./calls/shared-connection.ts";
-import { FramedAcceptor } from "./compat/framed-callers.ts";
+import { FramedAcceptor } from "./compat/framed-acceptor.ts";
 import { FramedSession } from "./compat/framed-session.ts";
 import { readGreeting } from "./compat/greeting.ts";
 import { HttpListener } from "./http/http-listener.ts";

@@ -3,7 +3,7 @@
 
 import { hint } from "../../base/options/lenient-rules.ts";
 import { Kind } from "../../base/options/option-rules.ts";
-import { ComponentRules } from "../part-rules.ts";
+import { ComponentRules } from "../component-rules.ts";
 import type { DialOptions, ListenOptions } from "./transport.ts";
 
 const kinds = { tls: Kind.any, messageBytesMax: Kind.number };

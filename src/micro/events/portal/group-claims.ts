@@ -8,7 +8,7 @@ import {
   decodeClaimState,
   encodeClaimState,
   type StoredClaimState,
-} from "./group-picture.ts";
+} from "./group-state.ts";
 import { type GroupKeys, revisionText } from "./topic-keys.ts";
 
 export interface Claim {

@@ -5,7 +5,7 @@ import { patience } from "../../../base/testing/patience.ts";
 import { Client } from "../../../client/index.ts";
 import { Portal } from "../../../portal.ts";
 import { Events } from "../events.ts";
-import { GroupState } from "./group-picture.ts";
+import { GroupState } from "./group-state.ts";
 import { PortalTopics } from "./portal-topics.ts";
 
 ignoreStalls();

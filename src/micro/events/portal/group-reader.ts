@@ -22,9 +22,9 @@ import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { waitAtMost } from "../../../io/time/delay.ts";
 import type { StoredMessage, TakenMessage, TopicReader } from "../topics.ts";
 import { type Claim, GroupClaims } from "./group-claims.ts";
-import { type Candidate, decodeClaimState, GroupState } from "./group-picture.ts";
-import { ignoreClosed, isPermanent } from "./lasting.ts";
+import { type Candidate, decodeClaimState, GroupState } from "./group-state.ts";
 import { messageOf } from "./log-reader.ts";
+import { ignoreClosed, isPermanent } from "./store-errors.ts";
 import { type GroupKeys, revisionText, type TopicKeys } from "./topic-keys.ts";
 
 export interface GroupDependencies {

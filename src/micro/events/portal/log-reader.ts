@@ -11,7 +11,7 @@ import type { Clock } from "../../../io/time/clock.ts";
 import { delay } from "../../../io/time/delay.ts";
 import { decodeMessage } from "../message-bytes.ts";
 import type { StoredMessage, TakenMessage, TopicReader } from "../topics.ts";
-import { isPermanent } from "./lasting.ts";
+import { isPermanent } from "./store-errors.ts";
 import { isFor, type TopicKeys, timeOf } from "./topic-keys.ts";
 
 export interface LogDependencies {

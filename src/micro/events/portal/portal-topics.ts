@@ -9,8 +9,13 @@ import { leaseSecondsOf } from "../../../base/options/ttl.ts";
 import { KeptKeys, type KeyspaceClient } from "../../../client/index.ts";
 import { type Clock, systemClock } from "../../../io/time/clock.ts";
 import { waitAtMost } from "../../../io/time/delay.ts";
-import { aboveZero, type CommonOptions, ComponentRules, commonKinds } from "../../part-rules.ts";
-import { readConstructorArguments } from "../../required-first.ts";
+import {
+  aboveZero,
+  type CommonOptions,
+  ComponentRules,
+  commonKinds,
+} from "../../component-rules.ts";
+import { readConstructorArguments } from "../../constructor-arguments.ts";
 import { encodeMessage } from "../message-bytes.ts";
 import {
   checkMessage,
@@ -27,9 +32,9 @@ import {
   type Topics,
 } from "../topics.ts";
 import { GroupReader, leaveTimeoutMs } from "./group-reader.ts";
-import { ignoreClosed } from "./lasting.ts";
 import { LogReader, messageOf, readAfter } from "./log-reader.ts";
 import { Retention } from "./retention.ts";
+import { ignoreClosed } from "./store-errors.ts";
 import { TopicKeys } from "./topic-keys.ts";
 
 export interface PortalTopicsOptions {

@@ -13,8 +13,8 @@ import { type Logger, silentLogger } from "../../../base/log/logger.ts";
 import { compare, type KeyspaceClient, type KeyValue, op } from "../../../client/index.ts";
 import type { Clock, Timer } from "../../../io/time/clock.ts";
 import { SharedLeases } from "../../store/shared-leases.ts";
+import { countUnread } from "./count-unread.ts";
 import { TopicKeys } from "./topic-keys.ts";
-import { countUnread } from "./unread.ts";
 
 export interface RetentionOptions {
   readonly messagesMax: number;

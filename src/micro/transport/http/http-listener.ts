@@ -35,13 +35,13 @@ import type {
   ListenOptions,
   TransportListener,
 } from "../transport.ts";
+import { HeaderCache } from "./header-cache.ts";
 import { failureBody, httpStatusOf } from "./http-errors.ts";
 import { type HttpCall, type HttpRefusal, readRequest, streamContentType } from "./http-head.ts";
 import { http2Options, messageLimits } from "./http-limits.ts";
 import { createMessageReader, encodeEnd, encodeMessage, readFailure } from "./http-messages.ts";
 import { HttpStreamCall } from "./http-stream-call.ts";
 import { HttpUnaryCall, isFull, type ListenerState, sendFailure } from "./http-unary-call.ts";
-import { HeaderCache } from "./repeated-headers.ts";
 
 const jsonType = { "content-type": "application/json" };
 

@@ -18,12 +18,12 @@ import {
 import { notExecutedError, tooLongError } from "../calls/call-error.ts";
 import { type OutgoingCall, StreamCall, UnaryCall } from "../calls/outgoing-call.ts";
 import type { Session, SessionSettings } from "../calls/shared-connection.ts";
+import { HeaderCache } from "./header-cache.ts";
 import { errorOfReply } from "./http-errors.ts";
 import { applicationHeaders, requestHeaders } from "./http-head.ts";
 import { http2Options, type MessageLimits, messageLimits } from "./http-limits.ts";
 import { HttpMessages } from "./http-messages.ts";
-import { LargeRequestQueue, largeRequestBytes } from "./long-requests.ts";
-import { HeaderCache } from "./repeated-headers.ts";
+import { LargeRequestQueue, largeRequestBytes } from "./large-request-queue.ts";
 
 const keepalive = { timeMs: 15_000, timeoutMs: 15_000, permitWithoutStream: false };
 

@@ -7,9 +7,9 @@ import { cancelledError, deadlineError, tooLongError } from "../calls/call-error
 import { maxRunning, type RunningCall, type RunningCalls } from "../calls/running-calls.ts";
 import { serveUnary } from "../calls/serve-call.ts";
 import type { CallFailure, CallHandler, CallHead, Reply } from "../transport.ts";
+import type { HeaderCache } from "./header-cache.ts";
 import { failureBody, httpStatusOf } from "./http-errors.ts";
 import type { MessageLimits } from "./http-limits.ts";
-import type { HeaderCache } from "./repeated-headers.ts";
 
 /** The state shared by all calls of one listener. */
 export interface ListenerState {

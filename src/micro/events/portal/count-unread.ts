@@ -1,7 +1,7 @@
 // Determines which consumer groups lose messages when a topic is trimmed.
 
 import type { KeyspaceClient, KeyValue } from "../../../client/index.ts";
-import { decodeClaimState } from "./group-picture.ts";
+import { decodeClaimState } from "./group-state.ts";
 import { isFor, type TopicKeys } from "./topic-keys.ts";
 
 /**

@@ -4,7 +4,7 @@
 import { type Logger, silentLogger } from "../../base/log/logger.ts";
 import { type Clock, systemClock } from "../../io/time/clock.ts";
 import { delay } from "../../io/time/delay.ts";
-import { endpointIn } from "../client/found-endpoint.ts";
+import { endpointIn } from "../client/find-endpoint.ts";
 import type { Endpoint } from "../contract/contract.ts";
 import type { Registry, ServiceRecord } from "../registry/registry.ts";
 

@@ -5,7 +5,7 @@ import type { Clock } from "../../io/time/clock.ts";
 import type { Call } from "../call/call.ts";
 import { codeNameOf, type Middleware, untilEnded } from "../call/middleware.ts";
 import type { DebugSpan } from "./debug-contract.ts";
-import { RingBuffer } from "./recent.ts";
+import { RingBuffer } from "./ring-buffer.ts";
 
 /** Monitoring calls are not recorded, because they would clutter the results. */
 const unrecorded: ReadonlySet<string> = new Set(["debug", "grpc.health.v1.Health"]);

@@ -19,15 +19,15 @@ import {
   errorOf,
   headOf,
   textOf,
-} from "../../../test/contracts/transport-testing.ts";
-import { ignoreStalls } from "../../../test/support/ignore-stalls.ts";
-import { Status } from "../../base/status.ts";
-import { patience } from "../../base/testing/patience.ts";
-import { systemNetwork } from "../../io/net/network.ts";
-import { fastClock } from "../../io/testing/fast-clock.ts";
-import { encodeHead, FrameKind, protocolName, windowBytes } from "./compat/frames.ts";
-import { TcpTransport } from "./tcp-transport.ts";
-import type { TransportListener } from "./transport.ts";
+} from "../../../../test/contracts/transport-testing.ts";
+import { ignoreStalls } from "../../../../test/support/ignore-stalls.ts";
+import { Status } from "../../../base/status.ts";
+import { patience } from "../../../base/testing/patience.ts";
+import { systemNetwork } from "../../../io/net/network.ts";
+import { fastClock } from "../../../io/testing/fast-clock.ts";
+import { TcpTransport } from "../tcp-transport.ts";
+import type { TransportListener } from "../transport.ts";
+import { encodeHead, FrameKind, protocolName, windowBytes } from "./frames.ts";
 
 ignoreStalls();
 
