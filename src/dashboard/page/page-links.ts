@@ -1,6 +1,6 @@
 // The dashboard's pages in menu order, each with the letter that opens it after `g`.
 
-import type { IconName } from "./parts/icon.tsx";
+import type { IconName } from "./components/icon.tsx";
 
 export interface PageLink {
   readonly id: string;

@@ -3,10 +3,10 @@
 
 import { useState } from "preact/hooks";
 import type { SessionView } from "../api.ts";
+import { Logo } from "./components/logo.tsx";
+import { FailureNotice } from "./components/notice.tsx";
 import { RequestFailure, request, session } from "./lib/request.ts";
 import { userKey } from "./lib/use-permissions.ts";
-import { Logo } from "./parts/logo.tsx";
-import { FailureNotice } from "./parts/notice.tsx";
 
 export function SignIn() {
   const [failure, setFailure] = useState<RequestFailure>();

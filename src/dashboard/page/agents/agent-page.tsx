@@ -3,18 +3,18 @@
 
 import { useState } from "preact/hooks";
 import type { AgentView, DrainRequest } from "../../../scheduler/transfer/api.ts";
+import { Confirm } from "../components/confirm.tsx";
+import { Empty } from "../components/empty.tsx";
+import { Header } from "../components/header.tsx";
+import { Notice } from "../components/notice.tsx";
+import { Pill } from "../components/pill.tsx";
+import { Sentence } from "../components/sentence.tsx";
 import { formatAgo, formatBytes, formatDuration, formatNumberOf } from "../lib/format.ts";
 import { request } from "../lib/request.ts";
 import { linkTo } from "../lib/route.ts";
 import { attempt, showUndoToast } from "../lib/toasts.ts";
 import { useNow } from "../lib/use-now.ts";
 import { usePermissions } from "../lib/use-permissions.ts";
-import { Confirm } from "../parts/confirm.tsx";
-import { Empty } from "../parts/empty.tsx";
-import { Header } from "../parts/header.tsx";
-import { Notice } from "../parts/notice.tsx";
-import { Pill } from "../parts/pill.tsx";
-import { Sentence } from "../parts/sentence.tsx";
 import { InstanceTable } from "../scheduler/instance-table.tsx";
 import { useScheduler } from "../scheduler/live-scheduler.ts";
 import { agentTone } from "../scheduler/phases.ts";

@@ -2,13 +2,13 @@
 
 import { useState } from "preact/hooks";
 import type { AgentView } from "../../../scheduler/transfer/api.ts";
+import { Empty } from "../components/empty.tsx";
+import { Header } from "../components/header.tsx";
+import { Meter } from "../components/meter.tsx";
+import { Pill } from "../components/pill.tsx";
+import { SearchField } from "../components/search-field.tsx";
 import { formatNumberOf } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
-import { Empty } from "../parts/empty.tsx";
-import { Header } from "../parts/header.tsx";
-import { Meter } from "../parts/meter.tsx";
-import { Pill } from "../parts/pill.tsx";
-import { SearchField } from "../parts/search-field.tsx";
 import { useScheduler } from "../scheduler/live-scheduler.ts";
 import { agentTone } from "../scheduler/phases.ts";
 import { ReasonRow } from "../scheduler/reason-row.tsx";

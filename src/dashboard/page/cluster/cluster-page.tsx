@@ -1,12 +1,12 @@
 // The cluster page: a health summary, the member table and the activity plots.
 
 import type { ClusterView } from "../../api.ts";
+import { Header } from "../components/header.tsx";
+import { Loading } from "../components/loading.tsx";
+import { FailureNotice, Notice } from "../components/notice.tsx";
+import { Pill } from "../components/pill.tsx";
 import { formatCount, formatNumberOf } from "../lib/format.ts";
 import { type Incremental, useResource } from "../lib/use-resource.ts";
-import { Header } from "../parts/header.tsx";
-import { Loading } from "../parts/loading.tsx";
-import { FailureNotice, Notice } from "../parts/notice.tsx";
-import { Pill } from "../parts/pill.tsx";
 import { ClusterPlots } from "./cluster-plots.tsx";
 import { clusterHealth } from "./health.ts";
 import { MemberTable } from "./member-table.tsx";

@@ -3,6 +3,8 @@
 
 import { useMemo, useState } from "preact/hooks";
 import type { ClusterHistoryView, ClusterTick, MemberSample, MemberView } from "../../api.ts";
+import { Choice } from "../components/choice.tsx";
+import { Plot, type PlotLine } from "../components/plot.tsx";
 import {
   formatByteRate,
   formatBytes,
@@ -12,8 +14,6 @@ import {
   formatRate,
 } from "../lib/format.ts";
 import { type Incremental, useResource } from "../lib/use-resource.ts";
-import { Choice } from "../parts/choice.tsx";
-import { Plot, type PlotLine } from "../parts/plot.tsx";
 import { plottedTicks } from "./plotted-ticks.ts";
 
 interface ClusterPlotsProps {

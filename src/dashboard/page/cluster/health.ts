@@ -1,7 +1,7 @@
 // Summarizes the cluster's health and suggests a remedy for each problem.
 
 import type { ClusterView } from "../../api.ts";
-import type { Tone } from "../parts/pill.tsx";
+import type { Tone } from "../components/pill.tsx";
 
 export interface Health {
   readonly tone: Tone;

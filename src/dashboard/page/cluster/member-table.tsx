@@ -1,8 +1,8 @@
 // The table of cluster members, with the role, lag and database size of each.
 
 import type { ClusterTick, MemberSample, MemberView } from "../../api.ts";
+import { Pill } from "../components/pill.tsx";
 import { formatBytes, formatCount } from "../lib/format.ts";
-import { Pill } from "../parts/pill.tsx";
 
 interface MemberTableProps {
   readonly members: readonly MemberView[];

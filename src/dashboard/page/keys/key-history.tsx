@@ -2,12 +2,12 @@
 
 import { useState } from "preact/hooks";
 import type { HistoryEntry, HistoryView, KeyVersion, KeyView } from "../../api.ts";
+import { Loading } from "../components/loading.tsx";
+import { FailureNotice } from "../components/notice.tsx";
 import { formatBytes, formatCount } from "../lib/format.ts";
 import { request, withQuery } from "../lib/request.ts";
 import { attempt, showToast } from "../lib/toasts.ts";
 import { useResource } from "../lib/use-resource.ts";
-import { Loading } from "../parts/loading.tsx";
-import { FailureNotice } from "../parts/notice.tsx";
 import { putKey } from "./put-key.ts";
 import { valuePreview } from "./value-text.ts";
 import { ValueViewer } from "./value-viewer.tsx";

@@ -3,6 +3,9 @@
 
 import { useState } from "preact/hooks";
 import type { ChangeReply, KeyView } from "../../api.ts";
+import { Confirm } from "../components/confirm.tsx";
+import { Icon } from "../components/icon.tsx";
+import { FailureNotice } from "../components/notice.tsx";
 import { formatBytes, formatCount, formatDuration } from "../lib/format.ts";
 import { request, withQuery } from "../lib/request.ts";
 import { linkTo } from "../lib/route.ts";
@@ -10,9 +13,6 @@ import { attempt } from "../lib/toasts.ts";
 import { useEvents } from "../lib/use-events.ts";
 import { usePermissions } from "../lib/use-permissions.ts";
 import { useResource } from "../lib/use-resource.ts";
-import { Confirm } from "../parts/confirm.tsx";
-import { Icon } from "../parts/icon.tsx";
-import { FailureNotice } from "../parts/notice.tsx";
 import { KeyHistory } from "./key-history.tsx";
 import { offerRestore } from "./restore.ts";
 import { ValueEditor } from "./value-editor.tsx";

@@ -3,11 +3,11 @@
 // one side at a time.
 
 import { useLayoutEffect, useState } from "preact/hooks";
+import { Header } from "../components/header.tsx";
+import { Icon } from "../components/icon.tsx";
 import { goTo, linkTo } from "../lib/route.ts";
 import { listenForShortcuts } from "../lib/shortcuts.ts";
 import { usePermissions } from "../lib/use-permissions.ts";
-import { Header } from "../parts/header.tsx";
-import { Icon } from "../parts/icon.tsx";
 import { KeyPanel } from "./key-panel.tsx";
 import { LevelList } from "./level-list.tsx";
 import { LiveChanges } from "./live-changes.tsx";

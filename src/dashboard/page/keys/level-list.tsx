@@ -2,17 +2,17 @@
 
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { ChangeReply, LevelEntry, LevelView } from "../../api.ts";
+import { Confirm } from "../components/confirm.tsx";
+import { Empty } from "../components/empty.tsx";
+import { Icon } from "../components/icon.tsx";
+import { Loading } from "../components/loading.tsx";
+import { FailureNotice } from "../components/notice.tsx";
 import { formatCount, formatNumberOf } from "../lib/format.ts";
 import { request, withQuery } from "../lib/request.ts";
 import { linkTo } from "../lib/route.ts";
 import { attempt } from "../lib/toasts.ts";
 import { usePermissions } from "../lib/use-permissions.ts";
 import { useResource } from "../lib/use-resource.ts";
-import { Confirm } from "../parts/confirm.tsx";
-import { Empty } from "../parts/empty.tsx";
-import { Icon } from "../parts/icon.tsx";
-import { Loading } from "../parts/loading.tsx";
-import { FailureNotice } from "../parts/notice.tsx";
 import { OwnPrefixes } from "./own-prefixes.tsx";
 import { offerRestore } from "./restore.ts";
 

@@ -2,12 +2,12 @@
 
 import { useRef, useState } from "preact/hooks";
 import type { ChangesEvent, ErrorReply, WatchedChange } from "../../api.ts";
+import { Notice } from "../components/notice.tsx";
+import { Pill } from "../components/pill.tsx";
 import { formatClock } from "../lib/format.ts";
 import { withQuery } from "../lib/request.ts";
 import { linkTo } from "../lib/route.ts";
 import { useEvents } from "../lib/use-events.ts";
-import { Notice } from "../parts/notice.tsx";
-import { Pill } from "../parts/pill.tsx";
 import { valuePreview } from "./value-text.ts";
 
 interface FeedItem extends WatchedChange {

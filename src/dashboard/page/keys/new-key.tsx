@@ -1,7 +1,7 @@
 // The dialog that creates a key. It never overwrites an existing key.
 
+import { CreateDialog } from "../components/create-dialog.tsx";
 import { goTo, linkTo } from "../lib/route.ts";
-import { CreateDialog } from "../parts/create-dialog.tsx";
 import { putKey } from "./put-key.ts";
 
 interface NewKeyProps {

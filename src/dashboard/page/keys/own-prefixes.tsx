@@ -1,9 +1,9 @@
 // Lists the readable prefixes for a user who cannot read the requested one.
 
+import { Empty } from "../components/empty.tsx";
+import { Icon } from "../components/icon.tsx";
 import { linkTo } from "../lib/route.ts";
 import { usePermissions } from "../lib/use-permissions.ts";
-import { Empty } from "../parts/empty.tsx";
-import { Icon } from "../parts/icon.tsx";
 
 export function OwnPrefixes() {
   const { prefixes = [] } = usePermissions();

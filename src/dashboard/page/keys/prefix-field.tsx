@@ -1,8 +1,8 @@
 // The key browser's prefix input and breadcrumbs.
 
 import { useEffect, useRef, useState } from "preact/hooks";
+import { Icon } from "../components/icon.tsx";
 import { goTo, linkTo } from "../lib/route.ts";
-import { Icon } from "../parts/icon.tsx";
 
 const debounceMs = 200;
 

@@ -4,8 +4,8 @@
 
 import { useState } from "preact/hooks";
 import type { KeyVersion } from "../../api.ts";
+import { FailureNotice, Notice } from "../components/notice.tsx";
 import { RequestFailure } from "../lib/request.ts";
-import { FailureNotice, Notice } from "../parts/notice.tsx";
 import { fromEditedText, jsonSyntaxError, toEditableText } from "./edited-text.ts";
 import { putKey } from "./put-key.ts";
 import { jsonText } from "./value-text.ts";

@@ -2,10 +2,10 @@
 
 import { useState } from "preact/hooks";
 import type { ValueView } from "../../api.ts";
+import { copyText } from "../components/command.tsx";
+import { Icon } from "../components/icon.tsx";
 import { formatBytes } from "../lib/format.ts";
 import { showToast } from "../lib/toasts.ts";
-import { copyText } from "../parts/command.tsx";
-import { Icon } from "../parts/icon.tsx";
 import { JsonText } from "./json-text.tsx";
 import { defaultFormat, hexText, jsonText, type ValueFormat } from "./value-text.ts";
 

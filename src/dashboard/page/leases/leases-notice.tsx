@@ -1,9 +1,9 @@
 // Explains why leases cannot be shown or may be stale. The locks page uses it too, because locks
 // are found through leases.
 
+import { Empty } from "../components/empty.tsx";
+import { FailureNotice } from "../components/notice.tsx";
 import type { RequestFailure } from "../lib/request.ts";
-import { Empty } from "../parts/empty.tsx";
-import { FailureNotice } from "../parts/notice.tsx";
 
 export function LeasesNotice(props: {
   readonly failure: RequestFailure | undefined;

@@ -2,17 +2,17 @@
 
 import { useState } from "preact/hooks";
 import type { ChangeReply, LeasesView, LeaseView } from "../../api.ts";
+import { Confirm } from "../components/confirm.tsx";
+import { Empty } from "../components/empty.tsx";
+import { Header } from "../components/header.tsx";
+import { Loading } from "../components/loading.tsx";
+import { SearchField } from "../components/search-field.tsx";
 import { formatCount, formatDuration, formatNumberOf } from "../lib/format.ts";
 import { request } from "../lib/request.ts";
 import { linkTo } from "../lib/route.ts";
 import { attempt, showToast } from "../lib/toasts.ts";
 import { usePermissions } from "../lib/use-permissions.ts";
 import { useResource } from "../lib/use-resource.ts";
-import { Confirm } from "../parts/confirm.tsx";
-import { Empty } from "../parts/empty.tsx";
-import { Header } from "../parts/header.tsx";
-import { Loading } from "../parts/loading.tsx";
-import { SearchField } from "../parts/search-field.tsx";
 import { LeasesNotice } from "./leases-notice.tsx";
 
 const intervalMs = 3_000;

@@ -2,14 +2,14 @@
 
 import { useState } from "preact/hooks";
 import type { Contender, LocksView, LockView } from "../../api.ts";
+import { Empty } from "../components/empty.tsx";
+import { Header } from "../components/header.tsx";
+import { Loading } from "../components/loading.tsx";
+import { Notice } from "../components/notice.tsx";
+import { SearchField } from "../components/search-field.tsx";
 import { formatDuration, formatNumberOf } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
 import { useResource } from "../lib/use-resource.ts";
-import { Empty } from "../parts/empty.tsx";
-import { Header } from "../parts/header.tsx";
-import { Loading } from "../parts/loading.tsx";
-import { Notice } from "../parts/notice.tsx";
-import { SearchField } from "../parts/search-field.tsx";
 import { LeasesNotice } from "./leases-notice.tsx";
 
 const intervalMs = 2_000;

@@ -1,9 +1,9 @@
 // A list of scheduler events, newest first.
 
 import type { EventView } from "../../../scheduler/transfer/api.ts";
+import { Sentence } from "../components/sentence.tsx";
 import { formatClock, formatDate } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
-import { Sentence } from "../parts/sentence.tsx";
 import { withoutName } from "./slot-names.ts";
 
 interface EventListProps {

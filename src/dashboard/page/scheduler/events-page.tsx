@@ -1,9 +1,9 @@
 // The page that lists recent events of all workers and agents.
 
 import { useState } from "preact/hooks";
-import { Empty } from "../parts/empty.tsx";
-import { Header } from "../parts/header.tsx";
-import { SearchField } from "../parts/search-field.tsx";
+import { Empty } from "../components/empty.tsx";
+import { Header } from "../components/header.tsx";
+import { SearchField } from "../components/search-field.tsx";
 import { EventList } from "./event-list.tsx";
 import { useScheduler } from "./live-scheduler.ts";
 import { SchedulerNotice } from "./scheduler-notice.tsx";

@@ -1,9 +1,9 @@
 // The instances of a worker or an agent, with their state, resource usage and links to their logs.
 
 import type { InstanceView } from "../../../scheduler/transfer/api.ts";
+import { Pill } from "../components/pill.tsx";
 import { formatBytes, formatDuration, formatPercent } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
-import { Pill } from "../parts/pill.tsx";
 import { phaseLabel, phaseTone } from "./phases.ts";
 import { ReasonRow } from "./reason-row.tsx";
 import { slotName } from "./slot-names.ts";

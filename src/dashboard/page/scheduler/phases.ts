@@ -1,7 +1,7 @@
 // Maps the states of workers, instances and agents to badge colours.
 
 import type { AgentView, InstanceView, WorkerStatus } from "../../../scheduler/transfer/api.ts";
-import type { Tone } from "../parts/pill.tsx";
+import type { Tone } from "../components/pill.tsx";
 
 const statusTones: Readonly<Record<WorkerStatus, Tone>> = {
   running: "good",

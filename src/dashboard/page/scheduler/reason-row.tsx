@@ -1,8 +1,8 @@
 // A full-width table row that explains the state of the row above it. It shows the first reason and
 // expands to show the rest.
 
+import { Sentence } from "../components/sentence.tsx";
 import { terminalText } from "../lib/terminal-text.ts";
-import { Sentence } from "../parts/sentence.tsx";
 
 interface ReasonRowProps {
   readonly columns: number;

@@ -1,9 +1,9 @@
 // Explains why the scheduler's state is unavailable or may be stale.
 
+import { Empty } from "../components/empty.tsx";
+import { Loading } from "../components/loading.tsx";
+import { Notice } from "../components/notice.tsx";
 import type { ConnectionState } from "../lib/use-events.ts";
-import { Empty } from "../parts/empty.tsx";
-import { Loading } from "../parts/loading.tsx";
-import { Notice } from "../parts/notice.tsx";
 import type { SchedulerState } from "./live-scheduler.ts";
 
 interface SchedulerNoticeProps {

@@ -2,13 +2,13 @@
 
 import { useMemo, useState } from "preact/hooks";
 import type { UsageView } from "../../../scheduler/transfer/api.ts";
+import { Choice } from "../components/choice.tsx";
+import { Loading } from "../components/loading.tsx";
+import { FailureNotice, Notice } from "../components/notice.tsx";
+import { Plot } from "../components/plot.tsx";
 import { formatBytes, formatPercent } from "../lib/format.ts";
 import { usePermissions } from "../lib/use-permissions.ts";
 import { useResource } from "../lib/use-resource.ts";
-import { Choice } from "../parts/choice.tsx";
-import { Loading } from "../parts/loading.tsx";
-import { FailureNotice, Notice } from "../parts/notice.tsx";
-import { Plot } from "../parts/plot.tsx";
 
 /**
  * The polling interval. It is long because each request is relayed through the store to the agents.

@@ -3,10 +3,10 @@
 
 import { useState } from "preact/hooks";
 import type { CreateRequest, WorkerView } from "../../../scheduler/transfer/api.ts";
+import { CreateDialog } from "../components/create-dialog.tsx";
 import { request } from "../lib/request.ts";
 import { goTo, linkTo } from "../lib/route.ts";
 import { showUndoToast } from "../lib/toasts.ts";
-import { CreateDialog } from "../parts/create-dialog.tsx";
 import { workerUrl } from "./change-worker.ts";
 
 export function NewWorker({ onClose }: { readonly onClose: () => void }) {

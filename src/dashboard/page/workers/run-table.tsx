@@ -1,9 +1,9 @@
 // The runs of a job, newest first, with their timing, results and links to their logs.
 
 import type { RunView } from "../../../scheduler/transfer/api.ts";
+import { Pill, type Tone } from "../components/pill.tsx";
 import { formatAgo, formatDuration, formatMs, formatPercent } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
-import { Pill, type Tone } from "../parts/pill.tsx";
 import { AgentCell } from "../scheduler/instance-table.tsx";
 import { ReasonRow } from "../scheduler/reason-row.tsx";
 import { slotName } from "../scheduler/slot-names.ts";

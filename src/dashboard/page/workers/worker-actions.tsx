@@ -3,10 +3,10 @@
 
 import { useState } from "preact/hooks";
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
+import { Confirm } from "../components/confirm.tsx";
 import { formatNumberOf } from "../lib/format.ts";
 import { request } from "../lib/request.ts";
 import { attempt, showUndoToast } from "../lib/toasts.ts";
-import { Confirm } from "../parts/confirm.tsx";
 import { changeWorker, workerUrl } from "./change-worker.ts";
 
 type Action = "restart" | "stop" | "delete";

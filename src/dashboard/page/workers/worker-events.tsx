@@ -1,10 +1,10 @@
 // The events of one worker from the last day.
 
 import type { EventList as Events } from "../../../scheduler/transfer/api.ts";
+import { Empty } from "../components/empty.tsx";
+import { FailureNotice } from "../components/notice.tsx";
 import { withQuery } from "../lib/request.ts";
 import { useResource } from "../lib/use-resource.ts";
-import { Empty } from "../parts/empty.tsx";
-import { FailureNotice } from "../parts/notice.tsx";
 import { EventList } from "../scheduler/event-list.tsx";
 
 export function WorkerEvents({ name }: { readonly name: string }) {

@@ -2,12 +2,12 @@
 
 import { useState } from "preact/hooks";
 import type { GenerationView, HistoryView, WorkerView } from "../../../scheduler/transfer/api.ts";
+import { Confirm } from "../components/confirm.tsx";
+import { FailureNotice } from "../components/notice.tsx";
 import { formatAgo, formatDate } from "../lib/format.ts";
 import { attempt } from "../lib/toasts.ts";
 import { useMayChangeWorker } from "../lib/use-permissions.ts";
 import { useResource } from "../lib/use-resource.ts";
-import { Confirm } from "../parts/confirm.tsx";
-import { FailureNotice } from "../parts/notice.tsx";
 import { changeWorker, workerUrl } from "./change-worker.ts";
 
 export function WorkerHistory({ worker }: { readonly worker: WorkerView }) {

@@ -3,15 +3,15 @@
 
 import { useLayoutEffect, useState } from "preact/hooks";
 import type { LogSourceList, WorkerView } from "../../../scheduler/transfer/api.ts";
+import { Choice } from "../components/choice.tsx";
+import { Icon } from "../components/icon.tsx";
+import { Notice } from "../components/notice.tsx";
+import { Pill } from "../components/pill.tsx";
+import { SearchField } from "../components/search-field.tsx";
 import { formatNumberOf } from "../lib/format.ts";
 import { withQuery } from "../lib/request.ts";
 import { goTo, linkTo, type Route } from "../lib/route.ts";
 import { useResource } from "../lib/use-resource.ts";
-import { Choice } from "../parts/choice.tsx";
-import { Icon } from "../parts/icon.tsx";
-import { Notice } from "../parts/notice.tsx";
-import { Pill } from "../parts/pill.tsx";
-import { SearchField } from "../parts/search-field.tsx";
 import { slotName } from "../scheduler/slot-names.ts";
 import { workerUrl } from "./change-worker.ts";
 import { LogLines } from "./log-lines.tsx";

@@ -1,8 +1,8 @@
 // The overview tab of a worker: its main settings, and its instances or runs.
 
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
+import { Empty } from "../components/empty.tsx";
 import { formatAgo, formatBytes, formatDate, formatPercent } from "../lib/format.ts";
-import { Empty } from "../parts/empty.tsx";
 import { InstanceTable } from "../scheduler/instance-table.tsx";
 import { RunTable } from "./run-table.tsx";
 

@@ -3,13 +3,13 @@
 
 import { useEffect, useState } from "preact/hooks";
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
+import { Empty } from "../components/empty.tsx";
+import { Header } from "../components/header.tsx";
+import { Pill } from "../components/pill.tsx";
 import { formatDuration } from "../lib/format.ts";
 import { linkTo, type Route } from "../lib/route.ts";
 import { useNow } from "../lib/use-now.ts";
 import { useMayChangeWorker } from "../lib/use-permissions.ts";
-import { Empty } from "../parts/empty.tsx";
-import { Header } from "../parts/header.tsx";
-import { Pill } from "../parts/pill.tsx";
 import { useScheduler } from "../scheduler/live-scheduler.ts";
 import { statusTone } from "../scheduler/phases.ts";
 import { SchedulerNotice } from "../scheduler/scheduler-notice.tsx";

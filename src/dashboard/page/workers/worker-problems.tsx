@@ -2,9 +2,9 @@
 // or else the planner's explanation.
 
 import type { WhyView, WorkerView } from "../../../scheduler/transfer/api.ts";
+import { Sentence } from "../components/sentence.tsx";
 import { linkTo } from "../lib/route.ts";
 import { useResource } from "../lib/use-resource.ts";
-import { Sentence } from "../parts/sentence.tsx";
 import { LastLines } from "../scheduler/reason-row.tsx";
 import { reasonsOf } from "../scheduler/worker-health.ts";
 import { workerUrl } from "./change-worker.ts";

@@ -2,10 +2,10 @@
 
 import { useState } from "preact/hooks";
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
+import { FailureNotice } from "../components/notice.tsx";
 import { JsonText } from "../keys/json-text.tsx";
 import { RequestFailure } from "../lib/request.ts";
 import { useMayChangeWorker } from "../lib/use-permissions.ts";
-import { FailureNotice } from "../parts/notice.tsx";
 import { changeWorker } from "./change-worker.ts";
 
 export function WorkerSpec({ worker }: { readonly worker: WorkerView }) {

@@ -2,9 +2,9 @@
 
 import { useState } from "preact/hooks";
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
+import { Pill } from "../components/pill.tsx";
 import { formatAgo, formatBytes, formatDuration, formatPercent } from "../lib/format.ts";
 import { linkTo } from "../lib/route.ts";
-import { Pill } from "../parts/pill.tsx";
 import { statusTone } from "../scheduler/phases.ts";
 import { ReasonRow } from "../scheduler/reason-row.tsx";
 import { isUnhealthy, lastRunOf, reasonsOf } from "../scheduler/worker-health.ts";

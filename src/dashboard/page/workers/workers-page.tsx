@@ -2,15 +2,15 @@
 
 import { useLayoutEffect, useState } from "preact/hooks";
 import type { WorkerView } from "../../../scheduler/transfer/api.ts";
+import { Empty } from "../components/empty.tsx";
+import { Header } from "../components/header.tsx";
+import { Icon } from "../components/icon.tsx";
+import { Pill } from "../components/pill.tsx";
+import { SearchField } from "../components/search-field.tsx";
 import { formatNumberOf } from "../lib/format.ts";
 import { listenForShortcuts } from "../lib/shortcuts.ts";
 import { useNow } from "../lib/use-now.ts";
 import { useMayChangeWorker } from "../lib/use-permissions.ts";
-import { Empty } from "../parts/empty.tsx";
-import { Header } from "../parts/header.tsx";
-import { Icon } from "../parts/icon.tsx";
-import { Pill } from "../parts/pill.tsx";
-import { SearchField } from "../parts/search-field.tsx";
 import { useScheduler } from "../scheduler/live-scheduler.ts";
 import { SchedulerNotice } from "../scheduler/scheduler-notice.tsx";
 import { isUnhealthy } from "../scheduler/worker-health.ts";
