@@ -99,7 +99,7 @@ function build(force) {
   runOrFail(packageCommand("tsc"), ["-p", "tsconfig.build.json"], "the TypeScript build");
   for (const folder of ["dist/src", "dist/sim"]) removeOrphans(join(root, folder));
   runOrFail(process.execPath, ["tools/build/runtime.mjs"], "bundling");
-  runOrFail(process.execPath, ["tools/build/page.mjs"], "the build of the dashboard's page");
+  runOrFail(process.execPath, ["tools/build/page.mjs"], "the dashboard build");
   writeStamp(startedAt);
   say(`built in ${formatDuration(performance.now() - started)}`);
 }

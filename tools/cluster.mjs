@@ -62,7 +62,7 @@ async function run() {
   say("stopping the members ...");
   await cluster.stop();
   if (!settings.temp)
-    say(`the data is kept in ${shown(folder)}; npm run cluster goes on from there`);
+    say(`the data is kept in ${shown(folder)}; the next npm run cluster reuses it`);
   process.exit(0);
 }
 
@@ -159,14 +159,15 @@ function readArguments(words) {
         plain: { type: "boolean", default: false },
       },
     });
-    if (values.members && !/^[1-7]$/.test(values.members)) fail("--members takes 1 to 7");
+    if (values.members && !/^[1-7]$/.test(values.members))
+      fail("--members must be between 1 and 7");
     if (values.port && !(Number(values.port) > 0 && Number(values.port) < 65_000)) {
-      fail("--port takes the first of the ports, for example 12379");
+      fail("--port must be the first port number to use, for example 12379");
     }
     return { settings: values, serverArguments: at < 0 ? [] : words.slice(at + 1) };
   } catch (error) {
     const usage =
-      "npm run cluster [-- --members 5 --data-dir DIR --port 2379 --temp --plain] [-- FLAGS OF EVERY MEMBER]";
+      "npm run cluster [-- --members 5 --data-dir DIR --port 2379 --temp --plain] [-- MEMBER FLAGS]";
     return fail(`${error.message}\nUsage: ${usage}`);
   }
 }

@@ -26,7 +26,7 @@ ensureBuilt();
 const { writeExecutable } = await import("./package/executable.mjs");
 const { manPage } = await import("./package/man-page.mjs");
 
-say(`making the executable, with Node ${process.versions.node} in it ...`);
+say(`building the executable with Node ${process.versions.node} ...`);
 const portal = place("bin/portal");
 const licenses = await writeExecutable(portal);
 symlinkSync("portal", place("bin/etcd"));
@@ -41,14 +41,14 @@ const files = {
 for (const [name, content] of Object.entries(files)) writeFileSync(place(name), content);
 say(`${relative(".", portal)} is ready, ${Math.round(statSync(portal).size / 1e6)} MB`);
 say(
-  `to install it, with etcd, man page and completion: cp -RP ${relative(".", out)}/* /usr/local/`,
+  `to install it with the etcd alias, man page and completions: cp -RP ${relative(".", out)}/* /usr/local/`,
 );
 
 function readOptions() {
   try {
     return parseArgs({ options: { out: { type: "string" } } }).values;
   } catch (error) {
-    return fail(`${error.message}\nUsage: npm run package [-- --out FOLDER]`);
+    return fail(`${error.message}\nUsage: npm run package [-- --out DIRECTORY]`);
   }
 }
 

@@ -12,11 +12,11 @@ const isGlobalFromGit =
 if (!hasBuildTools()) {
   if (isGlobalFromGit) {
     fail(
-      "npm cannot build a git URL for --global. Run `npm pack URL`, then `npm install --global` the file that it makes.",
+      "npm cannot build a git URL for --global. Run `npm pack URL`, then `npm install --global` with the resulting file.",
     );
   }
   if (process.argv.includes("--pack")) ensureBuilt();
-  else say("nothing is built, since the packages for development are not installed");
+  else say("skipping the build because the development packages are not installed");
 } else if (process.env.PORTAL_BUILD_FOLLOWS === undefined) {
   requireNode();
   buildIfStale();

@@ -15,7 +15,7 @@ async function simulateMember(seed) {
   const { status } = await run(process.execPath, [vitest, "run", "sim/member-crash.test.ts"], {
     env: { ...process.env, PORTAL_SIM_SEED: seed },
   });
-  say(status === 0 ? `seed ${seed}: all held` : `seed ${seed}: failed, see above`);
+  say(status === 0 ? `seed ${seed}: passed` : `seed ${seed}: failed, see above`);
   return status;
 }
 

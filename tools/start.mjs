@@ -67,7 +67,7 @@ async function start({ hasTransfer, hasAgent, listen, memberArguments }) {
       if (isEnding) return;
       // Its workers keep running, and the restarted agent adopts them.
       if (performance.now() - startedMs > worthAgainMs) setTimeout(startScheduler, 1_000, args);
-      else say("the scheduler and the dashboard do not run, the member does; see above");
+      else say("the scheduler and the dashboard failed (see above); the member is still running");
     });
   }
 

@@ -66,7 +66,9 @@ export function ensureInstalled() {
   if (isInstalled() && hasBuildTools()) return;
   if (lstatSync(join(root, "node_modules"), { throwIfNoEntry: false })?.isSymbolicLink()) {
     // npm ci would empty the link's target, which may belong to another checkout.
-    fail("node_modules is a link and its packages are not those of the lockfile. Remove the link.");
+    fail(
+      "node_modules is a symbolic link, and its packages do not match the lockfile. Remove the link.",
+    );
   }
   say("installing packages (npm ci) ...");
   const started = performance.now();

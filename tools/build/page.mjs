@@ -39,7 +39,7 @@ function bundle() {
     });
     return outputFiles.map(({ path, contents }) => [basename(path), Buffer.from(contents)]);
   } catch {
-    return fail("esbuild has said above what is wrong with it");
+    return fail("esbuild reported errors (see above)");
   }
 }
 

@@ -60,8 +60,8 @@ export class LocalCluster {
       for (const port of [clientPort, peerPort]) {
         if (await isFree(port)) continue;
         throw new Error(
-          `port ${port} of 127.0.0.1 is in use. Is a cluster or a member running already? ` +
-            "Another place: npm run cluster -- --port 12379 --data-dir ./other-cluster",
+          `port ${port} of 127.0.0.1 is in use. Is a cluster or a member already running? ` +
+            "To use other ports: npm run cluster -- --port 12379 --data-dir ./other-cluster",
         );
       }
     }
@@ -80,14 +80,14 @@ export class LocalCluster {
     if (leader && leader.name !== before) {
       this.#tell(`${leader.name} leads in term ${leader.status.raftTerm}`);
     }
-    if (!leader && before) this.#tell("nobody leads");
+    if (!leader && before) this.#tell("no member is the leader");
   }
 
   async moveLeader(member) {
     const { leader } = this;
     if (!leader || !member.id) return;
     await leader.client.maintenance.moveLeader(member.id).catch((error) => {
-      this.#tell(`${member.name} can not lead now: ${error.message}`);
+      this.#tell(`cannot transfer leadership to ${member.name}: ${error.message}`);
     });
   }
 
@@ -261,8 +261,8 @@ function readLayout(folder, asked) {
   const kept = JSON.parse(readFileSync(file, "utf8"));
   if ((asked.size ?? kept.size) !== kept.size || (asked.port ?? kept.port) !== kept.port) {
     throw new Error(
-      `${folder} holds a cluster of ${kept.size} members from port ${kept.port} on, which stay as they are. ` +
-        "For another one: --data-dir ./other-cluster",
+      `${folder} holds a cluster of ${kept.size} members starting at port ${kept.port}, which cannot be changed. ` +
+        "To create another cluster, use --data-dir ./other-cluster",
     );
   }
   return kept;

@@ -13,7 +13,7 @@ export function grpcDescriptors(image) {
   const set = fromJson(FileDescriptorSetSchema, { file }, { ignoreUnknownFields: true });
   const text = Buffer.from(toBinary(FileDescriptorSetSchema, set)).toString("base64");
   return [
-    "// Made by tools/codegen.mjs out of proto/.",
+    "// Generated from proto/ by tools/codegen.mjs.",
     "",
     "/** A google.protobuf.FileDescriptorSet in base64: the files of gRPC's own services. */",
     `export const grpcDescriptors = ${JSON.stringify(text)};`,

@@ -43,7 +43,7 @@ export function jsonTables(image) {
   }
 
   const lines = [
-    "// Made by tools/codegen.mjs out of proto/.",
+    "// Generated from proto/ by tools/codegen.mjs.",
     "",
     'export type FieldKind = "bool" | "bytes" | "enum" | "int32" | "int64" | "message" | "string" | "uint32" | "uint64";',
     "",
@@ -80,7 +80,8 @@ const kinds = new Set("bool bytes enum int32 int64 message string uint32 uint64"
 
 function fieldRow(message, field, oneofs) {
   const kind = field.type.slice("TYPE_".length).toLowerCase();
-  if (!kinds.has(kind)) throw new Error(`${message}.${field.name}: the JSON codec has no ${kind}`);
+  if (!kinds.has(kind))
+    throw new Error(`${message}.${field.name}: the JSON codec does not support the type ${kind}`);
   return [
     field.number,
     field.name,

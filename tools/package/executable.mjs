@@ -56,7 +56,7 @@ function requireWholeNode() {
   const { node_shared, node_shared_libuv, node_shared_openssl } = process.config.variables;
   if (!node_shared && !node_shared_libuv && !node_shared_openssl) return;
   fail(
-    `${process.execPath} needs libraries that other machines will not have. ` +
+    `${process.execPath} depends on shared libraries that other machines may lack. ` +
       "Run this with a Node from nodejs.org.",
   );
 }

@@ -15,8 +15,8 @@ export async function manPage() {
     ".SH SYNOPSIS",
     `.B portal\n${text(program.usage())}\n.br\n.B etcd\n[server flags]`,
     ".SH DESCRIPTION",
-    text("One program is the server, its client, the scheduler and the dashboard."),
-    text("Called as etcd, it is the server with the defaults and the log of etcd."),
+    text("A single program provides the server, its client, the scheduler and the dashboard."),
+    text("When invoked as etcd, it runs the server with etcd's defaults and log format."),
     text("`portal <command> --help` has examples for each command."),
     ".SH GLOBAL OPTIONS",
     ...optionsOf(program),
@@ -31,8 +31,11 @@ export async function manPage() {
     item("PORTAL_*, ETCDCTL_*", "Every global option: PORTAL_ENDPOINTS for --endpoints."),
     item("ETCD_*", "Every server flag: ETCD_DATA_DIR for --data-dir."),
     ".SH FILES",
-    item("./portal-data", "The data of `portal server`, unless --data-dir says otherwise."),
-    item("~/.cache/portal", "Compiled code, for a quicker start. It may be removed at any time."),
+    item("./portal-data", "The default data directory of `portal server`."),
+    item(
+      "~/.cache/portal",
+      "The compile cache, which speeds up startup. It can be deleted at any time.",
+    ),
     "",
   ].join("\n");
 }

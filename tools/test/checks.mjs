@@ -30,6 +30,6 @@ export async function runChecks(names, scope, tally) {
       continue;
     }
     console.log(output.trimEnd());
-    tally.add({ type: "failed", name: title, message: `again with: npm run ${script}` });
+    tally.add({ type: "failed", name: title, message: `rerun with: npm run ${script}` });
   }
 }

@@ -5,15 +5,15 @@
 import { isTestFile, kindOf } from "./kinds.mjs";
 import { testsReaching } from "./reach.mjs";
 
-export const usage = `npm test -- [PATH...] [options] [options of vitest]
+export const usage = `npm test -- [PATH...] [options] [Vitest options]
 
-  PATH          only the test files that have this in their path
-  --all         every test (npm run test:all)
-  --rest        what a plain npm test leaves out, or runs short
-  --long        the tests that have a length, at their longest (npm run test:long)
-  --length=L    short, full or long
-  --since=REF   what has changed is counted from this commit
-  --list        prints the files and runs nothing`;
+  PATH          run only the test files whose path contains this text
+  --all         run every test (npm run test:all)
+  --rest        run the tests that a plain npm test omits or shortens
+  --long        run the variable-length tests at their longest (npm run test:long)
+  --length=L    set the length to short, full or long
+  --since=REF   select tests by the changes since this commit
+  --list        print the selected files without running them`;
 
 /** The heavier tests that always run, in addition to the pure tests. */
 export const tellingTests = [
@@ -73,15 +73,16 @@ function named(paths, tests, { root }) {
     if (found.length > 0) return found;
     throw new UsageError(`no test file has "${part}" in its path; --all --list shows them.`);
   });
-  return { title: "those named", files: [...new Set(files)], length: "full", checks: [] };
+  return { title: "selected by path", files: [...new Set(files)], length: "full", checks: [] };
 }
 
 function suite(options, tests, repository) {
   const hasLength = (test) => /^import .*\/length\.ts";$/m.test(repository.read(test));
-  if (options.long) return { title: "the long ones", files: tests.filter(hasLength), checks: [] };
+  if (options.long)
+    return { title: "the variable-length tests", files: tests.filter(hasLength), checks: [] };
   if (options.rest) {
     const files = tests.filter((test) => !runsAlways(test) || hasLength(test));
-    const title = "what npm test leaves out, or runs short";
+    const title = "those that npm test omits or shortens";
     return { title, files, length: "full", checks: ["testTypes"] };
   }
   if (options.all) {
@@ -99,11 +100,11 @@ function quickSuite(since, tests, repository) {
   const reaching = testsReaching(changed ?? [], others, repository);
   const more =
     changed === undefined
-      ? "without git nothing counts as changed"
+      ? "changes cannot be detected without git"
       : `${reaching.length} more for ${changed.length} changed files`;
   const mayBreakTypes = changed?.some((path) => /\.m?ts$/.test(path));
   return {
-    title: `those that tell most; ${more} (all: npm run test:all)`,
+    title: `the quick set; ${more} (to run all: npm run test:all)`,
     files: [...tests.filter(runsAlways), ...reaching],
     length: "short",
     checks: mayBreakTypes ? [...sourceChecks, "testTypes"] : sourceChecks,

@@ -64,7 +64,7 @@ export class RunScope {
     try {
       rmSync(this.folder, { recursive: true, force: true, maxRetries: 3 });
     } catch (error) {
-      say(`${this.folder} is left: ${error.message}`);
+      say(`could not remove ${this.folder}: ${error.message}`);
     }
   }
 }

@@ -30,7 +30,7 @@ export class Tally {
     const underWay = unfinished.filter((file) => has("begun", file));
     for (const file of underWay) lines.push(`not finished: ${file}`);
     const waiting = unfinished.length - underWay.length;
-    if (waiting > 0) lines.push(`not begun: ${waiting} of ${this.#files.length} files`);
+    if (waiting > 0) lines.push(`not started: ${waiting} of ${this.#files.length} files`);
     return { lines, passed, failed };
   }
 

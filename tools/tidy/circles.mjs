@@ -28,5 +28,5 @@ export function checkCircles(sources) {
 
 function describe(circle) {
   const names = circle.map((path) => posix.basename(path)).join(" -> ");
-  return `a circle of imports: ${names}; move the shared type down, or let the lower file declare what it needs`;
+  return `import cycle: ${names}; move the shared type down, or let the lower file declare what it needs`;
 }

@@ -100,7 +100,7 @@ export const impureNames = [
 
 /** Node modules that only the listed folders may import. Type-only imports are unrestricted. */
 export const nodeModuleOwners = [
-  [/^node:http2$/, [], "HTTP/2 is our own: src/rpc/http2"],
+  [/^node:http2$/, [], "use the implementation in src/rpc/http2"],
   [/^node:(net|tls|dgram|dns)(\/|$)/, ["io", "cli"], "use the Network of src/io/net/network.ts"],
   [
     /^node:https?$/,

@@ -75,7 +75,7 @@ function checkMarks(path, text) {
 function checkMachinePaths(path, text) {
   const match = machinePaths.exec(text);
   if (!match) return [];
-  const message = `"${match[0].trim()}..." is a path of one machine; write it relative to the repository or a temporary folder`;
+  const message = `"${match[0].trim()}..." is a machine-specific path; make it relative to the repository or a temporary directory`;
   return [{ path, line: lineAt(text, match.index + 1), message }];
 }
 
@@ -91,7 +91,7 @@ function checkLength(path, text, allowance) {
   const lines = text.split("\n").length - (text.endsWith("\n") ? 1 : 0);
   const limit = allowance ?? maxLines;
   if (lines > limit) {
-    const message = `${lines} lines, and the limit is ${limit}; split the file by what its parts own`;
+    const message = `${lines} lines, and the limit is ${limit}; split the file by responsibility`;
     return [{ path, line: limit + 1, message }];
   }
   if (allowance !== undefined && lines < allowance) {

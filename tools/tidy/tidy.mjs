@@ -34,7 +34,7 @@ for (const path of Object.keys(exceptions.maxLines)) {
     problems.push({
       path,
       line: 1,
-      message: "is gone; remove its line in tools/tidy/exceptions.json",
+      message: "no longer exists; remove its entry from tools/tidy/exceptions.json",
     });
   }
 }
@@ -43,7 +43,7 @@ if (problems.length > 0) {
   console.error(`tidy: ${problems.length} problem${problems.length === 1 ? "" : "s"}`);
   process.exit(1);
 }
-console.log(`tidy: ${files.length} files are in order`);
+console.log(`tidy: ${files.length} files checked, no problems`);
 
 function read(path) {
   return existsSync(join(root, path)) ? readFileSync(join(root, path), "utf8") : undefined;
