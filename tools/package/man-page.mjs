@@ -23,9 +23,9 @@ export async function manPage() {
     ".SH COMMANDS",
     ...program.commands.flatMap((command) => sectionsOf(command, "portal")),
     ".SH SERVER FLAGS",
-    ...flagGroups.flatMap(([title, flags]) => [
+    ...Object.values(flagGroups).flatMap(({ title, flags }) => [
       `.SS ${text(title)}`,
-      ...Object.entries(flags).map(flagItem),
+      ...Object.values(flags).map(flagItem),
     ]),
     ".SH ENVIRONMENT",
     item("PORTAL_*, ETCDCTL_*", "Every global option: PORTAL_ENDPOINTS for --endpoints."),
@@ -57,11 +57,8 @@ function optionsOf(command) {
   return shown.map((option) => item(option.flags, help.optionDescription(option)));
 }
 
-function flagItem([name, { help, defaultText, hasEffect }]) {
-  return item(
-    `--${name} '${defaultText}'`,
-    hasEffect ? help : `${help} (Accepted, without effect.)`,
-  );
+function flagItem({ name, defaultText, help }) {
+  return item(`--${name} '${defaultText}'`, help);
 }
 
 function item(term, meaning) {
