@@ -36,8 +36,8 @@ const lock = join(root, "dist/.lock");
  * package.json cannot exclude them, because a "!" pattern makes yarn 1 pack everything, including
  * node_modules.
  */
-const typesOfTestParts = /(\btesting\b|\/(test|fake)-).*\.d\.ts$/;
-const lockPatienceMs = 120_000;
+const testHelperTypes = /(\btesting\b|\/(test|fake)-).*\.d\.ts$/;
+const lockTimeoutMs = 120_000;
 
 /** Installs and builds whatever is missing. Exits the process if the sources do not compile. */
 export function ensureBuilt(options) {
@@ -121,7 +121,7 @@ function removeOrphans(folder) {
       continue;
     }
     const source = relative(join(root, "dist"), path).replace(/\.(d\.c?ts|c?js|js\.map)$/, ".ts");
-    if (!existsSync(join(root, source)) || typesOfTestParts.test(relative(root, path)))
+    if (!existsSync(join(root, source)) || testHelperTypes.test(relative(root, path)))
       unlinkSync(path);
   }
 }
@@ -135,7 +135,7 @@ function writeStamp(at) {
 /** Runs `work` under the build lock. A concurrent build waits and then finds dist/ up to date. */
 function withLock(work) {
   mkdirSync(join(root, "dist"), { recursive: true });
-  const deadline = performance.now() + lockPatienceMs;
+  const deadline = performance.now() + lockTimeoutMs;
   while (!tryLock()) {
     if (performance.now() > deadline) {
       fail(`another build holds ${relative(root, lock)}. If none is running, remove that file.`);

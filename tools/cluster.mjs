@@ -12,7 +12,7 @@ import { parseArgs } from "node:util";
 import { ensureRunnable } from "./build.mjs";
 import { LocalCluster } from "./cluster/local-cluster.mjs";
 import { Screen, screenLines } from "./cluster/screen.mjs";
-import { onEnding } from "./ending.mjs";
+import { onShutdown } from "./shutdown.mjs";
 import { fail, requireNode, say } from "./support.mjs";
 
 const refreshMs = 500;
@@ -46,7 +46,7 @@ async function run() {
   const ended = new Promise((resolve) => {
     end = resolve;
   });
-  await onEnding(end);
+  await onShutdown(end);
   try {
     await cluster.start();
   } catch (error) {
@@ -127,7 +127,7 @@ class InteractiveView {
  * a leader.
  */
 class PlainView {
-  #hasToldHow = false;
+  #hasPrintedUsage = false;
 
   open() {
     for (const line of cluster.events) console.log(line);
@@ -136,8 +136,8 @@ class PlainView {
 
   draw() {
     const isWhole = cluster.members.every(({ role }) => /leader|follower/.test(role));
-    if (this.#hasToldHow || !isWhole || !cluster.leader) return;
-    this.#hasToldHow = true;
+    if (this.#hasPrintedUsage || !isWhole || !cluster.leader) return;
+    this.#hasPrintedUsage = true;
     console.log(`ready: etcdctl --endpoints=${cluster.endpoints.join(",")} put greeting hello`);
     console.log(`data and logs in ${shown(folder)}; SIGTERM or Ctrl-C stops all members`);
   }

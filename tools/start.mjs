@@ -10,7 +10,7 @@ import { createServer } from "node:net";
 import { constants } from "node:os";
 import { delimiter, join } from "node:path";
 import { ensureRunnable } from "./build.mjs";
-import { onEnding } from "./ending.mjs";
+import { onShutdown } from "./shutdown.mjs";
 import { fail, requireNode, root, say, servingFlags } from "./support.mjs";
 
 const main = join(root, "dist/src/main.js");
@@ -18,7 +18,7 @@ const main = join(root, "dist/src/main.js");
  * The scheduler is restarted only if it ran at least this long. A quicker failure would probably
  * repeat.
  */
-const worthAgainMs = 10_000;
+const minUptimeForRestartMs = 10_000;
 const usage = `Usage: npm start [-- FLAGS]
 
   --no-transfer             no dashboard and no REST calls
@@ -66,7 +66,8 @@ async function start({ hasTransfer, hasAgent, listen, memberArguments }) {
     scheduler.on("exit", () => {
       if (isEnding) return;
       // Its workers keep running, and the restarted agent adopts them.
-      if (performance.now() - startedMs > worthAgainMs) setTimeout(startScheduler, 1_000, args);
+      if (performance.now() - startedMs > minUptimeForRestartMs)
+        setTimeout(startScheduler, 1_000, args);
       else say("the scheduler and the dashboard failed (see above); the member is still running");
     });
   }
@@ -96,7 +97,7 @@ async function start({ hasTransfer, hasAgent, listen, memberArguments }) {
     if (isRunning(scheduler)) scheduler.kill(signal === "SIGINT" ? signal : "SIGTERM");
   }
 
-  await onEnding(end);
+  await onShutdown(end);
 }
 
 /**

@@ -13,11 +13,11 @@ import { Tally } from "./test/tally.mjs";
 
 requireNode();
 const started = performance.now();
-const plan = planOrEnd(process.argv.slice(2));
+const plan = planOrExit(process.argv.slice(2));
 if (plan.isListing) console.log(plan.files.join("\n"));
-else await carryOut();
+else await runPlan();
 
-function planOrEnd(words) {
+function planOrExit(words) {
   if (words.includes("--help")) {
     console.log(usage);
     process.exit(0);
@@ -30,7 +30,7 @@ function planOrEnd(words) {
   }
 }
 
-async function carryOut() {
+async function runPlan() {
   ensureBuilt();
   const scope = new RunScope();
   const tally = new Tally(plan.files);

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "../support.mjs";
 
-const ofThePage = ["preact", "uplot"].map((name) => join(root, "node_modules", name));
+const dashboardPackages = ["preact", "uplot"].map((name) => join(root, "node_modules", name));
 
 /**
  * Returns the combined licence text of the dashboard's packages and the packages that contain
@@ -11,7 +11,7 @@ const ofThePage = ["preact", "uplot"].map((name) => join(root, "node_modules", n
  */
 export function licensesOf(files) {
   const folderOf = (file) => /^[^\0]*\/node_modules\/(@[^/]+\/)?[^/.][^/]*/.exec(file)?.[0] ?? [];
-  const folders = new Set([...files.flatMap(folderOf), ...ofThePage]);
+  const folders = new Set([...files.flatMap(folderOf), ...dashboardPackages]);
   return [...folders].map(licenseOf).sort().join("\n\n");
 }
 

@@ -11,7 +11,7 @@ const portal = join(root, "bin/portal");
 const layoutName = "cluster.json";
 const portStep = 2;
 const statusTimeoutMs = 400;
-const stopPatienceMs = 10_000;
+const stopTimeoutMs = 10_000;
 
 export class LocalCluster {
   members;
@@ -36,7 +36,7 @@ export class LocalCluster {
     this.members = facts.map(
       (fact) =>
         new LocalMember({ ...fact, initialCluster, folder, Client, serverArguments }, (text) =>
-          this.#tell(text),
+          this.#report(text),
         ),
     );
   }
@@ -78,16 +78,16 @@ export class LocalCluster {
     await Promise.all(this.members.map((member) => member.refresh()));
     const { leader } = this;
     if (leader && leader.name !== before) {
-      this.#tell(`${leader.name} leads in term ${leader.status.raftTerm}`);
+      this.#report(`${leader.name} leads in term ${leader.status.raftTerm}`);
     }
-    if (!leader && before) this.#tell("no member is the leader");
+    if (!leader && before) this.#report("no member is the leader");
   }
 
   async moveLeader(member) {
     const { leader } = this;
     if (!leader || !member.id) return;
     await leader.client.maintenance.moveLeader(member.id).catch((error) => {
-      this.#tell(`cannot transfer leadership to ${member.name}: ${error.message}`);
+      this.#report(`cannot transfer leadership to ${member.name}: ${error.message}`);
     });
   }
 
@@ -95,7 +95,7 @@ export class LocalCluster {
     await Promise.all(this.members.map((member) => member.stop()));
   }
 
-  #tell(text) {
+  #report(text) {
     const line = `${new Date().toTimeString().slice(0, 8)}  ${text}`;
     this.#events = [...this.#events, line].slice(-6);
     this.onEvent(line);
@@ -114,14 +114,14 @@ class LocalMember {
   rate = 0;
   client;
   #facts;
-  #tell;
+  #report;
   #child;
   #isPaused = false;
   #measuredMs = 0;
 
-  constructor(facts, tell) {
+  constructor(facts, report) {
     this.#facts = facts;
-    this.#tell = tell;
+    this.#report = report;
     this.name = facts.name;
     this.clientPort = facts.clientPort;
     this.peerPort = facts.peerPort;
@@ -167,7 +167,7 @@ class LocalMember {
     child.stderr.pipe(log, { end: false });
     this.#child = child;
     this.role = "starting";
-    this.#tell(`${name} starts`);
+    this.#report(`${name} starts`);
     child.on("error", (error) => this.#onExit(child, error.message));
     let lastOutput = "";
     child.stderr.on("data", (chunk) => {
@@ -178,7 +178,7 @@ class LocalMember {
       this.#onExit(child, signal ?? `status ${status}`);
       if (!status) return;
       const [, reason = `see ${name}.log`] = /^portal server: (.*)/m.exec(lastOutput) ?? [];
-      this.#tell(`${name}: ${reason}`);
+      this.#report(`${name}: ${reason}`);
     });
   }
 
@@ -189,7 +189,7 @@ class LocalMember {
     this.role = "stopped";
     this.status = undefined;
     this.rate = 0;
-    this.#tell(`${this.name} has ended (${why})`);
+    this.#report(`${this.name} has ended (${why})`);
   }
 
   /** Kills the member with SIGKILL. */
@@ -207,7 +207,7 @@ class LocalMember {
     if (!this.#child) return;
     this.#isPaused = !this.#isPaused;
     this.#child.kill(this.#isPaused ? "SIGSTOP" : "SIGCONT");
-    this.#tell(`${this.name} ${this.#isPaused ? "is paused" : "resumes"}`);
+    this.#report(`${this.name} ${this.#isPaused ? "is paused" : "resumes"}`);
   }
 
   async refresh() {
@@ -243,7 +243,7 @@ class LocalMember {
     const ended = new Promise((resolve) => child.once("close", resolve));
     if (this.#isPaused) child.kill("SIGCONT");
     child.kill("SIGTERM");
-    await Promise.race([ended, sleep(stopPatienceMs, undefined, { ref: false })]);
+    await Promise.race([ended, sleep(stopTimeoutMs, undefined, { ref: false })]);
     if (child.exitCode === null && child.signalCode === null) child.kill("SIGKILL");
     await ended;
   }

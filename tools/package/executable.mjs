@@ -12,7 +12,7 @@ const isMac = process.platform === "darwin";
 
 /** Writes the executable and resolves to the licences of the bundled packages. */
 export async function writeExecutable(path) {
-  requireWholeNode();
+  requireStaticNode();
   const { main, assets, licenses } = await gatherAssets();
   const config = {
     main: "portal.cjs",
@@ -52,7 +52,7 @@ export async function writeExecutable(path) {
  * Fails if this Node is dynamically linked, as distributions' builds are. The executable would not
  * run on other machines.
  */
-function requireWholeNode() {
+function requireStaticNode() {
   const { node_shared, node_shared_libuv, node_shared_openssl } = process.config.variables;
   if (!node_shared && !node_shared_libuv && !node_shared_openssl) return;
   fail(

@@ -16,7 +16,7 @@ export const usage = `npm test -- [PATH...] [options] [Vitest options]
   --list        print the selected files without running them`;
 
 /** The heavier tests that always run, in addition to the pure tests. */
-export const tellingTests = [
+export const smokeTests = [
   "src/store/server/member-auth.",
   "src/store/server/native/native-client.",
   "src/scheduler/transfer/routes.member.",
@@ -112,5 +112,5 @@ function quickSuite(since, tests, repository) {
 }
 
 function runsAlways(test) {
-  return kindOf(test) === "pure" || tellingTests.some((start) => test.startsWith(start));
+  return kindOf(test) === "pure" || smokeTests.some((start) => test.startsWith(start));
 }

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { root } from "../support.mjs";
 import { kindOf } from "./kinds.mjs";
 import { longTests } from "./longest-first.mjs";
-import { makePlan, tellingTests } from "./plan.mjs";
+import { makePlan, smokeTests } from "./plan.mjs";
 import { Repository } from "./repository.mjs";
 
 const repository = new Repository(root);
@@ -35,7 +35,7 @@ test("all pure tests always run, also without git", () => {
 
 test("every test that the runner lists by name exists", () => {
   const isGone = (start) => !all.files.some((file) => file.startsWith(start));
-  expect([...tellingTests, ...longTests].filter(isGone)).toEqual([]);
+  expect([...smokeTests, ...longTests].filter(isGone)).toEqual([]);
 });
 
 test("only test files import the length, so that --rest finds all of its users", () => {

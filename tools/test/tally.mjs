@@ -25,16 +25,17 @@ export class Tally {
     );
     const has = (type, file) => this.#all(type).some((event) => event.file === file);
     const unfinished = this.#files.filter((file) => !has("ended", file));
-    if (!isInterrupted && lines.length === 0) lines.push(...this.#doubts(passed, unfinished));
+    if (!isInterrupted && lines.length === 0)
+      lines.push(...this.#incompleteRunFailures(passed, unfinished));
     const failed = lines.length;
-    const underWay = unfinished.filter((file) => has("begun", file));
-    for (const file of underWay) lines.push(`not finished: ${file}`);
-    const waiting = unfinished.length - underWay.length;
+    const running = unfinished.filter((file) => has("begun", file));
+    for (const file of running) lines.push(`not finished: ${file}`);
+    const waiting = unfinished.length - running.length;
     if (waiting > 0) lines.push(`not started: ${waiting} of ${this.#files.length} files`);
     return { lines, passed, failed };
   }
 
-  #doubts(passed, unfinished) {
+  #incompleteRunFailures(passed, unfinished) {
     if (this.#all("exited")[0]?.status !== 0) return ["FAILED vitest itself (see above)"];
     if (unfinished.length > 0) return [`FAILED ${unfinished[0]} did not run`];
     return passed === 0 ? ["FAILED no test ran"] : [];

@@ -1,7 +1,7 @@
 // Tests the tidy rules on small synthetic files.
 
 import { describe, expect, it } from "vitest";
-import { checkCircles } from "./circles.mjs";
+import { checkCycles } from "./cycles.mjs";
 import { checkFile, maxLines } from "./rules.mjs";
 import { codeOnly, importsOf } from "./source-text.mjs";
 
@@ -176,12 +176,12 @@ describe("import cycles", () => {
     ]);
 
   it("allows two import paths to the same file", () => {
-    expect(checkCircles(sources(""))).toEqual([]);
+    expect(checkCycles(sources(""))).toEqual([]);
   });
 
   it("lists the files of a cycle that a type import closes", () => {
     const message = expect.stringContaining("c.ts -> a.ts -> b.ts -> c.ts");
-    expect(checkCircles(sources('import type { A } from "./a.ts";'))).toEqual([
+    expect(checkCycles(sources('import type { A } from "./a.ts";'))).toEqual([
       { path: "src/c.ts", line: 1, message },
     ]);
   });

@@ -6,7 +6,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { root } from "../support.mjs";
 import { checkKind, isTestFile } from "../test/kinds.mjs";
-import { checkCircles } from "./circles.mjs";
+import { checkCycles } from "./cycles.mjs";
 import { checkFile } from "./rules.mjs";
 
 const topFolders = ["src", "sim", "test", "bench", "examples", "tools", "bin", "proto", ".ci"];
@@ -28,7 +28,7 @@ const files = listFiles().filter(
 const problems = files.flatMap((path) => checkFile(path, read(path), exceptions.maxLines[path]));
 problems.push(...files.filter(isTestFile).flatMap((path) => checkKind(path, read)));
 const sources = files.filter((path) => /^src\/.*\.tsx?$/.test(path) && !isTestFile(path));
-problems.push(...checkCircles(new Map(sources.map((path) => [path, read(path)]))));
+problems.push(...checkCycles(new Map(sources.map((path) => [path, read(path)]))));
 for (const path of Object.keys(exceptions.maxLines)) {
   if (!existsSync(join(root, path))) {
     problems.push({

@@ -3,7 +3,7 @@
 const startedBy = process.ppid;
 
 /** Calls `end` with the signal to forward to child processes. It requires a built dist/. */
-export async function onEnding(end) {
+export async function onShutdown(end) {
   // npm exits on a signal without forwarding it, so watch for the parent process to disappear.
   const parentWatch = setInterval(() => {
     if (process.ppid === startedBy) return;
