@@ -294,10 +294,10 @@ export abstract class Session extends SessionLifecycle implements FrameSink {
     if (!this.allowFrame("settings", 0)) return;
     const settings = readSettings(source, start, end, this.isServer);
     if (typeof settings === "string") {
-      const window = settings === "window";
+      const window = settings === "INITIAL_WINDOW_SIZE";
       return this.connectionError(
         window ? ErrorCode.FLOW_CONTROL_ERROR : ErrorCode.PROTOCOL_ERROR,
-        `bad SETTINGS: ${settings}`,
+        `invalid value for SETTINGS_${settings}`,
       );
     }
     if (settings.headerTableBytes >= 0)

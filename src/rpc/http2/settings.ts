@@ -24,7 +24,8 @@ export interface PeerSettings {
   maxHeaderListBytes: number;
 }
 
-export type SettingsFault = "push" | "window" | "frame size";
+/** The name of a setting whose value is invalid. */
+export type SettingsFault = "ENABLE_PUSH" | "INITIAL_WINDOW_SIZE" | "MAX_FRAME_SIZE";
 
 export function readSettings(
   source: Buffer,
@@ -46,18 +47,18 @@ export function readSettings(
         settings.headerTableBytes = value;
         break;
       case Setting.ENABLE_PUSH:
-        if (value > 1 || (value === 1 && !fromClient)) return "push";
+        if (value > 1 || (value === 1 && !fromClient)) return "ENABLE_PUSH";
         break;
       case Setting.MAX_CONCURRENT_STREAMS:
         settings.maxStreams = value;
         break;
       case Setting.INITIAL_WINDOW_SIZE:
-        if (value > maxWindowBytes) return "window";
+        if (value > maxWindowBytes) return "INITIAL_WINDOW_SIZE";
         settings.windowBytes = value;
         break;
       case Setting.MAX_FRAME_SIZE:
         // The value is only validated, because we never send frames above the default size.
-        if (value < defaultFrameBytes || value > maxFrameBytes) return "frame size";
+        if (value < defaultFrameBytes || value > maxFrameBytes) return "MAX_FRAME_SIZE";
         break;
       case Setting.MAX_HEADER_LIST_SIZE:
         settings.maxHeaderListBytes = value;
