@@ -32,7 +32,7 @@ export interface ClaimOutcome {
    * The group's acknowledgement floor, read only if the claim failed. Undefined if its key no
    * longer exists.
    */
-  readonly ackFloor?: number | undefined;
+  readonly ackFloor: number | undefined;
 }
 
 export class GroupClaims {
@@ -61,11 +61,11 @@ export class GroupClaims {
       if (result.succeeded) {
         const work = { ...this.#claimed(candidate), modRevision };
         const claim = { revision: candidate.revision, attempt: work.attempt, modRevision };
-        return { candidate, claim, work, kv: result.results[1] };
+        return { candidate, claim, work, kv: result.results[1], ackFloor: undefined };
       }
       const [seen, at] = result.results;
       const work = seen && decodeClaimState(seen.text, seen.modRevision);
-      return { candidate, claim: undefined, work, at: at && Number(at.text) };
+      return { candidate, claim: undefined, work, ackFloor: at && Number(at.text) };
     });
   }
 
