@@ -32,8 +32,8 @@ export function remedyFor({ reason }: PortalError, process: string): string {
 const againMs = 600_000;
 
 /**
- * For what may go on for hours: tells when it is time to say it, at first and then every ten
- * minutes.
+ * Decides when to log a condition that may last for hours: when it starts or changes, and then every
+ * ten minutes. Unlike `RateLimitedLogger`, it never suppresses a message that differs from the last.
  */
 export class Reminder {
   readonly #clock: Clock;
@@ -50,7 +50,7 @@ export class Reminder {
     return true;
   }
 
-  /** It is over: the next time is a first one. */
+  /** Records that the condition has ended, so that its next occurrence is logged immediately. */
   forget(): void {
     this.#said = undefined;
   }
