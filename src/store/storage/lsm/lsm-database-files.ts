@@ -45,7 +45,7 @@ export class LsmDatabaseFiles implements DatabaseFiles {
     this.#tuning = { ...defaultTuning, ...tuning };
     this.#disk = dependencies.disk ?? systemDisk;
     this.#clock = dependencies.clock ?? systemClock;
-    this.#logger = (dependencies.logger ?? silentLogger).named("storage/lsm");
+    this.#logger = (dependencies.logger ?? silentLogger).named("storage/sorted");
   }
 
   async open(path: string, { isDurable = true }: OpenDatabaseOptions = {}): Promise<LsmBackend> {
