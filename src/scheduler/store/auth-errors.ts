@@ -29,7 +29,7 @@ export function remedyFor({ reason }: PortalError, process: string): string {
   return `check --user and the password that \`${process}\` was started with; its user needs ${role}`;
 }
 
-const againMs = 600_000;
+const reminderIntervalMs = 600_000;
 
 /**
  * Decides when to log a condition that may last for hours: when it starts or changes, and then every
@@ -37,7 +37,7 @@ const againMs = 600_000;
  */
 export class Reminder {
   readonly #clock: Clock;
-  #said: { readonly text: string; readonly atMs: number } | undefined;
+  #lastLogged: { readonly text: string; readonly atMs: number } | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -45,13 +45,14 @@ export class Reminder {
 
   isDue(text: string): boolean {
     const now = this.#clock.now();
-    if (this.#said?.text === text && now < this.#said.atMs + againMs) return false;
-    this.#said = { text, atMs: now };
+    if (this.#lastLogged?.text === text && now < this.#lastLogged.atMs + reminderIntervalMs)
+      return false;
+    this.#lastLogged = { text, atMs: now };
     return true;
   }
 
   /** Records that the condition has ended, so that its next occurrence is logged immediately. */
   forget(): void {
-    this.#said = undefined;
+    this.#lastLogged = undefined;
   }
 }
