@@ -36,7 +36,7 @@ const lock = join(root, "dist/.lock");
  * package.json cannot exclude them, because a "!" pattern makes yarn 1 pack everything, including
  * node_modules.
  */
-const testHelperTypes = /(\btesting\b|\/(test|fake)-).*\.d\.ts$/;
+const testHelperTypes = /\btesting\b.*\.d\.ts$/;
 const lockTimeoutMs = 120_000;
 
 /** Installs and builds whatever is missing. Exits the process if the sources do not compile. */

@@ -25,7 +25,7 @@ export function isTestFile(path) {
 
 /** Reports whether a file is a test or a test helper. */
 export function isTestCode(path) {
-  return isTestFile(path) || /^test\/|\/testing\/|-testing\.ts$|\/(?:test|fake)-/.test(path);
+  return isTestFile(path) || /^test\/|\/testing\//.test(path);
 }
 
 export function kindOf(path) {

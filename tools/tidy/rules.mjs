@@ -121,6 +121,8 @@ function folderProblem(path, folder, specifier, typeOnly) {
   const other = folderOf(target);
   if (other === undefined)
     return `imports ${target}, which is outside src/; move what is needed into src/`;
+  if (isTest(target))
+    return `imports ${target}, which is a test helper; product code may not use it`;
   const allowed = layers[folder];
   if (other === folder || allowed === "*" || (openToAll.includes(other) && folder !== "base"))
     return undefined;

@@ -81,6 +81,12 @@ describe("imports", () => {
     expect(messages("src/misc/a.ts", "")).toHaveLength(1);
   });
 
+  it("rejects an import of a test helper from product code", () => {
+    const body = 'import { a } from "./testing/fake.ts";\n';
+    expect(messages("src/io/a.ts", body)).toEqual([expect.stringContaining("test helper")]);
+    expect(messages("src/io/a.test.ts", body)).toEqual([]);
+  });
+
   it("exempts tests", () => {
     expect(
       messages("src/store/mvcc/a.test.ts", 'import { S } from "../storage/memory.ts";\n'),
