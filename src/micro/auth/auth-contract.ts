@@ -8,11 +8,13 @@ import { credentialsSchema, tokenSchema } from "./auth-schemas.ts";
  * The contract of a service that issues tokens. An `Auth` can serve as its handlers, and
  * `asAccount` accepts a client of it.
  *
- *     const service = new Service(authContract, auth, {
- *       registry,
- *       middleware: [rateLimit({ perSecond: 20 })],
- *     });
- *     const tokens = createClient(authContract, { registry });
+ * ```ts
+ * const service = new Service(authContract, auth, {
+ *   registry,
+ *   middleware: [rateLimit({ perSecond: 20 })],
+ * });
+ * const tokens = createClient(authContract, { registry });
+ * ```
  */
 export const authContract = defineService("auth", {
   token: { request: credentialsSchema, response: tokenSchema, idempotent: true },

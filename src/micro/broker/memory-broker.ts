@@ -25,9 +25,11 @@ const rules = new ComponentRules<ConsumerOptions & MemoryBrokerDependencies>("a 
 /**
  * A broker that delivers messages within one process.
  *
- *     const topics = new MemoryTopics();
- *     const one = new MemoryBroker({ topics });
- *     const other = new MemoryBroker({ topics }); // receives what `one` publishes
+ * ```ts
+ * const topics = new MemoryTopics();
+ * const one = new MemoryBroker({ topics });
+ * const other = new MemoryBroker({ topics }); // receives what `one` publishes
+ * ```
  */
 export class MemoryBroker extends TopicBroker {
   constructor(

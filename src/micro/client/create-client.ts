@@ -11,9 +11,11 @@ export type OwnClient<Types extends TypesByEndpoint> = ClientMethods<Types> &
 /**
  * Creates a client whose methods are the endpoints of `contract`.
  *
- *     const greeter = createClient(greeterContract, { registry });
- *     const { text } = await greeter.hello({ name: "Ann" }, { timeoutMs: 1_000 });
- *     await greeter.close();
+ * ```ts
+ * const greeter = createClient(greeterContract, { registry });
+ * const { text } = await greeter.hello({ name: "Ann" }, { timeoutMs: 1_000 });
+ * await greeter.close();
+ * ```
  *
  * Without a `registry`, every call must specify an `address`.
  *

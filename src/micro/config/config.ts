@@ -35,13 +35,15 @@ const rules = new ComponentRules<ConfigOptions>("Config.open", {
 /**
  * Layered configuration that follows changes in its sources.
  *
- *     const config = await Config.open([
- *       { http: { port: 8080 } },
- *       fromFile("greeter.yaml", { isOptional: true }),
- *       fromEnvironment("GREETER_"),
- *       fromKeys(client, { prefix: "/config/greeter/" }),
- *     ]);
- *     const port = config.get("http.port", z.number());
+ * ```ts
+ * const config = await Config.open([
+ *   { http: { port: 8080 } },
+ *   fromFile("greeter.yaml", { isOptional: true }),
+ *   fromEnvironment("GREETER_"),
+ *   fromKeys(client, { prefix: "/config/greeter/" }),
+ * ]);
+ * const port = config.get("http.port", z.number());
+ * ```
  */
 export class Config implements AsyncDisposable {
   readonly #schema: StandardSchemaV1 | undefined;

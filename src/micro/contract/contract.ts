@@ -114,9 +114,11 @@ export type TypesOfDefinition<Service extends ServiceDefinition> = {
 /**
  * Defines a service's contract.
  *
- *     const greeter = defineService("greeter", {
- *       hello: { request: z.object({ name: z.string() }), response: z.object({ text: z.string() }) },
- *     });
+ * ```ts
+ * const greeter = defineService("greeter", {
+ *   hello: { request: z.object({ name: z.string() }), response: z.object({ text: z.string() }) },
+ * });
+ * ```
  *
  * For a protobuf service, pass its generated definition: `defineService(GreeterDefinition)`.
  */

@@ -34,9 +34,11 @@ const rules = new ComponentRules<DebugOptions>("a Debug", {
  * and pass it to each service. Any caller of the service can read the data unless `requireAccount`
  * protects it.
  *
- *     const debug = new Debug({ write: (line) => process.stdout.write(line) });
- *     const service = new Service(greeter, handlers, { registry, debug });
- *     debug.log.info("the menu has changed", { dishes: 12 });
+ * ```ts
+ * const debug = new Debug({ write: (line) => process.stdout.write(line) });
+ * const service = new Service(greeter, handlers, { registry, debug });
+ * debug.log.info("the menu has changed", { dishes: 12 });
+ * ```
  */
 export class Debug {
   /**

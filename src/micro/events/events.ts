@@ -41,12 +41,14 @@ const rules = new ComponentRules<EventsDependencies>("Events", {
 /**
  * Publishes and consumes durable events.
  *
- *     const events = new Events({ topics: new PortalTopics(client) });
- *     await events.publish("orders", { id: 1 });
- *     for await (const event of events.consume<Order>("orders", { group: "billing", from: "beginning" })) {
- *       await bill(event.value);
- *       await event.ack();
- *     }
+ * ```ts
+ * const events = new Events({ topics: new PortalTopics(client) });
+ * await events.publish("orders", { id: 1 });
+ * for await (const event of events.consume<Order>("orders", { group: "billing", from: "beginning" })) {
+ *   await bill(event.value);
+ *   await event.ack();
+ * }
+ * ```
  */
 export class Events {
   readonly #dependencies: EventsDependencies;

@@ -79,9 +79,11 @@ const rules = new ComponentRules<GatewayOptions>(
 /**
  * Exposes registered services over plain HTTP.
  *
- *     const gateway = new Gateway({ registry, address: "0.0.0.0:8080" });
- *     await gateway.start();
- *     // curl -d '{"name": "Ann"}' -H 'content-type: application/json' localhost:8080/greeter/hello
+ * ```ts
+ * const gateway = new Gateway({ registry, address: "0.0.0.0:8080" });
+ * await gateway.start();
+ * // curl -d '{"name": "Ann"}' -H 'content-type: application/json' localhost:8080/greeter/hello
+ * ```
  */
 export class Gateway implements CallHandler {
   readonly #options: GatewayOptions;

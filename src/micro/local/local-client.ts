@@ -114,10 +114,12 @@ function roundTrip(endpoint: Endpoint, message: unknown, type: ProtoType | undef
  * Creates a client that calls `handlers` directly, for tests. Validation, middleware, deadlines and
  * errors behave as they do over a network.
  *
- *     const greeter = createTestClient(greeterContract, {
- *       hello: ({ name }) => ({ text: `Hello ${name}` }),
- *     });
- *     expect(await greeter.hello({ name: "Ann" })).toEqual({ text: "Hello Ann" });
+ * ```ts
+ * const greeter = createTestClient(greeterContract, {
+ *   hello: ({ name }) => ({ text: `Hello ${name}` }),
+ * });
+ * expect(await greeter.hello({ name: "Ann" })).toEqual({ text: "Hello Ann" });
+ * ```
  */
 export function createTestClient<Types extends TypesByEndpoint>(
   contract: Contract<Types>,

@@ -53,7 +53,9 @@ const rules = new ComponentRules<CachedRegistryOptions & CommonOptions>("a Cache
 /**
  * Wraps a registry with a cache that watches keep current.
  *
- *     const registry = new CachedRegistry(new PortalRegistry(client));
+ * ```ts
+ * const registry = new CachedRegistry(new PortalRegistry(client));
+ * ```
  */
 export class CachedRegistry implements Registry {
   readonly name: string;

@@ -24,8 +24,10 @@ const rules = new ComponentRules<{ services?: MemoryServices }>("a MemoryRegistr
 /**
  * A registry within one process.
  *
- *     const services = new MemoryServices();
- *     const registry = new MemoryRegistry({ services });
+ * ```ts
+ * const services = new MemoryServices();
+ * const registry = new MemoryRegistry({ services });
+ * ```
  */
 export class MemoryRegistry implements Registry {
   readonly name = "memory";

@@ -56,9 +56,11 @@ const rules = new ComponentRules<
 /**
  * Selects nodes from a registry.
  *
- *     const selector = new NodeSelector(registry, { strategy: "leastLoaded" });
- *     const next = await selector.select("greeter");
- *     const node = next(); // Call it again for another node.
+ * ```ts
+ * const selector = new NodeSelector(registry, { strategy: "leastLoaded" });
+ * const next = await selector.select("greeter");
+ * const node = next(); // Call it again for another node.
+ * ```
  */
 export class NodeSelector implements Selector {
   readonly #strategy: Strategy;

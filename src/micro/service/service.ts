@@ -88,9 +88,11 @@ const rules = new ComponentRules<ServiceOptions>(
 /**
  * Serves a contract.
  *
- *     const hello = ({ name }) => ({ text: `Hello ${name}` });
- *     const service = new Service(greeter, { hello }, { registry });
- *     await service.run();
+ * ```ts
+ * const hello = ({ name }) => ({ text: `Hello ${name}` });
+ * const service = new Service(greeter, { hello }, { registry });
+ * await service.run();
+ * ```
  */
 export class Service<Types extends TypesByEndpoint> {
   #options: ServiceOptions;
