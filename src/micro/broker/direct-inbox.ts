@@ -68,39 +68,39 @@ export class DirectInbox implements CallHandler {
   }
 
   async add(
-    place: SubscriptionTarget,
+    target: SubscriptionTarget,
     handler: EventHandler,
     options: SubscribeOptions,
   ): Promise<DirectSubscription> {
     const { queue, manualAck: _, ...rest } = options;
-    const subscriber = new Subscriber(place, queue, this.#topics);
+    const subscriber = new Subscriber(target, queue, this.#topics);
     const local = { ...rest, onError: () => {} }; // `#handle` reports errors itself.
     const subscription = await this.#local.subscribe(
-      place.id,
+      target.id,
       (event) => this.#handle(subscriber, handler, options, event),
       local,
     );
-    this.#subscribers.set(place.id, subscriber);
+    this.#subscribers.set(target.id, subscriber);
     return {
       close: async () => {
-        this.#subscribers.delete(place.id);
+        this.#subscribers.delete(target.id);
         await subscription.close();
         // Remove the entries of handled messages, because only an empty topic can be freed.
-        const kept = await this.#topics.read(place.id, { from: "beginning", limit: maxWaiting });
+        const kept = await this.#topics.read(target.id, { from: "beginning", limit: maxWaiting });
         await this.#topics.remove(
-          place.id,
+          target.id,
           kept.map(({ id }) => id),
         );
 
         let lost = 0;
         for (const message of subscriber.waiting()) {
-          if (queue === undefined || !(await this.#forward(place, queue, message))) lost++;
+          if (queue === undefined || !(await this.#forward(target, queue, message))) lost++;
         }
         const reason =
           queue === undefined
             ? "the subscription was closed before they were handled"
             : `no other subscriber of queue ${queue} accepted the buffered messages`;
-        if (lost > 0) this.#lost.report(place.topic, reason, lost);
+        if (lost > 0) this.#lost.report(target.topic, reason, lost);
       },
     };
   }

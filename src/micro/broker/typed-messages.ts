@@ -48,8 +48,8 @@ export function writeMessage(value: unknown, headers: Headers): BrokerMessage {
  * Returns the codec for the content type. An unknown type falls back to text or bytes, so that the
  * message is not dropped.
  */
-function codecOf({ "content-type": given = defaultType }: Headers): Codec {
-  const type = String(given);
+function codecOf({ "content-type": contentType = defaultType }: Headers): Codec {
+  const type = String(contentType);
   const known = standardCodecs.find(type);
   if (known !== undefined) return known;
   if (/[/+]json\s*(;|$)/i.test(type)) return jsonCodec;

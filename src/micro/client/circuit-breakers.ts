@@ -113,7 +113,8 @@ class Breaker {
     last.calls++;
     if (!hasFailed) return;
     last.failures++;
-    const sum = (of: "calls" | "failures") => this.#counts.reduce((all, part) => all + part[of], 0);
+    const sum = (of: "calls" | "failures") =>
+      this.#counts.reduce((all, bucket) => all + bucket[of], 0);
     if (sum("calls") < callsMin || sum("failures") < failures * sum("calls")) return;
     this.#state = "open";
     this.#openedMs = nowMs;

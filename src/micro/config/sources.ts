@@ -63,13 +63,13 @@ const fileRules = new ComponentRules<FileSourceOptions>("fromFile", {
  */
 export function fromFile(
   file: string | URL,
-  given: FileSourceOptions = {},
+  rawOptions: FileSourceOptions = {},
   dependencies: { readonly disk?: Disk; readonly clock?: Clock } = {},
 ): ConfigSource {
   const path = file instanceof URL ? fileURLToPath(file) : file;
   if (typeof path !== "string")
     throw usageError(`Cannot use ${typeName(path)} as a configuration file: pass its path`);
-  const options = fileRules.read(given);
+  const options = fileRules.read(rawOptions);
   const { disk = systemDisk, clock = systemClock } = dependencies;
   const read = async () => {
     const bytes = await readSmallFile(disk, path).catch((error: unknown) => {
@@ -145,12 +145,12 @@ export function fromEnvironment(
 export function fromFlags(args: readonly string[] = process.argv.slice(2)): ConfigSource {
   const texts: NamedText[] = [];
   for (let i = 0; i < args.length && args[i] !== "--"; i++) {
-    const [, name, given] = /^--([^=]+)(?:=(.*))?$/s.exec(args[i] as string) ?? [];
+    const [, name, inline] = /^--([^=]+)(?:=(.*))?$/s.exec(args[i] as string) ?? [];
     if (name === undefined) continue;
     const next = args[i + 1];
-    const hasNext = given === undefined && next !== undefined && !next.startsWith("--");
+    const hasNext = inline === undefined && next !== undefined && !next.startsWith("--");
     if (hasNext) i++;
-    const text = given ?? (hasNext ? next : "true");
+    const text = inline ?? (hasNext ? next : "true");
     texts.push({ words: name.split(/[.-]/).filter(Boolean), text });
   }
   return { name: "the flags", open: async () => layerOf(texts) };

@@ -52,10 +52,10 @@ export function toDnsRecords({ record, sender, ttlSeconds }: Announcement): read
   }
   const address = parseAddress(splitScheme(node.address).rest);
   const { host, port } = typeof address === "string" ? { host: "", port: 0 } : address;
-  const place = { target: host || "localhost", port };
+  const srv = { target: host || "localhost", port };
   return [
     { name: serviceType, type: "PTR", ttl: ttlSeconds, data: name },
-    { name, type: "SRV", ttl: ttlSeconds, data: place },
+    { name, type: "SRV", ttl: ttlSeconds, data: srv },
     { name, type: "TXT", ttl: ttlSeconds, data: texts },
   ];
 }

@@ -52,7 +52,9 @@ const rules = new ComponentRules<PortalRegistryOptions & CommonOptions>("a Porta
 /**
  * A registry in Portal or etcd that is compatible with go-micro.
  *
- *     const registry = new PortalRegistry(new Client({ endpoints: "127.0.0.1:2379" }));
+ * ```ts
+ * const registry = new PortalRegistry(new Client({ endpoints: "127.0.0.1:2379" }));
+ * ```
  */
 export class PortalRegistry implements Registry {
   readonly name = "portal";
@@ -180,7 +182,7 @@ export class PortalRegistry implements Registry {
     await waitAtMost(
       this.#clock,
       closeTimeoutMs,
-      Promise.all(resources.map((part) => part.close())),
+      Promise.all(resources.map((resource) => resource.close())),
     );
   }
 

@@ -98,13 +98,13 @@ export class NetworkServer implements Server {
 
   constructor(options: NetworkServerOptions = {}) {
     const { broker, registry, debug, clock = systemClock } = options;
-    const given = options.log ?? debug?.log;
+    const userLog = options.log ?? debug?.log;
     const middleware = [...(debug ? [debug.middleware] : []), ...(options.middleware ?? [])];
     this.#options = options;
     this.#transport = options.transport ?? standardTransports()[0];
     this.#clock = clock;
-    this.#log = (given ?? warningLog(clock, "warn")).named("service");
-    const handlerLog = given && this.#log;
+    this.#log = (userLog ?? warningLog(clock, "warn")).named("service");
+    const handlerLog = userLog && this.#log;
     this.#handlers = new HandlerTable({ ...options, middleware }, { clock, log: handlerLog });
     this.#subscribers = new Subscribers(broker, middleware, handlerLog);
     this.#registration = new Registration(options, {
@@ -230,8 +230,8 @@ export class NetworkServer implements Server {
 /** Converts metadata values to strings, because remote registries store only strings. */
 function asTexts(metadata: Readonly<Record<string, unknown>>): Record<string, string> {
   const entries = metadata instanceof Map ? [...metadata] : Object.entries(metadata);
-  const given = entries.filter(([, value]) => value !== undefined);
-  return Object.fromEntries(given.map(([name, value]) => [name, asText(value)]));
+  const defined = entries.filter(([, value]) => value !== undefined);
+  return Object.fromEntries(defined.map(([name, value]) => [name, asText(value)]));
 }
 
 function asText(value: unknown): string {

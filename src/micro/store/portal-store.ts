@@ -64,8 +64,8 @@ export class PortalStore implements Store {
     const { prefix = "/micro/store/", service = "default", table = "default" } = options;
     this.#options = options;
 
-    const place = `${prefix}${encodeURIComponent(service)}/${encodeURIComponent(table)}/`;
-    this.#client = options.client.namespace(place);
+    const tablePrefix = `${prefix}${encodeURIComponent(service)}/${encodeURIComponent(table)}/`;
+    this.#client = options.client.namespace(tablePrefix);
     const { clock = systemClock } = options;
     this.#leases = new SharedLeases({ client: this.#client, clock });
   }
@@ -113,12 +113,12 @@ export class PortalStore implements Store {
 
   async #find(options: ListOptions, keysOnly: boolean): Promise<readonly StoreRecord[]> {
     const {
-      prefix: given = "",
+      prefix: rawPrefix = "",
       suffix = "",
       after,
       limit = defaultListLimit,
     } = listRules.read(options);
-    const prefix = String(given);
+    const prefix = String(rawPrefix);
     const found: StoreRecord[] = [];
     if (limit <= 0) return found;
     const isWithin = after !== undefined && compareKeys(after, prefix) >= 0;

@@ -62,9 +62,9 @@ export class TcpTransport implements Transport {
   ): Promise<TransportListener> {
     const http = new HttpListener(handler, options, this.#clock);
     const framed = new FramedAcceptor(http.serving, this.#clock);
-    const place = { ...networkListenOptionsOf(address, options), keepAliveMs };
+    const listenOptions = { ...networkListenOptionsOf(address, options), keepAliveMs };
     await http.openBehind((passOn) =>
-      this.#network.listen(place, (connection) => framed.accept(connection, passOn)),
+      this.#network.listen(listenOptions, (connection) => framed.accept(connection, passOn)),
     );
     return {
       address: http.address,

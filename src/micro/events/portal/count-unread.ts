@@ -22,8 +22,8 @@ export async function countUnread(
     const own = keys.group(group);
     const { length } = messages.filter(({ keyText, createRevision }) => {
       if (createRevision <= Number(at) || !isFor(keyText, group)) return false;
-      const work = known.get(own.claimOn(createRevision));
-      return work === undefined || !decodeClaimState(work, 0)?.isDone;
+      const state = known.get(own.claimOn(createRevision));
+      return state === undefined || !decodeClaimState(state, 0)?.isDone;
     });
     if (length > 0) counts.set(group, length);
   }

@@ -27,7 +27,7 @@ export interface ClaimOutcome {
   /** The message, if the claim succeeded. */
   readonly kv?: KeyValue | undefined;
   /** The message's current claim state. */
-  readonly work: StoredClaimState | undefined;
+  readonly state: StoredClaimState | undefined;
   /**
    * The group's acknowledgement floor, read only if the claim failed. Undefined if its key no
    * longer exists.
@@ -59,13 +59,13 @@ export class GroupClaims {
       const result = results[i];
       if (result === undefined) return [];
       if (result.succeeded) {
-        const work = { ...this.#claimed(candidate), modRevision };
-        const claim = { revision: candidate.revision, attempt: work.attempt, modRevision };
-        return { candidate, claim, work, kv: result.results[1], ackFloor: undefined };
+        const state = { ...this.#claimed(candidate), modRevision };
+        const claim = { revision: candidate.revision, attempt: state.attempt, modRevision };
+        return { candidate, claim, state, kv: result.results[1], ackFloor: undefined };
       }
       const [seen, at] = result.results;
-      const work = seen && decodeClaimState(seen.text, seen.modRevision);
-      return { candidate, claim: undefined, work, ackFloor: at && Number(at.text) };
+      const state = seen && decodeClaimState(seen.text, seen.modRevision);
+      return { candidate, claim: undefined, state, ackFloor: at && Number(at.text) };
     });
   }
 
@@ -76,38 +76,39 @@ export class GroupClaims {
   async settle(
     { revision, attempt, modRevision }: Claim,
     isDone: boolean,
-  ): Promise<{ readonly isOurs: boolean; readonly work: StoredClaimState | undefined }> {
+  ): Promise<{ readonly isOurs: boolean; readonly state: StoredClaimState | undefined }> {
     const claimKey = this.#keys.claimOn(revision);
-    const work: ClaimState = { attempt, by: isDone ? this.#member : "", isDone };
+    const state: ClaimState = { attempt, by: isDone ? this.#member : "", isDone };
     const result = await this.#client
       .txn()
       .when(compare.modRevision(claimKey, "=", modRevision))
-      .do(op.put(claimKey, encodeClaimState(work)))
+      .do(op.put(claimKey, encodeClaimState(state)))
       .otherwise(op.get(claimKey))
       .commit({ repeatable: true });
-    if (result.succeeded) return { isOurs: true, work: { ...work, modRevision: result.revision } };
+    if (result.succeeded)
+      return { isOurs: true, state: { ...state, modRevision: result.revision } };
     const [seen] = result.results;
     // If the reply to the first try was lost, the stored value is this member's own write.
-    const isOurs = seen?.text === encodeClaimState(work);
-    return { isOurs, work: seen && decodeClaimState(seen.text, seen.modRevision) };
+    const isOurs = seen?.text === encodeClaimState(state);
+    return { isOurs, state: seen && decodeClaimState(seen.text, seen.modRevision) };
   }
 
-  #claimed({ work }: Candidate): ClaimState {
-    return { attempt: (work?.attempt ?? 0) + 1, by: this.#member, isDone: false };
+  #claimed({ state }: Candidate): ClaimState {
+    return { attempt: (state?.attempt ?? 0) + 1, by: this.#member, isDone: false };
   }
 
   #step(candidate: Candidate) {
-    const { revision, key, work } = candidate;
+    const { revision, key, state } = candidate;
     const claimKey = this.#keys.claimOn(revision);
-    const isTaken = work !== undefined && work.by !== "" && work.by !== this.#member;
+    const isTaken = state !== undefined && state.by !== "" && state.by !== this.#member;
     return this.#client
       .txn()
       .when(
         compare.value(this.#keys.at, "<", revisionText(revision)),
-        compare.modRevision(claimKey, "=", work?.modRevision ?? 0),
+        compare.modRevision(claimKey, "=", state?.modRevision ?? 0),
         compare.createRevision(key, "=", revision),
         compare.exists(this.#keys.member(this.#member)),
-        ...(isTaken ? [compare.missing(this.#keys.member(work.by))] : []),
+        ...(isTaken ? [compare.missing(this.#keys.member(state.by))] : []),
       )
       .do(op.put(claimKey, encodeClaimState(this.#claimed(candidate))), op.get(key))
       .otherwise(op.get(claimKey), op.get(this.#keys.at));

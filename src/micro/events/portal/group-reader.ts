@@ -78,19 +78,19 @@ export class GroupReader implements TopicReader {
   #advanceTimer: Timer | undefined;
 
   private constructor(
-    place: { readonly topic: TopicKeys; readonly group: string; readonly at: number },
+    membership: { readonly topic: TopicKeys; readonly group: string; readonly at: number },
     { client, kept, clock, log = silentLogger }: GroupDependencies,
   ) {
-    this.#topic = place.topic;
-    this.#group = place.group;
-    this.#keys = place.topic.group(place.group);
+    this.#topic = membership.topic;
+    this.#group = membership.group;
+    this.#keys = membership.topic.group(membership.group);
     this.#id = randomBytes(8).toString("hex");
     this.#client = client;
     this.#kept = kept;
     this.#clock = clock;
-    this.#log = log.named("events", { group: place.group });
+    this.#log = log.named("events", { group: membership.group });
     this.#claims = new GroupClaims(this.#keys, this.#id, client);
-    this.#state = new GroupState(place.group, this.#id, place.at);
+    this.#state = new GroupState(membership.group, this.#id, membership.at);
     this.#views = this.#follow();
   }
 
@@ -203,15 +203,14 @@ export class GroupReader implements TopicReader {
 
   async #claim(candidates: readonly Candidate[], signal: AbortSignal): Promise<void> {
     let hasProgress = false;
-    for (const { candidate, claim, kv, work, ackFloor: at } of await this.#claims.claim(
-      candidates,
-    )) {
+    for (const { candidate, claim, kv, state, ackFloor } of await this.#claims.claim(candidates)) {
       const { revision, key } = candidate;
       if (claim) this.#state.hold(revision);
-      else if (at === undefined) await this.#recreateGroup();
-      else if (at > this.#state.ackFloor) this.#state.advanceAckFloor(at);
-      hasProgress ||= work?.modRevision !== candidate.work?.modRevision || (at ?? 0) >= revision;
-      if (work) this.#state.updateClaim(revision, work);
+      else if (ackFloor === undefined) await this.#recreateGroup();
+      else if (ackFloor > this.#state.ackFloor) this.#state.advanceAckFloor(ackFloor);
+      hasProgress ||=
+        state?.modRevision !== candidate.state?.modRevision || (ackFloor ?? 0) >= revision;
+      if (state) this.#state.updateClaim(revision, state);
       if (claim === undefined) continue;
       const message = kv && messageOf(this.#topic, kv, this.#group);
       if (message) this.#ready.push({ message, claim });
@@ -251,9 +250,9 @@ export class GroupReader implements TopicReader {
   }
 
   async #settle(claim: Claim, isDone: boolean): Promise<boolean> {
-    const { isOurs, work } = await this.#claims.settle(claim, isDone);
+    const { isOurs, state } = await this.#claims.settle(claim, isDone);
     this.#state.release(claim.revision);
-    if (work) this.#state.updateClaim(claim.revision, work);
+    if (state) this.#state.updateClaim(claim.revision, state);
     return isOurs;
   }
 
@@ -314,8 +313,8 @@ export class GroupReader implements TopicReader {
   }
 
   #updateClaim(revision: number, text: string, modRevision: number): void {
-    const work = decodeClaimState(text, modRevision);
-    if (work) this.#state.updateClaim(revision, work);
+    const state = decodeClaimState(text, modRevision);
+    if (state) this.#state.updateClaim(revision, state);
   }
 
   /** Waits for a change, for at most `ms` or until `signal` aborts. */

@@ -21,7 +21,7 @@ export interface Candidate {
   /** The message's create revision. */
   readonly revision: number;
   readonly key: string;
-  readonly work: StoredClaimState | undefined;
+  readonly state: StoredClaimState | undefined;
 }
 
 interface PendingMessage {
@@ -85,11 +85,11 @@ export class GroupState {
   }
 
   /** Records a message's claim state, unless a newer state is already known. */
-  updateClaim(revision: number, work: StoredClaimState): void {
+  updateClaim(revision: number, state: StoredClaimState): void {
     if (revision <= this.#ackFloor) return;
     const known = this.#claims.get(revision);
-    if (known === undefined || known.modRevision < work.modRevision)
-      this.#claims.set(revision, work);
+    if (known === undefined || known.modRevision < state.modRevision)
+      this.#claims.set(revision, state);
   }
 
   setMembers(ids: readonly string[]): void {
@@ -120,12 +120,12 @@ export class GroupState {
     let first: Candidate | undefined;
     let scanned = 0;
     for (const { revision, key, seenMs } of this.#waiting) {
-      const work = this.#claims.get(revision);
-      if (!this.#existingKeys.has(key) || !this.#isFree(revision, work)) continue;
+      const state = this.#claims.get(revision);
+      if (!this.#existingKeys.has(key) || !this.#isFree(revision, state)) continue;
       const rank = this.#rank(revision);
-      if (rank === 0 && own.push({ revision, key, work }) >= max) break;
+      if (rank === 0 && own.push({ revision, key, state }) >= max) break;
       const leftMs = seenMs + rank * rankDelayMs - nowMs;
-      if (leftMs <= 0) first ??= { revision, key, work };
+      if (leftMs <= 0) first ??= { revision, key, state };
       waitMs = Math.min(waitMs, leftMs);
       if (++scanned >= lookAhead * this.#members.length) break;
     }
@@ -148,12 +148,13 @@ export class GroupState {
     return upTo;
   }
 
-  #isFree(revision: number, work: StoredClaimState | undefined): boolean {
+  #isFree(revision: number, state: StoredClaimState | undefined): boolean {
     if (this.#held.has(revision)) return false;
-    if (work === undefined) return true;
+    if (state === undefined) return true;
     // A claim by this member that it does not hold means that the claim's reply was lost.
-    const isUnowned = work.by === "" || work.by === this.#self || !this.#members.includes(work.by);
-    return !work.isDone && isUnowned;
+    const isUnowned =
+      state.by === "" || state.by === this.#self || !this.#members.includes(state.by);
+    return !state.isDone && isUnowned;
   }
 
   /**
@@ -175,8 +176,8 @@ export class GroupState {
   }
 }
 
-export function encodeClaimState(work: ClaimState): string {
-  return JSON.stringify(work);
+export function encodeClaimState(state: ClaimState): string {
+  return JSON.stringify(state);
 }
 
 /** Decodes a claim state. Returns undefined if the text is malformed. */

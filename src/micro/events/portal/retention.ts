@@ -31,7 +31,7 @@ interface TopicState {
   /** Number of messages published since the last trim. */
   count: number;
   /** The key at which the scan for messages without a lease resumes. */
-  lookedUpTo: string;
+  scanCursor: string;
 }
 
 const trimIntervalMs = 60_000;
@@ -133,7 +133,7 @@ export class Retention {
         break;
       }
     }
-    const published = { count: 0, lookedUpTo: "" };
+    const published = { count: 0, scanCursor: "" };
     this.#published.set(topic, published);
     return published;
   }
@@ -145,12 +145,12 @@ export class Retention {
   async #attachMissingLeases({ log }: TopicKeys, published: TopicState): Promise<void> {
     if (this.#options.ageMsMax > maxLeaseMs) return;
     // "0" is the character after "/", so this is the end of the prefix range.
-    const rest = { from: published.lookedUpTo || log, to: `${log.slice(0, -1)}0` };
+    const rest = { from: published.scanCursor || log, to: `${log.slice(0, -1)}0` };
     const { kvs, more } = await this.#client.getAll(rest, { limit: maxTxnOps, keysOnly: true });
     const [first] = kvs;
     if (first === undefined) return;
     const end = `${(kvs.at(-1) ?? first).keyText}\0`;
-    published.lookedUpTo = more ? end : "";
+    published.scanCursor = more ? end : "";
     // etcd omits leases from a keys-only read, so check them with a comparison.
     const haveLeases = compare.lease({ from: first.keyText, to: end }, "!=", 0n);
     if ((await this.#client.txn().when(haveLeases).commit()).succeeded) return;

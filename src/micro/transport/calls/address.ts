@@ -57,14 +57,14 @@ function tlsForListener(tls: TransportTls | undefined): TlsOptions | undefined {
  * or "host:port" override.
  */
 export function advertised(bound: string, advertise: string | undefined): string {
-  const place = parseAddress(bound);
-  if (typeof place === "string") return advertise ?? bound;
+  const parsed = parseAddress(bound);
+  if (typeof parsed === "string") return advertise ?? bound;
   if (advertise === undefined) {
-    return isWildcardHost(place.host) ? formatAddress(externalHost(), place.port) : bound;
+    return isWildcardHost(parsed.host) ? formatAddress(externalHost(), parsed.port) : bound;
   }
   const { scheme, rest } = splitScheme(advertise);
   if (typeof parseAddress(rest) !== "string") return advertise;
-  return `${scheme && `${scheme}://`}${formatAddress(hostOf(rest), place.port)}`;
+  return `${scheme && `${scheme}://`}${formatAddress(hostOf(rest), parsed.port)}`;
 }
 
 /** Returns this machine's first external IPv4 address, or else the loopback address. */

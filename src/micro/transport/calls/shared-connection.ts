@@ -34,7 +34,7 @@ export interface Session {
 
 export interface SessionSettings {
   readonly address: string;
-  readonly messageBytesMax: number;
+  readonly maxMessageBytes: number;
   readonly clock: Clock;
 }
 
@@ -145,13 +145,13 @@ export class SharedConnection implements Connection {
 
   async #open(signal: AbortSignal): Promise<Session> {
     const { connect, start, clock } = this.#dependencies;
-    const { messageBytesMax = defaultMaxMessageBytes } = this.#options;
+    const { messageBytesMax: maxMessageBytes = defaultMaxMessageBytes } = this.#options;
     const connection = await connect(signal);
     const giveUp = (): void => connection.destroy(signal.reason as Error);
     if (signal.aborted) giveUp();
     signal.addEventListener("abort", giveUp, { once: true });
     try {
-      return await start(connection, { address: this.#address, messageBytesMax, clock });
+      return await start(connection, { address: this.#address, maxMessageBytes, clock });
     } finally {
       signal.removeEventListener("abort", giveUp);
     }

@@ -51,11 +51,11 @@ export class FramedSession implements Session, CallFramesOwner {
   #pingedMs = 0;
   #onClosed!: () => void;
 
-  constructor(connection: Connection, { messageBytesMax, clock }: SessionSettings) {
+  constructor(connection: Connection, { maxMessageBytes, clock }: SessionSettings) {
     const host = new OutputHost(clock);
     this.#host = host;
-    this.#maxMessageBytes = messageBytesMax;
-    const maxPayloadBytes = messageBytesMax + maxHeadBytes;
+    this.#maxMessageBytes = maxMessageBytes;
+    const maxPayloadBytes = maxMessageBytes + maxHeadBytes;
     const budget = new ByteBudget(2 * maxPayloadBytes);
     this.#frames = new CallFrames(connection, this, {
       host,
@@ -83,7 +83,7 @@ export class FramedSession implements Session, CallFramesOwner {
       this.#calls.set(id, { call, count, stream: undefined });
       this.#frames.send(FrameKind.call, id, head, call.body);
     } else if (call instanceof StreamCall) {
-      const options = { messageBytesMax: this.#maxMessageBytes, isCaller: true };
+      const options = { maxMessageBytes: this.#maxMessageBytes, isCaller: true };
       const stream = new FramedStream(this.#frames, id, call.socket, options);
       this.#calls.set(id, { call, count, stream });
       this.#frames.send(FrameKind.open, id, head);

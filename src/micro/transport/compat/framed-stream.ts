@@ -28,12 +28,12 @@ export class FramedStream implements StreamCarrier {
     frames: CallFrames,
     id: number,
     socket: StreamSocket,
-    options: { readonly messageBytesMax: number; readonly isCaller: boolean },
+    options: { readonly maxMessageBytes: number; readonly isCaller: boolean },
   ) {
     this.#frames = frames;
     this.#id = id;
     this.#socket = socket;
-    this.#maxMessageBytes = options.messageBytesMax;
+    this.#maxMessageBytes = options.maxMessageBytes;
     this.#isCaller = options.isCaller;
   }
 

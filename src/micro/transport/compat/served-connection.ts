@@ -36,7 +36,7 @@ const stallTimeoutMs = 60_000;
 
 export interface ServedDependencies {
   readonly handler: CallHandler;
-  readonly messageBytesMax: number;
+  readonly maxMessageBytes: number;
   readonly host: OutputHost;
   /** The memory budget for partial frames, shared by all connections. */
   readonly budget: ByteBudget;
@@ -69,7 +69,7 @@ export class ServedConnection implements CallFramesOwner {
   constructor(connection: Connection, dependencies: ServedDependencies) {
     this.#dependencies = dependencies;
     this.#peer = connection.remoteAddress;
-    const maxPayloadBytes = dependencies.messageBytesMax + maxHeadBytes;
+    const maxPayloadBytes = dependencies.maxMessageBytes + maxHeadBytes;
     this.#frames = new CallFrames(connection, this, { ...dependencies, maxPayloadBytes });
   }
 
@@ -134,7 +134,7 @@ export class ServedConnection implements CallFramesOwner {
   }
 
   onTooLong(kind: number, id: number): void {
-    const error = tooLongError(this.#dependencies.messageBytesMax);
+    const error = tooLongError(this.#dependencies.maxMessageBytes);
     if (kind === FrameKind.call && !this.#isDraining) {
       this.#acceptedCalls++;
       this.#sendFailure(id, error);
@@ -160,7 +160,7 @@ export class ServedConnection implements CallFramesOwner {
     const isStream = kind === FrameKind.open;
     try {
       const { head, body } = this.#heads.read(payload);
-      const { handler, messageBytesMax } = this.#dependencies;
+      const { handler, maxMessageBytes } = this.#dependencies;
       const wanted = handler.kindOf(head.service, head.endpoint);
       if (wanted === undefined) {
         this.#sendFailure(id, unknownEndpoint(head.service, head.endpoint));
@@ -169,8 +169,8 @@ export class ServedConnection implements CallFramesOwner {
       } else if (this.#calls.has(id) || this.#handlers >= maxRunning || handler.isFull) {
         const text = encodeFailure(Status.UNAVAILABLE, "too many calls are in flight");
         this.#frames.send(FrameKind.refusal, id, text);
-      } else if (body.length > messageBytesMax) {
-        throw tooLongError(messageBytesMax);
+      } else if (body.length > maxMessageBytes) {
+        throw tooLongError(maxMessageBytes);
       } else if (isStream) this.#open(id, head);
       else this.#call(id, head, body);
     } catch (error) {
@@ -203,14 +203,14 @@ export class ServedConnection implements CallFramesOwner {
   }
 
   #open(id: number, head: CallHead): void {
-    const { handler, messageBytesMax } = this.#dependencies;
+    const { handler, maxMessageBytes } = this.#dependencies;
     const running = this.#begin(id, head);
     // A handler that stops reading may still reply.
     const socket = new StreamSocket(
       () => this.#abandon(id, cancelledError()),
       () => undefined,
     );
-    const stream = new FramedStream(this.#frames, id, socket, { messageBytesMax, isCaller: false });
+    const stream = new FramedStream(this.#frames, id, socket, { maxMessageBytes, isCaller: false });
     const served = { running, socket, stream };
     this.#calls.set(id, served);
     socket.attach(stream);

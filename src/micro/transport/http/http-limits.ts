@@ -17,12 +17,12 @@ export const http2Options: Http2Options = {
 };
 
 export interface MessageLimits {
-  readonly messageBytesMax: number;
+  readonly maxMessageBytes: number;
   /** The memory budget for reassembling messages that arrive in several chunks. */
   readonly budget: ByteBudget;
 }
 
 /** Creates the limits for one listener or one client connection. */
-export function messageLimits(messageBytesMax: number): MessageLimits {
-  return { messageBytesMax, budget: new ByteBudget(Math.max(maxHeldBytes, 8 * messageBytesMax)) };
+export function messageLimits(maxMessageBytes: number): MessageLimits {
+  return { maxMessageBytes, budget: new ByteBudget(Math.max(maxHeldBytes, 8 * maxMessageBytes)) };
 }

@@ -72,18 +72,21 @@ export class HttpListener implements TransportListener {
   openBehind(
     startAcceptor: (passOn: (connection: Connection) => void) => Promise<NetworkListener>,
   ): Promise<void> {
-    return this.#open({}, { ...systemNetwork, listen: (_place, passOn) => startAcceptor(passOn) });
+    return this.#open(
+      {},
+      { ...systemNetwork, listen: (_options, passOn) => startAcceptor(passOn) },
+    );
   }
 
   async close(graceMs = 0): Promise<void> {
     await Promise.all([this.#listener?.close(graceMs), this.serving.running.idle(graceMs)]);
   }
 
-  async #open(place: Http2ListenOptions, network: Network): Promise<void> {
+  async #open(listenOptions: Http2ListenOptions, network: Network): Promise<void> {
     const options: Http2ListenOptions = {
-      ...place,
+      ...listenOptions,
       http2Options,
-      httpBodyBytesMax: this.serving.limits.messageBytesMax,
+      httpBodyBytesMax: this.serving.limits.maxMessageBytes,
       httpHandler: (request, reply) => this.#onRequest(request, reply),
       onPlainStream: (stream, headers, endStream) => this.#onStream(stream, headers, endStream),
     };

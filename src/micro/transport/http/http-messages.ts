@@ -14,8 +14,8 @@ const endFlag = 2;
 const maxFlag = 3;
 
 /** Creates a reader that also accepts the end-of-stream flag. */
-export function createMessageReader({ messageBytesMax, budget }: MessageLimits): MessageReader {
-  return new MessageReader(messageBytesMax, budget, maxFlag);
+export function createMessageReader({ maxMessageBytes, budget }: MessageLimits): MessageReader {
+  return new MessageReader(maxMessageBytes, budget, maxFlag);
 }
 
 /** Returns the error that stopped the reader, if any. */

@@ -34,7 +34,7 @@ export class HttpSession implements Session {
   readonly #session: ClientHttp2Session;
   readonly #target: { readonly authority: string; readonly secure: boolean };
   readonly #requestHeaders = new HeaderCache();
-  readonly #longRequests = new LargeRequestQueue((call) => this.#send(call));
+  readonly #largeRequests = new LargeRequestQueue((call) => this.#send(call));
 
   /**
    * Takes over the connection immediately, and resolves when the server's SETTINGS frame arrives.
@@ -52,11 +52,11 @@ export class HttpSession implements Session {
 
   private constructor(
     session: ClientHttp2Session,
-    { address, messageBytesMax, clock }: SessionSettings,
+    { address, maxMessageBytes, clock }: SessionSettings,
   ) {
     this.#session = session;
     this.#target = { authority: address, secure: session.secure };
-    this.limits = messageLimits(messageBytesMax);
+    this.limits = messageLimits(maxMessageBytes);
     const watch = new Keepalive(session, keepalive, clock);
     this.whenClosed = session.whenClosed.then(() => watch.stop());
   }
@@ -66,8 +66,8 @@ export class HttpSession implements Session {
   }
 
   begin(call: OutgoingCall): void {
-    const isLong = call instanceof UnaryCall && call.body.length > largeRequestBytes;
-    if (isLong) this.#longRequests.add(call);
+    const isLarge = call instanceof UnaryCall && call.body.length > largeRequestBytes;
+    if (isLarge) this.#largeRequests.add(call);
     else this.#send(call);
   }
 
@@ -125,13 +125,13 @@ class Exchange implements StreamReceiver {
 
   onData(source: Buffer, start: number, end: number, endStream: boolean): void {
     if (this.#call.hasEnded) return;
-    const { messageBytesMax, budget } = this.session.limits;
-    if (endStream && this.#chunks === undefined && end - start <= messageBytesMax) {
+    const { maxMessageBytes, budget } = this.session.limits;
+    if (endStream && this.#chunks === undefined && end - start <= maxMessageBytes) {
       this.#whole = source.subarray(start, end);
     } else {
-      this.#chunks ??= new RequestBody(messageBytesMax, budget);
+      this.#chunks ??= new RequestBody(maxMessageBytes, budget);
       const refusal = this.#chunks.add(source, start, end);
-      if (refusal === 413) return this.#call.abort(tooLongError(messageBytesMax));
+      if (refusal === 413) return this.#call.abort(tooLongError(maxMessageBytes));
       if (refusal !== undefined) {
         const text = "too many large replies are in flight: make fewer concurrent calls";
         return this.#call.abort(new StatusError(Status.RESOURCE_EXHAUSTED, text));

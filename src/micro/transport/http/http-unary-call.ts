@@ -38,13 +38,13 @@ export class HttpUnaryCall implements StreamReceiver {
     const stream = this.#stream;
     stream.consume(end - start);
     if (stream.writeEnded) return;
-    const { messageBytesMax, budget } = this.#serving.limits;
-    if (endStream && this.#chunks === undefined && end - start <= messageBytesMax) {
+    const { maxMessageBytes, budget } = this.#serving.limits;
+    if (endStream && this.#chunks === undefined && end - start <= maxMessageBytes) {
       return this.#begin(source.subarray(start, end));
     }
-    this.#chunks ??= new RequestBody(messageBytesMax, budget);
+    this.#chunks ??= new RequestBody(maxMessageBytes, budget);
     const refusal = this.#chunks.add(source, start, end);
-    if (refusal === 413) sendFailure(stream, refusal, tooLongError(messageBytesMax));
+    if (refusal === 413) sendFailure(stream, refusal, tooLongError(maxMessageBytes));
     else if (refusal !== undefined) this.#refuse();
     else if (endStream) this.#begin(this.#chunks.bytes);
   }
