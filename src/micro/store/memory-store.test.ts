@@ -11,3 +11,12 @@ test("reclaims expired records of one table to make room in another", async () =
   await store.write("b", "12345678");
   expect(await store.list()).toEqual(["b"]);
 });
+
+test("stays within its limit when a write replaces an expired record", async () => {
+  const clock = new ManualClock();
+  const store = new MemoryStore({ bytesMax: 10 }, { clock });
+  await store.write("a", "123", { ttlMs: 1_000 });
+  await store.write("b", "12345");
+  clock.advance(1_000);
+  await expect(store.write("a", "12345")).rejects.toThrow("holds 6 of at most 10 bytes");
+});

@@ -74,11 +74,10 @@ export class MemoryStore implements Store {
   async write(key: string, value: Bytes, options: WriteOptions = {}): Promise<void> {
     const { bytes, ttlMs } = checkRecord(key, value, options);
     const shared = this.#shared;
-    const growth = sizeOf(key, bytes) - sizeOf(key, this.#records.get(key)?.record.value);
-    if (shared.bytes + growth > shared.bytesMax) {
+    if (!this.#fits(key, bytes)) {
       for (const records of shared.tables.values()) this.#dropExpired(records);
     }
-    if (shared.bytes + growth > shared.bytesMax) {
+    if (!this.#fits(key, bytes)) {
       const text = `Cannot write ${key}: the store holds ${shared.bytes} of at most ${shared.bytesMax} bytes. Delete records, or raise bytesMax`;
       throw new StatusError(Status.RESOURCE_EXHAUSTED, text);
     }
@@ -114,6 +113,12 @@ export class MemoryStore implements Store {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  /** Reports whether the store stays within its limit if `bytes` replaces the key's value. */
+  #fits(key: string, bytes: Uint8Array): boolean {
+    const growth = sizeOf(key, bytes) - sizeOf(key, this.#records.get(key)?.record.value);
+    return this.#shared.bytes + growth <= this.#shared.bytesMax;
   }
 
   #remove(key: string, records = this.#records): void {
