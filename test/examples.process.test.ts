@@ -44,10 +44,10 @@ test.each([["docs/clients/node.md", 6]])("%s prints what it says", async (name, 
 });
 
 test.each([
-  ["grpc", 6],
+  ["README", 6],
   ["proto-files", 3],
-])("docs/%s.md prints what it says", async (subject, minLines) => {
-  const page = readFileSync(join(root, `docs/${subject}.md`), "utf8");
+])("docs/grpc/%s.md prints what it says", async (subject, minLines) => {
+  const page = readFileSync(join(root, `docs/grpc/${subject}.md`), "utf8");
   const project = join(folder, subject);
   for (const name of ["node_modules", "proto"]) {
     mkdirSync(join(project, name), { recursive: true });

@@ -23,7 +23,7 @@ test("the toolkit's table names tests that are there", () => {
 test("every feature of grpc-features.md has tests that are there", () => {
   const page = readFileSync(join(docs, "../src/rpc/grpc/README.md"), "utf8");
   const features = (text: string) => text.match(/^\| [^|]+/gm);
-  expect(features(page)).toEqual(features(readFileSync(join(docs, "grpc-features.md"), "utf8")));
+  expect(features(page)).toEqual(features(readFileSync(join(docs, "grpc/features.md"), "utf8")));
   const rows = [...page.matchAll(/ \| (`(?:src|test)\/[^|]*) \|$/gm)];
   expect(rows.length).toBeGreaterThan(30);
   for (const [, shownBy = ""] of rows) {

@@ -11,15 +11,15 @@ import * as groupcache from "../../src/groupcache/index.ts";
 import * as portalKv from "../../src/index.ts";
 import * as micro from "../../src/micro/index.ts";
 
-const docs = fileURLToPath(new URL("../../docs", import.meta.url));
+const docs = fileURLToPath(new URL("../../docs/services", import.meta.url));
 
 test.each([
-  "micro.md",
+  "README.md",
   "events.md",
   "groupcache.md",
-  "micro/access.md",
-  "micro/inspect.md",
-  "micro/state.md",
+  "access.md",
+  "inspect.md",
+  "state.md",
 ])("the examples in %s print the documented output", async (name) => {
   await using portal = await portalKv.Portal.start({ memory: true });
   const { endpoints } = portal;

@@ -1,53 +1,51 @@
-// The JavaScript of the guides in docs/ as programs: what users have copied from there. `node PROGRAM ENDPOINT` runs them.
+// Extracts the JavaScript blocks of the guides in docs/ into programs, which stand for the code that
+// users have copied from the manual. Run one with `node PROGRAM ENDPOINT`.
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 const docs = fileURLToPath(new URL("../../docs", import.meta.url));
-/** Pages whose blocks stand alone, and what they have in common. */
+/** The imports that independent blocks assume. */
 const imports = [
   'import { allKeys, Client, compare, hasReason, op, Portal, prefix, range } from "portal-kv";',
 ];
-const pagesOfBlocks = ["client"];
-/** Pages whose blocks are one program. */
-const pagesOfOne = [
-  "groupcache",
-  "grpc",
-  "micro",
-  "events",
-  "micro/access",
-  "micro/inspect",
-  "micro/state",
-];
+/** Pages whose blocks are independent of each other, by program name. */
+const independentBlockPages = { "client-guide.mjs": "clients/node.md" };
+/** Pages whose blocks together form one program, by program name. */
+const singleProgramPages = {
+  "groupcache-guide.mjs": "services/groupcache.md",
+  "grpc-guide.mjs": "grpc/README.md",
+  "micro-guide.mjs": "services/README.md",
+  "events-guide.mjs": "services/events.md",
+  "micro-access-guide.mjs": "services/access.md",
+  "micro-inspect-guide.mjs": "services/inspect.md",
+  "micro-state-guide.mjs": "services/state.md",
+};
 
-/** Writes PAGE-guide.mjs for each page. Returns their names. */
+/** Writes one program for each page into `folder`, and returns the programs' file names. */
 export function writeGuidePrograms(folder) {
   const write = (name, about, lines) =>
     writeFileSync(join(folder, name), `${[`// ${about}`, ...lines].join("\n").trimEnd()}\n`);
-  for (const page of pagesOfBlocks) {
-    write(programOf(page), `The blocks of docs/${page}.md, one after the other.`, [
+  for (const [name, page] of Object.entries(independentBlockPages)) {
+    write(name, `The blocks of docs/${page}, one after the other.`, [
       ...imports,
       "const client = new Client({ endpoints: process.argv[2] });",
       ...blocksOf(page, "js").map((block) => `{\n${block}}`),
       "await client.close();",
     ]);
   }
-  for (const page of pagesOfOne) {
+  for (const [name, page] of Object.entries(singleProgramPages)) {
     const program = blocksOf(page, "js").join("\n");
     const withEndpoint = program.replaceAll('"127.0.0.1:2379"', "process.argv[2]");
-    write(programOf(page), `The program of docs/${page}.md.`, [withEndpoint]);
+    write(name, `The program of docs/${page}.`, [withEndpoint]);
   }
   mkdirSync(join(folder, "proto"), { recursive: true });
-  writeFileSync(join(folder, "proto/greeter.proto"), blocksOf("grpc", "proto")[0]);
-  return [...pagesOfBlocks, ...pagesOfOne].map(programOf);
-}
-
-function programOf(page) {
-  return `${page.replace("/", "-")}-guide.mjs`;
+  writeFileSync(join(folder, "proto/greeter.proto"), blocksOf("grpc/README.md", "proto")[0]);
+  return Object.keys({ ...independentBlockPages, ...singleProgramPages });
 }
 
 function blocksOf(page, language) {
-  const text = readFileSync(join(docs, `${page}.md`), "utf8");
+  const text = readFileSync(join(docs, page), "utf8");
   const blocks = text.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, "gms"));
   return Array.from(blocks, ([, block]) => block);
 }
