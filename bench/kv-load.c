@@ -1,10 +1,11 @@
-// Load for a key-value server on this machine: Redis (RESP) or Portal (its native protocol), in exactly the same way, so that
-// two servers can be compared. One thread, epoll, every connection keeps `pipeline` requests under way: as soon as
-// replies have come, as many new requests go out in one write.
+// A load generator for a local Redis (RESP) or Portal (native protocol) server. It loads both in
+// the same way, so that they can be compared. One thread drives all connections with epoll. Each
+// connection keeps PIPELINE requests in flight, and replaces the answered ones in a single write.
 //
 //   kv-load redis|portal PORT set|get|fill CONNECTIONS PIPELINE SECONDS KEYS VALUE_BYTES
 //
-// `fill` sets every key, a few times over, and is done; a get needs it before. Prints one line of JSON: requests, seconds, and the median and 99th percentile of the time from a request to its reply.
+// `fill` sets every key a few times and exits, and must run before `get`. The output is one line of
+// JSON with the number of requests, the seconds, and the p50 and p99 latency.
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/in.h>
@@ -23,7 +24,7 @@ enum { KEY_BYTES = 16, PIPELINE_MAX = 1024, INPUT_BYTES = 1 << 20, TIMES_MAX = 1
 typedef struct {
   int socket;
   int in_flight;
-  // When each request went out; a ring, since replies come in order.
+  // Send times of the requests in flight. A ring buffer suffices because replies arrive in order.
   uint64_t sent_ns[PIPELINE_MAX];
   unsigned first, next;
   unsigned char *input;
@@ -62,7 +63,7 @@ static size_t put_varint(unsigned char *at, size_t value) {
   return n;
 }
 
-// Only the key differs from one request to the next.
+// Builds the request template. Only the key changes between requests.
 static void prepare_request(void) {
   request = malloc(value_bytes + 256);
   unsigned char *at = request;
@@ -115,7 +116,8 @@ static void send_requests(Connection *connection, int count) {
   connection->in_flight += count;
 }
 
-// The length of the first reply in [at, end), or 0 when it is not all there. Ends the program at an error.
+// Returns the length of the first reply in [at, end), or 0 if it is incomplete. Exits on an error
+// reply.
 static size_t reply_length(const unsigned char *at, const unsigned char *end) {
   if (!is_redis) {
     if (end - at < 8) return 0;
@@ -160,7 +162,7 @@ static void on_readable(Connection *connection) {
   connection->in_flight -= answered;
   all_replies += answered;
   if (is_measuring) replies += answered;
-  // At once, as a client that waits for each reply does, whole bursts where requests are pipelined.
+  // Refill the pipeline immediately, with one new request for each reply.
   if (answered > 0) send_requests(connection, answered);
 }
 
@@ -206,7 +208,7 @@ int main(int argc, char **argv) {
     if (epoll_ctl(poll, EPOLL_CTL_ADD, connection->socket, &event) < 0) fail("epoll_ctl");
     send_requests(connection, pipeline);
   }
-  // A fifth of the time to warm up.
+  // Warm up for an extra fifth of the measurement time.
   uint64_t start = now_ns() + (is_fill ? 0 : (uint64_t)(seconds * 0.2e9)), end = start + (uint64_t)(seconds * 1e9);
   uint64_t now;
   struct epoll_event events[256];

@@ -1,6 +1,7 @@
-"""Plays one trace through the policies of libCacheSim: simulate.py TRACE POLICY,... BYTES,...
+"""Replays one trace through libCacheSim's policies: simulate.py TRACE POLICY,... BYTES,...
 
-Prints a JSON object per line as soon as it is known: policy, bytes, and the shares of requests and of bytes that hit.
+Prints one line of JSON as each simulation finishes, with the policy, the cache size in bytes, and
+the hit ratios by requests and by bytes.
 """
 
 import json

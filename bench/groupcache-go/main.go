@@ -1,4 +1,5 @@
-// groupcache for Go, measured as bench/groupcache.mjs measures Portal's: one process owns the keys, the other asks.
+// Groupcache-go measures groupcache for Go in the same way that bench/groupcache.mjs measures
+// Portal's. One process owns the keys, and the other requests them.
 //
 //	groupcache-go own OWN-URL OTHER-URL
 //	groupcache-go ask OWN-URL OTHER-URL SECONDS
@@ -34,14 +35,14 @@ func main() {
 	role, own, other := os.Args[1], os.Args[2], os.Args[3]
 	pool := groupcache.NewHTTPPool(own)
 	pool.Set(own, other)
-	// As many connections as there are callers: the default keeps two.
+	// Keep an idle connection for every caller. The default is two.
 	transport := &http.Transport{MaxIdleConnsPerHost: 200}
 	pool.Transport = func(context.Context) http.RoundTripper { return transport }
 	value := make([]byte, valueBytes)
 	load := func(_ context.Context, _ string, dest groupcache.Sink) error { return dest.SetBytes(value) }
 	bytesMax := int64(64 << 20)
 	if role == "ask" {
-		// No room for copies: every get goes to the owner.
+		// The cache is too small to hold copies, so every get goes to the owner.
 		bytesMax = 8 << 10
 	}
 	remote := groupcache.NewGroup("remote", bytesMax, groupcache.GetterFunc(load))
@@ -72,7 +73,7 @@ func main() {
 	fmt.Println(string(text))
 }
 
-// measure asks for each key once, then for as many as it can in that time.
+// measure gets each key once to warm up, and then gets keys as fast as possible for the duration.
 func measure(group *groupcache.Group, keys []string, callers int, duration time.Duration) figures {
 	get := func(key string) {
 		var view groupcache.ByteView

@@ -4,7 +4,7 @@
 //     node test/interop/e2e.mjs [--all] [--record] [--etcd] [--run PATTERN] [--skip PATTERN]
 //                               [--part I/N] [--keep] [--verbose] [--limit MINUTES] [--count N]
 //       --all          run all tests that apply to Portal
-//       --record       write the results to e2e-list.json and docs/etcd-e2e.md
+//       --record       write the results to e2e-list.json and docs/internals/etcd-e2e.md
 //       --etcd         test the real etcd instead of Portal
 //       --run, --skip  select tests, as in `go test`
 //       --part 2/3     run every third test, starting with the second

@@ -1,5 +1,5 @@
 // Reads and updates e2e-list.json, which records the status of each test in etcd's e2e suite, and
-// generates docs/etcd-e2e.md from it. `e2e.mjs --record` writes both files.
+// generates docs/internals/etcd-e2e.md from it. `e2e.mjs --record` writes both files.
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
@@ -45,7 +45,7 @@ export function recordResults(list, tests) {
   writeFileSync(pageFile, pageOf(next));
 }
 
-/** Returns the text of docs/etcd-e2e.md. */
+/** Returns the text of docs/internals/etcd-e2e.md. */
 export function pageOf(list) {
   const entries = Object.entries(list);
   const of = (wanted) => entries.filter(([, { verdict }]) => verdict === wanted);

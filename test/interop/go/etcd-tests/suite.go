@@ -1,6 +1,7 @@
 //go:build suite
 
-// Package suite names what go.mod pins: etcd's own black-box and robustness tests.
+// Package suite imports etcd's end-to-end and robustness tests, so that go.mod pins their
+// dependencies.
 package suite
 
 import (

@@ -1,4 +1,4 @@
-// The real etcd server, the reference that interop tests and benchmarks compare Portal with.
+// This program is the real etcd server, which the interop tests and benchmarks compare Portal with.
 package main
 
 import (

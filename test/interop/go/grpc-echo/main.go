@@ -1,12 +1,13 @@
-// An echo service on grpc-go, and a client that asks one as fast as it can: what Portal's gRPC library is measured beside,
-// and the load for streams on any server.
+// Grpc-echo is an echo server and a closed-loop client on grpc-go. It is a baseline for Portal's
+// gRPC library, and generates the streaming load for all servers in that benchmark.
 //
 //	grpc-echo server                                   prints the port
 //	grpc-echo unary|stream ADDRESS CONNECTIONS CALLS SECONDS
 //	grpc-echo memory CONNECTIONS CALLS                 see memory.go
 //
-// CALLS are under way at a time, over all connections. A stream sends its next message when the last one has come back.
-// The client prints {"requests":N,"seconds":S,"cpuSeconds":S} for half the time, to warm up, and for SECONDS.
+// CALLS is the number of calls in flight across all connections. A stream sends its next message
+// after the previous echo arrives. The client prints {"requests":N,"seconds":S,"cpuSeconds":S}
+// twice: after a warm-up of half of SECONDS, and after the measured run.
 package main
 
 import (
@@ -66,7 +67,7 @@ func number(text string) int {
 	return value
 }
 
-// serve calls hold before it answers a unary call.
+// serve starts the echo server, which calls hold before it responds to a unary call.
 func serve(hold func()) *net.TCPAddr {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -133,7 +134,7 @@ func load(kind, address string, connections, calls, seconds int) {
 	run(seconds)
 }
 
-// cpuTime is what all threads of this process have used so far.
+// cpuTime returns the CPU time of all threads of this process.
 func cpuTime() time.Duration {
 	var usage syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {

@@ -14,8 +14,9 @@ import (
 
 type memory struct{ live, resident, allocated int64 }
 
-// measureMemory runs server and clients in this process. It prints what they have more in use while the server holds all
-// the unary calls, and what they have allocated on the heap when those have ended.
+// measureMemory runs the server and the clients in this process. It prints the additional memory in
+// use while the server holds all unary calls, and the total heap allocation once the calls have
+// finished.
 func measureMemory(connections, calls int) {
 	var arrived, released sync.WaitGroup
 	address := serve(func() {

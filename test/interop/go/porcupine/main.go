@@ -1,6 +1,6 @@
-// Porcupine judges histories of single-key registers: is there an order of calls that explains every answer?
-// Standard input: one JSON object a line, one call each; calls on different keys are judged apart. The last line
-// of standard output is "ok CALLS KEYS", "illegal KEY" or "unknown KEY" (out of time).
+// Porcupine checks histories of single-key registers for linearizability. It reads one call per
+// line from stdin as JSON, and checks each key separately. The last line of its output is "ok CALLS
+// KEYS", "illegal KEY", or "unknown KEY" if the check timed out.
 package main
 
 import (
@@ -17,7 +17,8 @@ import (
 
 const perKeyLimit = 60 * time.Second
 
-// A call; nil stands for "no value". Return is nil when the outcome is not known.
+// call is one operation. A nil value means that the key is absent, and a nil Return that the
+// outcome is unknown.
 type call struct {
 	Client    int     `json:"client"`
 	Key       string  `json:"key"`
@@ -74,7 +75,7 @@ func main() {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(2)
 		}
-		// What never returned may take effect at any time after it was asked.
+		// A call that never returned may take effect at any time after its invocation.
 		end := int64(math.MaxInt64)
 		if one.Return != nil {
 			end = *one.Return

@@ -1,7 +1,7 @@
-// Raftrandom writes transcripts of random raft groups: each seed draws a group and its settings, and then
-// commands of etcd's own interaction tests and a few more, with what etcd's library prints for them.
-// A command that makes the library panic (most often because a change would remove the last voter) ends
-// its transcript and is not part of it.
+// Raftrandom writes transcripts of random Raft groups. Each seed determines a group, its settings
+// and a sequence of commands, which are those of etcd's interaction tests plus a few more. The
+// transcript records the output of etcd's library for each command. A command that makes the
+// library panic, usually by removing the last voter, ends the transcript and is omitted.
 //
 //	raftrandom FOLDER FIRST_SEED SEEDS COMMANDS
 package main
@@ -56,7 +56,8 @@ func newGroup(seed int64) *group {
 	return g
 }
 
-// setElectionTimeout takes chance out of elections; the library lets only its own tests do that.
+// setElectionTimeout makes elections deterministic. It uses reflection because the library exposes
+// this only to its own tests.
 func setElectionTimeout(node *raft.RawNode, ticks int) {
 	core := reflect.ValueOf(node).Elem().FieldByName("raft").Elem()
 	timeout := core.FieldByName("randomizedElectionTimeout")
@@ -81,7 +82,7 @@ func (g *group) play(commands int) string {
 	return g.text.String()
 }
 
-// found makes the members of the first configuration, and some that may join it later.
+// found creates the members of the initial configuration, and up to two more that may join later.
 func (g *group) found() {
 	size := 1 + g.chance.Intn(5)
 	lists := map[string][]string{}
@@ -105,7 +106,8 @@ func (g *group) found() {
 	g.size = size
 }
 
-// settings draws what add-nodes knows, and what it does not know: that goes in by g.config.
+// settings returns random add-nodes arguments. Limits that etcd's add-nodes does not parse are
+// applied through g.config.
 func (g *group) settings() string {
 	text := ""
 	set := func(name string, value any) { text += fmt.Sprintf(" %s=%v", name, value) }
@@ -157,7 +159,7 @@ var messageTypes = []string{
 	"MsgPreVoteResp", "MsgSnap", "MsgProp", "MsgStorageAppendResp", "MsgReadIndex", "MsgTimeoutNow",
 }
 
-// step draws one command. Some are passed over when there is nothing to do for them.
+// step runs one random command. It skips some commands when they would have no effect.
 func (g *group) step(number int) {
 	id := g.member()
 	node := &g.env.Nodes[id-1]
@@ -232,14 +234,14 @@ func (g *group) proposeChange(at int) {
 	g.run(line, strings.Join(parts, " "))
 }
 
-// tick says beforehand when the member would campaign. Within one command it can not draw that again and
-// get so far.
+// tick fixes the member's election timeout before it ticks. If the library picks a new random
+// timeout during the command, too few ticks remain to reach it.
 func (g *group) tick(command string, id int) {
 	g.run(fmt.Sprintf("set-randomized-election-timeout %d timeout=%d", id, 3+g.chance.Intn(3)), "")
 	g.run(fmt.Sprintf("%s %d", command, id), "")
 }
 
-// run carries a command out and writes it down.
+// run executes a command and appends it and its output to the transcript.
 func (g *group) run(line, input string) {
 	if g.ended {
 		return
@@ -259,7 +261,7 @@ func (g *group) run(line, input string) {
 	mark := "----\n"
 	output = strings.TrimSuffix(output, "\n") + "\n"
 	if strings.Contains("\n"+output, "\n\n") {
-		// A blank line would end the output.
+		// Use the double separator, because a blank line would otherwise end the expected output.
 		mark = "----\n----\n"
 		output += mark
 	}

@@ -1,5 +1,6 @@
-// The real etcd, which also answers where the robustness suite looks for failpoints: with an empty list.
-// Without an answer the suite skips; it is how the suite is tried on etcd before it judges Portal.
+// Etcd-with-endpoint is the real etcd plus a failpoint endpoint that returns an empty list. The
+// robustness suite skips its tests without that endpoint, so this build lets the suite be validated
+// against etcd.
 package main
 
 import (

@@ -1,11 +1,11 @@
-// Bboltcheck lets etcd's own storage library judge database files, change them, or write some for us to read.
+// Bboltcheck uses etcd's storage library, bbolt, to verify, modify and create database files.
 //
-//	bboltcheck dump FILE...             check each, print what is in it
-//	bboltcheck churn SEED FILE...       change each by transactions as etcd would, check after every one, print
-//	bboltcheck write SEED FILE...       make files of random content, by transactions that also delete, print
+//	bboltcheck dump FILE...         verify each file and print its contents
+//	bboltcheck churn SEED FILE...   run random transactions on each, verify after each one, and print
+//	bboltcheck write SEED FILE...   create files from random puts and deletes, and print
 //
-// For each file "file PATH SIZE", then for each bucket "bucket HEX RECORDS SHA256". The hash is over all records, key
-// and value each after its length (4 bytes, little-endian).
+// For each file it prints "file PATH SIZE", and then "bucket HEX RECORDS SHA256" for each bucket.
+// The hash covers every key and value, each prefixed with its length (4 bytes, little-endian).
 package main
 
 import (
@@ -58,7 +58,7 @@ func each(paths []string, act func(path string) error) error {
 	return nil
 }
 
-// As etcd opens its database.
+// open opens a database with the same options as etcd.
 func open(path string) (*bolt.DB, error) {
 	return bolt.Open(path, 0o600, &bolt.Options{NoFreelistSync: true, FreelistType: bolt.FreelistMapType})
 }
@@ -91,7 +91,8 @@ func dump(path string) error {
 	})
 }
 
-// Deletes and puts in runs, down to nothing and up again, which makes pages split, merge and vanish.
+// churn deletes and puts runs of keys, emptying and refilling buckets, so that pages split, merge
+// and are freed.
 func churn(path string, random *rand.Rand) error {
 	db, err := open(path)
 	if err != nil {
@@ -217,7 +218,7 @@ func write(path string, random *rand.Rand) error {
 	return dump(path)
 }
 
-// Mostly small, now and then large.
+// record returns a random key and value. Most are small and a few are large.
 func record(random *rand.Rand) (key, value []byte) {
 	key = make([]byte, 1+random.Intn(20))
 	if random.Intn(50) == 0 {

@@ -1,7 +1,7 @@
-// A service found by name, with etcd's own packages client/v3/naming and grpc-go.
+// Naming registers and resolves a service with etcd's client/v3/naming packages and grpc-go.
 //
-//	naming serve ENDPOINT SERVICE       serves gRPC's health check, is known as one of the service until its input ends
-//	naming ask ENDPOINT SERVICE COUNT   calls it so often, and prints who has answered, one address a line
+//	naming serve ENDPOINT SERVICE       serve gRPC health checks, registered until stdin closes
+//	naming ask ENDPOINT SERVICE COUNT   make COUNT calls and print each responder's address
 package main
 
 import (

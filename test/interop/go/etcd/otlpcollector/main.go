@@ -1,5 +1,5 @@
-// A collector of traces, made of OpenTelemetry's own messages and grpc-go: prints its address, then one line of JSON
-// for each span, until its input ends.
+// Otlpcollector is a trace collector built on OpenTelemetry's protobuf types and grpc-go. It prints
+// its address, and then one line of JSON per span until stdin closes.
 package main
 
 import (

@@ -1,9 +1,9 @@
-// Walcheck lets etcd's own log library judge a log folder, or write one for us to read.
+// Walcheck uses etcd's WAL library to verify a WAL directory, or to write one for Portal to read.
 //
-//	walcheck read FOLDER [INDEX TERM]   verify, open for appending, print what the log says
-//	walcheck write FOLDER COUNT         make a log of COUNT entries, print the same lines
+//	walcheck read FOLDER [INDEX TERM]   verify the WAL, open it for appending and print its contents
+//	walcheck write FOLDER COUNT         write a WAL of COUNT entries and print its contents
 //
-// Lines: "metadata HEX", "state TERM VOTE COMMIT", "entry INDEX TERM TYPE HEX".
+// The output lines are "metadata HEX", "state TERM VOTE COMMIT" and "entry INDEX TERM TYPE HEX".
 package main
 
 import (
