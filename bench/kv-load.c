@@ -186,7 +186,7 @@ static int by_value(const void *a, const void *b) {
 
 int main(int argc, char **argv) {
   if (argc != 9) {
-    fprintf(stderr, "usage: kv-load redis|portal PORT set|get CONNECTIONS PIPELINE SECONDS KEYS VALUE_BYTES\n");
+    fprintf(stderr, "usage: kv-load redis|portal PORT set|get|fill CONNECTIONS PIPELINE SECONDS KEYS VALUE_BYTES\n");
     return 2;
   }
   is_redis = strcmp(argv[1], "redis") == 0;

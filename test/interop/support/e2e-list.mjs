@@ -35,7 +35,7 @@ export function recordResults(list, tests) {
   for (const { verdict, name, seconds } of tests) {
     if (verdict === "FAIL" || next[name] === undefined) continue;
     if (verdict === "SKIP")
-      next[name] = { reason: "skips itself", ...next[name], verdict: "skipped" };
+      next[name] = { reason: "The test skips itself.", ...next[name], verdict: "skipped" };
     else {
       const { reason: _, ...known } = next[name];
       next[name] = { ...known, verdict: "pass", seconds };
@@ -73,11 +73,11 @@ etcd 3.7.3 has ${entries.length} black-box tests in \`tests/e2e\`. They run unch
 ${of("pass").length} pass, ${of("skipped").length} skip themselves as they do on etcd, ${of("n/a").length} do not apply, and ${open.length === 0 ? "none" : open.length} fail.
 CI runs ${ciTests(list).length} of the passing tests, in about ${Math.round(seconds / 60)} minutes, and leaves out slower ones.
 
-    node test/interop/e2e.mjs                      # CI's part
+    node test/interop/e2e.mjs                      # the tests that CI runs
     node test/interop/e2e.mjs --all                # all that apply, about half an hour
     node test/interop/e2e.mjs --run TestCtlV3Auth  # by name; --etcd: on the real etcd, --verbose: all output
 
-[The list](../test/interop/e2e-list.json) has every test. This page is made from it by \`node test/interop/e2e.mjs --all --record\`.
+[The list](../test/interop/e2e-list.json) has every test. This page is generated from it by \`node test/interop/e2e.mjs --all --record\`.
 
 ## Do not apply
 
