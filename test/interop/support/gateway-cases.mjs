@@ -1,6 +1,7 @@
 // The requests that gateway.mjs sends to both servers, in order. They cover every method, the
 // alternative JSON spellings that clients use, and invalid input. A body may be a function of
 // values kept from earlier responses.
+import { httpCases } from "./gateway-http-cases.mjs";
 
 const b64 = (text) => Buffer.from(text).toString("base64");
 const big = (length) => Buffer.alloc(length, 0x61).toString("base64");
@@ -417,78 +418,6 @@ const auth = [
   ["/v3/auth/status", {}],
 ];
 
-const http = [
-  ["/v3/kv/range", "", { method: "GET" }],
-  ["/v3/watch", "", { method: "GET" }],
-  ["/v3/kv/range", "{}", { method: "PUT" }],
-  ["/v3/kv/range", "{}", { method: "DELETE" }],
-  ["/v3/kv/range", "", { method: "HEAD" }],
-  ["/v3/kv/range", "", { method: "OPTIONS" }],
-  ["/v3/kv/range", "", { method: "OPTIONS", headers: { origin: "http://a.example" } }],
-  ["/v3/nope", "{}"],
-  ["/v3/", "{}"],
-  ["/v3", "{}"],
-  ["/v3/kv", "{}"],
-  ["/v3/kv/range/", "{}"],
-  ["/v3/kv/range/x", "{}"],
-  ["/v3/KV/range", "{}"],
-  ["/v3/nope", "", { method: "GET" }],
-  ["/v3beta/kv/range", { key: b64("foo") }, { also: ["revision"] }],
-  ["/v3alpha/kv/range", { key: b64("foo") }],
-  ["/v3/kv/range?key=Zm9v", "{}"],
-  ["/v3/kv/range?x=1", { key: b64("foo") }],
-  ["/v3/kv/%72ange", { key: b64("foo") }],
-  ["/v3/kv/range", { key: b64("foo") }, { headers: { "content-type": "application/json" } }],
-  ["/v3/kv/range", { key: b64("foo") }, { headers: { "content-type": "text/plain" } }],
-  [
-    "/v3/kv/range",
-    { key: b64("foo") },
-    { headers: { "content-type": "application/x-www-form-urlencoded" } },
-  ],
-  ["/v3/kv/range", { key: b64("foo") }, { headers: { "content-type": "nonsense;;;" } }],
-  ["/v3/kv/range", { key: b64("foo") }, { headers: { accept: "text/html" } }],
-  ["/v3/kv/range", { key: b64("foo") }, { headers: { "grpc-timeout": "5S" } }],
-  ["/v3/kv/range", { key: b64("foo") }, { headers: { "grpc-timeout": "nonsense" } }],
-  ["/v3/kv/range", { key: b64("foo") }, { headers: { "grpc-timeout": "5" } }],
-  ["/v3/kv/range", { key: b64("foo") }, { headers: { "grpc-metadata-hasleader": "true" } }],
-  ["/v3/kv/range", { key: b64("foo") }, { headers: { "grpc-metadata-some_name": "x" } }],
-  ["/v3/kv/range", { key: b64("foo") }, { headers: { "grpc-metadata-x-bin": "AAEC" } }],
-  [
-    "/v3/kv/range",
-    { key: b64("foo") },
-    { headers: { "grpc-metadata-x-bin": "%%%" }, anyText: true },
-  ],
-  ["/v3/kv/range", { key: b64("foo") }, { headers: { "grpc-metadata-grpc-timeout": "1n" } }],
-  ["/v3/kv/range", { key: b64("foo") }, { headers: { "grpc-metadata-content-type": "x" } }],
-  [
-    "/v3/kv/range",
-    { key: b64("foo") },
-    {
-      headers: {
-        "x-http-method-override": "GET",
-        "content-type": "application/x-www-form-urlencoded",
-      },
-    },
-  ],
-  ["/version", "", { method: "GET", also: ["etcdcluster", "storage"] }],
-  ["/version", "", { method: "POST" }],
-  ["/health", "", { method: "GET" }],
-  ["/health", "", { method: "POST" }],
-  ["/health?serializable=true", "", { method: "GET" }],
-  ["/livez", "", { method: "GET" }],
-  ["/livez?verbose", "", { method: "GET" }],
-  ["/livez/serializable_read?verbose", "", { method: "GET" }],
-  ["/livez/nope", "", { method: "GET" }],
-  ["/readyz", "", { method: "GET" }],
-  ["/readyz/data_corruption?verbose", "", { method: "GET" }],
-  ["/readyz/linearizable_read?verbose", "", { method: "GET" }],
-  ["/readyz/non_learner?verbose", "", { method: "GET" }],
-  ["/readyz?exclude=nope", "", { method: "GET" }],
-  ["/readyz", "", { method: "POST" }],
-  ["/nope", "", { method: "GET" }],
-  ["/", "", { method: "GET" }],
-];
-
 /**
  * All cases, in the order in which they run. Later cases depend on the state that earlier ones
  * leave.
@@ -500,6 +429,6 @@ export const cases = [
   ...cluster,
   ...maintenance,
   ...locks,
-  ...http,
+  ...httpCases,
   ...auth,
 ];
