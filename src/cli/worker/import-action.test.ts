@@ -34,7 +34,7 @@ async function imported(files: Record<string, string | Buffer | null>, ...flags:
     workers,
     notes,
     spec: workers[0]?.spec,
-    said: String(workers[0]?.notes),
+    workerNotes: String(workers[0]?.notes),
   };
 }
 
@@ -86,7 +86,7 @@ describe("pm2", () => {
 
   test("applies a profile over env and lists the ignored settings", async () => {
     const fields = { env: { A: 1, B: 1 }, env_live: { B: 2 }, watch: true, novel: 1 };
-    const { spec, said: workerNotes } = await app(fields, "--profile", "live");
+    const { spec, workerNotes } = await app(fields, "--profile", "live");
     expect(spec.environment).toMatchObject({ A: "1", B: "2" });
     expect(workerNotes).toMatch(/ignored: watch.*ignored: novel/);
     expect((await app(fields, "--profile", "life")).err).toContain("no app has env_life");
@@ -121,11 +121,7 @@ test("imports a Procfile with its .env file, ports and release job", async () =>
 });
 
 test("handles supervisord's includes, expressions, comments and continuation lines", async () => {
-  const {
-    spec,
-    workers,
-    said: workerNotes,
-  } = await imported({
+  const { spec, workers, workerNotes } = await imported({
     "supervisord.conf":
       "[supervisord]\nuser=app\nenvironment=A=1,B=1\n[include]\nfiles = conf.d/*.conf",
     "conf.d/a.conf": `[program:a]
@@ -154,7 +150,7 @@ stderr_logfile=%(ENV_UNSET)s/a.log`,
 
 describe("systemd", () => {
   test("imports a template instance with a drop-in and an environment file", async () => {
-    const { spec, said: workerNotes } = await imported({
+    const { spec, workerNotes } = await imported({
       "a@80.service": null,
       "a@.service":
         '[Service]\nExecStart=/old\nEnvironment="TWO=b c" N=1\nEnvironmentFile=vars\nProtectHome=yes',
@@ -214,7 +210,7 @@ services:
   };
 
   test("runs a service in its container with its existing volumes", async () => {
-    const { spec, workers, said: workerNotes } = await imported(files);
+    const { spec, workers, workerNotes } = await imported(files);
     expect(spec.run.shell).toContain(
       "--publish=8080:80 --volume=shop_data:/data --volume=HERE/site:/site:ro --env=GIVEN --env=A -- web:given serve 'a b' '$HOME'",
     );

@@ -75,8 +75,8 @@ export async function apply(run: CommandRun, words: string[], flags: WaitFlags):
   const { readSpecFile } = await import("./spec-file.ts");
   const requests = await readSpecFile(file, run.cli.io);
   if (!Array.isArray(requests)) {
-    const { importParsedFiles: takeOver } = await import("./import-action.ts");
-    return takeOver(run, [requests], { ...flags, replace: true });
+    const { importParsedFiles } = await import("./import-action.ts");
+    return importParsedFiles(run, [requests], { ...flags, replace: true });
   }
   await withAuthor(run, async (author) => {
     // Validate every worker before changing any of them.

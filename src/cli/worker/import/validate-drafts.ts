@@ -44,10 +44,10 @@ export function validateDrafts(
   }
   const result: ValidatedWorkers = { workers: [], refused: [] };
   for (const draft of drafts) {
-    const { name, rejection: refusal } = draft;
+    const { name, rejection } = draft;
     try {
-      if (refusal === undefined) result.workers.push(validateDraft(draft, names, selection));
-      else result.refused.push({ name, reason: refusal });
+      if (rejection === undefined) result.workers.push(validateDraft(draft, names, selection));
+      else result.refused.push({ name, reason: rejection });
     } catch (error) {
       if (!(error instanceof ControlError)) throw error;
       result.refused.push({ name, reason: error.message });

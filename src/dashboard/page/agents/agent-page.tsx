@@ -23,7 +23,7 @@ import { UsagePlots } from "../scheduler/usage-plots.tsx";
 import { Labels, lostAgentMessage, UsageMeter } from "./agents-page.tsx";
 
 export function AgentPage({ name }: { readonly name: string }) {
-  const { state, line } = useScheduler();
+  const { state, connection } = useScheduler();
   const agent = state?.agents.get(name);
   const mayDrain = usePermissions().mayWrite(`scheduler/drains/${name}`);
   useNow();
@@ -31,7 +31,7 @@ export function AgentPage({ name }: { readonly name: string }) {
     return (
       <>
         <Header title={name} />
-        <SchedulerNotice state={state} line={line} />
+        <SchedulerNotice state={state} connection={connection} />
         {state && (
           <Empty title="Agent not found">
             It may have been stopped. <a href={linkTo(["agents"])}>All agents</a>
@@ -55,7 +55,7 @@ export function AgentPage({ name }: { readonly name: string }) {
       >
         {mayDrain && <DrainButton agent={agent} />}
       </Header>
-      <SchedulerNotice state={state} line={line} />
+      <SchedulerNotice state={state} connection={connection} />
       {agent.drain && (
         <Notice>
           {agent.drain.by || "An unknown user"} drained this agent {formatAgo(agent.drain.since)}

@@ -15,7 +15,7 @@ import { ReasonRow } from "../scheduler/reason-row.tsx";
 import { SchedulerNotice } from "../scheduler/scheduler-notice.tsx";
 
 export function AgentsPage() {
-  const { state, line } = useScheduler();
+  const { state, connection } = useScheduler();
   const [search, setSearch] = useState("");
   const all = [...(state?.agents.values() ?? [])];
   const agents = all
@@ -28,7 +28,7 @@ export function AgentsPage() {
       <Header title="Agents" lead={state && formatNumberOf(all.length, "machine")}>
         {all.length > 0 && <SearchField value={search} onInput={setSearch} label="Name or label" />}
       </Header>
-      <SchedulerNotice state={state} line={line} />
+      <SchedulerNotice state={state} connection={connection} />
       {state && all.length === 0 && (
         <Empty title="No agents are registered" command="portal agent --endpoints HOST:2379">
           An agent runs workers on its machine. Start one on each machine that should run workers:

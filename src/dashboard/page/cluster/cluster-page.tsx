@@ -44,7 +44,7 @@ export function ClusterPage() {
           </>
         }
       />
-      <FailureNotice failure={failure} isOld />
+      <FailureNotice failure={failure} isStale />
       {health.problems.map((problem) => (
         <Notice key={problem} tone={health.tone === "bad" ? "bad" : "warn"}>
           {problem}

@@ -60,15 +60,15 @@ export function ClusterPlots({ ticks: newest, members }: ClusterPlotsProps) {
         )}
       </header>
       <div class="plots">
-        {plots.map(([title, lines, format, atLeast]) => (
+        {plots.map(([title, lines, format, minYRange]) => (
           <Plot
             key={title}
             title={title}
             times={times}
             lines={lines}
             format={format}
-            atLeast={atLeast}
-            leastSpanMs={spansMs[span] / 10}
+            minYRange={minYRange}
+            minSpanMs={spansMs[span] / 10}
           />
         ))}
       </div>

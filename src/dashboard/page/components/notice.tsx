@@ -23,9 +23,9 @@ export function Notice({ tone = "info", children }: NoticeProps) {
  */
 export function FailureNotice(props: {
   readonly failure: RequestFailure | undefined;
-  readonly isOld?: boolean;
+  readonly isStale?: boolean;
 }) {
-  const { failure, isOld } = props;
+  const { failure, isStale } = props;
   if (!failure || failure.code === "signed-out") return null;
   return (
     <Notice tone={failure.code === "forbidden" ? "info" : "bad"}>
@@ -36,7 +36,7 @@ export function FailureNotice(props: {
           <Sentence text={failure.hint} />
         </span>
       )}
-      {isOld && <span> The data shown may be out of date.</span>}
+      {isStale && <span> The data shown may be out of date.</span>}
     </Notice>
   );
 }

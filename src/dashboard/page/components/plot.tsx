@@ -23,14 +23,14 @@ interface PlotProps {
    * Minimum upper bound of the y-axis. It keeps noise in a flat line from looking like large
    * spikes.
    */
-  readonly atLeast: number;
+  readonly minYRange: number;
   /** Minimum time range of the x-axis. */
-  readonly leastSpanMs: number;
+  readonly minSpanMs: number;
 }
 
 const plotHeight = 118;
 
-export function Plot({ title, times, lines, format, atLeast, leastSpanMs }: PlotProps) {
+export function Plot({ title, times, lines, format, minYRange, minSpanMs }: PlotProps) {
   const box = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | undefined>(undefined);
   const [hovered, setHovered] = useState<number | null>(null);
@@ -48,7 +48,7 @@ export function Plot({ title, times, lines, format, atLeast, leastSpanMs }: Plot
     const element = box.current;
     if (!element) return;
     const names = labels.split("\n");
-    const options = plotOptions(element.clientWidth, names, { atLeast, leastSpanMs }, (value) =>
+    const options = plotOptions(element.clientWidth, names, { minYRange, minSpanMs }, (value) =>
       latest.current.format(value),
     );
     const chart = new uPlot(
@@ -66,7 +66,7 @@ export function Plot({ title, times, lines, format, atLeast, leastSpanMs }: Plot
       chart.destroy();
       plot.current = undefined;
     };
-  }, [labels, atLeast, leastSpanMs, themeChange]);
+  }, [labels, minYRange, minSpanMs, themeChange]);
   useEffect(() => plot.current?.setData(data), [data]);
 
   const index = hovered !== null && hovered < times.length ? hovered : times.length - 1;
@@ -97,7 +97,7 @@ export function Plot({ title, times, lines, format, atLeast, leastSpanMs }: Plot
 function plotOptions(
   width: number,
   names: readonly string[],
-  { atLeast, leastSpanMs }: Pick<PlotProps, "atLeast" | "leastSpanMs">,
+  { minYRange, minSpanMs }: Pick<PlotProps, "minYRange" | "minSpanMs">,
   format: (value: number) => string,
 ): uPlot.Options {
   const [muted, grid] = [colour("muted"), colour("grid")];
@@ -114,8 +114,8 @@ function plotOptions(
       drag: { x: false, y: false },
     },
     scales: {
-      x: { range: (_, min, max) => [Math.min(min, max - leastSpanMs / 1000), max] },
-      y: { range: (_, __, max) => [0, Math.max(max * 1.1, atLeast)] },
+      x: { range: (_, min, max) => [Math.min(min, max - minSpanMs / 1000), max] },
+      y: { range: (_, __, max) => [0, Math.max(max * 1.1, minYRange)] },
     },
     axes: [
       {

@@ -53,7 +53,7 @@ export function KeyPanel({ name, prefix, onChanged }: KeyPanelProps) {
         </a>
         <h2 class="key-name">{name}</h2>
       </header>
-      <FailureNotice failure={failure} isOld={view !== undefined} />
+      <FailureNotice failure={failure} isStale={view !== undefined} />
       {view && <Facts view={view} />}
       <fieldset class="tabs" aria-label="View">
         <button type="button" aria-pressed={mode === "value"} onClick={() => setMode("value")}>

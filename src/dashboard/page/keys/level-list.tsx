@@ -70,7 +70,7 @@ export function LevelList(props: LevelListProps) {
     });
   return (
     <>
-      <FailureNotice failure={first.failure} isOld />
+      <FailureNotice failure={first.failure} isStale />
       <ul class="names">
         {pages.flatMap(({ entries }) =>
           entries.map((entry) => (

@@ -7,9 +7,9 @@ import type { RequestFailure } from "../lib/request.ts";
 
 export function LeasesNotice(props: {
   readonly failure: RequestFailure | undefined;
-  readonly isOld: boolean;
+  readonly isStale: boolean;
 }) {
-  if (props.failure?.code !== "forbidden" || props.isOld) return <FailureNotice {...props} />;
+  if (props.failure?.code !== "forbidden" || props.isStale) return <FailureNotice {...props} />;
   return (
     <Empty title="You do not have permission to view leases and locks">
       Listing leases requires read access to every key that is attached to one.

@@ -31,7 +31,7 @@ export function LeasesPage({ id = "" }: { readonly id?: string | undefined }) {
       <Header title="Leases" lead={value && formatNumberOf(value.count, "lease")}>
         {value && <SearchField value={search} onInput={setSearch} label="Lease or key" />}
       </Header>
-      <LeasesNotice failure={failure} isOld={value !== undefined} />
+      <LeasesNotice failure={failure} isStale={value !== undefined} />
       {!value && !failure && <Loading />}
       {value && value.leases.length === 0 && (
         <Empty title="No active leases" command="portal lease grant 60">

@@ -28,7 +28,7 @@ export function LocksPage() {
       >
         {value && <SearchField value={search} onInput={setSearch} label="Name" />}
       </Header>
-      <LeasesNotice failure={failure} isOld={value !== undefined} />
+      <LeasesNotice failure={failure} isStale={value !== undefined} />
       {!value && !failure && <Loading />}
       {value && !value.complete && (
         <Notice tone="warn">

@@ -24,7 +24,7 @@ const stateTones: Readonly<Record<DeploymentView["state"], Tone>> = {
 };
 
 export function DeploymentsPage() {
-  const { state, line } = useScheduler();
+  const { state, connection } = useScheduler();
   useNow();
   const deployed = [...(state?.workers.values() ?? [])]
     .filter((worker): worker is Deployed => worker.deployment !== undefined)
@@ -36,7 +36,7 @@ export function DeploymentsPage() {
         title="Deployments"
         lead={state && (rolling === 0 ? "None in progress" : `${rolling} in progress`)}
       />
-      <SchedulerNotice state={state} line={line} />
+      <SchedulerNotice state={state} connection={connection} />
       {state && deployed.length === 0 && (
         <Empty title="No deployments yet" command="portal worker create hello -- node hello.js">
           Changing a worker starts a deployment, which is rolled back if it fails.

@@ -9,7 +9,7 @@ import { useScheduler } from "./live-scheduler.ts";
 import { SchedulerNotice } from "./scheduler-notice.tsx";
 
 export function EventsPage() {
-  const { state, line } = useScheduler();
+  const { state, connection } = useScheduler();
   const [search, setSearch] = useState("");
   const wanted = search.toLowerCase();
   const events = (state?.events ?? []).filter(({ worker = "", agent = "", kind, message }) =>
@@ -20,7 +20,7 @@ export function EventsPage() {
       <Header title="Events" lead="Recent worker and agent events, newest first">
         {state && <SearchField value={search} onInput={setSearch} label="Worker, agent or text" />}
       </Header>
-      <SchedulerNotice state={state} line={line} />
+      <SchedulerNotice state={state} connection={connection} />
       {state && state.events.length === 0 && (
         <Empty title="No events yet">
           Worker starts, exits, restarts and moves are listed here for one day.

@@ -34,9 +34,9 @@ session.listen((view) => {
 /** Subscribes to the scheduler's state, which is undefined until the first snapshot arrives. */
 export function useScheduler(): {
   readonly state: SchedulerState | undefined;
-  line: ConnectionState;
+  connection: ConnectionState;
 } {
-  const line = useEvents("/manage/watch", {
+  const connection = useEvents("/manage/watch", {
     snapshot: ({ workers, agents, events }: WatchEvents["snapshot"]) =>
       state.set({ workers: byName(workers), agents: byName(agents), events }),
     worker: (worker: WatchEvents["worker"]) =>
@@ -53,7 +53,7 @@ export function useScheduler(): {
       change(() => ({ storeProblem: connected ? undefined : message })),
   });
   const known = useStore(state);
-  return { state: line === "forbidden" ? undefined : known, line };
+  return { state: connection === "forbidden" ? undefined : known, connection };
 }
 
 function change(work: (state: SchedulerState) => Partial<SchedulerState>): void {

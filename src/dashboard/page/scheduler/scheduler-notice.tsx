@@ -8,11 +8,11 @@ import type { SchedulerState } from "./live-scheduler.ts";
 
 interface SchedulerNoticeProps {
   readonly state: SchedulerState | undefined;
-  readonly line: ConnectionState;
+  readonly connection: ConnectionState;
 }
 
-export function SchedulerNotice({ state, line }: SchedulerNoticeProps) {
-  if (line === "forbidden") {
+export function SchedulerNotice({ state, connection }: SchedulerNoticeProps) {
+  if (connection === "forbidden") {
     return (
       <Empty
         title="You do not have permission to view the scheduler"
@@ -23,7 +23,7 @@ export function SchedulerNotice({ state, line }: SchedulerNoticeProps) {
       </Empty>
     );
   }
-  if (line === "broken") {
+  if (connection === "broken") {
     return (
       <Notice tone="warn">
         The connection to the server was lost, so the data shown may be out of date. This page will

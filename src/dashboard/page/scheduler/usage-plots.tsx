@@ -43,7 +43,7 @@ export function UsagePlots({ of, name, cores }: UsagePlotsProps) {
           onChange={setSpan}
         />
       </header>
-      <FailureNotice failure={failure} isOld={value !== undefined} />
+      <FailureNotice failure={failure} isStale={value !== undefined} />
       {value && value.missing.length > 0 && (
         <Notice tone="warn">
           No response from {value.missing.join(", ")}, so the plots are incomplete.
@@ -67,21 +67,21 @@ function Plots({
   // The latest interval may not have been measured yet.
   const to = memoryBytes.at(-1) === null ? -1 : undefined;
   const line = (values: UsageView["cpuUsed"]) => [{ label: "", values: values.slice(from, to) }];
-  const shared = { times: at.slice(from, to), leastSpanMs: 6 * stepMs };
+  const shared = { times: at.slice(from, to), minSpanMs: 6 * stepMs };
   return (
     <div class="plots">
       <Plot
         title={cores ? "CPU" : "CPU (% of one core)"}
         lines={line(cpuUsed.map((used) => used && used / (cores || 1)))}
         format={formatPercent}
-        atLeast={0.1}
+        minYRange={0.1}
         {...shared}
       />
       <Plot
         title="Memory"
         lines={line(memoryBytes)}
         format={formatBytes}
-        atLeast={1e7}
+        minYRange={1e7}
         {...shared}
       />
     </div>

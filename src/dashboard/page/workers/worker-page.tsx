@@ -39,7 +39,7 @@ export function WorkerPage({ name, query }: WorkerPageProps) {
   const { tab = "instances" } = query;
   const mayChange = useMayChangeWorker(name);
   useNow();
-  const { state, line } = useScheduler();
+  const { state, connection } = useScheduler();
   const worker = state?.workers.get(name);
   const hasExisted = useHasExisted(worker);
   if (!worker) {
@@ -49,7 +49,7 @@ export function WorkerPage({ name, query }: WorkerPageProps) {
           title={name}
           lead={state && tab === "logs" && "This worker does not currently exist"}
         />
-        <SchedulerNotice state={state} line={line} />
+        <SchedulerNotice state={state} connection={connection} />
         {state && tab === "logs" && (
           <section class="card">
             <WorkerLogs name={name} worker={undefined} query={query} />
@@ -69,7 +69,7 @@ export function WorkerPage({ name, query }: WorkerPageProps) {
       <Header title={name} lead={<Lead worker={worker} />}>
         {mayChange && worker.status !== "deleting" && <WorkerActions worker={worker} />}
       </Header>
-      <SchedulerNotice state={state} line={line} />
+      <SchedulerNotice state={state} connection={connection} />
       <WorkerProblems worker={worker} isBrief={tab !== "instances"} />
       <section class="card" aria-label={name}>
         <nav class="tabs" aria-label="Worker details">

@@ -18,12 +18,12 @@ import { NewWorker } from "./new-worker.tsx";
 import { WorkerTable } from "./worker-table.tsx";
 
 export function WorkersPage() {
-  const { state, line } = useScheduler();
+  const { state, connection } = useScheduler();
   const [search, setSearch] = useState("");
   const [isNewOpen, setNewOpen] = useState(false);
   useLayoutEffect(() => listenForShortcuts({ n: () => setNewOpen(true) }), []);
   const now = useNow();
-  const mayCreate = useMayChangeWorker() && line !== "forbidden";
+  const mayCreate = useMayChangeWorker() && connection !== "forbidden";
   const all = [...(state?.workers.values() ?? [])];
   const workers = all.filter(({ name, status }) =>
     `${name} ${status}`.toLowerCase().includes(search.toLowerCase()),
@@ -38,7 +38,7 @@ export function WorkersPage() {
           </button>
         )}
       </Header>
-      <SchedulerNotice state={state} line={line} />
+      <SchedulerNotice state={state} connection={connection} />
       {state && all.length === 0 && (
         <Empty
           title="No workers yet"
