@@ -140,11 +140,12 @@ async function runAsJob(
   }
   const created = await createWorker(author, job);
   try {
-    const print = (line: string) =>
-      line.startsWith(" ") && run.cli.io.stderr.isTTY && run.cli.note(line);
-    const failure = await waitForChanges(store, [created], { print, timeoutMs }).catch(
-      (error: Error) => error,
-    );
+    const print = (line: string) => run.cli.io.stderr.isTTY && run.cli.note(line);
+    const failure = await waitForChanges(store, [created], {
+      print,
+      timeoutMs,
+      omitsSummary: true,
+    }).catch((error: Error) => error);
     const cluster = await readClusterState(store);
     const [last] = workerView(cluster, name, Date.now())?.runs ?? [];
     if (last?.startedAt !== undefined) {

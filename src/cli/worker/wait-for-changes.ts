@@ -24,6 +24,8 @@ export type PrintLine = (line: string) => void;
 
 export interface WaitOptions {
   readonly print: PrintLine;
+  /** Whether to omit the line that reports a successful change. */
+  readonly omitsSummary?: boolean;
   /**
    * Limits the whole wait. Without it, the wait for a change fails only after a minute without
    * progress.
@@ -43,8 +45,9 @@ const stalledMs = 60_000;
 export async function waitForChanges(
   store: Store,
   changes: readonly AwaitedChange[],
-  { print, timeoutMs, clock = systemClock }: WaitOptions,
+  options: WaitOptions,
 ): Promise<void> {
+  const { clock = systemClock } = options;
   using interruption = onInterrupt();
   const wakeup = new AutoResetEvent(clock, interruption.signal);
   const cluster = new ClusterState();
@@ -53,7 +56,7 @@ export async function waitForChanges(
     wakeup.set();
   };
   const open = new Set(
-    changes.map((change) => new ChangeWait(change, cluster, { print, timeoutMs, clock })),
+    changes.map((change) => new ChangeWait(change, cluster, { ...options, clock })),
   );
   const failures: CommandError[] = [];
   await using view = new LiveView({ prefixes: clusterStatePrefixes, onChange }, { store, clock });
@@ -133,14 +136,14 @@ class ChangeWait {
 
   /** Prints what has changed since the last call, and returns the outcome so far. */
   check(worker: WorkerView | undefined): "pending" | "succeeded" | CommandError {
-    const { print, timeoutMs, clock } = this.#options;
+    const { print, omitsSummary, timeoutMs, clock } = this.#options;
     const nowMs = clock.now();
     const tookMs = nowMs - this.#startedMs;
     if (worker) this.#showProgress(worker, nowMs);
     const outcome = outcomeOf(this.#cluster, this.#change, nowMs);
     if (outcome.state === "succeeded") {
       const status = worker && !("deleted" in this.#change) ? statusText(worker) : "gone";
-      print(`${this.name} is ${status} after ${(tookMs / 1000).toFixed(1)} s`);
+      if (!omitsSummary) print(`${this.name} is ${status} after ${(tookMs / 1000).toFixed(1)} s`);
       return "succeeded";
     }
     if (this.#isProgressing(nowMs)) this.#progressMs = nowMs;
