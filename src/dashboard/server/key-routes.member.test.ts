@@ -153,17 +153,26 @@ test("rejects invalid requests with an explanation", async () => {
     return [status, (body as { message: string }).message];
   };
   expect(await ask("GET", "/api/key?key=")).toEqual([400, "The key is empty."]);
-  expect(await ask("GET", "/api/key?key=a%5Cq")).toMatchObject([400, /backslash/]);
-  expect(await ask("GET", "/api/keys?limit=x")).toMatchObject([400, /"limit"/]);
-  expect(await ask("DELETE", "/api/key", { prefix: "" })).toMatchObject([400, /.+/]);
+  expect(await ask("GET", "/api/key?key=a%5Cq")).toMatchObject([
+    400,
+    expect.stringMatching(/backslash/),
+  ]);
+  expect(await ask("GET", "/api/keys?limit=x")).toMatchObject([
+    400,
+    expect.stringMatching(/"limit"/),
+  ]);
+  expect(await ask("DELETE", "/api/key", { prefix: "" })).toMatchObject([
+    400,
+    expect.stringMatching(/.+/),
+  ]);
   const foreign = { origin: "http://evil.example" };
   expect(await ask("PUT", "/api/key", { key: "a", expected: 0, text: "" }, foreign)).toMatchObject([
     403,
-    /Cross-site requests/,
+    expect.stringMatching(/Cross-site requests/),
   ]);
   expect(await ask("GET", "/api/keys", undefined, { host: "evil.example" })).toMatchObject([
     421,
-    /.+/,
+    expect.stringMatching(/.+/),
   ]);
 });
 
