@@ -136,7 +136,7 @@ describe.each(Object.keys(worlds))("auth: %s", (name) => {
     await expect(auth.verify(undefined, buy)).rejects.toMatchObject(unauthenticated);
     await expect(auth.verify(guest, { ...buy, service: "bank" })).rejects.toMatchObject(denied);
     await auth.setRule({ id: "closed", scope: "*", endpoint: "buy", access: "denied" });
-    await expect(auth.verify(admin, buy)).rejects.toThrow("account ann call shop/buy");
+    await expect(auth.verify(admin, buy)).rejects.toThrow("account ann to call shop/buy");
     await auth.setRule({ id: "admins", scope: "admin", service: "shop", priority: 1 });
     await auth.verify(admin, buy);
     await expect(auth.verify(guest, buy)).rejects.toMatchObject(denied);
