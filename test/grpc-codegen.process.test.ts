@@ -1,5 +1,5 @@
-// The ways from a .proto file to typed services that docs/grpc/README.md shows, each tried as its reader would: in a project of
-// its own, with the page's own files, compiled with every check, and run.
+// Tests each way of generating typed services from a .proto file that docs/grpc/README.md
+// describes. The page's files are written to a new project, compiled in strict mode and run.
 
 import { execFile } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
@@ -14,7 +14,7 @@ const commands = join(root, "node_modules/.bin");
 const folder = mkdtempSync(join(tmpdir(), "grpc-codegen-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** Wrong on purpose: the types of messages must be known, not just any. */
+/** Code with deliberate type errors, which proves that the message types are not `any`. */
 const typeChecks = `
 import type { Client } from "portal-kv/grpc";
 import type { GreeterDefinition } from "./definition.js";
@@ -83,6 +83,6 @@ const compilerOptions = {
   types: ["node"],
   outDir: "dist",
   rootDir: "src",
-  // Everything that the package's own types need must be there.
+  // Also check that the package's own declarations resolve.
   skipLibCheck: false,
 };

@@ -1,4 +1,5 @@
-// The ways to put portal-kv/grpc-js in the place of @grpc/grpc-js, as docs/grpc/migrate-from-grpc-js.md shows them.
+// Tests each way of replacing @grpc/grpc-js with portal-kv/grpc-js that
+// docs/grpc/migrate-from-grpc-js.md describes.
 import { exec } from "node:child_process";
 import {
   cpSync,

@@ -1,4 +1,5 @@
-// The proxy between real clients and a real member: what it answers by itself, shares, and passes on.
+// Runs the gRPC proxy between real clients and a real member, and checks its caching, watch
+// coalescing and forwarding.
 
 import { afterEach, expect, test } from "vitest";
 import { silentLogger } from "../src/base/log/logger.ts";
@@ -235,7 +236,7 @@ test("a watch stream whose client has finished sending lasts as long as its watc
   watching.cancel();
 });
 
-/** Opens a Watch stream with plain gRPC, and a watch of the prefix `k/` for each of `watches`. */
+/** Opens a plain gRPC Watch stream and creates a watch of the prefix `k/` for each of `watches`. */
 async function openWatches(url: string, ...watches: Partial<WatchCreateRequest>[]) {
   const client = connect(new URL(url).host);
   closing.push(() => client.close());
@@ -249,7 +250,9 @@ async function openWatches(url: string, ...watches: Partial<WatchCreateRequest>[
   return () => stream.next() as Promise<WatchResponse>;
 }
 
-/** Eighteen values of 1 MiB. Their delete is too large for the session that the proxy's clients share. */
+/**
+ * Writes eighteen 1 MiB values. Their delete events are too large for the proxy's shared stream.
+ */
 async function fill({ client }: Portal): Promise<void> {
   for (let i = 0; i < 18; i++) await client.put(`k/${i}`, Buffer.alloc(1 << 20));
 }

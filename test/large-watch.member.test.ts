@@ -1,4 +1,5 @@
-// One delete that is too large for a member to hold its events, as the clients of each protocol receive it.
+// Checks how each protocol delivers the events of a delete that is too large for a member to
+// buffer.
 
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { Client, prefix } from "../src/index.ts";

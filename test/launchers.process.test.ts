@@ -1,4 +1,4 @@
-// bin/portal and bin/etcd, as people and their scripts meet them.
+// Runs the launchers bin/portal and bin/etcd as users and their scripts do.
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,4 @@
-// The peer port and Transfer take headers as long as the client port does, with TLS and without.
+// The peer port and Transfer accept headers as long as the client port does, with and without TLS.
 
 import net from "node:net";
 import { text } from "node:stream/consumers";
@@ -50,7 +50,7 @@ test.each([
   const ask = (bytes: number) => text(send(bytes, "\r\n\r\n"));
   expect(await ask(2_000_000)).toMatch(/ 431 .*larger than 1 MiB/s);
   const unfinished = Array.from({ length: 80 }, () => send(1_000_000));
-  // A reset may overtake the refusal.
+  // The connection reset may arrive before the 503 response.
   const first = await Promise.race(unfinished.map((socket) => text(socket).catch(String)));
   expect(first).toMatch(/ 503 |ECONNRESET|EPIPE/);
   for (const socket of unfinished) socket.destroy();

@@ -1,5 +1,5 @@
-// The package as strangers get it: packed, unpacked into an empty project, and used there from JavaScript and TypeScript. The
-// project sees nothing of this repository but the packages that package.json names as dependencies.
+// Packs the npm package, unpacks it into an empty project and uses it from JavaScript and
+// TypeScript. The project sees only the packages that package.json lists as dependencies.
 import { execFile } from "node:child_process";
 import {
   existsSync,
@@ -23,7 +23,7 @@ const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 const project = realpathSync(mkdtempSync(join(tmpdir(), "portal-package-")));
 const installed = join(project, "node_modules/portal-kv");
 const patienceMs = 180_000;
-/** What can be imported: "portal-kv", "portal-kv/worker" and so on. */
+/** The package's entry points, such as "portal-kv" and "portal-kv/worker". */
 const entries = Object.entries<{ types?: string; default?: string }>(manifest.exports)
   .filter(([, { default: file }]) => file !== undefined && existsSync(join(root, file)))
   .map(([name]) => name.replace(".", "portal-kv"));
@@ -38,7 +38,7 @@ beforeAll(async () => {
 }, patienceMs);
 afterAll(() => rmSync(project, { recursive: true, force: true }));
 
-/** `npm pack` without a build: the tests run on a fresh one. */
+/** Runs `npm pack` without its build step, because the tests already run on a fresh build. */
 async function packInto(folder: string): Promise<string[]> {
   const options = ["--ignore-scripts", "--json", "--offline", "--pack-destination", folder];
   const output = await promisify(execFile)("npm", ["pack", ...options], { cwd: root });
@@ -52,7 +52,10 @@ function link(name: string, user: string): void {
   symlinkSync(realpathSync(join(root, "node_modules", name)), place);
 }
 
-/** Runs a command in the project. Resolves to what it prints; rejects with that when it fails. */
+/**
+ * Runs a command in the project and resolves to its output. If it fails, the error includes the
+ * output.
+ */
 async function run(command: string, ...args: string[]): Promise<string> {
   try {
     const { stdout, stderr } = await promisify(execFile)(command, args, { cwd: project });
@@ -165,7 +168,7 @@ test(
     write("tsconfig.json", JSON.stringify({ compilerOptions, files: ["use.ts"] }));
     const compiler = join(root, "node_modules/typescript/bin/tsc");
     const output = await run(process.execPath, compiler, "--pretty", "false").catch(String);
-    // Of other packages' types we only use what we must.
+    // Ignore errors in the declarations of other packages.
     const errors = output.split("\n").filter((line) => /error TS/.test(line));
     const isOurs = (line: string) => /^(use\.ts|node_modules\/portal-kv\/dist)/.test(line);
     expect(errors.filter(isOurs)).toEqual([]);

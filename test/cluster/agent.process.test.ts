@@ -1,5 +1,5 @@
-// Agents, members and workers as real processes that are killed or stand still: workers outlive their agent for a while,
-// and are dead when the agent's lease ends, since others may have their work then.
+// Kills and pauses real agent and member processes. Workers may outlive their agent for a while,
+// but they must be dead when the agent's lease expires, because another agent may then run them.
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -28,7 +28,7 @@ beforeAll(async () => {
 });
 
 afterEach(async () => {
-  // The guards end what is left, and then themselves.
+  // Each agent's guard process kills the remaining workers and then exits.
   for (const agent of running) agent.kill("SIGKILL");
   await client.delete({ prefix: prefixes.all });
   await vi.waitFor(async () => expect(await areAlive(workers)).not.toContain(true), patience);
@@ -85,14 +85,14 @@ test("an agent whose cluster does not answer ends its work in time, and begins a
   server.signal("SIGSTOP");
   const stoppedAtMs = performance.now();
   await vi.waitFor(async () => expect(await isAlive(pid)).toBe(false), patience);
-  // The last renewal was before.
+  // The lease was last renewed before the server was paused, so it expires within this time.
   expect(performance.now() - stoppedAtMs).toBeLessThan(leaseTtlMs);
   server.signal("SIGCONT");
   await vi.waitFor(async () => expect(await pidOf("demo", "0")).not.toBe(pid), patience);
   expect(agent.text()).toContain("the cluster is unreachable");
 });
 
-/** Deaf to anything but a kill, with a child of its own. */
+/** A shell script that ignores SIGTERM and has a child process. */
 const stubborn = "trap '' TERM; sleep 1000 & while true; do sleep 1; done";
 
 interface Agent {
@@ -107,7 +107,7 @@ function newFolder(): string {
 }
 
 function startAgent(folder: string, ttlMs = leaseTtlMs): Agent {
-  // The orders are written by hand: a planner would take them back.
+  // The tests write the orders directly. A planner would delete them, so it is disabled.
   const flags = [
     "--no-plan",
     "--endpoints",
@@ -146,7 +146,7 @@ function demo(slot: string, shell = "sleep 1000") {
   return { worker: "demo", slot, generation: 1, spec: workerSpecSchema.parse(spec) };
 }
 
-/** As the planner does. */
+/** Assigns a slot to the agent by writing a claim and an order, as the planner does. */
 async function order(worker: string, slot: string, shell?: string): Promise<void> {
   const claim = keys.claim(worker, slot);
   const result = await client
@@ -170,7 +170,7 @@ async function pidOf(worker: string, slot: string): Promise<number> {
   }, patience);
 }
 
-/** Whether anybody of its group is there; zombies are not. */
+/** Reports whether the process group has a member that is not a zombie. */
 function isAlive(pid: number): Promise<boolean> {
   return groupMembers(pid).then(({ length }) => length > 0);
 }

@@ -1,5 +1,6 @@
-// A member that comes back while the others go on writing, and keep hardly any log: what is written while it takes over
-// a snapshot must be there for it afterwards. Else it gets one snapshot after another and never serves.
+// Tests a member that rejoins while clients keep writing and the leader retains very little log.
+// The leader must keep the entries that are written while the member installs a snapshot. Otherwise
+// the member needs one snapshot after another and never serves.
 import { randomBytes } from "node:crypto";
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
@@ -8,7 +9,7 @@ import { type Member, type MemberStatus, startCluster } from "../support/cluster
 import { electionFlags } from "../support/stretch.ts";
 
 const writers = 16;
-/** It takes one; another leader, on a slow machine, would begin anew. */
+/** One snapshot is enough, but a leader change on a slow machine can cause a second. */
 const maxSnapshots = 2;
 
 async function snapshotsSentBy({ endpoint }: Member): Promise<number> {
@@ -22,7 +23,7 @@ test("a member catches up by snapshot while others write faster than it can take
     kinds: ["portal", "portal", "portal"],
     hasProxies: false,
     args: ["--snapshot-count=10", "--snapshot-catchup-entries=5", ...electionFlags()],
-    // The leader has long sent all of it when the member has taken it over.
+    // Delay the installation, so that it finishes long after the leader has sent the snapshot.
     env: { GOFAIL_FAILPOINTS: 'raftBeforeSaveSnap=sleep("1s")' },
   });
   let isOver = false;

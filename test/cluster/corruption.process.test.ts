@@ -1,5 +1,6 @@
-// A member whose database says something else than the others': who finds it, and what happens then. As etcd's
-// own tests of it, which open etcd's database file and so can not run on Portal.
+// Tests how a member whose database differs from its peers' is detected, and what happens next.
+// These tests mirror etcd's corruption tests, which open etcd's database file and therefore cannot
+// run on Portal.
 import { join } from "node:path";
 import { afterEach, expect, test } from "vitest";
 import { patienceMs } from "../../src/base/testing/patience.ts";
@@ -67,7 +68,7 @@ async function alarmsSoon(member: Member): Promise<Alarms["alarms"]> {
 
 test("comparing everything finds the member whose data differ, and the cluster takes no more writes", async () => {
   const { cluster, victim } = await start(["--corrupt-check-time=300ms"]);
-  // Found before it is seen to be healthy, it never is.
+  // Do not wait for the member: if the check finds it first, it never becomes healthy.
   await damage(victim, { wait: false });
   const other = cluster.members[1] as Member;
   expect(await alarmsSoon(other)).toEqual([{ memberID: victim.id, alarm: corrupt }]);

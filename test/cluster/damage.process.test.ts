@@ -1,5 +1,5 @@
-// A damaged log on a real member: a torn last write is repaired, a flipped byte and a shortened segment in
-// the middle refuse to start and say which file and where.
+// Damages the WAL of a real member. A torn last write is repaired. After a flipped byte or a
+// truncated earlier segment, the member refuses to start and reports the file and the offset.
 import {
   mkdtempSync,
   readdirSync,
@@ -75,7 +75,7 @@ test("a segment cut short before the last one refuses to start, naming the file 
 
 /** Writes `count` keys one after another and kills the member at once, so that the last ones are only in the log. */
 async function fill(dataDir: string, count: number, bytes: number) {
-  // However long that takes: the database gets what is much, but nothing for having waited.
+  // With this interval the memtable is flushed only when it is full, however slow the test is.
   const server = await startPortal({ dataDir, args: ["--backend-batch-interval=1h"] });
   const client = connect(server.endpoint);
   for (let index = 0; index < count; index += 1) {
@@ -96,7 +96,7 @@ function segmentsOf(dataDir: string): string[] {
     .map((name) => join(folder, name));
 }
 
-/** The offset just past the last byte that is not part of the zeros laid ahead. */
+/** Returns the offset at which the segment's preallocated zeros begin. */
 function endOfRecords(bytes: Buffer): number {
   let end = bytes.length;
   while (end > 0 && bytes[end - 1] === 0) end -= 1;

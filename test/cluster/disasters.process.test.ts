@@ -1,6 +1,9 @@
-// Three and five real processes under load, killed, paused, parted, slowed and replaced: what clients were told
-// is linearizable, and every member keeps the same history. At full length it goes on for minutes, with
-// five members too. PORTAL_TEST_ETCD=FILE tries the test itself on the real etcd.
+// Runs clusters of real processes under load while members are killed, paused, partitioned, slowed
+// down and replaced. The clients' history must be linearizable, and all members must store the same
+// revisions.
+//
+// A full-length run takes minutes and adds a five-member cluster. Set PORTAL_TEST_ETCD to an etcd
+// binary to validate the test itself against etcd.
 import { expect, test } from "vitest";
 import { type Cluster, startCluster } from "../support/cluster.mjs";
 import { type DisasterName, disasters, sufferDisasters } from "../support/disasters.mjs";
@@ -54,7 +57,7 @@ async function suffer(size: number, names: readonly DisasterName[], options: Suf
   const cluster = await startCluster({
     kinds: Array.from({ length: size }, () => kind),
     ...(etcdBinary ? { etcdBinary } : {}),
-    // Small, so that members that were away are caught up by snapshot as well as by log.
+    // Retain little log, so that returning members catch up by snapshot as well as from the log.
     args: ["--snapshot-count=500", "--snapshot-catchup-entries=200"],
   });
   try {
@@ -73,14 +76,14 @@ async function sufferUnderLoad(
   const load = new RecordedLoad({ members: () => cluster.members, random, clients, pauseMs: 4 });
   try {
     await sufferDisasters(cluster, names, random, { lastsMs });
-    // Load that was always refused proves nothing.
+    // The history proves nothing unless enough writes succeeded.
     await expect.poll(() => load.acknowledgedWrites).toBeGreaterThan(names.length * 20);
   } finally {
     await load.stop();
   }
   const { problems, gaveUp } = await judgeHistory(cluster, load.calls);
   expect(problems, `seed ${seed}`).toEqual([]);
-  // A history that can not be searched proves nothing.
+  // The result proves nothing if the linearizability search gave up on many keys.
   expect(gaveUp.length).toBeLessThan(4);
   const hashes = await cluster.hashes();
   expect(new Set(hashes.map(({ hash }) => hash)).size, JSON.stringify(hashes)).toBe(1);

@@ -1,5 +1,6 @@
-// A member ends, as by kill -9, at each place where it writes, sends, flushes, takes a snapshot or compacts, and
-// comes back: nothing is lost, and all hold the same. A short run takes a few places.
+// Crashes a member, as `kill -9` would, at each failpoint in the write, send, flush, snapshot and
+// compaction paths, and then restarts it. No data may be lost, and all members must have the same
+// hash. A short run covers only a few failpoints.
 import { expect, test } from "vitest";
 import { type FailpointName, failpointNames } from "../../src/base/failpoint.ts";
 import { type Cluster, type Member, retry, startCluster } from "../support/cluster.mjs";
@@ -9,7 +10,7 @@ import { Seeded } from "../support/seeded.mjs";
 import { electionFlags } from "../support/stretch.ts";
 import { judgeHistory } from "./judge-history.ts";
 
-/** More entries than the leader keeps, so that a member that was away gets a snapshot. */
+/** More entries than the leader retains, so that a returning member needs a snapshot. */
 const entriesAway = 900;
 const maxAttempts = 20;
 const args = ["--snapshot-count=200", "--snapshot-catchup-entries=100"];
@@ -121,7 +122,7 @@ async function endAt(name: FailpointName, member: Member) {
   await returnAfterEnd(member, name);
 }
 
-/** Waits until the member has ended there, and starts it again. */
+/** Waits until the member has crashed at the failpoint, and restarts it. */
 async function returnAfterEnd(member: Member, name: FailpointName) {
   const message = `${member.name} should have ended at ${name}`;
   await expect.poll(() => member.isRunning, { message }).toBe(false);
@@ -133,14 +134,14 @@ async function write(member: Member, count: number) {
   for (let done = 0; done < count; done += 50) {
     await Promise.all(
       Array.from({ length: 50 }, (_, index) =>
-        // A leader that changes drops what it was asked.
+        // A leader change can drop the proposal.
         retry(() => member.client.call("put", { key: Buffer.from(`k${index}`), value })),
       ),
     );
   }
 }
 
-/** Hashes of the same revisions; compaction may still be under way. */
+/** Waits until all members report the same hash. A compaction may still be running at first. */
 async function expectEqualHashes(cluster: Cluster) {
   const kinds = async () =>
     new Set(

@@ -1,6 +1,9 @@
-// A disk that fills up: writes are refused with a clear error and nothing acknowledged is lost; when space
-// returns, writing goes on in the same process, and a kill and restart find everything. Uses a small file
-// system in memory, which only root may mount; elsewhere wal/ and storage/ test the same on a made-up disk.
+// Fills the disk of a real member. Writes must fail with a clear error, and no acknowledged write
+// may be lost. Once space is freed, the same process must accept writes again, and all data must
+// survive a kill and restart.
+//
+// The test mounts a small tmpfs, which requires root. The WAL and storage unit tests cover the same
+// cases on a simulated disk.
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, statfsSync, unlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -27,12 +30,12 @@ test.skipIf(!canMount)("a full disk refuses writes, loses nothing, and recovers"
   let server = await startPortal({ dataDir });
   let client = connect(server.endpoint);
   await put(client, 0);
-  // What the member lays ahead may still be on its way to the disk.
+  // The member may still be preallocating its WAL segment.
   await new Promise((resolve) => setTimeout(resolve, 1_000));
   fillDisk(filler);
 
   const { acknowledged, refusal } = await putUntilRefused(client);
-  // A member that died of the full disk says more than its broken connection does.
+  // If the member crashed, report its output, which explains more than a connection error.
   const death = await Promise.race([server.exited, new Promise((done) => setTimeout(done, 200))]);
   expect(death, server.output).toBeUndefined();
   expect(refusal).toMatchObject({
@@ -67,7 +70,7 @@ function mountSmallDisk(folder: string): boolean {
   return spawnSync("mount", ["-t", "tmpfs", "-o", size, "tmpfs", folder]).status === 0;
 }
 
-/** Takes all space but a little. */
+/** Fills the disk until only `leftBytes` are free. */
 function fillDisk(file: string) {
   const { bavail, bsize } = statfsSync(root);
   const free = bavail * bsize;
@@ -93,13 +96,13 @@ function put(client: EtcdClient, index: number) {
   return client.call("put", { key: Buffer.from(`key-${index}`), value });
 }
 
-/** Clears the alarm, as the error tells the operator to; the disk may need a moment. */
+/** Disarms the alarms, as the error message instructs the operator to do. */
 async function recover(client: EtcdClient) {
   const { alarms } = await client.call<{ alarms: object[] }>("alarm", { action: 0 });
   for (const alarm of alarms) await client.call("alarm", { action: 2, ...alarm });
 }
 
-/** The keys that are not there as they were written. */
+/** Returns the indexes of the keys that are missing or have the wrong value. */
 async function missing(client: EtcdClient, indexes: readonly number[]) {
   const absent: number[] = [];
   for (const index of indexes) {

@@ -1,5 +1,6 @@
-// Three members in this process, and the leader's log can not grow: what clients and probes are told, that the others
-// go on, and that all is well again without a write.
+// Runs three in-process members and stops the leader's WAL from growing. Checks the errors that
+// clients and health probes receive, that the other members continue, and that the member recovers
+// without needing a write.
 
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -57,7 +58,9 @@ test("a member's full disk is called so, stops no other, and is forgotten when t
   await expect.poll(() => client.maintenance.alarms()).toMatchObject({ alarms: [] });
 });
 
-/** Files below `fullFolder` do not grow. */
+/**
+ * Mocks the system disk so that a write fails with ENOSPC if it would grow a file in `fullFolder`.
+ */
 function fillableDisk() {
   const disk: { fullFolder: string | undefined } = { fullFolder: undefined };
   const { open } = systemDisk;

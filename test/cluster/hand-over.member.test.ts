@@ -1,4 +1,5 @@
-// Raft drops what followers forward while leadership changes hands; a member keeps it for the next leader.
+// Raft drops forwarded proposals during a leadership transfer, so a follower holds them for the
+// next leader.
 
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";

@@ -1,6 +1,8 @@
-// Holds what clients of real processes were told against what the members keep: every member has the same
-// changes, each call fits into the one order that the revisions name, and, by search and without looking at
-// revisions, each key was a linearizable register.
+// Checks the history that clients recorded against the state of a real cluster:
+//
+// 1. Every member stores the same changes.
+// 2. Every call is consistent with the order that the revisions define.
+// 3. Every key behaves as a linearizable register. This check is a search that ignores revisions.
 
 import { EqualState } from "../../sim/checkers/equal-state.ts";
 import type { Call, Violation } from "../../sim/checkers/history.ts";
@@ -10,7 +12,10 @@ import { checkRevisionOrder } from "../../sim/checkers/revision-order.ts";
 import type { Cluster } from "../support/cluster.mjs";
 import { readChanges, registerCalls } from "../support/recorded-load.mjs";
 
-/** What is wrong, as lines to read; empty when all is well. `gaveUp`: keys too tangled for the search. */
+/**
+ * Returns one line in `problems` for each violation. `gaveUp` lists the keys for which the
+ * linearizability search exceeded its budget.
+ */
 export async function judgeHistory(cluster: Cluster, calls: readonly Call[]) {
   const violations: Violation[] = [];
   const report = (violation: Violation) => violations.push(violation);

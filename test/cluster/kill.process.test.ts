@@ -1,5 +1,6 @@
-// kill -9 at any moment under load: a restarted member has every acknowledged write, at most the ones in
-// doubt besides, transactions whole, and revisions that never go back.
+// Kills a member with SIGKILL at random moments under load. After a restart it must have every
+// acknowledged write, and may also have the writes that were in flight. Transactions must be
+// atomic, and the revision must never decrease.
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -31,11 +32,14 @@ test(`${rounds} kills at random moments under load lose nothing`, {
     acknowledged += await killRepeatedly(dataDir, count, random, done);
     rmSync(dataDir, { recursive: true, force: true });
   }
-  // Load that is always refused would prove nothing; how much it is depends on the machine.
+  // The test proves nothing unless writes succeeded. The bound is low to allow for slow machines.
   expect(acknowledged).toBeGreaterThan(rounds);
 });
 
-/** Rounds of start, check, load and kill on one data folder. Resolves to how many writes were acknowledged. */
+/**
+ * Repeatedly starts, verifies, loads and kills a member on one data directory. Resolves to the
+ * number of acknowledged writes.
+ */
 async function killRepeatedly(dataDir: string, count: number, random: Random, firstRound: number) {
   const ledger = new Ledger(lanes);
   for (let round = 0; round <= count; round += 1) {
@@ -61,7 +65,8 @@ async function loadAndKill(
 ) {
   let isOver = false;
   const load = ledger.load(client, random, () => isOver);
-  // On a busy machine the longest load is over before the first write is.
+  // On a busy machine the kill could always come before the first write completes, so some rounds
+  // wait for acknowledgements first.
   if (random.chance(0.5) || ledger.acknowledgedCount === 0) {
     const enough = ledger.acknowledgedCount + lanes;
     await expect.poll(() => ledger.acknowledgedCount, { interval: 1 }).toBeGreaterThan(enough);

@@ -1,4 +1,5 @@
-// Real members that are killed and change their leader again and again: a lease's time goes on, and a renewal counts.
+// Repeatedly kills the leader of a real cluster. A lease's remaining TTL must not be reset, and a
+// renewal must not be lost.
 import { expect, test } from "vitest";
 import { retry, startCluster } from "../support/cluster.mjs";
 import { electionFlags } from "../support/stretch.ts";

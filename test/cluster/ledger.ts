@@ -1,10 +1,11 @@
-// What a crash test knows of a store: for each key the states that it may be in after a kill. A lane writes
-// one command at a time, so that at most its last command is in doubt.
+// The model that a crash test compares the store with. It tracks the values that each key may have
+// after a kill. Each lane (a writer with its own keys) sends one command at a time, so only its
+// last command can be in doubt.
 
 import type { Random } from "../../src/base/random.ts";
 import type { EtcdClient } from "../support/etcd-client.mjs";
 
-/** A key's value as text; undefined: the key is not there. */
+/** A key's value as text, or undefined if the key does not exist. */
 export type Content = string | undefined;
 
 interface PutResponse {
@@ -19,7 +20,7 @@ interface Lane {
   readonly name: string;
   /** The last acknowledged content of each of the lane's keys. */
   readonly acknowledged: Map<string, Content>;
-  /** The command that was sent and not answered: what its keys become if it took effect. */
+  /** The effect of the command in flight, which may or may not have been applied. */
   inDoubt: Map<string, Content> | undefined;
 }
 
@@ -37,7 +38,9 @@ export class Ledger {
     }
   }
 
-  /** Lets every lane write as fast as it is answered, until `isOver` or until the server is gone. */
+  /**
+   * Writes on all lanes concurrently until `isOver` returns true or the server stops responding.
+   */
   async load(client: EtcdClient, random: Random, isOver: () => boolean): Promise<void> {
     await Promise.all(this.#lanes.map((lane) => this.#drive(lane, client, random, isOver)));
   }
@@ -77,7 +80,8 @@ export class Ledger {
       };
     }
     if (dice <= 2) {
-      // All keys of the lane in one transaction: after a crash all or none of them have changed.
+      // Write all of the lane's keys in one transaction. After a crash, all or none must have
+      // changed.
       const keys = Array.from({ length: keysPerLane }, (_, index) => `${lane.name}/${index}`);
       const success = keys.map((each) => ({
         request: { $case: "requestPut", value: put(each, value) },
@@ -91,7 +95,10 @@ export class Ledger {
     return { name: "put", request: put(key, value), effect: new Map([[key, value]]) };
   }
 
-  /** Compares the store with what it may hold, and takes what it holds as acknowledged from now on. */
+  /**
+   * Returns the differences between the store and the states that the model allows. The store's
+   * contents then become the acknowledged state.
+   */
   async verify(client: EtcdClient): Promise<string[]> {
     const problems: string[] = [];
     const response = await client.call<RangeResponse>("range", {

@@ -1,4 +1,5 @@
-// A follower notices within milliseconds that its leader's process has died. Clients that require a leader must not.
+// A follower notices within milliseconds that the leader's process has died. Clients that require a
+// leader must not be rejected before an election has had time to finish.
 
 import { expect, onTestFinished, test } from "vitest";
 import { startCluster } from "../support/cluster.mjs";

@@ -1,5 +1,6 @@
-// Programs that serve go on when their output can not be written, and when more connections come than they have
-// descriptors for. Needs Linux: /dev/full and /proc.
+// Portal's server programs must keep serving when they cannot write their output, and when they
+// receive more connections than they have file descriptors. The test needs Linux for /dev/full and
+// /proc.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -79,7 +80,7 @@ async function answers(page: string): Promise<void> {
   await expect.poll(async () => (await fetch(`http://${page}`)).status).toBe(200);
 }
 
-/** Resolves when the first of too many connections is turned away; the others stay. */
+/** Opens too many connections and resolves when the server closes one. The others stay open. */
 function crowd(address: string): Promise<void> {
   const port = Number(address.split(":")[1]);
   return new Promise((resolve) => {

@@ -1,4 +1,5 @@
-// A real member whose heap is far too small to hold an object for every key that one entry changes.
+// Runs a real member whose heap is far too small to hold an object for each key that one entry
+// changes.
 
 import { expect, onTestFinished, test } from "vitest";
 import type {
@@ -40,7 +41,7 @@ test("a lease and a delete may have more keys than fit into the heap, also after
   });
   expect(keys.length).toBe(keyCount);
   const revision = header?.revision ?? 0;
-  // The client may time out on a busy machine. The delete is applied all the same.
+  // The call may time out on a busy machine, but the delete is still applied.
   await client.call("deleteRange", everything).catch(() => {});
   await expect.poll(() => count(0)).toBe(0);
 

@@ -1,4 +1,4 @@
-// What the tests on real processes rest on: a member that was waited for can be asked at once.
+// Checks an assumption of the cluster tests: a member answers as soon as `start()` resolves.
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { startCluster } from "../support/cluster.mjs";
@@ -13,11 +13,11 @@ test("a member that is ready again answers the client that it had before it ende
     for (let round = 0; round < rounds; round += 1) {
       await member.kill();
       let isOver = false;
-      // Calls while nobody listens: the client waits longer and longer before it dials again.
+      // Calls that fail while the member is down increase the client's reconnect backoff.
       const asking = (async () => {
         while (!isOver) {
           await member.tryStatus();
-          await sleep(10); // The member that starts meanwhile needs the processor.
+          await sleep(10); // Leave CPU time for the member that is starting.
         }
       })();
       await sleep(600);

@@ -1,4 +1,5 @@
-// What a service may expect of any Auth; also on an etcd when PORTAL_TEST_STORE names its endpoint.
+// The contract that every `Auth` implementation must satisfy. Set PORTAL_TEST_STORE to an etcd
+// endpoint to also run the suite against etcd.
 
 import { generateKeyPairSync } from "node:crypto";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
@@ -11,7 +12,7 @@ import { PortalAuth } from "../../src/micro/auth/portal-auth.ts";
 import { Portal } from "../../src/portal.ts";
 
 interface World {
-  /** The same accounts and rules, as another process has them. */
+  /** Opens the same accounts and rules, as another process would. */
   readonly open: () => Auth;
   readonly close: () => Promise<void>;
 }

@@ -1,4 +1,5 @@
-// What mvcc/ and lease/ may expect of any Backend. The same suite runs on sorted files and on the memory version.
+// The contract that the MVCC store and the lessor expect of a `Backend`. The suite runs on the LSM
+// tree and on the in-memory backend.
 
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -143,7 +144,7 @@ describe.each(["files", "tiny files", "memory"])("backend contract: %s", (kind) 
     const done = backend.commit(put(["a", "1"]), () => {
       visible = true;
     });
-    // The writer works while this thread is busy; reads must not notice.
+    // Block this thread. Any background progress on the commit must stay invisible to reads.
     const until = Date.now() + 30;
     while (Date.now() < until);
     expect(visible).toBe(false);
@@ -158,7 +159,8 @@ describe.each(["files", "tiny files", "memory"])("backend contract: %s", (kind) 
       Array.from({ length: 20 }, (_, i) =>
         backend.commit(put(["key", String(i)]), () => {
           order.push(i);
-          // A later batch may already be visible when both were committed in one go, an earlier one never is.
+          // A later batch may already be visible if both were in the same group commit. An earlier
+          // value must never be visible.
           const value = Number(backend.get("current", bytes("key"))?.toString("latin1"));
           expect(value).toBeGreaterThanOrEqual(i);
         }),

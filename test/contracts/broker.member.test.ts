@@ -1,4 +1,5 @@
-// What everyone may expect of a Broker, whichever it is; also on an etcd when PORTAL_TEST_STORE names its endpoint.
+// The contract that every `Broker` implementation must satisfy. Set PORTAL_TEST_STORE to an etcd
+// endpoint to also run the suite against etcd.
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
@@ -14,10 +15,10 @@ import { MemoryRegistry, MemoryServices } from "../../src/micro/registry/memory-
 import { Portal } from "../../src/portal.ts";
 
 interface World {
-  /** A broker as another process would have it. */
+  /** Opens a broker on the same topics, as another process would. */
   readonly open: () => Promise<Broker>;
   readonly close: () => Promise<void>;
-  /** Messages wait for subscribers of a queue that are away. */
+  /** Whether a queue retains messages while it has no subscribers. */
   readonly keeps: boolean;
 }
 
@@ -46,7 +47,7 @@ const worlds: Record<string, () => Promise<World>> = {
   },
 };
 
-/** Each broker with a connection of its own. */
+/** Creates an environment in which each broker has its own client connection. */
 function overClient(endpoints: readonly string[], end?: () => Promise<void>): World {
   const clients: Client[] = [];
   return {
@@ -88,7 +89,7 @@ describe.each(Object.keys(worlds))("broker: %s", (name) => {
     await world?.close();
   });
 
-  /** Subscribes and gathers what comes. */
+  /** Subscribes to the test's topic and collects the events. */
   async function listen(broker: Broker, options = {}) {
     const events: BrokerEvent[] = [];
     const keep = (event: BrokerEvent) => void events.push(event);
@@ -172,7 +173,7 @@ describe.each(Object.keys(worlds))("broker: %s", (name) => {
 
   it("gives a message to another one of the queue when a handler fails", async () => {
     const seen: string[] = [];
-    // What is told fails, too: that ends nothing, and not the process.
+    // `onError` fails too, which must neither close the subscription nor crash the process.
     const onError = vi.fn(() => Promise.reject(new Error("a bug of onError")));
     const handle = async (event: BrokerEvent) => {
       seen.push(textOf(event));
@@ -265,7 +266,7 @@ describe.each(Object.keys(worlds))("broker: %s", (name) => {
     await broker.close();
     await expect(broker.publish(topic, message("a"))).rejects.toThrow(/closed/);
     await expect(broker.subscribe(topic, () => {})).rejects.toThrow(/closed/);
-    // Nobody has to wait for what comes too late: vitest fails when a rejection is left unhandled.
+    // These calls are deliberately not awaited. Vitest fails if they cause an unhandled rejection.
     broker.publish(topic, message("a"));
     broker.subscribe(topic, () => {});
     await new Promise((resolve) => setImmediate(resolve));

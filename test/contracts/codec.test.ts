@@ -1,4 +1,5 @@
-// What every codec of the service toolkit keeps to, and what each one promises beyond it.
+// The contract that every codec of the service toolkit must satisfy, and the additional guarantees
+// of individual codecs.
 
 import { assert as check, property, string, uint8Array } from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -10,7 +11,7 @@ import { SetRequest } from "../../src/wire/generated/portal.ts";
 interface Sample {
   readonly value: unknown;
   readonly type?: ProtoType;
-  /** What the codec can not write, and bytes that it can not read. */
+  /** A value that the codec cannot encode. `unreadable` holds bytes that it cannot decode. */
   readonly unwritable?: unknown;
   readonly unreadable?: Uint8Array;
 }

@@ -1,4 +1,5 @@
-// What every Disk must do, on the system's and on the fake that tests use in its place.
+// The contract that every `Disk` must satisfy. The suite runs on the real file system and on the
+// in-memory fake that other tests use.
 
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";

@@ -1,4 +1,5 @@
-// What everyone may expect of events, wherever their topics are; also on an etcd when PORTAL_TEST_STORE names its endpoint.
+// The contract of `Events` on every `Topics` implementation. Set PORTAL_TEST_STORE to an etcd
+// endpoint to also run the suite against etcd.
 
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
 import { z } from "zod";
@@ -26,9 +27,9 @@ interface OpenOptions {
 }
 
 interface World {
-  /** Topics as another process would have them, whose clock tells `wall.aheadMs` too much. */
+  /** Opens the topics as another process would. Their wall clock is ahead by `wall.aheadMs`. */
   readonly open: (options?: OpenOptions) => Topics;
-  /** Whoever uses these topics dies: nothing of it says good bye. */
+  /** Simulates a crash of the process that uses `topics`, without any cleanup. */
   readonly kill?: (topics: Topics) => Promise<void>;
   readonly close: () => Promise<void>;
 }
@@ -105,7 +106,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     return (await stream.next()) as ConsumedEvent<unknown>;
   }
 
-  /** The next values, each acknowledged. */
+  /** Reads and acknowledges the next `count` events, and returns their values. */
   async function values(stream: EventStream<unknown>, count: number): Promise<unknown[]> {
     const found: unknown[] = [];
     while (found.length < count) {
@@ -200,7 +201,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
   it("tells them from where one wants: the beginning, a time, an event, or now", async () => {
     const ids: string[] = [];
     for (const n of [0, 1]) ids.push(await events.publish(topic, { n }));
-    // Another millisecond.
+    // Wait for the clock to pass the second event's timestamp.
     await vi.waitFor(async () => {
       const [, second] = await events.read(topic);
       expect(Date.now()).toBeGreaterThan((second as { publishedAtMs: number }).publishedAtMs + 1);

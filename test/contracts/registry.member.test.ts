@@ -1,5 +1,6 @@
-// What programs may expect of any Registry: the same suite runs on services within a process, on a Portal member, on
-// multicast that does not leave this machine, and, when PORTAL_TEST_STORE names its endpoint ("http://127.0.0.1:2379"), on an etcd.
+// The contract that every `Registry` implementation must satisfy. The suite runs in memory, on a
+// Portal member and on loopback mDNS. Set PORTAL_TEST_STORE to an etcd endpoint, such as
+// "http://127.0.0.1:2379", to also run it against etcd.
 
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
 import { patience } from "../../src/base/testing/patience.ts";
@@ -87,7 +88,7 @@ describe.each(Object.keys(worlds))("registry: %s", (kind) => {
     await world.close();
   });
 
-  /** Elsewhere, news may take a moment. */
+  /** Waits until the registry lists exactly these nodes. Changes propagate asynchronously. */
   async function expectIds(ids: readonly string[], registry = other): Promise<void> {
     await vi.waitFor(async () => {
       expect(idsOf(await registry.getService(name))).toEqual(ids);
@@ -192,7 +193,7 @@ describe.each(Object.keys(worlds))("registry: %s", (kind) => {
     await expectIds(["before"]);
     const one = follow(other, name);
     const all = follow(other);
-    await other.listServices(); // What is asked after `watch` is not older than what it tells.
+    await other.listServices(); // Once a later read has returned, the watches are established.
     await mine.register(record(name, "a"));
     await mine.register(record(`${name}-2`, "elsewhere"));
     await mine.register(record(name, "a", { version: "2.0.0" }));

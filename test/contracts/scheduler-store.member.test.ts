@@ -1,5 +1,6 @@
-// What the scheduler may expect of any Store: the same suite runs on a Portal member, on the model in memory, and,
-// when PORTAL_TEST_STORE names its endpoint ("http://127.0.0.1:2379"), on an etcd.
+// The contract that the scheduler expects of a `Store`. The suite runs on a Portal member and on
+// the in-memory model. Set PORTAL_TEST_STORE to an etcd endpoint, such as "http://127.0.0.1:2379",
+// to also run it against etcd.
 
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
 import { patience } from "../../src/base/testing/patience.ts";
@@ -16,7 +17,7 @@ ignoreStalls();
 
 interface World {
   readonly open: () => Store;
-  /** Makes the store forget all changes up to now. */
+  /** Compacts the store's history up to the current revision. */
   readonly forget: () => Promise<void>;
   readonly close: () => Promise<void>;
 }
@@ -177,7 +178,7 @@ describe.each(Object.keys(worlds))("scheduler store: %s", (name) => {
     lease.release();
     await vi.waitFor(async () => expect((await store.read([at])).entries).toEqual([]), patience);
     expect(systemClock.now()).toBeGreaterThanOrEqual(lease.safeUntilMs);
-    expect(lease.lost.aborted).toBe(false); // It was let go, not lost.
+    expect(lease.lost.aborted).toBe(false); // Releasing a lease does not count as losing it.
     await expect(
       store.commit([], [{ put: `${at}on`, value: "", lease: lease.id }]),
     ).rejects.toMatchObject({ reason: "leaseNotFound" });

@@ -1,4 +1,5 @@
-// What clients may expect of any strategy, and what makes each strategy what it is.
+// The contract that every node selection strategy must satisfy, and the distinctive behaviour of
+// each strategy.
 
 import { beforeEach, describe, expect, it } from "vitest";
 import { Random } from "../../src/base/random.ts";
@@ -47,7 +48,7 @@ class World {
     return (await this.selector.select(service, options))();
   }
 
-  /** How often each node gets one of `calls` calls, each of which takes `latencyMs` and ends before the next. */
+  /** Makes `calls` sequential calls that each take `latencyMs`, and counts the calls per node. */
   async spread(calls: number, options?: SelectOptions, latencyMs = (_id: string) => 10) {
     const counts: Record<string, number> = {};
     for (let i = 0; i < calls; i++) {
@@ -130,11 +131,11 @@ describe.each(names)("selector: %s", (strategy) => {
     };
     expect(await tries()).toBe(1);
     world.fail(dead, Status.UNAVAILABLE);
-    world.clock.advance(1_500); // It rests twice as long now.
+    world.clock.advance(1_500); // The ejection time has doubled.
     expect(await tries()).toBe(0);
     world.clock.advance(500);
     expect(await tries()).toBe(1);
-    world.end(dead, 1); // It is well again, and takes over when the other one fails.
+    world.end(dead, 1); // The node has recovered and takes over when the other one fails.
     const other = dead.id === "a" ? "b" : "a";
     world.fail({ id: other, address: `${other}:80`, metadata: {} }, Status.UNAVAILABLE);
     expect(await tries()).toBe(keys.length);
@@ -228,7 +229,7 @@ describe("selector strategies", () => {
     expect(slow).toBeGreaterThan(0);
     expect(fast).toBeGreaterThan(20 * slow);
     timed.clock.advance(120_000);
-    // It is as fast as the other now, which only those find out who try.
+    // The slow node is now as fast as the other. The selector only learns this by probing it.
     const after = await timed.spread(20_000, {}, () => 5);
     expect(after.slow).toBeGreaterThan(2_000);
   });

@@ -1,4 +1,4 @@
-// What every Client, Server and Service of the toolkit does, on a network and within a process.
+// The contract of the toolkit's clients, servers and services, over a network and in process.
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { afterEach, describe, expect, test, vi } from "vitest";
@@ -33,14 +33,14 @@ import { ignoreStalls } from "../support/ignore-stalls.ts";
 
 ignoreStalls();
 
-/** A world in which servers and clients find each other. */
+/** An environment in which servers and clients can discover each other. */
 interface World {
   server(options?: ServerOptions): Server;
   client(options?: OutgoingOptions): Client;
   close(): Promise<void>;
 }
 
-/** Handlers fail on purpose here: without a log each time would be a process warning. */
+/** Handlers fail on purpose here. Without a logger, each failure would emit a process warning. */
 const log = silentLogger;
 
 const worlds: Readonly<Record<string, () => World>> = {

@@ -1,4 +1,5 @@
-// What a service may expect of any Store; also on an etcd when PORTAL_TEST_STORE names its endpoint.
+// The contract that every `Store` of the service toolkit must satisfy. Set PORTAL_TEST_STORE to an
+// etcd endpoint to also run the suite against etcd.
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,7 +14,7 @@ import type { Store } from "../../src/micro/store/store.ts";
 import { Portal } from "../../src/portal.ts";
 
 interface World {
-  /** The store as another process of the same service has it. */
+  /** Opens the store as another process of the same service would. */
   readonly open: () => Store;
   readonly close: () => Promise<void>;
 }
@@ -83,7 +84,7 @@ describe.each(Object.keys(worlds))("store: %s", (name) => {
       await store.write("a", value as never);
       const record = await store.read("a");
       expect([...(record?.value ?? [])]).toEqual([2, 3]);
-      record?.value.fill(0); // It belongs to who has read it.
+      record?.value.fill(0); // The caller owns the returned bytes.
       expect([...((await store.read("a"))?.value ?? [])]).toEqual([2, 3]);
     }
     for (const value of [5, null, undefined, { a: 1 }, [1]]) {
@@ -103,7 +104,7 @@ describe.each(Object.keys(worlds))("store: %s", (name) => {
       await expect(store.write(key, "")).rejects.toMatchObject({ code: 3 });
       await expect(store.delete(key)).rejects.toMatchObject({ code: 3 });
     }
-    // One that got in would spoil every list.
+    // Storing a key that is not a string would break every later list().
     for (const key of [5, null, undefined, ["b"], Buffer.from("b")] as never[]) {
       await expect(store.write(key, "")).rejects.toMatchObject({ code: 3 });
     }

@@ -1,4 +1,5 @@
-// What a service may expect of any Sync; also on an etcd when PORTAL_TEST_STORE names its endpoint.
+// The contract that every `Sync` implementation must satisfy. Set PORTAL_TEST_STORE to an etcd
+// endpoint to also run the suite against etcd.
 
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
 import { patience } from "../../src/base/testing/patience.ts";
@@ -13,7 +14,7 @@ ignoreStalls();
 
 interface World {
   readonly open: () => Sync;
-  /** Makes whoever holds something lose it, without its doing. */
+  /** Revokes all locks and leaderships without their holders' involvement. */
   readonly rob: () => Promise<void>;
   readonly close: () => Promise<void>;
 }
@@ -103,7 +104,7 @@ describe.each(Object.keys(worlds))("sync: %s", (name) => {
     const leadership = await second;
     expect(await one.leader(task)).toBe("two");
     expect(leadership.revision).toBeGreaterThan(first.revision);
-    // A lock of the same name is another thing.
+    // A lock is independent of an election with the same name.
     await (await one.lock(task)).unlock();
     await leadership.resign();
     expect(await one.leader(task)).toBeUndefined();

@@ -1,4 +1,4 @@
-// The service that every transport is tested with, and what the tests say often.
+// The service and the helpers that the transport tests share.
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { Status, type StatusCode, StatusError } from "../../src/base/status.ts";
@@ -11,7 +11,7 @@ import type {
   Socket,
 } from "../../src/micro/transport/transport.ts";
 
-/** A head for `endpoint` of the test service. */
+/** Returns a call head for an endpoint of the test service. */
 export function headOf(endpoint: string, more: Partial<CallHead> = {}): CallHead {
   return {
     service: "test.Echo",
@@ -31,13 +31,16 @@ export function textOf(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString();
 }
 
-/** The code that a promise rejects with; undefined when it resolves or rejects with anything else. */
+/**
+ * Returns the status code that the promise rejects with, or undefined if it resolves or rejects
+ * with another kind of error.
+ */
 export async function codeOf(promise: Promise<unknown>): Promise<StatusCode | undefined> {
   const error = await errorOf(promise);
   return error instanceof StatusError ? error.code : undefined;
 }
 
-/** What a promise rejects with; undefined when it resolves. */
+/** Returns the error that the promise rejects with, or undefined if it resolves. */
 export async function errorOf(promise: Promise<unknown>): Promise<unknown> {
   try {
     await promise;
@@ -53,7 +56,7 @@ export async function allOf(socket: Socket): Promise<string[]> {
   return texts;
 }
 
-/** What `enter` and `enterStream` find, and leave there. */
+/** The async context that the `enter` and `enterStream` endpoints report and then overwrite. */
 export const storage = new AsyncLocalStorage<string>();
 
 const unary = ["echo", "head", "fail", "crash", "hang", "large", "enter"];
@@ -70,19 +73,19 @@ const streams = [
   "sink",
 ];
 
-/** Says what it saw, so that tests can look at both ends. */
+/** A test service that records what it receives, so that tests can check both ends of a call. */
 export class EchoService implements CallHandler {
-  /** Heads as they came. */
+  /** The call heads received, in order. */
   readonly heads: CallHead[] = [];
   readonly peers: string[] = [];
-  /** Why signals of `hang` and `wait` aborted. */
+  /** The abort reasons that the `hang` and `wait` endpoints saw. */
   readonly aborts: unknown[] = [];
-  /** What listeners of those signals find in `storage`. */
+  /** The values of `storage` that their abort listeners saw. */
   readonly abortContexts: unknown[] = [];
-  /** Messages that `flood` has sent and `sink` has taken. */
+  /** Number of messages that `flood` has sent. `taken` counts those that `sink` has read. */
   sent = 0;
   taken = 0;
-  /** Lets `sink` go on. */
+  /** Lets the `sink` endpoint start reading. */
   release: () => void = () => undefined;
 
   kindOf(service: string, endpoint: string): EndpointKind | undefined {

@@ -1,4 +1,4 @@
-// What every transport of the service toolkit keeps to: the same suite runs on all of them.
+// The contract that every transport of the service toolkit must satisfy.
 
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { Status } from "../../src/base/status.ts";
@@ -31,7 +31,10 @@ import {
 
 ignoreStalls();
 
-/** Its callers miss the offer of HTTP/2 in a server's greeting, as those of version 0.1 do. */
+/**
+ * A network that erases the HTTP/2 offer from a server's greeting, so that clients behave like
+ * those of version 0.1.
+ */
 const deafToOffers: Network = {
   ...systemNetwork,
   async connect(options) {
@@ -285,7 +288,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     const lost = errorOf(connection.call(headOf("hang"), bytesOf("")));
     const stream = errorOf(allOf(connection.open(headOf("wait"))));
     await vi.waitFor(() => expect(service.heads).toHaveLength(2), patience);
-    // Who is in a hurry need not wait for who is not.
+    // A second close() with a shorter grace period overrides the first.
     await Promise.all([listener.close(600_000), listener.close(0)]);
     for (const error of [await lost, await stream]) {
       expect(error).toMatchObject({ code: Status.UNAVAILABLE });
@@ -367,7 +370,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
 
   it("carries calls beside many streams that nobody reads", async () => {
     const { service, connection } = await connect();
-    // Its connections have a window of 8 MiB, as is usual for gRPC.
+    // The gRPC transport has a connection window of 8 MiB, which more unread streams would fill.
     const count = name === "grpc" ? 2 : 40;
     for (let i = 0; i < count; i++) connection.open(headOf("flood"));
     await vi.waitFor(() => expect(service.sent).toBeGreaterThan(count * 25), patience);
@@ -396,13 +399,13 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
       while (!isDone) {
         for (const connection of connections) {
           try {
-            // Some are so long that they are still on their way when the server closes.
+            // Some requests are large, so that they are still in transit when the server closes.
             const body = calls % 50 === 0 ? long : short;
             await connection.call(headOf("echo"), body);
             calls++;
             break;
           } catch (error) {
-            // Only what was certainly not executed may be tried at the next node.
+            // A call may be retried on the next node only if it was certainly not executed.
             if (!transport.wasNotExecuted(error)) throw error;
             repeated++;
           }
@@ -423,7 +426,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     const authority = await TestAuthority.create("authority");
     const [server, client] = await Promise.all([authority.issue("a"), authority.issue("b")]);
     const call = async (address: string, tls?: TransportTls): Promise<unknown> => {
-      // A server that waits for TLS says nothing to who does not speak it.
+      // A TLS server never greets a plaintext client, so that connection must time out.
       const connection = dial(address, tls === undefined ? { connectTimeoutMs: 500 } : { tls });
       const failed = connection.call(headOf("echo", { timeoutMs: 15_000 }), bytesOf(""));
       const error = await errorOf(failed);

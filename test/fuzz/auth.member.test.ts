@@ -1,5 +1,6 @@
-// Who may do what, on a running member: bytes of every kind without a valid token never get an OK, and what a user
-// with drawn permissions may do is what an obvious model says.
+// Fuzzes authorization on a running member. A request without a valid token must never succeed,
+// whatever bytes it contains. A user with random permissions must get exactly the access that a
+// simple model predicts.
 import fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { AuthFixture, addUser, type Caller } from "../../src/store/server/testing/auth-fixture.ts";
@@ -21,7 +22,7 @@ beforeAll(async () => {
 afterAll(() => world.close());
 
 const services = [AuthDefinition, KVDefinition];
-/** Whether users are needed anybody may ask, as in etcd: it says which revision clients have to log in at. */
+/** As in etcd, this method needs no token. Clients use it to learn whether they must log in. */
 const openToAll = "/etcdserverpb.Auth/AuthStatus";
 const paths = services
   .flatMap(({ fullName, methods }) =>
@@ -35,7 +36,7 @@ test("without a valid token nothing is done, whatever is sent", {
   const words = fc.constantFrom("root", "alice", "", "a", "root\0", "x".repeat(300));
   const message = fc.oneof(
     fc.uint8Array({ maxLength: 60 }),
-    // Names and passwords where they belong.
+    // Well-formed protobuf string fields that hold plausible names and passwords.
     fc
       .array(fc.tuple(fc.integer({ min: 1, max: 6 }), words), { maxLength: 4 })
       .map((fields) =>
@@ -65,7 +66,8 @@ test("without a valid token nothing is done, whatever is sent", {
       statuses.add(answer.status);
       const isFine =
         (path.endsWith("/Txn") && isEmptyTxn(bytes)) ||
-        // Passwords are hashed before the log says who may; etcd tells it in the same words.
+        // Passwords are hashed before permissions are checked at apply time. etcd returns the same
+        // error.
         answer.message.startsWith("bcrypt: ");
       const bad = isFine ? /^$/ : /^(0|2|)$/;
       expect(answer.status, `${path}: ${answer.message}`).not.toMatch(bad);
@@ -73,13 +75,13 @@ test("without a valid token nothing is done, whatever is sent", {
     }),
     fuzzing(400),
   );
-  // INVALID_ARGUMENT, UNAUTHENTICATED
+  // The statuses are INVALID_ARGUMENT and UNAUTHENTICATED.
   expect([...statuses]).toEqual(expect.arrayContaining(["3", "16"]));
   expect(world.lines.filter((line) => /"level":"(error|fatal|panic)"/.test(line))).toEqual([]);
   expect(await root.put("still here")).toBe("ok");
 });
 
-/** Such a transaction touches nothing, and etcd lets it through. */
+/** Reports whether the bytes encode an empty transaction, which etcd allows without a token. */
 function isEmptyTxn(bytes: Uint8Array): boolean {
   try {
     const { compare, success, failure } = TxnRequest.decode(bytes);
@@ -90,17 +92,17 @@ function isEmptyTxn(bytes: Uint8Array): boolean {
 }
 
 const letters = ["a", "aa", "ab", "b", "ba", "c", "\0"] as const;
-/** "": one key; "\0": to the last. */
+/** Range ends. "" selects a single key, and "\0" selects all keys from the start key onwards. */
 const ends = ["", "\0", "aa\0", "ab", "b", "bb", "c", "d"] as const;
 const range = fc.tuple(fc.constantFrom(...letters), fc.constantFrom(...ends));
-/** READ, WRITE, READWRITE */
+/** A permission type (0 is READ, 1 is WRITE, 2 is READWRITE) and a range. */
 const permission = fc.tuple(fc.constantFrom(0, 1, 2), range);
 const action = fc.tuple(fc.constantFrom("put", "get", "delete", "deletePrev"), range);
 
 type Range = readonly [key: string, end: string];
 const afterAllKeys = "\uffff";
 
-/** Where it ends, in a world in which ranges are [key, end). */
+/** Returns the exclusive end of a range, with etcd's special range ends resolved. */
 function endOf([key, end]: Range): string {
   if (end === "") return `${key}\0`;
   return end === "\0" ? afterAllKeys : end;
@@ -110,7 +112,9 @@ const boundaries = [
   ...new Set(letters.flatMap((key) => [key, ...ends.map((end) => endOf([key, end]))])),
 ].sort();
 
-/** Every piece between two neighbouring boundaries is granted by some permission. */
+/**
+ * Reports whether the granted ranges cover every interval between adjacent boundaries in `wanted`.
+ */
 function covers(granted: readonly Range[], wanted: Range): boolean {
   const end = endOf(wanted);
   if (end <= wanted[0]) return true;
@@ -139,7 +143,7 @@ test("a user may do what the permissions of all roles together cover", {
         const given = { read: [] as Range[], write: [] as Range[] };
         const kept = new Map<string, readonly [type: number, granted: Range]>();
         for (const [i, [type, granted]] of permissions.entries()) {
-          // An end that is not above its key grants nothing, and etcd refuses it.
+          // etcd rejects a permission whose range end is not greater than its key.
           if (granted[1] !== "" && granted[1] !== "\0" && endOf(granted) <= granted[0]) continue;
           const perm = {
             permType: type,
@@ -148,7 +152,7 @@ test("a user may do what the permissions of all roles together cover", {
           };
           const name = roles[i % 2] as string;
           await auth.roleGrantPermission({ name, perm }, options);
-          // The same range again in the same role takes the place of the first.
+          // Granting the same range again in a role replaces the earlier permission.
           kept.set(`${name} ${granted.join(" ")}`, [type, granted]);
         }
         for (const [type, granted] of kept.values()) {
@@ -171,7 +175,7 @@ test("a user may do what the permissions of all roles together cover", {
     ),
     fuzzing(60),
   );
-  // Both outcomes of everything, else it would prove little.
+  // Each of the four actions must have been both allowed and denied at least once.
   expect(seen.size).toBe(8);
 });
 

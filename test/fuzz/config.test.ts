@@ -1,5 +1,5 @@
-// Whatever stands in the arguments, the environment or the config file: it becomes settings, or an error that says
-// what is wrong. Nothing else is thrown, and no text is taken for what it is not.
+// Fuzzes the server's arguments, environment and config file. Every input must produce either a
+// configuration or a `ConfigError` with a message. No other error may be thrown.
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -14,7 +14,7 @@ const folder = mkdtempSync(join(tmpdir(), "portal-fuzz-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 const flagName = fc.constantFrom(...flagNames);
-/** What is nearly right finds more than noise. */
+/** Mostly near-valid values, which find more bugs than random noise does. */
 const value = fc.oneof(
   fc.constantFrom(
     "",
@@ -117,7 +117,7 @@ test("the config file", { timeout: fuzzTimeoutMs }, async () => {
       .array(fc.tuple(key, value), { maxLength: 5 })
       .map((lines) => lines.map(([name, text]) => `${name}: ${text}`).join("\n")),
     fc.string({ unit: "binary", maxLength: 200 }),
-    // Each line names the one before it twice: a page of text that would become gigabytes.
+    // A YAML alias bomb: each line refers to the previous one twice, and would expand to gigabytes.
     fc.integer({ min: 1, max: 40 }).map((lines) =>
       Array.from({ length: lines }, (_, i) => `a${i}: &a${i} [*a${i - 1}, *a${i - 1}]`)
         .join("\n")

@@ -1,5 +1,6 @@
-// JSON of every kind on every path of the gateway of a running member: each answer is JSON with a status that
-// etcd's gateway has too, nothing is our own fault, and the member goes on.
+// Sends arbitrary JSON to the gateway routes of a running member. Every response must be JSON with
+// a status that etcd's gateway also uses. No request may cause an internal error or stop the
+// member.
 import fc from "fast-check";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { createLogger } from "../../src/base/log/logger.ts";
@@ -17,7 +18,9 @@ beforeAll(async () => {
 });
 afterAll(() => portal.close());
 
-/** Not those that would rightly end the member's work, nor those that never end. */
+/**
+ * Excludes the routes that change the membership or the leader, and those that block indefinitely.
+ */
 const isLeftOut = (path: string) =>
   /member\/(add|remove|update)|transfer-leadership|watch|observe|campaign|\/lock\/lock/.test(path);
 const paths = [...routes.keys()].filter((path) => !isLeftOut(path));
@@ -103,7 +106,10 @@ const { tree } = fc.letrec((tie) => ({
     }),
 }));
 
-/** An object as text, so that names may come twice and mean nothing to JavaScript. */
+/**
+ * An object that is already serialized, so that it can contain duplicate keys and keys such as
+ * `__proto__`.
+ */
 class Written {
   readonly #text: string;
 
@@ -121,7 +127,7 @@ const pattern = new RegExp(
   `\\{"${mark.replace("\u0001", "\\\\u0001")}":("(?:[^"\\\\]|\\\\.)*")\\}`,
 );
 
-/** The text of a tree, with what was written beforehand put in. */
+/** Serializes a tree as JSON and inlines the objects that are already serialized. */
 function render(value: unknown): string {
   let json = JSON.stringify(value) ?? "null";
   for (let match = pattern.exec(json); match; match = pattern.exec(json)) {
@@ -131,7 +137,7 @@ function render(value: unknown): string {
   return json;
 }
 
-/** A body that is cut, or has a byte changed. */
+/** A request body that is intact, truncated or has one byte changed. */
 const body = fc
   .tuple(
     tree.map(render),

@@ -1,4 +1,5 @@
-// How long the fuzzers run: a few hundred inputs from a fixed seed, or PORTAL_FUZZ_RUNS of them from PORTAL_FUZZ_SEED.
+// Sets the length and the seed of the fuzz tests. By default they run a few hundred inputs from a
+// fixed seed. PORTAL_FUZZ_RUNS and PORTAL_FUZZ_SEED override the count and the seed.
 import type { Parameters } from "fast-check";
 
 export function fuzzing<Values>(runs: number): Parameters<Values> {
@@ -6,5 +7,5 @@ export function fuzzing<Values>(runs: number): Parameters<Values> {
   return { seed: Number(seed), numRuns: wanted === undefined ? runs : Number(wanted) };
 }
 
-/** For the test around them, in milliseconds. */
+/** Timeout of one fuzz test, in milliseconds. */
 export const fuzzTimeoutMs = process.env.PORTAL_FUZZ_RUNS === undefined ? 600_000 : 3_600_000;

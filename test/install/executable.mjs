@@ -1,5 +1,5 @@
-// The executable, far from the repository and with no `node` on the path: every part that needs a file, a thread,
-// native code or a process of its own.
+// Checks the standalone executable outside the repository and with no `node` on the PATH. It
+// exercises every feature that needs a bundled file, a thread, native code or a child process.
 import assert from "node:assert/strict";
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -32,7 +32,7 @@ export async function checkExecutable(builder) {
     shell.environment.PORTAL_CACERT = "portal-data/fixtures/client/cert.pem";
     shell.environment.PORTAL_COMMAND_TIMEOUT = "60s";
     await checkScheduler(shell);
-    // So much is merged by the thread, whose failure this would tell.
+    // This much data is merged on the compaction thread, which logs an error if it cannot run.
     writeFileSync(join(folder, "value"), "v".repeat(1_200_000));
     await shell.run("portal put large < value && portal snapshot save flushed.db && portal defrag");
     assert.doesNotMatch(etcd.output(), /LSM compaction failed/);

@@ -1,4 +1,4 @@
-// What must work in a project that has installed the package.
+// Checks that run in a project that has installed the package.
 import assert from "node:assert/strict";
 import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,7 +12,7 @@ const jobDone = "got hello, saw hello\n";
 export async function install(shell, { add }, source) {
   cpSync(join(import.meta.dirname, "project"), shell.folder, { recursive: true });
   writeFileSync(join(shell.folder, "package.json"), '{ "private": true }');
-  // pnpm builds nothing from git that the project has not allowed, down to the commit.
+  // pnpm builds a git dependency only if the project allows it, including the exact commit.
   if (source.startsWith("git+")) {
     writeFileSync(
       join(shell.folder, "pnpm-workspace.yaml"),
@@ -22,14 +22,14 @@ export async function install(shell, { add }, source) {
   await shell.run(`${add} '${source}'`);
 }
 
-/** A server from the command line, one embedded; put, get, watch. */
+/** Checks put, get and watch on a server started from the command line and on an embedded one. */
 export async function checkMainJob(shell, { exec }) {
   await followBanner(shell, `${exec} portal`);
   assert.equal(await shell.run("node import.mjs"), jobDone);
   assert.equal(await shell.run("node require.cjs"), jobDone);
 }
 
-/** Starts a server, and types what it says to type next. */
+/** Starts a server and runs the commands that its startup banner suggests. */
 export async function followBanner(shell, portal) {
   const server = shell.start(`${portal} server ${anyPorts}`);
   let watcher;
@@ -45,7 +45,7 @@ export async function followBanner(shell, portal) {
   }
 }
 
-/** TypeScript 5 and Jest, as a NestJS project has them. */
+/** Checks the package with TypeScript 5 and Jest, as used in a typical NestJS project. */
 export async function checkCompilers(shell, tarball) {
   await install(
     shell,

@@ -1,8 +1,11 @@
-// `npm run test:install`: Portal as strangers get it. Real package managers install the tarball and the git URL (of the
-// last commit) from the real registry, and the executable runs where there is no Node.
+// Tests Portal as new users install it. Real package managers install the tarball and the git URL
+// of the last commit, with dependencies from the registry. The standalone executable runs without
+// Node.
 //
-//   npm run test:install [-- [--all] WORD ...]    the checks whose names have all these words
-//     --all   every manager and source on every Node, instead of each at least once
+//     npm run test:install [-- [--all] WORD ...]
+//
+// WORD selects the checks whose names contain all the words. `--all` runs every combination of
+// package manager, source and Node version, instead of using each at least once.
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

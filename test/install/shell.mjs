@@ -1,4 +1,5 @@
-// A stranger's terminal: a folder, a path with a certain Node and package manager on it, and nothing of our own npm run.
+// Simulates a user's terminal: a working directory, a PATH with a chosen Node and package manager,
+// and none of the environment that this repository's `npm run` sets.
 import { spawn } from "node:child_process";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -13,7 +14,7 @@ export const nodes = {
   "Node 26": node("26.15.1"),
 };
 
-/** Each as strict about `engines` as it can be; yarn is by itself. */
+/** The package managers, each set to enforce `engines`. Yarn does so by default. */
 export const managers = {
   "npm 10": { tool: "npm@10.9.11", add: "npm install --engine-strict", exec: "npx --no --" },
   "npm 11": { tool: "npm@11.21.3", add: "npm install --engine-strict", exec: "npx --no --" },
@@ -40,17 +41,17 @@ export class Shell {
     this.environment = environment;
   }
 
-  /** With the commands of these packages first on the path. */
+  /** Creates a shell with the executables of these npm packages at the front of its PATH. */
   static async withTools(folder, packages) {
     const shell = new Shell(folder);
     const folders = await Promise.all(packages.map(fetchTool));
     shell.environment.PATH = [...folders, shell.environment.PATH].join(":");
-    // yarn 1 has a default of its own.
+    // Yarn 1 would otherwise use its own default registry.
     shell.environment.YARN_REGISTRY = (await shell.run("npm config get registry")).trim();
     return shell;
   }
 
-  /** Resolves to what the line prints; rejects with that when it fails. */
+  /** Runs a command line and resolves to its output. If it fails, the error includes the output. */
   async run(line) {
     const job = this.start(line);
     const status = await job.ended;
@@ -73,7 +74,7 @@ export class Shell {
       pid: child.pid,
       ended,
       output: () => output,
-      /** Resolves to the match, once it has been printed. */
+      /** Waits until the output matches `pattern`, and resolves to the match. */
       async prints(pattern) {
         while (!pattern.test(output)) {
           if (!groups.has(child.pid))
@@ -82,7 +83,7 @@ export class Shell {
         }
         return pattern.exec(output);
       },
-      /** Ctrl-C. */
+      /** Sends SIGINT, as Ctrl-C does, and waits for the command to exit. */
       async stop() {
         if (groups.has(child.pid)) signalGroup(child.pid, "SIGINT");
         await ended;
@@ -91,7 +92,9 @@ export class Shell {
   }
 }
 
-/** Resolves to the folder with its commands. */
+/**
+ * Installs an npm package into the tool cache and resolves to the directory with its executables.
+ */
 async function fetchTool(name) {
   const folder = join(root, "node_modules/.cache/portal/tools", name);
   if (!existsSync(join(folder, "node_modules/.package-lock.json"))) {
@@ -106,7 +109,7 @@ function plainEnvironment() {
   const isOfOurRun = (name) => /^(npm_(?!config_registry)|INIT_CWD$|PORTAL_|NODE$)/.test(name);
   const kept = Object.entries(process.env).filter(([name]) => !isOfOurRun(name));
   const path = process.env.PATH.split(":").filter((folder) => !folder.includes("node_modules"));
-  // What npx thinks of this machine's settings is no output of Portal's.
+  // Silence npx's warnings about the local configuration, which would mix with Portal's output.
   const quiet = { npm_config_update_notifier: "false", npm_config_loglevel: "error" };
   return { ...Object.fromEntries(kept), PATH: path.join(":"), ...quiet };
 }

@@ -1,4 +1,4 @@
-// The job from an ES module.
+// Runs the smoke test from an ES module.
 import { Client, Portal } from "portal-kv";
 import job from "./job.cjs";
 

@@ -1,4 +1,4 @@
-// An embedded member on disk, and a client of it: put, get, watch.
+// The smoke test: starts an embedded member on disk and uses put, get and watch through a client.
 module.exports = async function job({ Client, Portal }) {
   const portal = await Portal.start({ dataDir: "./embedded" });
   const client = new Client({ endpoints: portal.endpoints });

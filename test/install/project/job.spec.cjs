@@ -1,4 +1,4 @@
-// The job under Jest, which loads modules in a way of its own.
+// Runs the smoke test under Jest, which has its own module loader.
 const job = require("./job.cjs");
 
 test("the job", async () => {

@@ -1,4 +1,4 @@
-// The job from CommonJS.
+// Runs the smoke test from CommonJS.
 const job = require("./job.cjs");
 
 job(require("portal-kv")).then(console.log);

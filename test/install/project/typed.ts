@@ -1,4 +1,4 @@
-// The job from TypeScript. It does not compile where an entry has no types, or `any` for them.
+// The smoke test in TypeScript. It fails to compile if an entry point is untyped or typed as `any`.
 import { Portal } from "portal-kv";
 
 type Typed<Value> = 0 extends 1 & Value ? never : true;
