@@ -33,7 +33,7 @@ export async function check(): Promise<void> {
 `;
 
 test.each(["With ts-proto", "With protoc-gen-es"])(
-  "%s: generated, compiled and run",
+  "%s: the example generates, compiles and runs",
   async (heading) => {
     const page = readFileSync(join(root, "docs/grpc/README.md"), "utf8");
     const project = join(folder, heading.replaceAll(" ", "-"));

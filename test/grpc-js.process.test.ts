@@ -42,14 +42,14 @@ function run(name: string, program: string, flags = ""): Promise<string> {
   return type(`node ${flags} ${name}`);
 }
 
-test("the page prints what it says", async () => {
+test("the page's commands print the documented output", async () => {
   const page = readFileSync(join(root, "docs/grpc/migrate-from-grpc-js.md"), "utf8");
   const steps = [...page.matchAll(/^\$ (.*)\n((?:[^$`].*\n)*)/gm)];
   expect(steps).toHaveLength(4);
   for (const [, command = "", printed] of steps) expect(await type(command)).toBe(printed);
 });
 
-test("the first line of an ES module maps the name", async () => {
+test("importing the register entry first redirects @grpc/grpc-js in an ES module", async () => {
   const program = `
     import "portal-kv/grpc-js/register";
     import whole, { Server } from "@grpc/grpc-js";
@@ -58,7 +58,7 @@ test("the first line of an ES module maps the name", async () => {
   expect(await run("first.mjs", program)).toBe("true true\n");
 });
 
-test("so does that of CommonJS where ES modules can not be required; a later line warns", async () => {
+test("requiring the register entry first works without require(esm), and requiring it late warns", async () => {
   const lines = ['require("portal-kv/grpc-js/register");', 'require("./main.cjs");'];
   expect(await run("first.cjs", lines.join(""), "--no-experimental-require-module")).toContain(
     "by grpc-node-js/portal",
@@ -66,7 +66,7 @@ test("so does that of CommonJS where ES modules can not be required; a later lin
   expect(await run("late.cjs", lines.toReversed().join(""))).toContain("was loaded before");
 });
 
-test("a bundle needs no node_modules, with the layer or with protobuf's own files", async () => {
+test("a bundle that uses the grpc-js layer and protobuf's standard imports runs without node_modules", async () => {
   const sources = { "a.proto": 'import "google/protobuf/descriptor.proto";' };
   const contents = `require("portal-kv/grpc").loadProto("a.proto", ${JSON.stringify({ sources })}).then(() => require("./main.cjs"));`;
   await build({
@@ -82,7 +82,7 @@ test("a bundle needs no node_modules, with the layer or with protobuf's own file
   expect(await type("node all.cjs")).toMatch(/by grpc-node-js\/portal.*rice: 1\n$/s);
 });
 
-test("what a caller's listener throws is uncaught, and the connection goes on", async () => {
+test("an error from a caller's listener is an uncaught exception and does not break the connection", async () => {
   const program = `
     const { Stock } = require("./server.cjs");
     const make = Stock.prototype.list;

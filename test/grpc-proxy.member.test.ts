@@ -60,7 +60,7 @@ async function start(options: Partial<GrpcProxyOptions> = {}) {
   return { portal, url, clientOf, metric };
 }
 
-test("remembers serializable reads until it passes on a write to them", async () => {
+test("caches serializable reads until it forwards a write to the key", async () => {
   const { portal, clientOf, metric } = await start();
   const client = clientOf();
   await client.put("k", "1");
@@ -73,7 +73,7 @@ test("remembers serializable reads until it passes on a write to them", async ()
   expect((await client.get("k", { serializable: true }))?.text).toBe("3");
 });
 
-test("watches of one range are one watch at the member, and each gets everything", async () => {
+test("coalesces watches of one range into one upstream watch, and delivers every event to each", async () => {
   const { clientOf, metric } = await start();
   const clients = [clientOf(), clientOf(), clientOf()];
   const watchers = clients.map((client) => client.watch("w"));
@@ -98,7 +98,7 @@ test("watches of one range are one watch at the member, and each gets everything
   expect(await metric("events_coalescing_total")).toBe(6);
 });
 
-test("a previous value that is compacted ends only the watches that ask for it", async () => {
+test("a compacted previous value cancels only the watches that request it", async () => {
   const { portal, clientOf } = await start();
   await portal.client.put("p", "1");
   const startRevision = (await portal.client.put("p", "2")).header.revision;
@@ -113,7 +113,7 @@ test("a previous value that is compacted ends only the watches that ask for it",
   await expect(first(true)).rejects.toThrow("compacted");
 });
 
-test("a watch from an old revision gets history first, then what is new", async () => {
+test("a watch from an old revision receives the history and then new events", async () => {
   const { portal, clientOf } = await start();
   const first = await portal.client.put("h", "1");
   await portal.client.put("h", "2");
@@ -127,7 +127,7 @@ test("a watch from an old revision gets history first, then what is new", async 
   expect(values).toEqual(["1", "2", "3"]);
 });
 
-test("what one user may read is not remembered for another", async () => {
+test("does not serve one user's cached reads to another user", async () => {
   const { portal, clientOf } = await start();
   const { auth } = portal.client;
   for (const name of ["root", "eve"]) {
@@ -148,7 +148,7 @@ test("what one user may read is not remembered for another", async () => {
   await expect(iterate()).rejects.toThrow("permission denied");
 });
 
-test("under a namespace clients see their own keys only", async () => {
+test("adds and strips the namespace prefix in puts and watches", async () => {
   const { portal, clientOf } = await start({ namespace: "app/" });
   const client = clientOf();
   await portal.client.put("other", "x");
@@ -164,7 +164,7 @@ test("under a namespace clients see their own keys only", async () => {
   expect(await next).toBe("k");
 });
 
-test("tells clients of itself, and members' leases pass", async () => {
+test("lists itself as the only member, forwards lease calls and reports its health", async () => {
   const { portal, url, clientOf } = await start();
   const client = clientOf();
   const { members } = await client.cluster.memberList();
@@ -178,7 +178,7 @@ test("tells clients of itself, and members' leases pass", async () => {
   expect(await health.json()).toEqual({ health: "true", reason: "" });
 });
 
-test("passes on what a member says of the cause of a failure", async () => {
+test("forwards the cause that a member attaches to a failure", async () => {
   const { code, message } = EtcdErrors.noSpace;
   const member = new GrpcServer({ causeOfFailure: () => "the disk is full" });
   for (const method of ["KV/Put", "Lease/LeaseGrant"]) {
@@ -192,7 +192,7 @@ test("passes on what a member says of the cause of a failure", async () => {
   await expect(client.lease({ ttlMs: 9_000 })).rejects.toMatchObject(told);
 });
 
-test("proxies that are listed under a prefix tell of each other", async () => {
+test("lists all proxies that are registered under the resolver prefix", async () => {
   const { portal, clientOf } = await start({ resolverPrefix: "proxies", resolverTtlSeconds: 60 });
   const { cluster } = clientOf();
   await portal.client.put("proxies/other:1", JSON.stringify({ Addr: "other:1", Metadata: "{}" }));
@@ -201,7 +201,7 @@ test("proxies that are listed under a prefix tell of each other", async () => {
   await expect.poll(urls).toEqual(["other:1", "proxy.example:2379"]);
 });
 
-test("metrics come packed, and from the next member when the first is down", async () => {
+test("serves gzipped metrics, from the next member if the first is down", async () => {
   const down = `127.0.0.1:${(await freePorts(1))[0]}`;
   const alone = await start({ endpoints: [down] });
   const failed = await fetch(`${alone.url}/metrics`);
@@ -217,7 +217,7 @@ test("metrics come packed, and from the next member when the first is down", asy
   }
 });
 
-test("a watch stream whose client has finished sending lasts as long as its watches", async () => {
+test("keeps a half-closed watch stream open while it has watches", async () => {
   const { portal, url } = await start();
   const client = connect(new URL(url).host);
   closing.push(() => client.close());
@@ -257,7 +257,7 @@ async function fill({ client }: Portal): Promise<void> {
   for (let i = 0; i < 18; i++) await client.put(`k/${i}`, Buffer.alloc(1 << 20));
 }
 
-test("a large revision reaches each watch in the form that it asked for, and nothing comes in between", async () => {
+test("delivers a large revision to each watch whole or in fragments as requested, without interleaving", async () => {
   const { portal, url, metric } = await start();
   await fill(portal);
   const next = await openWatches(url, { fragment: true }, {});
@@ -280,7 +280,7 @@ test("a large revision reaches each watch in the form that it asked for, and not
   await expect.poll(() => metric("watchers_coalescing_total")).toBe(1);
 });
 
-test("a response beyond the proxy's limit ends only the watch that allows no fragments", async () => {
+test("a response over the proxy's limit cancels only the watch that does not allow fragments", async () => {
   const { portal, url } = await start({ maxJoinedBytes: 6 << 20 });
   await fill(portal);
   const next = await openWatches(url, {}, { prevKv: false });
@@ -292,7 +292,7 @@ test("a response beyond the proxy's limit ends only the watch that allows no fra
   ]);
 });
 
-test("a client that stops reading holds up no one, and misses nothing when it reads again", async () => {
+test("a client that stops reading blocks no other client, and misses no events when it resumes", async () => {
   const { portal, url, metric } = await start();
   const channel = new Channel([new URL(url).host]);
   closing.push(() => channel.close());

@@ -24,7 +24,7 @@ afterAll(() => portal.close());
 
 const whole = Array(count).fill(valueBytes);
 
-test("gRPC without fragments: one response", async () => {
+test("gRPC without fragments delivers one response", async () => {
   const client = connect(new URL(portal.endpoints[0] as string).host);
   onTestFinished(() => client.close());
   const stream = client.open("watch");
@@ -35,14 +35,14 @@ test("gRPC without fragments: one response", async () => {
   stream.cancel();
 });
 
-test("Portal's client: one batch", async () => {
+test("Portal's client delivers one batch", async () => {
   await using client = new Client({ endpoints: portal.endpoints });
   const watcher = client.watch(prefix("k/"), { prevKv: true, startRevision });
   const { value } = await watcher.batches().next();
   expect(value?.events.map(({ previous }) => previous?.value.length)).toEqual(whole);
 });
 
-test("the JSON gateway: one line", async () => {
+test("the JSON gateway delivers one line", async () => {
   const request = {
     key: btoa("k/"),
     range_end: btoa("k0"),
@@ -63,7 +63,7 @@ test("the JSON gateway: one line", async () => {
   expect(events.map((event) => Buffer.byteLength(event.prev_kv.value, "base64"))).toEqual(whole);
 });
 
-test("the native protocol: frames of a bounded size", async () => {
+test("the native protocol delivers frames of a bounded size", async () => {
   expect(count * valueBytes).toBeGreaterThan(maxWatchFrameBytes);
   const frames = vi.spyOn(NativeWatch.prototype, "push");
   onTestFinished(() => frames.mockRestore());

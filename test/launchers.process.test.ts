@@ -8,27 +8,33 @@ import { startPortal } from "./support/servers.mjs";
 
 const root = dirname(import.meta.dirname);
 
-test.skipIf(process.platform !== "linux")("bin/etcd is found by its name and flags", async () => {
-  const server = await startPortal({ command: [join(root, "bin/etcd")] });
-  onTestFinished(() => server.stop());
-  expect(readFileSync(`/proc/${server.pid}/comm`, "utf8")).toBe("etcd\n");
-  expect(readFileSync(`/proc/${server.pid}/cmdline`, "utf8")).toMatch(
-    /^etcd --name=default .* --log-level=error/,
-  );
-});
+test.skipIf(process.platform !== "linux")(
+  "bin/etcd appears in the process list as etcd, with its flags",
+  async () => {
+    const server = await startPortal({ command: [join(root, "bin/etcd")] });
+    onTestFinished(() => server.stop());
+    expect(readFileSync(`/proc/${server.pid}/comm`, "utf8")).toBe("etcd\n");
+    expect(readFileSync(`/proc/${server.pid}/cmdline`, "utf8")).toMatch(
+      /^etcd --name=default .* --log-level=error/,
+    );
+  },
+);
 
-test.each(["bin/portal", "bin/etcd"])("%s tells an old Node which one it needs", (launcher) => {
-  const pretend = 'Object.defineProperty(process.versions, "node", { value: "20.18.3" })';
-  const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(pretend)}`;
-  const { status, stderr } = spawnSync(join(root, launcher), ["--help"], {
-    env: { ...process.env, NODE_OPTIONS },
-    encoding: "utf8",
-  });
-  expect(stderr).toMatch(
-    /^Error: Portal needs Node 20.19 or newer; this is 20.18.3 .*\nHint: .*\n$/,
-  );
-  expect(status).toBe(1);
-});
+test.each(["bin/portal", "bin/etcd"])(
+  "%s reports the required version on an old Node",
+  (launcher) => {
+    const pretend = 'Object.defineProperty(process.versions, "node", { value: "20.18.3" })';
+    const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(pretend)}`;
+    const { status, stderr } = spawnSync(join(root, launcher), ["--help"], {
+      env: { ...process.env, NODE_OPTIONS },
+      encoding: "utf8",
+    });
+    expect(stderr).toMatch(
+      /^Error: Portal needs Node 20.19 or newer; this is 20.18.3 .*\nHint: .*\n$/,
+    );
+    expect(status).toBe(1);
+  },
+);
 
 test("bin/portal runs through the shell and through Node, directly and through symlinks", () => {
   const directory = mkdtempSync(join(tmpdir(), "portal links "));
@@ -47,7 +53,7 @@ const entryFiles = Object.values<{ default?: string; require: { default: string 
   exports,
 ).flatMap((entry) => (entry.default ? [entry.default, entry.require.default] : []));
 
-test.each(entryFiles)("%s tells an old Node which one it needs", (file) => {
+test.each(entryFiles)("%s reports the required version on an old Node", (file) => {
   const program = `
     Object.defineProperty(process.versions, "node", { value: "18.20.8" });
     delete Array.prototype.toReversed;

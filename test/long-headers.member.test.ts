@@ -37,22 +37,25 @@ test.each([
   ["the peer port", true],
   ["Transfer", false],
   ["Transfer", true],
-] as const)("%s takes a megabyte, and 64 of them at a time (TLS: %s)", async (name, isSecure) => {
-  const port = await servers[name](isSecure);
-  const send = (bytes: number, end = "") => {
-    const socket = isSecure
-      ? tls.connect({ host, port, ca: authority.cert })
-      : net.connect(port, host);
-    const head = `GET /none HTTP/1.1\r\nhost: ${host}\r\nconnection: close\r\ncookie: `;
-    socket.on("error", () => {}).write(head + "a".repeat(bytes) + end);
-    return socket;
-  };
-  const ask = (bytes: number) => text(send(bytes, "\r\n\r\n"));
-  expect(await ask(2_000_000)).toMatch(/ 431 .*larger than 1 MiB/s);
-  const unfinished = Array.from({ length: 80 }, () => send(1_000_000));
-  // The connection reset may arrive before the 503 response.
-  const first = await Promise.race(unfinished.map((socket) => text(socket).catch(String)));
-  expect(first).toMatch(/ 503 |ECONNRESET|EPIPE/);
-  for (const socket of unfinished) socket.destroy();
-  await expect.poll(() => ask(1_000_000)).toContain(" 404 ");
-});
+] as const)(
+  "%s accepts 1 MiB of headers, and limits how many such requests it buffers (TLS: %s)",
+  async (name, isSecure) => {
+    const port = await servers[name](isSecure);
+    const send = (bytes: number, end = "") => {
+      const socket = isSecure
+        ? tls.connect({ host, port, ca: authority.cert })
+        : net.connect(port, host);
+      const head = `GET /none HTTP/1.1\r\nhost: ${host}\r\nconnection: close\r\ncookie: `;
+      socket.on("error", () => {}).write(head + "a".repeat(bytes) + end);
+      return socket;
+    };
+    const ask = (bytes: number) => text(send(bytes, "\r\n\r\n"));
+    expect(await ask(2_000_000)).toMatch(/ 431 .*larger than 1 MiB/s);
+    const unfinished = Array.from({ length: 80 }, () => send(1_000_000));
+    // The connection reset may arrive before the 503 response.
+    const first = await Promise.race(unfinished.map((socket) => text(socket).catch(String)));
+    expect(first).toMatch(/ 503 |ECONNRESET|EPIPE/);
+    for (const socket of unfinished) socket.destroy();
+    await expect.poll(() => ask(1_000_000)).toContain(" 404 ");
+  },
+);

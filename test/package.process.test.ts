@@ -79,7 +79,7 @@ function packedFiles(): string[] {
     .filter((path) => !path.startsWith("node_modules"));
 }
 
-test("nothing useless is in it, and nothing that its files import is missing", () => {
+test("the package has no development files, and contains every file that it imports", () => {
   const files = packedFiles();
   const folders = new Set(files.map((path) => path.split("/")[0]));
   const readme = ["README.md", "README.zh-CN.md"];
@@ -109,7 +109,7 @@ test("nothing useless is in it, and nothing that its files import is missing", (
 });
 
 test(
-  "JavaScript uses it, as a module and by require",
+  "JavaScript can load the package with import and with require",
   async () => {
     const program = `
     import { Client, NativeClient, Portal } from "portal-kv";
@@ -132,7 +132,7 @@ test(
 );
 
 test(
-  "the command runs",
+  "the portal command runs",
   async () => {
     const output = await run(process.execPath, join(installed, "bin/portal"), "version");
     expect(output).toContain(manifest.version);
@@ -141,7 +141,7 @@ test(
 );
 
 test(
-  "TypeScript finds the types of every entry, and no error in them",
+  "TypeScript resolves the types of every entry point without errors",
   async () => {
     const imports = entries.map((name, at) => `export * as entry${at} from "${name}";`);
     const program = `
@@ -177,7 +177,7 @@ test(
   patienceMs,
 );
 
-test("who imports the client loads no server, no other package and no TLS", async () => {
+test("importing the client loads no server code, no other package and no TLS", async () => {
   const program = `
     require("./node_modules/portal-kv/dist/src/index.cjs");
     const unwanted = /start-server|node_modules.(?!portal-kv)|NativeModule (tls|crypto|http|zlib)$/;
@@ -186,7 +186,7 @@ test("who imports the client loads no server, no other package and no TLS", asyn
   expect(await run(process.execPath, write("light.cjs", program))).toBe("[]\n");
 });
 
-test("all entries have the same classes, imported or required", async () => {
+test("entry points share their classes, whether imported or required", async () => {
   const program = `
     const { StatusError } = require("portal-kv");
     import("portal-kv/grpc").then((grpc) => console.log(grpc.StatusError === StatusError));

@@ -40,7 +40,7 @@ afterAll(async () => {
   rmSync(root, { recursive: true, force: true });
 });
 
-test("workers outlive an agent that is killed, and the next one takes them up", async () => {
+test("workers survive when their agent is killed, and the next agent adopts them", async () => {
   const folder = newFolder();
   const first = startAgent(folder, 60_000);
   await order("demo", "0");
@@ -65,20 +65,23 @@ test("workers outlive an agent that is killed, and the next one takes them up", 
 test.each([
   ["is killed", "SIGKILL"],
   ["stands still", "SIGSTOP"],
-] as const)("an agent that %s leaves no worker behind when its lease ends", async (_, signal) => {
-  const { child } = startAgent(newFolder());
-  await order("demo", "0", stubborn);
-  const pid = await pidOf("demo", "0");
-  const key = keys.agent("one");
-  const { revision } = await client.getAll(key);
-  child.kill(signal);
-  for await (const event of client.watch(key, { startRevision: revision + 1 })) {
-    if (event.type === "delete") break;
-  }
-  expect(await isAlive(pid)).toBe(false);
-});
+] as const)(
+  "an agent that %s leaves no worker running when its lease expires",
+  async (_, signal) => {
+    const { child } = startAgent(newFolder());
+    await order("demo", "0", stubborn);
+    const pid = await pidOf("demo", "0");
+    const key = keys.agent("one");
+    const { revision } = await client.getAll(key);
+    child.kill(signal);
+    for await (const event of client.watch(key, { startRevision: revision + 1 })) {
+      if (event.type === "delete") break;
+    }
+    expect(await isAlive(pid)).toBe(false);
+  },
+);
 
-test("an agent whose cluster does not answer ends its work in time, and begins again", async () => {
+test("an agent that cannot reach its cluster stops its workers before its lease expires, and restarts them later", async () => {
   const agent = startAgent(newFolder());
   await order("demo", "0", stubborn);
   const pid = await pidOf("demo", "0");

@@ -18,7 +18,7 @@ async function snapshotsSentBy({ endpoint }: Member): Promise<number> {
   return [...counts].reduce((sum, [, count]) => sum + Number(count), 0);
 }
 
-test("a member catches up by snapshot while others write faster than it can take one over", async () => {
+test("a member catches up by snapshot although the log advances faster than it installs one", async () => {
   const cluster = await startCluster({
     kinds: ["portal", "portal", "portal"],
     hasProxies: false,
@@ -55,7 +55,7 @@ test("a member catches up by snapshot while others write faster than it can take
   }
 });
 
-test("a learner needs one snapshot although more is written meanwhile than the leader keeps in memory", async () => {
+test("a learner needs only one snapshot although the writes during the transfer exceed the leader's in-memory log", async () => {
   const cluster = await startCluster({
     kinds: ["portal"],
     args: [

@@ -66,7 +66,7 @@ async function alarmsSoon(member: Member): Promise<Alarms["alarms"]> {
   return [];
 }
 
-test("comparing everything finds the member whose data differ, and the cluster takes no more writes", async () => {
+test("the periodic hash check finds the corrupt member, and the cluster rejects further writes", async () => {
   const { cluster, victim } = await start(["--corrupt-check-time=300ms"]);
   // Do not wait for the member: if the check finds it first, it never becomes healthy.
   await damage(victim, { wait: false });
@@ -75,7 +75,7 @@ test("comparing everything finds the member whose data differ, and the cluster t
   await expect(put(other, "more", "no")).rejects.toThrow("corrupt cluster");
 });
 
-test("comparing what was noted at a compaction finds it too, without being asked to", async () => {
+test("the compaction hash check finds the corrupt member without being enabled explicitly", async () => {
   const { cluster, victim } = await start(["--compact-hash-check-time=300ms"]);
   await damage(victim);
   const other = cluster.members[1] as Member;
@@ -83,7 +83,7 @@ test("comparing what was noted at a compaction finds it too, without being asked
   expect(await alarmsSoon(other)).toEqual([{ memberID: victim.id, alarm: corrupt }]);
 });
 
-test("a member that is to look before it serves does not start", async () => {
+test("a corrupt member with InitialCorruptCheck does not start", async () => {
   const { cluster, victim } = await start(["--feature-gates=InitialCorruptCheck=true"]);
   const id = (victim.id as bigint).toString(16);
   await expect(damage(victim)).rejects.toThrow(`${id} found data inconsistency with peers`);
@@ -92,7 +92,7 @@ test("a member that is to look before it serves does not start", async () => {
   );
 });
 
-test("equal members are found equal while they are written to and compacted", async () => {
+test("identical members raise no alarm during writes and compactions", async () => {
   const args = ["--corrupt-check-time=100ms", "--compact-hash-check-time=100ms"];
   const { cluster } = await start(args);
   const [a, b] = cluster.members as [Member, Member];

@@ -26,7 +26,7 @@ interface RangeResponse {
   readonly kvs: readonly { readonly value: Uint8Array }[];
 }
 
-test("a torn last write is cut off and everything before it is there", async () => {
+test("a torn last write is truncated and all earlier writes survive", async () => {
   const dataDir = join(root, "torn");
   await fill(dataDir, 20, valueBytes);
   const [segment] = segmentsOf(dataDir);
@@ -51,7 +51,7 @@ test("a torn last write is cut off and everything before it is there", async () 
   await again.terminate();
 });
 
-test("a flipped byte in the middle of the log refuses to start, naming the file and the place", async () => {
+test("a flipped byte in the middle of the WAL prevents startup, and the error names the file and offset", async () => {
   const dataDir = join(root, "flipped");
   await fill(dataDir, 20, valueBytes);
   const [segment] = segmentsOf(dataDir);
@@ -62,7 +62,7 @@ test("a flipped byte in the middle of the log refuses to start, naming the file 
   await expectRefusal(dataDir, segment!);
 });
 
-test("a segment cut short before the last one refuses to start, naming the file and the place", async () => {
+test("a truncated earlier segment prevents startup, and the error names the file and offset", async () => {
   const dataDir = join(root, "short");
   // Values that together need more than one segment of 64 MB.
   await fill(dataDir, 66, 1_000_000);

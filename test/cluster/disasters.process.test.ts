@@ -25,25 +25,33 @@ const chiefDisasters: readonly DisasterName[] = [
   "killAll",
 ];
 
-test("three members keep their word through kills, pauses and partitions", async () => {
+test("three members stay linearizable through kills, pauses and partitions", async () => {
   await suffer(3, isShort ? chiefDisasters.slice(0, 4) : chiefDisasters, {
     lastsMs: 1_200,
     clients: 8,
   });
 });
 
-test.skipIf(isShort)("three members through everything", { timeout: 3_600_000 }, async () => {
-  const random = new Seeded(seed + 1);
-  const all = Object.keys(disasters) as DisasterName[];
-  for (let round = 0; round < byLength({ short: 0, full: 1, long: 3 }); round += 1) {
-    await suffer(3, random.shuffled(all), { lastsMs: 1_500, clients: 12, seed: seed + round });
-  }
-});
+test.skipIf(isShort)(
+  "three members stay linearizable through every kind of fault",
+  { timeout: 3_600_000 },
+  async () => {
+    const random = new Seeded(seed + 1);
+    const all = Object.keys(disasters) as DisasterName[];
+    for (let round = 0; round < byLength({ short: 0, full: 1, long: 3 }); round += 1) {
+      await suffer(3, random.shuffled(all), { lastsMs: 1_500, clients: 12, seed: seed + round });
+    }
+  },
+);
 
-test.skipIf(isShort)("five members through everything", { timeout: 3_600_000 }, async () => {
-  const all = new Seeded(seed + 2).shuffled(Object.keys(disasters) as DisasterName[]);
-  await suffer(5, all, { lastsMs: 2_000, clients: 12 });
-});
+test.skipIf(isShort)(
+  "five members stay linearizable through every kind of fault",
+  { timeout: 3_600_000 },
+  async () => {
+    const all = new Seeded(seed + 2).shuffled(Object.keys(disasters) as DisasterName[]);
+    await suffer(5, all, { lastsMs: 2_000, clients: 12 });
+  },
+);
 
 interface Suffering {
   readonly lastsMs: number;

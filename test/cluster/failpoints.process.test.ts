@@ -30,7 +30,7 @@ const whileCompacting = failpointNames.filter((name) => name.startsWith("compact
 const few = (names: readonly FailpointName[], ...chosen: FailpointName[]) =>
   isShort ? chosen : names;
 
-test("a member that ends anywhere in writing, sending or flushing loses nothing", async () => {
+test("a member that crashes while writing, sending or flushing loses nothing", async () => {
   await withCluster(async (cluster, random) => {
     const load = new RecordedLoad({ members: () => cluster.members, random, pauseMs: 3 });
     try {
@@ -48,7 +48,7 @@ test("a member that ends anywhere in writing, sending or flushing loses nothing"
   });
 }, 1_200_000);
 
-test("a member that ends anywhere in taking over a snapshot takes it over afterwards", async () => {
+test("a member that crashes while installing a snapshot catches up after a restart", async () => {
   await withCluster(async (cluster) => {
     for (const name of few(whileTakingSnapshot, "raftBeforeSaveSnap", "raftBeforeApplySnap")) {
       const follower = await cluster.follower();
@@ -67,7 +67,7 @@ test("a member that ends anywhere in taking over a snapshot takes it over afterw
   });
 }, 1_200_000);
 
-test("a member that ends anywhere in compacting compacts afterwards", async () => {
+test("a member that crashes during a compaction finishes it after a restart", async () => {
   await withCluster(async (cluster, random) => {
     for (const name of few(whileCompacting, "compactBeforeSetFinishedCompact")) {
       const leader = await cluster.leader();
@@ -85,7 +85,7 @@ test("a member that ends anywhere in compacting compacts afterwards", async () =
   });
 }, 1_200_000);
 
-test("a member that ends while its database is defragmented, under load, has all of it", async () => {
+test("a member that crashes during a defragmentation under load loses nothing", async () => {
   await withCluster(async (cluster, random) => {
     const load = new RecordedLoad({ members: () => cluster.members, random, pauseMs: 3 });
     try {

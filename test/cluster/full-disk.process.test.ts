@@ -24,46 +24,49 @@ afterAll(() => {
   rmSync(root, { recursive: true, force: true });
 });
 
-test.skipIf(!canMount)("a full disk refuses writes, loses nothing, and recovers", async () => {
-  const dataDir = join(root, "data");
-  const filler = join(root, "filler");
-  let server = await startPortal({ dataDir });
-  let client = connect(server.endpoint);
-  await put(client, 0);
-  // The member may still be preallocating its WAL segment.
-  await new Promise((resolve) => setTimeout(resolve, 1_000));
-  fillDisk(filler);
+test.skipIf(!canMount)(
+  "a member with a full disk rejects writes, loses nothing and recovers",
+  async () => {
+    const dataDir = join(root, "data");
+    const filler = join(root, "filler");
+    let server = await startPortal({ dataDir });
+    let client = connect(server.endpoint);
+    await put(client, 0);
+    // The member may still be preallocating its WAL segment.
+    await new Promise((resolve) => setTimeout(resolve, 1_000));
+    fillDisk(filler);
 
-  const { acknowledged, refusal } = await putUntilRefused(client);
-  // If the member crashed, report its output, which explains more than a connection error.
-  const death = await Promise.race([server.exited, new Promise((done) => setTimeout(done, 200))]);
-  expect(death, server.output).toBeUndefined();
-  expect(refusal).toMatchObject({
-    code: resourceExhausted,
-    details: "etcdserver: mvcc: database space exceeded",
-  });
-  expect(await missing(client, acknowledged)).toEqual([]);
+    const { acknowledged, refusal } = await putUntilRefused(client);
+    // If the member crashed, report its output, which explains more than a connection error.
+    const death = await Promise.race([server.exited, new Promise((done) => setTimeout(done, 200))]);
+    expect(death, server.output).toBeUndefined();
+    expect(refusal).toMatchObject({
+      code: resourceExhausted,
+      details: "etcdserver: mvcc: database space exceeded",
+    });
+    expect(await missing(client, acknowledged)).toEqual([]);
 
-  await expect.poll(() => server.output).toContain("the disk is full");
-  const told = spawnSync(portalScript, ["put", "more", "--endpoints", server.endpoint], {
-    input: Buffer.alloc(2 * valueBytes, 1),
-    env: { ...process.env, PORTAL_COMMAND_TIMEOUT: "50s" },
-  });
-  expect(String(told.stderr)).toContain("Hint: the disk is full");
+    await expect.poll(() => server.output).toContain("the disk is full");
+    const told = spawnSync(portalScript, ["put", "more", "--endpoints", server.endpoint], {
+      input: Buffer.alloc(2 * valueBytes, 1),
+      env: { ...process.env, PORTAL_COMMAND_TIMEOUT: "50s" },
+    });
+    expect(String(told.stderr)).toContain("Hint: the disk is full");
 
-  unlinkSync(filler);
-  await recover(client);
-  await put(client, 100_000);
-  client.close();
-  await server.kill();
+    unlinkSync(filler);
+    await recover(client);
+    await put(client, 100_000);
+    client.close();
+    await server.kill();
 
-  server = await startPortal({ dataDir });
-  client = connect(server.endpoint);
-  expect(await missing(client, [...acknowledged, 100_000])).toEqual([]);
-  await put(client, 100_001);
-  client.close();
-  await server.terminate();
-});
+    server = await startPortal({ dataDir });
+    client = connect(server.endpoint);
+    expect(await missing(client, [...acknowledged, 100_000])).toEqual([]);
+    await put(client, 100_001);
+    client.close();
+    await server.terminate();
+  },
+);
 
 function mountSmallDisk(folder: string): boolean {
   const size = `size=${diskBytes}`;

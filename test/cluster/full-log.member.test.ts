@@ -19,7 +19,7 @@ import { freePorts } from "../support/free-ports.mjs";
 const message = "etcdserver: mvcc: database space exceeded";
 const cause = "the disk is full: no space left for the log";
 
-test("a member's full disk is called so, stops no other, and is forgotten when there is room", async () => {
+test("a member reports its full disk, does not block the others, and clears the alarm when space is freed", async () => {
   const disk = fillableDisk();
   const members = await startMembers();
   const statuses = await Promise.all(members.map(({ client }) => client.maintenance.status()));

@@ -8,7 +8,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { Portal } from "../../src/portal.ts";
 import { freePorts } from "../support/free-ports.mjs";
 
-test("writes at followers are applied once while the leader hands over, and while it stops", async () => {
+test("writes at followers are applied exactly once during a leadership transfer and a leader shutdown", async () => {
   const urls = (await freePorts(3)).map((port) => `http://127.0.0.1:${port}`);
   const folder = await mkdtemp(join(tmpdir(), "hand-over-"));
   const start = (url: string, at: number) =>

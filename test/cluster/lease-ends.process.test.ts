@@ -6,33 +6,36 @@ import { electionFlags } from "../support/stretch.ts";
 
 const TTL = 3600;
 
-test.each([1, 3])("leases keep their time when the leader of %i is killed", async (length) => {
-  const kinds = Array.from({ length }, () => "portal" as const);
-  const cluster = await startCluster({ kinds, hasProxies: false, args: electionFlags() });
-  const leftOf = (ID: bigint) =>
-    retry(
-      async () =>
-        (await (await cluster.leader()).client.call<{ TTL: number }>("leaseTimeToLive", { ID }))
-          .TTL,
-    );
-  try {
-    const { client } = await cluster.leader();
-    for (const ID of [1n, 2n]) await client.call("leaseGrant", { ID, TTL });
-    await expect.poll(() => leftOf(1n)).toBeLessThan(TTL - 2);
-    const renewedMs = performance.now();
-    const renewals = client.open("leaseKeepAlive");
-    renewals.send({ ID: 2n });
-    await renewals.next();
-    renewals.cancel();
-    for (let round = 0; round < 2; round++) {
-      const leader = await cluster.leader();
-      await leader.kill();
-      await leader.start();
-      expect(await leftOf(1n)).toBeLessThan(TTL - 1);
-      const left = await leftOf(2n);
-      expect(left + 1).toBeGreaterThan(TTL - (performance.now() - renewedMs) / 1000);
+test.each([1, 3])(
+  "leases keep their remaining TTL when the leader of a %i-member cluster is killed",
+  async (length) => {
+    const kinds = Array.from({ length }, () => "portal" as const);
+    const cluster = await startCluster({ kinds, hasProxies: false, args: electionFlags() });
+    const leftOf = (ID: bigint) =>
+      retry(
+        async () =>
+          (await (await cluster.leader()).client.call<{ TTL: number }>("leaseTimeToLive", { ID }))
+            .TTL,
+      );
+    try {
+      const { client } = await cluster.leader();
+      for (const ID of [1n, 2n]) await client.call("leaseGrant", { ID, TTL });
+      await expect.poll(() => leftOf(1n)).toBeLessThan(TTL - 2);
+      const renewedMs = performance.now();
+      const renewals = client.open("leaseKeepAlive");
+      renewals.send({ ID: 2n });
+      await renewals.next();
+      renewals.cancel();
+      for (let round = 0; round < 2; round++) {
+        const leader = await cluster.leader();
+        await leader.kill();
+        await leader.start();
+        expect(await leftOf(1n)).toBeLessThan(TTL - 1);
+        const left = await leftOf(2n);
+        expect(left + 1).toBeGreaterThan(TTL - (performance.now() - renewedMs) / 1000);
+      }
+    } finally {
+      await cluster.stop();
     }
-  } finally {
-    await cluster.stop();
-  }
-});
+  },
+);

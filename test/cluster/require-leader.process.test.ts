@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { startCluster } from "../support/cluster.mjs";
 import { electionFlags, measureStretch } from "../support/stretch.ts";
 
-test("calls that require a leader are admitted after its death, and refused if no successor comes", async () => {
+test("calls that require a leader are accepted just after it dies, and rejected if no successor is elected", async () => {
   const cluster = await startCluster({
     kinds: ["portal", "portal"],
     hasProxies: false,

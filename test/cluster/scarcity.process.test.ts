@@ -15,11 +15,11 @@ import { freePorts } from "../support/free-ports.mjs";
 const main = join(import.meta.dirname, "../../dist/src/main.js");
 const maxDescriptors = 256;
 
-describe.skipIf(process.platform !== "linux")("with few descriptors", () => {
+describe.skipIf(process.platform !== "linux")("with a low file descriptor limit", () => {
   test.each([
     ["on a full disk", ">/dev/full 2>&1"],
     ["that nobody reads", ""],
-  ])("and output %s, all go on serving", async (_, redirection) => {
+  ])("all server programs keep serving with their output %s", async (_, redirection) => {
     const folder = mkdtempSync(join(tmpdir(), "portal-scarcity-"));
     onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
     const [own, peer, native, gateway, proxy, transfer] = (await freePorts(6)).map(

@@ -16,7 +16,7 @@ const everything = { key: Buffer.from([0]), rangeEnd: Buffer.from([0]) };
 const keyOf = (number: number) =>
   Buffer.from(`${String(number).padStart(5, "0")}/`.padEnd(900, "k"));
 
-test("a lease and a delete may have more keys than fit into the heap, also after a crash", async () => {
+test("a lease and a delete can cover more keys than fit in the heap, including after a crash", async () => {
   const options = {
     args: ["--max-txn-ops", String(keysPerTxn), "--unsafe-no-fsync"],
     nodeFlags: ["--max-old-space-size=56", "--max-semi-space-size=2"],

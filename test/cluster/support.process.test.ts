@@ -5,7 +5,7 @@ import { startCluster } from "../support/cluster.mjs";
 
 const rounds = 4;
 
-test("a member that is ready again answers the client that it had before it ended", async () => {
+test("a restarted member immediately answers the client that was created before the restart", async () => {
   const cluster = await startCluster({ kinds: ["portal"], hasProxies: false });
   try {
     const [member] = cluster.members;

@@ -66,7 +66,7 @@ describe.each(Object.keys(worlds))("auth: %s", (name) => {
   });
   afterAll(() => world?.close());
 
-  it("gives an account a token, which every process knows", async () => {
+  it("issues tokens that every process accepts", async () => {
     const ann = await auth.generate("ann@example.com", {
       secret: "correct horse",
       scopes: ["admin"],
@@ -83,7 +83,7 @@ describe.each(Object.keys(worlds))("auth: %s", (name) => {
     expect(await other.inspect(renewed.accessToken)).toEqual(account);
   });
 
-  it("refuses what is no token, or one for something else", async () => {
+  it("rejects malformed tokens, forged tokens and tokens of the wrong kind", async () => {
     const { id, secret } = await auth.generate("bob");
     const { accessToken, refreshToken } = await auth.token({ id, secret });
     await expect(auth.inspect(refreshToken)).rejects.toMatchObject(unauthenticated);
@@ -101,7 +101,7 @@ describe.each(Object.keys(worlds))("auth: %s", (name) => {
     }
   });
 
-  it("tells nobody whether the id or the secret is wrong, and never the secret", async () => {
+  it("reveals neither the secret nor whether the id or the secret was wrong", async () => {
     await auth.generate("cid", { secret: "something long" });
     const wrong = await auth.token({ id: "cid", secret: "something else" }).catch((error) => error);
     const unknown = await auth.token({ id: "dan", secret: "something else" }).catch((one) => one);
@@ -113,7 +113,7 @@ describe.each(Object.keys(worlds))("auth: %s", (name) => {
     expect(short.message).not.toContain("hunter2");
   });
 
-  it("forgets an account, also where the next one has its id", async () => {
+  it("invalidates a deleted account's credentials, even if its id is reused", async () => {
     const { id, secret } = await auth.generate("fay");
     const { refreshToken } = await auth.token({ id, secret });
     await expect(other.generate("fay")).rejects.toMatchObject({ code: Status.ALREADY_EXISTS });
@@ -124,7 +124,7 @@ describe.each(Object.keys(worlds))("auth: %s", (name) => {
     await expect(auth.token({ refreshToken })).rejects.toMatchObject(unauthenticated);
   });
 
-  it("lets the rule with the highest priority decide, and denies what none is about", async () => {
+  it("applies the rule with the highest priority, and denies access when no rule matches", async () => {
     const admin = { id: "ann", scopes: ["admin"], metadata: {} };
     const guest = { id: "gus", scopes: [], metadata: {} };
     const buy = { service: "shop", endpoint: "buy" };
@@ -151,7 +151,7 @@ describe.each(Object.keys(worlds))("auth: %s", (name) => {
     expect((await auth.rules()).map(({ id }) => id)).toEqual(["admins", "closed", "public"]);
   });
 
-  it("takes only what has a bound", async () => {
+  it("rejects invalid or oversized ids, rules, secrets and metadata", async () => {
     const long = "x".repeat(200);
     for (const id of ["", "a b", "a\n", long]) {
       await expect(auth.generate(id)).rejects.toMatchObject(invalid);
@@ -172,7 +172,7 @@ describe.each(Object.keys(worlds))("auth: %s", (name) => {
 });
 
 it.each(["ed25519", "ec", "rsa"] as const)(
-  "a public %s key verifies, and signs nothing",
+  "a public %s key can verify tokens but cannot sign them",
   async (kind) => {
     const pem = {
       publicKeyEncoding: { type: "spki", format: "pem" },
@@ -196,7 +196,7 @@ it.each(["ed25519", "ec", "rsa"] as const)(
   },
 );
 
-it("a key that is short, or none at all, is refused without being shown", () => {
+it("a short or malformed key is rejected without appearing in the error", () => {
   const damaged = "-----BEGIN PRIVATE KEY-----\nsecret\n-----END PRIVATE KEY-----";
   for (const bad of ["secret", damaged]) {
     expect(() => new MemoryAuth({ key: bad })).toThrow(TypeError);

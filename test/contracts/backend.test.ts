@@ -73,7 +73,7 @@ describe.each(["files", "tiny files", "memory"])("backend contract: %s", (kind) 
     ]);
   });
 
-  it("gives the same rows before, while and after it is defragmented", async () => {
+  it("returns the correct rows before, during and after a defragmentation", async () => {
     const model = new Map<string, string>();
     const commits: Promise<void>[] = [];
     const write = (round: number) => {
@@ -126,7 +126,7 @@ describe.each(["files", "tiny files", "memory"])("backend contract: %s", (kind) 
     expect(rows(backend)).toEqual([]);
   });
 
-  it("shows a batch exactly from onVisible on, all of it at once", async () => {
+  it("makes a batch visible atomically, exactly when onVisible is called", async () => {
     let seen = "";
     const done = backend.commit(put(["a", "1"], ["b", "2"]), () => {
       seen = rows(backend).join();
@@ -139,7 +139,7 @@ describe.each(["files", "tiny files", "memory"])("backend contract: %s", (kind) 
     expect(rows(backend)).toEqual(["a=1", "b=2"]);
   });
 
-  it("does not show a commit of the writer thread before onVisible", async () => {
+  it("does not expose a commit before onVisible, even if the main thread is busy", async () => {
     let visible = false;
     const done = backend.commit(put(["a", "1"]), () => {
       visible = true;
@@ -181,7 +181,7 @@ describe.each(["files", "tiny files", "memory"])("backend contract: %s", (kind) 
     expect(backend.get("meta", bytes("a"))).toEqual(bytes("other table"));
   });
 
-  it("hands out copies with get", async () => {
+  it("returns copies from get", async () => {
     await backend.commit(put(["a", "1"]));
     const copy = backend.get("current", bytes("a")) as Buffer;
     await backend.commit(put(["a", "2"], ["b", "3"]));
@@ -191,7 +191,7 @@ describe.each(["files", "tiny files", "memory"])("backend contract: %s", (kind) 
     expect(backend.get("current", bytes("a"))).toEqual(bytes("2"));
   });
 
-  it("keeps empty values, large values and the longest keys", async () => {
+  it("stores empty values, large values and keys of the maximum length", async () => {
     const longest = Buffer.alloc(maxBackendKeyBytes, 0xff);
     const large = Buffer.alloc(2_000_000, 7);
     const batch = new WriteBatch();
@@ -214,7 +214,7 @@ describe.each(["files", "tiny files", "memory"])("backend contract: %s", (kind) 
     expect(sizes).toEqual([4, 0, 2_000_000, 1]);
   });
 
-  it("holds a snapshot while commits go on", async () => {
+  it("keeps a snapshot unchanged by later commits", async () => {
     await backend.commit(put(["a", "1"], ["b", "1"]));
     const snapshot = backend.snapshot();
     const batch = put(["a", "2"], ["c", "2"]);
@@ -227,7 +227,7 @@ describe.each(["files", "tiny files", "memory"])("backend contract: %s", (kind) 
     snapshot.close();
   });
 
-  it("tells sizes that grow", async () => {
+  it("reports a larger size after a commit", async () => {
     const before = backend.size();
     await backend.commit(put(["a", "x".repeat(1_000_000)]));
     const after = backend.size();
@@ -236,7 +236,7 @@ describe.each(["files", "tiny files", "memory"])("backend contract: %s", (kind) 
     expect(after.inUseBytes).toBeLessThanOrEqual(after.totalBytes);
   });
 
-  it("scans any range in both directions as a sorted list does", async () => {
+  it("scans any range in both directions with the same result as a sorted list", async () => {
     const key = fc.string({
       unit: fc.constantFrom("\0", "a", "b", "\xff"),
       minLength: 1,
@@ -281,7 +281,7 @@ describe.each(["files", "tiny files", "memory"])("backend contract: %s", (kind) 
     );
   });
 
-  it("ends a scan when the visitor says so, and may be read from within it", async () => {
+  it("stops a scan when the visitor returns false, and allows reads from the visitor", async () => {
     await backend.commit(put(["a", "1"], ["b", "2"], ["c", "3"]));
     const found: string[] = [];
     backend.scan("current", {}, (key) => {
@@ -291,7 +291,7 @@ describe.each(["files", "tiny files", "memory"])("backend contract: %s", (kind) 
     expect(found).toEqual(["a3", "b3"]);
   });
 
-  it.runIf(kind !== "memory")("keeps committed batches when opened again", async () => {
+  it.runIf(kind !== "memory")("keeps committed batches when reopened", async () => {
     await backend.commit(put(["a", "1"]));
     void backend.commit(put(["b", "2"]));
     await backend.close();

@@ -97,7 +97,7 @@ describe.each(Object.keys(worlds))("broker: %s", (name) => {
     return { events, subscription, texts: () => events.map(textOf) };
   }
 
-  it("gives every subscriber every message as it was, in order", async () => {
+  it("delivers every message to every subscriber, unchanged and in order", async () => {
     const first = await listen(one);
     const second = await listen(other);
     const body = Uint8Array.of(0, 255, 10, 13);
@@ -114,7 +114,7 @@ describe.each(Object.keys(worlds))("broker: %s", (name) => {
     await Promise.all([first.subscription.close(), second.subscription.close()]);
   });
 
-  it("takes a body of text for its UTF-8, and refuses what is neither text nor bytes", async () => {
+  it("encodes a string body as UTF-8, and rejects bodies and headers of other types", async () => {
     const { subscription, texts } = await listen(other);
     const publish = (body: unknown) => one.publish(topic, { headers: {}, body: body as never });
     await publish("grüezi");
@@ -130,7 +130,7 @@ describe.each(Object.keys(worlds))("broker: %s", (name) => {
     await subscription.close();
   });
 
-  it("runs its handlers each in a context of its own, and as part of no call", async () => {
+  it("runs each handler in its own async context, outside any call", async () => {
     const storage = new AsyncLocalStorage<string>();
     const seen: unknown[] = [];
     const handle = (event: BrokerEvent) => {
@@ -146,7 +146,7 @@ describe.each(Object.keys(worlds))("broker: %s", (name) => {
     await subscription.close();
   });
 
-  it("keeps topics apart, and tells nothing of the past", async () => {
+  it("isolates topics and does not deliver earlier messages", async () => {
     await one.publish(topic, message("before"));
     const { subscription, texts } = await listen(other);
     await one.publish(`${topic}/x`, message("elsewhere"));
@@ -155,7 +155,7 @@ describe.each(Object.keys(worlds))("broker: %s", (name) => {
     await subscription.close();
   });
 
-  it("gives each message to one subscriber of a queue", async () => {
+  it("delivers each message to one subscriber of a queue", async () => {
     const members = [
       await listen(one, { queue: "q" }),
       await listen(one, { queue: "q" }),
@@ -171,7 +171,7 @@ describe.each(Object.keys(worlds))("broker: %s", (name) => {
     for (const { subscription } of [...members, all]) await subscription.close();
   });
 
-  it("gives a message to another one of the queue when a handler fails", async () => {
+  it("redelivers a message within the queue when a handler fails", async () => {
     const seen: string[] = [];
     // `onError` fails too, which must neither close the subscription nor crash the process.
     const onError = vi.fn(() => Promise.reject(new Error("a bug of onError")));
@@ -191,7 +191,7 @@ describe.each(Object.keys(worlds))("broker: %s", (name) => {
     for (const subscription of subscriptions) await subscription.close();
   });
 
-  it("lets running handlers finish when a subscription closes, and begins no more", async () => {
+  it("lets running handlers finish when a subscription closes, and starts no new ones", async () => {
     let finish = () => {};
     const seen: string[] = [];
     const subscription = await one.subscribe(topic, async (event) => {
@@ -212,7 +212,7 @@ describe.each(Object.keys(worlds))("broker: %s", (name) => {
     expect(seen).toEqual(["a", "done"]);
   });
 
-  it("can be closed by a handler", async () => {
+  it("lets a handler close its own subscription", async () => {
     const seen: string[] = [];
     const subscription = await one.subscribe(
       topic,
@@ -233,7 +233,7 @@ describe.each(Object.keys(worlds))("broker: %s", (name) => {
     expect(seen).toEqual(["a", "closed"]);
   });
 
-  it("runs as many handlers side by side as it is told", async () => {
+  it("runs up to handlersMax handlers concurrently", async () => {
     let running = 0;
     let most = 0;
     const waiting: (() => void)[] = [];
@@ -259,7 +259,7 @@ describe.each(Object.keys(worlds))("broker: %s", (name) => {
     expect(most).toBe(3);
   });
 
-  it("refuses to work when it is closed, and bad names", async () => {
+  it("rejects invalid arguments, and any use after close", async () => {
     await expect(one.publish("", message("a"))).rejects.toMatchObject({ code: 3 });
     const broker = await world.open();
     await broker.subscribe(topic, () => {});
@@ -273,7 +273,7 @@ describe.each(Object.keys(worlds))("broker: %s", (name) => {
     await expect(one.subscribe(topic, "handler" as never)).rejects.toThrow("pass a function");
   });
 
-  it("keeps what a queue has not acknowledged for whoever comes next", async () => {
+  it("keeps a queue's unacknowledged messages for the next subscriber", async () => {
     if (!world.keeps) return;
     const first = await listen(one, { queue: "q", manualAck: true });
     await one.publish(topic, message("a"));

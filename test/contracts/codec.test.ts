@@ -44,7 +44,7 @@ describe.each(standardCodecs.contentTypes)("the codec for %s", (contentType) => 
   const codec = standardCodecs.of(contentType);
   const sample = samples[contentType] as Sample;
 
-  it("gives back what it was given, as bytes that belong to the caller", () => {
+  it("round-trips a value, and returns bytes that the caller owns", () => {
     const first = codec.encode(sample.value, sample.type);
     const second = codec.encode(sample.value, sample.type);
     expect(codec.decode(first, sample.type)).toEqual(sample.value);
@@ -52,7 +52,7 @@ describe.each(standardCodecs.contentTypes)("the codec for %s", (contentType) => 
     expect(codec.decode(second, sample.type)).toEqual(sample.value);
   });
 
-  it("refuses what it can not write or read with INVALID_ARGUMENT", () => {
+  it("fails with INVALID_ARGUMENT when it cannot encode or decode", () => {
     if (sample.unwritable !== undefined) {
       expect(codeOf(() => codec.encode(sample.unwritable))).toBe(Status.INVALID_ARGUMENT);
     }
@@ -62,7 +62,7 @@ describe.each(standardCodecs.contentTypes)("the codec for %s", (contentType) => 
     }
   });
 
-  it("reads any bytes, or refuses them with INVALID_ARGUMENT", () => {
+  it("either decodes arbitrary bytes or fails with INVALID_ARGUMENT", () => {
     check(
       property(uint8Array({ maxLength: 64 }), (bytes) => {
         const code = codeOf(() => codec.decode(bytes, sample.type));
@@ -85,12 +85,12 @@ describe("JSON", () => {
     expect(written({ own: { toJSON: () => ({ big: 1n }) } })).toBe('{"own":{"big":"1"}}');
   });
 
-  it("has no bytes for undefined", () => {
+  it("encodes undefined as an empty body", () => {
     expect(json.encode(undefined)).toHaveLength(0);
     expect(json.decode(new Uint8Array(0))).toBeUndefined();
   });
 
-  it("refuses what contains itself, however often, and what would be lost", () => {
+  it("rejects circular values and objects whose contents would be lost", () => {
     const self: Record<string, unknown> = {};
     self.left = self.right = [self, self];
     expect(() => json.encode(self)).toThrow("contains itself");
@@ -106,7 +106,7 @@ describe("JSON", () => {
     expect(written(Object.assign(new Error("no"), { code: 5 }))).toBe('{"code":5,"message":"no"}');
   });
 
-  it("refuses what would arrive as null, or without its content, and names the field", () => {
+  it("rejects values that would be encoded as null or as empty, and names the field", () => {
     // biome-ignore lint/suspicious/noThenProperty: the query of a database library has one
     const query = { table: "users", then() {} };
 
@@ -117,11 +117,11 @@ describe("JSON", () => {
     expect(() => proto.encode(Promise.resolve({}), SetRequest)).toThrow("await it first");
   });
 
-  it("reads past a byte-order mark", () => {
+  it("skips a byte-order mark", () => {
     expect(json.decode(Buffer.from("\ufeff[1]"))).toEqual([1]);
   });
 
-  it("lets nobody change a prototype", () => {
+  it("rejects __proto__ keys, including escaped ones", () => {
     for (const key of ["__proto__", "\\u005f_proto__", "__pr\\u006fto__"]) {
       const bytes = Buffer.from(`{"a":[{"${key}":{"admin":true}}]}`);
       expect(() => json.decode(bytes)).toThrow("__proto__");
@@ -129,7 +129,7 @@ describe("JSON", () => {
     expect(json.decode(Buffer.from('{"text":"\\u00e4"}'))).toEqual({ text: "ä" });
   });
 
-  it("refuses brackets without end", () => {
+  it("rejects 100,000 unclosed brackets", () => {
     expect(codeOf(() => json.decode(Buffer.from("[".repeat(100_000))))).toBe(
       Status.INVALID_ARGUMENT,
     );
@@ -148,15 +148,15 @@ describe("JSON", () => {
   });
 });
 
-describe("the table of codecs", () => {
-  it("finds a codec in any case and with any parameters, and says what there is", () => {
+describe("the codec table", () => {
+  it("ignores case and parameters in a content type, and lists the supported types on a miss", () => {
     expect(standardCodecs.find("Application/JSON; charset=utf-8")?.contentType).toBe(
       "application/json",
     );
     expect(() => standardCodecs.of("image/png")).toThrow("use one of application/json");
   });
 
-  it("takes more, which come before its own", () => {
+  it("prefers an added codec to a standard one", () => {
     const upper: Codec = {
       contentType: "text/plain",
       encode: (value) => Buffer.from(String(value).toUpperCase()),
@@ -168,7 +168,7 @@ describe("the table of codecs", () => {
     expect(standardCodecs.of("text/plain")).not.toBe(upper);
   });
 
-  it("carries any text", () => {
+  it("round-trips any Unicode text as text/plain", () => {
     const text = standardCodecs.of("text/plain");
     check(
       property(string({ unit: "grapheme" }), (value) => {

@@ -47,7 +47,7 @@ describe.each(kinds)("%s disk", (kind, make) => {
     },
   );
 
-  test("truncate cuts and extends with zeros", async () => {
+  test("truncate shortens a file or extends it with zeros", async () => {
     const file = await disk.open(join(root, "a"), "create-exclusive");
     await file.write(Buffer.from("abcdef"), 0, 6, 0);
     await file.truncate(3);
@@ -58,7 +58,7 @@ describe.each(kinds)("%s disk", (kind, make) => {
     await file.close();
   });
 
-  test("names: list, exists, rename over, remove", async () => {
+  test("lists, renames, replaces and removes files and directories", async () => {
     expect(await disk.list(join(root, "nothing"))).toEqual([]);
     await disk.makeFolder(join(root, "d/e"));
     for (const name of ["d/b", "d/a"]) {
@@ -76,7 +76,7 @@ describe.each(kinds)("%s disk", (kind, make) => {
     expect(await disk.exists(join(root, "f/b"))).toBe(false);
   });
 
-  test("missing files and folders say ENOENT", async () => {
+  test("fails with ENOENT for missing files and directories", async () => {
     const missing = { code: "ENOENT" };
     await expect(disk.open(join(root, "x"), "read")).rejects.toMatchObject(missing);
     await expect(disk.open(join(root, "x"), "read-write-durable")).rejects.toMatchObject(missing);
@@ -86,7 +86,7 @@ describe.each(kinds)("%s disk", (kind, make) => {
   });
 });
 
-describe("memory disk, misbehaving", () => {
+describe("memory disk faults", () => {
   test("a crash keeps what was synced and may lose the rest", async () => {
     const kept = new Set<string>();
     for (let seed = 0; seed < 40; seed++) {
@@ -107,7 +107,7 @@ describe("memory disk, misbehaving", () => {
     expect(kept.size).toBeGreaterThan(4);
   });
 
-  test("a full disk writes what fits; faults are injected", async () => {
+  test("a full disk writes the bytes that fit, and an injected fault fails the operation", async () => {
     const disk = new MemoryDisk(1);
     disk.capacityBytes = 10;
     const file = await disk.open("/a", "create-exclusive");

@@ -117,7 +117,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     return found;
   }
 
-  it("gives an event again that is acknowledged after its retry", async () => {
+  it("redelivers an event that is acknowledged after retry() was called", async () => {
     const stream = await consume({ group: "g" });
     await events.publish(topic, 1);
     const event = await next(stream);
@@ -133,7 +133,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     expect(await values(await consume({ group: "g" }), 1)).toEqual([2]);
   });
 
-  it("has dead letters for the longest names and headers", async () => {
+  it("stores dead letters with group names and headers of the maximum length", async () => {
     const group = "g".repeat(255);
     const stream = await consume({ group });
     await events.publish(topic, 1, { long: "x".repeat(16_340) });
@@ -141,7 +141,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     expect(await events.deadLetters(topic, group)).toHaveLength(1);
   });
 
-  it("replays a dead letter once, also when it fails again at once", async () => {
+  it("replays a dead letter only once, even if it immediately fails again", async () => {
     const stream = await consume({ group: "g" });
     const fail = async () => (await next(stream)).reject(new Error("no"));
     await events.publish(topic, 1);
@@ -152,7 +152,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     expect(await events.deadLetters(topic, "g")).toHaveLength(1);
   });
 
-  it("runs a handler: what it does is acknowledged, what fails comes again, and a stop waits for it", async () => {
+  it("run() acknowledges handled events, retries failed ones and waits for the handler on stop", async () => {
     const stream = await consume({ group: "g" });
     const stop = new AbortController();
     const seen: unknown[] = [];
@@ -173,7 +173,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     expect(await values(await consume({ group: "g" }), 1)).toEqual(["second"]);
   });
 
-  it("gives to others of the group what handlers have not finished at a stop", async () => {
+  it("redelivers to the group the events that handlers have not finished at a stop", async () => {
     const stream = await consume({ group: "g" });
     const listeners = process.listenerCount("SIGTERM");
     const signals: AbortSignal[] = [];
@@ -189,7 +189,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     expect((await values(await consume({ group: "g" }), 3)).sort()).toEqual([1, 2, 3]);
   });
 
-  it("goes on after an event that is gone with all that came later, whatever the publishers' clocks", async () => {
+  it("resumes after a deleted event when the next publisher's clock is behind", async () => {
     const after = await events.publish(topic, "gone");
     wall.aheadMs = -dayMs;
     await events.publish(topic, "later");
@@ -198,7 +198,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     expect(await events.read(topic, { after })).toHaveLength(1);
   });
 
-  it("tells them from where one wants: the beginning, a time, an event, or now", async () => {
+  it("starts consuming from the beginning, a time, an event or now", async () => {
     const ids: string[] = [];
     for (const n of [0, 1]) ids.push(await events.publish(topic, { n }));
     // Wait for the clock to pass the second event's timestamp.
@@ -222,7 +222,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     expect((await events.read(topic)).map(({ id }) => id)).toEqual(ids);
   });
 
-  it("keeps bytes as they were, whatever form they had and what anybody does with them", async () => {
+  it("copies bytes of every form, so that later mutations do not affect the event", async () => {
     const bytes = Uint8Array.of(1, 2, 3);
     const one = await consume({});
     const other = await consume({});
@@ -247,7 +247,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     expect(kept.map(({ body }) => Buffer.from(body).toString("hex")).sort()).toEqual(wanted);
   });
 
-  it("lets a group go on where it was, and share what there is", async () => {
+  it("resumes a group at its position and shares the events among its members", async () => {
     const first = await consume({ group: "g" });
     for (let i = 0; i < 6; i++) await events.publish(topic, i);
     expect(await values(first, 3)).toEqual([0, 1, 2]);
@@ -270,7 +270,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     await Promise.all(reading);
   });
 
-  it("gives again what is not acknowledged in time", async () => {
+  it("redelivers an event that is not acknowledged in time", async () => {
     for (const options of [{ group: "g", from: "beginning" as const }, {}]) {
       const stream = await consume({ ...options, ackWaitMs: 50 });
       await events.publish(topic, "slow");
@@ -283,7 +283,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     }
   });
 
-  it("puts aside what fails too often, and gives it to its group again on request", async () => {
+  it("dead-letters an event after too many attempts, and replays it to its group on request", async () => {
     const other = await consume({ group: "other" });
     const stream = await consume({ group: "g", attemptsMax: 3 });
     await events.publish(topic, "bad", { "x-from": "test" });
@@ -308,7 +308,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     expect(await values(other, 2)).toEqual(["bad", "good"]);
   });
 
-  it("gives out nothing that the topic's schema refuses", async () => {
+  it("dead-letters events that violate the topic's schema instead of delivering them", async () => {
     const orders = defineTopic(topic, z.object({ id: z.number() }));
     const stream = events.consume(orders, { group: "g" });
     await stream.ready;
@@ -321,7 +321,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     await stream.close();
   });
 
-  it("keeps the latest events, and no more than it may", async () => {
+  it("retains only the latest events, up to the limit", async () => {
     const group = await consume({ group: "g" });
     for (let i = 0; i < 120; i++) await events.publish(topic, i);
     const kept = await events.read(topic, "beginning", 1_000);
@@ -333,7 +333,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     expect((await values(group, 1))[0]).toBe(first);
   });
 
-  it("keeps the latest events whatever the publishers' clocks say", async () => {
+  it("retains the latest events regardless of the publishers' clocks", async () => {
     const publish = async (count: number, aheadMs: number) => {
       wall.aheadMs = aheadMs;
       for (let i = 0; i < count; i++) await events.publish(topic, sent++);
@@ -355,7 +355,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     expect(latest.length).toBeLessThanOrEqual(maxMessages * 1.2);
   });
 
-  it("goes on after an event that is gone, whatever its publisher's clock said", async () => {
+  it("resumes after a deleted event whose publisher's clock was ahead", async () => {
     wall.aheadMs = 2 * dayMs;
     const after = await events.publish(topic, "gone");
     wall.aheadMs = 0;
@@ -364,7 +364,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     expect(await events.read(topic, { after })).toMatchObject([{ id: next }]);
   });
 
-  it("forgets what is too old, also of a publisher whose clock is wrong", async () => {
+  it("deletes expired events, even if the publisher's clock is wrong", async () => {
     const short = world.open({ ageMsMax: 100 });
     const publisher = new Events({ topics: short });
     for (const aheadMs of [0, 2 * dayMs, -2 * dayMs]) {
@@ -375,7 +375,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     await vi.waitFor(async () => expect(await publisher.read(topic)).toEqual([]), patience);
   });
 
-  it("ends a loop with its signal, and lets go of what it had", async () => {
+  it("ends the iteration when the signal aborts, and releases unacknowledged events", async () => {
     const stop = new AbortController();
     const stream = await consume({ group: "g", signal: stop.signal });
     await events.publish(topic, "a");
@@ -389,7 +389,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     expect(await values(await consume({ group: "g" }), 1)).toEqual(["a"]);
   });
 
-  it("gives to others what a consumer had that died", async () => {
+  it("redelivers the events of a crashed consumer to the rest of its group", async () => {
     if (!world.kill) return;
     const mortal = world.open({ ttlSeconds: 2 });
     const dying = await consume({ group: "g" }, new Events({ topics: mortal }));
@@ -402,7 +402,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     await event.ack();
   });
 
-  it("nobody has to wait for an acknowledgement that comes too late", async () => {
+  it("causes no unhandled rejection when a late acknowledgement is not awaited", async () => {
     if (!world.kill) return;
     const mortal = world.open();
     const consumer = await consume({ group: "g" }, new Events({ topics: mortal }));

@@ -122,7 +122,7 @@ describe.each(Object.keys(worlds))("registry: %s", (kind) => {
     await vi.waitFor(async () => expect(await names()).not.toContain(name), patience);
   });
 
-  it("gives one record for each version, with its nodes", async () => {
+  it("returns one record for each version, with its nodes", async () => {
     await mine.register(record(name, "a"));
     await other.register(record(name, "b"));
     await other.register(record(name, "c", { version: "2.0.0", endpoints: [] }));
@@ -134,7 +134,7 @@ describe.each(Object.keys(worlds))("registry: %s", (kind) => {
     expect(services.map(({ endpoints }) => endpoints.length)).toEqual([1, 0]);
   });
 
-  it("replaces a node that is registered again, also with another version", async () => {
+  it("replaces a node that is registered again, even with a different version", async () => {
     await mine.register(record(name, "a"));
     const service = record(name, "a", { version: "2.0.0" });
     await mine.register(service);
@@ -145,7 +145,7 @@ describe.each(Object.keys(worlds))("registry: %s", (kind) => {
   });
 
   it.each(["the same", "another"])(
-    "keeps who has taken over an id through %s registry, when the one before leaves",
+    "keeps a node that took over an id through %s registry when its predecessor deregisters",
     async (which) => {
       const registry = which === "another" ? other : mine;
       const old = record(name, "a");
@@ -159,7 +159,7 @@ describe.each(Object.keys(worlds))("registry: %s", (kind) => {
     },
   );
 
-  it("takes names with any characters, and keeps apart those that begin alike", async () => {
+  it("accepts any characters in names, and distinguishes names with a common prefix", async () => {
     const odd = `${name}/über uns`;
     await mine.register(record(odd, "node/1 ü"));
     await mine.register(record(`${name}-2`, "b"));
@@ -169,7 +169,7 @@ describe.each(Object.keys(worlds))("registry: %s", (kind) => {
     await vi.waitFor(async () => expect(await mine.listServices()).toEqual(both), patience);
   });
 
-  it("refuses what could not be called, and says why", async () => {
+  it("rejects an invalid record and explains why", async () => {
     const refusals: [ServiceRecord, RegExp][] = [
       [record("", "a"), /name of a service has 0 characters/],
       [record(name, ""), /id of a node/],
@@ -188,7 +188,7 @@ describe.each(Object.keys(worlds))("registry: %s", (kind) => {
     }
   });
 
-  it("tells those who watch what changes, in order, and only what they want", async () => {
+  it("delivers changes to watchers in order, filtered by service", async () => {
     await mine.register(record(name, "before"));
     await expectIds(["before"]);
     const one = follow(other, name);
@@ -209,7 +209,7 @@ describe.each(Object.keys(worlds))("registry: %s", (kind) => {
     await Promise.all([one.ended, all.ended]);
   });
 
-  it("ends a watch with its signal, with its loop and with the registry", async () => {
+  it("ends a watch when its signal aborts, its loop exits or the registry closes", async () => {
     const aborted = new AbortController();
     aborted.abort();
     for await (const _ of mine.watch({ signal: aborted.signal })) throw new Error("not aborted");
@@ -226,7 +226,7 @@ describe.each(Object.keys(worlds))("registry: %s", (kind) => {
     await watch.ended;
   });
 
-  it("deregisters on closing what it has registered, and nothing else", async () => {
+  it("deregisters only its own nodes when it closes", async () => {
     const registry = world.open();
     await registry.register(record(name, "a"));
     await registry.register(record(name, "taken"));

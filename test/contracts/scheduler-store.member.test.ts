@@ -76,7 +76,7 @@ describe.each(Object.keys(worlds))("scheduler store: %s", (name) => {
   });
   afterAll(() => world.close());
 
-  it("reads several prefixes as of one revision, values as they were written", async () => {
+  it("reads several prefixes at one revision and returns the values unchanged", async () => {
     const bytes = Uint8Array.of(0, 255, 10);
     const changes = [
       { put: `${at}b/1`, value: "é" },
@@ -93,7 +93,7 @@ describe.each(Object.keys(worlds))("scheduler store: %s", (name) => {
     expect(snapshot.entries[0]).toMatchObject({ createRevision: revision, modRevision: revision });
   });
 
-  it("reads single keys, and nothing that begins like them", async () => {
+  it("reads single keys without treating them as prefixes", async () => {
     const names = [`${at}a`, `${at}ab`, `${at}b`];
     const { revision } = await store.commit(
       [],
@@ -122,7 +122,7 @@ describe.each(Object.keys(worlds))("scheduler store: %s", (name) => {
     expect((await store.read([key])).entries).toEqual([]);
   });
 
-  it("refuses what is too large for a transaction, and two changes of one key", async () => {
+  it("rejects a transaction that is too large or changes one key twice", async () => {
     const many = Array.from({ length: 101 }, (_, i) => ({ put: `${at}${i}`, value: "" }));
     await expect(store.commit([], many)).rejects.toThrow(/101.*the limit is 100/);
     const twice = [{ delete: at }, { put: at, value: "" }];
@@ -130,7 +130,7 @@ describe.each(Object.keys(worlds))("scheduler store: %s", (name) => {
     expect((await store.commit([], many.slice(1))).committed).toBe(true);
   });
 
-  it("watches from a revision on, each transaction whole, and ends with its signal", async () => {
+  it("watches from a revision, delivers each transaction as one batch, and ends when its signal aborts", async () => {
     const start = await store.commit([], [{ put: `${at}x`, value: "0" }]);
     await store.commit(
       [],
@@ -157,7 +157,7 @@ describe.each(Object.keys(worlds))("scheduler store: %s", (name) => {
     await watching;
   });
 
-  it("says so when the history that a watch wants is gone", async () => {
+  it("fails a watch whose start revision is compacted", async () => {
     const { revision } = await store.commit([], [{ put: `${at}x`, value: "0" }]);
     await store.commit([], [{ put: `${at}x`, value: "1" }]);
     await store.commit([], [{ put: `${at}x`, value: "2" }]);
@@ -169,7 +169,7 @@ describe.each(Object.keys(worlds))("scheduler store: %s", (name) => {
     await expect(watching()).rejects.toMatchObject({ reason: "compacted" });
   });
 
-  it("deletes what hangs on a lease when it ends, and never before it is safe to think so", async () => {
+  it("deletes a lease's keys when it expires, and never before safeUntilMs", async () => {
     const lease = await store.grantLease(2_000);
     expect(lease.safeUntilMs).toBeLessThanOrEqual(systemClock.now() + lease.ttlMs);
     await store.commit([], [{ put: `${at}on`, value: "", lease: lease.id }]);
@@ -184,7 +184,7 @@ describe.each(Object.keys(worlds))("scheduler store: %s", (name) => {
     ).rejects.toMatchObject({ reason: "leaseNotFound" });
   });
 
-  it("takes a lease up again by its id while it lasts", async () => {
+  it("resumes a lease by its id until it is revoked", async () => {
     const left = await store.grantLease(3_000);
     await store.commit([], [{ put: `${at}on`, value: "", lease: left.id }]);
     left.release();
@@ -196,14 +196,14 @@ describe.each(Object.keys(worlds))("scheduler store: %s", (name) => {
     expect(await store.resumeLease(left.id)).toBeUndefined();
   });
 
-  it("tells the holder of a lease that somebody has ended", async () => {
+  it("notifies the holder when another client revokes its lease", async () => {
     const lease = await store.grantLease(2_000);
     const other = await world.open().resumeLease(lease.id);
     await other?.revoke();
     await vi.waitFor(() => expect(lease.lost.aborted).toBe(true), patience);
   });
 
-  it("elects one at a time, whose condition holds only while it leads", async () => {
+  it("elects one leader at a time, whose fencing condition holds only while it leads", async () => {
     const { signal } = new AbortController();
     const first = await store.campaign(`${at}planner`, "one", signal);
     const isElected = vi.fn();
@@ -224,7 +224,7 @@ describe.each(Object.keys(worlds))("scheduler store: %s", (name) => {
     await second.resign();
   });
 
-  it("gives up a campaign when its signal aborts, and leaves no candidate behind", async () => {
+  it("cancels a campaign when its signal aborts, and removes the candidate", async () => {
     const leading = await store.campaign(`${at}planner`, "one", new AbortController().signal);
     const stop = new AbortController();
     const waiting = store.campaign(`${at}planner`, "two", stop.signal);
@@ -237,7 +237,7 @@ describe.each(Object.keys(worlds))("scheduler store: %s", (name) => {
     await leading.resign();
   });
 
-  it("is followed by a live view, also past forgotten history", async () => {
+  it("keeps a live view up to date across a compaction", async () => {
     await store.commit(
       [],
       [

@@ -81,7 +81,7 @@ describe.each(names)("selector: %s", (strategy) => {
     world = new World(strategy);
   });
 
-  it("gives every node once before it gives one again", async () => {
+  it("returns every node once before repeating one", async () => {
     await world.start(["a", "b", "c"]);
     const next = await world.selector.select(service, { key: "k" });
     const given = [next(), next(), next()].map(({ id }) => id);
@@ -89,7 +89,7 @@ describe.each(names)("selector: %s", (strategy) => {
     expect(["a", "b", "c"]).toContain(next().id);
   });
 
-  it("uses all nodes, new ones at once, and none that is deregistered", async () => {
+  it("uses all registered nodes, adds new ones immediately and drops deregistered ones", async () => {
     await world.start(["a", "b"]);
     const use = async () => {
       const ids = new Set<string>();
@@ -109,7 +109,7 @@ describe.each(names)("selector: %s", (strategy) => {
     expect(await use()).toEqual(["b", "c"]);
   });
 
-  it("does not try again where a node has gone meanwhile", async () => {
+  it("does not retry on a node that has since been deregistered", async () => {
     await world.start(["a", "b", "c"]);
     const next = await world.selector.select(service, { key: "k" });
     const first = next();
@@ -119,7 +119,7 @@ describe.each(names)("selector: %s", (strategy) => {
     expect(next().id).not.toBe(gone);
   });
 
-  it("leaves a node alone at once when it can not be reached, and tries it with one call", async () => {
+  it("ejects an unreachable node immediately, and later probes it with a single call", async () => {
     await world.start(["a", "b"]);
     const dead = await world.pick({ key: "k" });
     world.fail(dead, Status.UNAVAILABLE);
@@ -141,7 +141,7 @@ describe.each(names)("selector: %s", (strategy) => {
     expect(await tries()).toBe(keys.length);
   });
 
-  it("leaves a node alone that fails in a row, not for answers that callers do not like", async () => {
+  it("ejects a node after consecutive server errors, but not after caller errors", async () => {
     await world.start(["a", "b"]);
     const bad = await world.pick({ key: "k" });
     const isUsed = async (pauseMs: number) => {
@@ -165,7 +165,7 @@ describe.each(names)("selector: %s", (strategy) => {
     expect(await isUsed(1)).toBe(true);
   });
 
-  it("rather gives a node that may be dead than none", async () => {
+  it("falls back to ejected nodes when no others remain", async () => {
     await world.start(["a", "b"]);
     for (const id of ["a", "b"]) {
       world.fail({ id, address: `${id}:80`, metadata: {} }, Status.UNAVAILABLE);
@@ -174,7 +174,7 @@ describe.each(names)("selector: %s", (strategy) => {
     expect([next().id, next().id].sort()).toEqual(["a", "b"]);
   });
 
-  it("gives only what passes all filters", async () => {
+  it("returns only nodes that pass all filters", async () => {
     await world.start(["a", "b"], "1", "eu");
     await world.start(["c"], "1", "us");
     await world.start(["d"], "2", "eu");
@@ -190,7 +190,7 @@ describe.each(names)("selector: %s", (strategy) => {
     });
   });
 
-  it("says which registry does not know a service, and what it knows instead", async () => {
+  it("names the registry and its services when a service is not found", async () => {
     await world.start(["a"]);
     await expect(world.selector.select("greter")).rejects.toMatchObject({
       code: Status.NOT_FOUND,
@@ -200,7 +200,7 @@ describe.each(names)("selector: %s", (strategy) => {
 });
 
 describe("selector strategies", () => {
-  it("round robin goes on where it was, over calls, changes and retries", async () => {
+  it("round robin keeps its position across calls and membership changes", async () => {
     const world = new World("roundRobin");
     await world.start(["a", "b", "c"]);
     const ids = async (count: number) => {
@@ -215,7 +215,7 @@ describe("selector strategies", () => {
     expect(await ids(4)).toBe("cadc");
   });
 
-  it("least loaded avoids the busy, latency the slow and tries them again later", async () => {
+  it("leastLoaded avoids busy nodes, and latency avoids slow nodes but probes them again later", async () => {
     const loaded = new World("leastLoaded");
     await loaded.start(["a", "b"]);
     const busy = await loaded.pick();
@@ -234,7 +234,7 @@ describe("selector strategies", () => {
     expect(after.slow).toBeGreaterThan(2_000);
   });
 
-  it("hash keeps a key at its node, and moves few when nodes come and go", async () => {
+  it("hash maps a key to a stable node, and moves few keys when the nodes change", async () => {
     const world = new World("hash");
     const ids = Array.from({ length: 10 }, (_, i) => `node-${i}`);
     await world.start(ids);

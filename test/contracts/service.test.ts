@@ -150,7 +150,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
     };
   }
 
-  test("calls have the types of the contract, and its defaults", async () => {
+  test("calls use the contract's types and defaults", async () => {
     const { serve, client } = enter();
     await serve();
     const { hello, ping } = createClient(greeter, client());
@@ -162,7 +162,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
     await expect(hello({ name: 5 })).rejects.toMatchObject({ code: Status.INVALID_ARGUMENT });
   });
 
-  test("streams go each way", async () => {
+  test("supports server, client and bidirectional streams", async () => {
     const { serve, client } = enter();
     await serve();
     const { count, sum, shout } = createClient(greeter, client());
@@ -172,7 +172,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
     for await (const number of count({ to: 1e9 })) if (number === 3) break;
   });
 
-  test("a request that breaks the contract names its paths", async () => {
+  test("the error for an invalid request names the invalid fields", async () => {
     const { serve, client } = enter();
     await serve();
     const { hello, sum } = createClient(greeter, client());
@@ -185,7 +185,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
     });
   });
 
-  test("errors keep their code, and secrets stay at the server", async () => {
+  test("status errors keep their code, and other errors reveal no details to the client", async () => {
     const { serve, client } = enter();
     await serve();
     const { fail } = createClient(greeter, client());
@@ -205,7 +205,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
     expect(await fail({ how: "status" }, { fallback })).toEqual({ text: "code 6" });
   });
 
-  test("a reply that can not be written is the service's fault, and in its log", async () => {
+  test("a reply that cannot be encoded fails with INTERNAL and is logged", async () => {
     const { serve, client } = enter();
     const order: Record<string, unknown> = { id: 1 };
     order.items = [{ order }];
@@ -231,7 +231,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
     expect(lines.filter((line) => line.includes("contains itself"))).toHaveLength(2);
   });
 
-  test("only what the contract names leaves the server", async () => {
+  test("replies omit fields that the contract does not declare", async () => {
     const { serve, client } = enter();
     const users = defineService("users", { get: { response: text }, set: {} });
     await serve({ checkReplies: true }, (server) =>
@@ -245,7 +245,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
     expect(await set()).toBeUndefined();
   });
 
-  test("a service that nobody offers is not found, by its name", async () => {
+  test("a call to an unknown service fails with NOT_FOUND and names the service", async () => {
     const { serve, client } = enter();
     await serve();
     const { buy } = createClient(defineService("shop", { buy: {} }), client());
@@ -255,7 +255,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
     });
   });
 
-  test("a call ends with its time, or when its caller gives up", async () => {
+  test("a call fails when it times out or its caller cancels it", async () => {
     const { serve, client } = enter();
     await serve();
     const { wait } = createClient(greeter, client({ timeoutMs: 30 }));
@@ -269,7 +269,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
     await expect(wait(undefined, { signal })).rejects.toMatchObject({ code: Status.CANCELLED });
   });
 
-  test("nested calls have what is left of the time, are cancelled together, and hand on what is wanted", async () => {
+  test("nested calls inherit the deadline, the cancellation and the forwarded headers", async () => {
     const { serve, client } = enter();
     const outer = defineService("outer", { ask: { response: z.string() }, leave: {} });
     const seen: Call[] = [];
@@ -308,7 +308,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
     await vi.waitFor(() => expect(ended).toBe(1), patience);
   });
 
-  test("middleware is around the handler, sees the call, and may answer itself", async () => {
+  test("middleware wraps the handler, sees the call and can answer it directly", async () => {
     const { serve, client } = enter();
     const steps: string[] = [];
     await serve({
@@ -354,7 +354,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
     }
   });
 
-  test("what one call enters as its context is there for its handler, and for no other call", async () => {
+  test("an async context that middleware enters reaches that call's handler and no other", async () => {
     const { serve, client } = enter();
     const user = new AsyncLocalStorage<string>();
     const userNow = () => user.getStore() ?? "nobody";
@@ -391,7 +391,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
     expect(userNow()).toBe("nobody");
   });
 
-  test("what a client is given runs in the context of the caller, and leaves nothing there", async () => {
+  test("client middleware and request streams run in the caller's async context without changing it", async () => {
     const { serve, client } = enter();
     const user = new AsyncLocalStorage<string>();
     await serve();
@@ -419,7 +419,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
     expect(seen).toEqual(["Ann", "Ann", "Ann", "Ann", "Ann"]);
   });
 
-  test("too many calls are refused, also those that stream", async () => {
+  test("rejects calls beyond callsMax, and counts open streams", async () => {
     const { serve, client } = enter();
     await serve({ callsMax: 1 });
     const { count, ping } = createClient(greeter, client({}));
@@ -433,7 +433,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
     await vi.waitFor(() => ping(), patience);
   });
 
-  test("messages reach their subscribers as values", async () => {
+  test("subscribers receive decoded messages", async () => {
     const { serve, client } = enter();
     const created = defineTopic("user.created", z.object({ id: z.string() }));
     const heard: unknown[] = [];
@@ -446,7 +446,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
     await vi.waitFor(() => expect(heard).toEqual([["7", "subscriber", "test"]]), patience);
   });
 
-  test("a protobuf service is a contract as it is", async () => {
+  test("a protobuf service definition works as a contract", async () => {
     const { serve, client } = enter();
     const kv = defineService(KVDefinition);
     const none = () => {
@@ -466,7 +466,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
     expect(Buffer.from(reply.prevKv?.value ?? []).toString()).toBe("old");
   });
 
-  test("a service goes through its steps in order, whatever fails", async () => {
+  test("a service runs its lifecycle hooks in order, even if one fails", async () => {
     const world = createWorld();
     endings.push(() => world.close());
     const steps: string[] = [];

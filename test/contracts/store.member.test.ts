@@ -63,7 +63,7 @@ describe.each(Object.keys(worlds))("store: %s", (name) => {
   });
   afterAll(() => world?.close());
 
-  it("keeps what is written, as it is, until it is deleted", async () => {
+  it("returns a written value unchanged until it is deleted", async () => {
     expect(await store.read("a")).toBeUndefined();
     const bytes = Uint8Array.of(0, 255, 10);
     await store.write("a", bytes);
@@ -78,7 +78,7 @@ describe.each(Object.keys(worlds))("store: %s", (name) => {
     expect(await store.read("a")).toBeUndefined();
   });
 
-  it("keeps all forms of bytes, and refuses what is neither bytes nor text", async () => {
+  it("accepts all forms of bytes, and rejects values that are neither bytes nor text", async () => {
     const view = new DataView(Uint8Array.of(1, 2, 3).buffer, 1);
     for (const value of [view, view.buffer.slice(1)]) {
       await store.write("a", value as never);
@@ -95,7 +95,7 @@ describe.each(Object.keys(worlds))("store: %s", (name) => {
     expect((await store.read("a"))?.value).toHaveLength(2);
   });
 
-  it("takes any text as a key, and nothing else", async () => {
+  it("accepts any valid string as a key, and rejects invalid keys, sizes and TTLs", async () => {
     const keys = ["../../etc/passwd", ".", "..", "a/b", "a b*", "é\n", "%2E", "__proto__"];
     for (const key of keys) await store.write(key, key);
     for (const key of keys) expect((await store.read(key))?.text).toBe(key);
@@ -134,7 +134,7 @@ describe.each(Object.keys(worlds))("store: %s", (name) => {
     expect(records.map(({ key, text }) => [key, text])).toEqual([["v", "v"]]);
   });
 
-  it("keeps tables apart, and shares them between processes", async () => {
+  it("isolates tables from each other and shares them between processes", async () => {
     await store.write("a", "1");
     await store.table("other").write("a", "2");
     expect((await store.read("a"))?.text).toBe("1");
@@ -142,7 +142,7 @@ describe.each(Object.keys(worlds))("store: %s", (name) => {
     expect(await store.table("other").list()).toEqual(["a"]);
   });
 
-  it("forgets what has expired, unless it was written again", async () => {
+  it("deletes an expired record unless it was overwritten", async () => {
     await store.write("short", "1", { ttlMs: 1_000 });
     await store.write("again", "1", { ttlMs: 1_000 });
     await store.write("long", "1", { ttlMs: 3_600_000 });

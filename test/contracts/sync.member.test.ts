@@ -63,7 +63,7 @@ describe.each(Object.keys(worlds))("sync: %s", (name) => {
   });
   afterAll(() => world?.close());
 
-  it("gives a lock to one at a time, in the order of asking", async () => {
+  it("grants a lock to one holder at a time, in request order", async () => {
     const first = await one.lock(task);
     expect(first).toMatchObject({ held: true });
     expect(await other.tryLock(task)).toBeUndefined();
@@ -83,7 +83,7 @@ describe.each(Object.keys(worlds))("sync: %s", (name) => {
     await third?.unlock();
   });
 
-  it("stops waiting with the signal, and leaves the line", async () => {
+  it("stops waiting and leaves the queue when the signal aborts", async () => {
     const first = await one.lock(task);
     const stop = new AbortController();
     const waiting = other.lock(task, { signal: stop.signal });
@@ -95,7 +95,7 @@ describe.each(Object.keys(worlds))("sync: %s", (name) => {
     await next.unlock();
   });
 
-  it("has one leader, and the next one when it resigns", async () => {
+  it("elects one leader, and the next candidate when the leader resigns", async () => {
     expect(await one.leader(task)).toBeUndefined();
     const first = await one.lead(task, "one");
     const second = other.lead(task, "two");
@@ -110,7 +110,7 @@ describe.each(Object.keys(worlds))("sync: %s", (name) => {
     expect(await one.leader(task)).toBeUndefined();
   });
 
-  it("tells whoever loses what it had", async () => {
+  it("aborts the holder's signal when a lock or a leadership is lost", async () => {
     const lock = await one.lock(task, { ttlSeconds: 2 });
     const leadership = await one.lead(task, "one", { ttlSeconds: 2 });
     await world.rob();

@@ -86,7 +86,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     return { service, listener, connection: dial(listener.address, options) };
   }
 
-  it("carries a call with its head, its headers and its time there, and the reply back", async () => {
+  it("delivers a call with its head, headers and timeout, and returns the reply", async () => {
     const { service, connection } = await connect();
     const head = headOf("echo", { headers: { "x-id": "7 ~!" }, timeoutMs: 50_000 });
     const reply = await connection.call(head, bytesOf("héllo"));
@@ -99,7 +99,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     expect(service.peers[0]).toMatch(name === "memory" ? /^memory$/ : /^127\.0\.0\.1:\d+$/);
   });
 
-  it("keeps content types apart, and knows calls without a limit of time", async () => {
+  it("preserves the content type, and supports calls without a timeout", async () => {
     const { service, connection } = await connect();
     for (const contentType of ["application/protobuf", "text/plain", "application/octet-stream"]) {
       const head = headOf("echo", { contentType, timeoutMs: Number.POSITIVE_INFINITY });
@@ -108,7 +108,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     }
   });
 
-  it("takes any time for a call", async () => {
+  it("accepts fractional and very large timeouts", async () => {
     const { connection } = await connect();
     for (const timeoutMs of [0.5 + 1e10, Number.MAX_SAFE_INTEGER, 1e300]) {
       const reply = await connection.call(headOf("echo", { timeoutMs }), bytesOf("a"));
@@ -116,7 +116,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     }
   });
 
-  it("runs each handler in a context of its own, which is not the caller's", async () => {
+  it("runs each handler in its own async context, separate from the caller's", async () => {
     const { connection } = await connect();
     const enter = (text: string) =>
       storage.run(`caller ${text}`, async () => {
@@ -138,7 +138,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     expect((await Promise.all(together)).flat()).toEqual(Array(5).fill("nothing"));
   });
 
-  it("tells a handler in its own context that nobody waits any more", async () => {
+  it("runs a handler's abort listeners in that handler's async context", async () => {
     const { service, connection } = await connect();
     const caller = new AbortController();
     const calls = ["a", "b", "c"].map((text) =>
@@ -158,7 +158,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     expect(textOf(sent)).toBe("abc");
   });
 
-  it("tells failures by code and text, and keeps what is nobody's business", async () => {
+  it("propagates the code and message of a status error, and hides other errors", async () => {
     const { connection } = await connect();
     for (let code = 1; code <= Status.UNAUTHENTICATED; code++) {
       const error = await errorOf(connection.call(headOf("fail"), bytesOf(String(code))));
@@ -172,7 +172,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     });
   });
 
-  it("answers UNIMPLEMENTED where there is no such endpoint or service", async () => {
+  it("answers UNIMPLEMENTED for an unknown endpoint or service", async () => {
     const { connection } = await connect();
     const body = bytesOf("");
     expect(await codeOf(connection.call(headOf("nothing"), body))).toBe(Status.UNIMPLEMENTED);
@@ -181,7 +181,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     expect(await codeOf(allOf(connection.open(headOf("nothing"))))).toBe(Status.UNIMPLEMENTED);
   });
 
-  it("refuses heads that can not be sent", async () => {
+  it("rejects invalid call heads", async () => {
     const { connection } = await connect();
     const heads = [
       headOf("a/b"),
@@ -195,7 +195,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     }
   });
 
-  it("carries streams of every shape", async () => {
+  it("supports bidirectional, server and client streams", async () => {
     const { connection } = await connect();
     const chat = connection.open(headOf("chat"));
     const replies = chat.messages[Symbol.asyncIterator]();
@@ -217,7 +217,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     expect(await allOf(sum)).toEqual(["6"]);
   });
 
-  it("lets a handler answer that has read only the beginning", async () => {
+  it("lets a handler reply before it has read the whole stream", async () => {
     const { connection } = await connect();
     const stream = connection.open(headOf("first"));
     await stream.send(bytesOf("hello"));
@@ -225,7 +225,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     expect(await codeOf(stream.send(bytesOf("late")))).toBe(Status.CANCELLED);
   });
 
-  it("gives what was sent before a stream failed, and then the failure", async () => {
+  it("delivers the messages that precede a stream's failure, and then the failure", async () => {
     const { connection } = await connect();
     const messages = connection.open(headOf("refuse")).messages[Symbol.asyncIterator]();
     expect(textOf((await messages.next()).value as Uint8Array)).toBe("before");
@@ -235,7 +235,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     });
   });
 
-  it("ends calls when their time is over, at both ends", async () => {
+  it("ends a call at both ends when its deadline passes", async () => {
     const { service, connection } = await connect();
     const head = headOf("hang", { timeoutMs: 100 });
     expect(await codeOf(connection.call(head, bytesOf("")))).toBe(Status.DEADLINE_EXCEEDED);
@@ -244,7 +244,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     await vi.waitFor(() => expect(service.aborts).toHaveLength(2), patience);
   });
 
-  it("tells the handler when the caller gives up", async () => {
+  it("aborts the handler's signal when the caller cancels", async () => {
     const { service, connection } = await connect();
     const controller = new AbortController();
     const call = codeOf(connection.call(headOf("hang"), bytesOf(""), controller));
@@ -267,7 +267,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     );
   });
 
-  it("says of calls to nobody that they were not executed", async () => {
+  it("reports calls to an unreachable address as not executed", async () => {
     const { listener } = await listen();
     await listener.close();
     await listener.close();
@@ -283,7 +283,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     }
   });
 
-  it("connects again when a server is back, and does not claim too much of lost calls", async () => {
+  it("reconnects to a restarted server, and does not report interrupted calls as not executed", async () => {
     const { service, listener, connection } = await connect();
     const lost = errorOf(connection.call(headOf("hang"), bytesOf("")));
     const stream = errorOf(allOf(connection.open(headOf("wait"))));
@@ -302,7 +302,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     }, patience);
   });
 
-  it("carries a thousand calls at a time, also when they wait for the connection", async () => {
+  it("handles a thousand concurrent calls that start before the connection is ready", async () => {
     const { connection } = await connect();
     const calls = Array.from({ length: 1_000 }, async (_, i) => {
       const { body } = await connection.call(headOf("echo"), bytesOf(String(i)));
@@ -312,7 +312,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     expect(replies).toEqual(Array.from({ length: 1_000 }, (_, i) => i));
   });
 
-  it("carries long messages, many at a time, and refuses those over the limit", async () => {
+  it("handles concurrent large messages, and rejects those over the limit", async () => {
     const { connection } = await connect({ messageBytesMax: 1_000_000 });
     const body = Buffer.alloc(1_000_000, "0123456789");
     const replies = await Promise.all(
@@ -330,7 +330,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     expect((await connection.call(headOf("echo"), body)).body).toHaveLength(1_000_000);
   });
 
-  it("slows down who sends faster than the other end reads, and nobody else", async () => {
+  it("applies backpressure to a fast sender without slowing other calls", async () => {
     const { service, connection } = await connect();
     const flood = connection.open(headOf("flood"));
     const messages = flood.messages[Symbol.asyncIterator]();
@@ -368,7 +368,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     flood.cancel();
   });
 
-  it("carries calls beside many streams that nobody reads", async () => {
+  it("completes calls while many streams are not being read", async () => {
     const { service, connection } = await connect();
     // The gRPC transport has a connection window of 8 MiB, which more unread streams would fill.
     const count = name === "grpc" ? 2 : 40;
@@ -378,7 +378,7 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     expect(reply.body).toHaveLength(2_000_000);
   });
 
-  it("keeps apart the headers of calls that are nearly the same", async () => {
+  it("does not mix up the headers of nearly identical calls", async () => {
     const { connection } = await connect();
     const ids = ["a", "a", "a", "b", "a", "b", "b", "b"];
     const replies = await Promise.all(
@@ -422,32 +422,35 @@ describe.each(Object.keys(transports))("the %s transport", (name) => {
     expect(first.service.heads.length + second.service.heads.length).toBe(calls);
   });
 
-  it.skipIf(name === "memory")("encrypts, and lets in only whom it should", async () => {
-    const authority = await TestAuthority.create("authority");
-    const [server, client] = await Promise.all([authority.issue("a"), authority.issue("b")]);
-    const call = async (address: string, tls?: TransportTls): Promise<unknown> => {
-      // A TLS server never greets a plaintext client, so that connection must time out.
-      const connection = dial(address, tls === undefined ? { connectTimeoutMs: 500 } : { tls });
-      const failed = connection.call(headOf("echo", { timeoutMs: 15_000 }), bytesOf(""));
-      const error = await errorOf(failed);
-      expect(error === undefined || transport.wasNotExecuted(error)).toBe(true);
-      return error;
-    };
-    const { cert, key } = server;
-    const open = await listen(undefined, { tls: { cert, key } });
-    const { address } = open.listener;
-    expect(await call(address, { ca: authority.cert })).toBeUndefined();
-    expect(await call(address, { rejectUnauthorized: false })).toBeUndefined();
-    expect(await call(address, {})).toMatchObject({ code: Status.UNAVAILABLE });
-    expect(await call(address)).toMatchObject({ code: Status.UNAVAILABLE });
-    const closed = await listen(undefined, { tls: { cert, key, ca: authority.cert } });
-    const known = { ca: authority.cert, cert: client.cert, key: client.key };
-    expect(await call(closed.listener.address, known)).toBeUndefined();
-    const unknown = await call(closed.listener.address, { ca: authority.cert });
-    expect(unknown).toMatchObject({ code: Status.UNAVAILABLE });
-  });
+  it.skipIf(name === "memory")(
+    "supports TLS and verifies server and client certificates",
+    async () => {
+      const authority = await TestAuthority.create("authority");
+      const [server, client] = await Promise.all([authority.issue("a"), authority.issue("b")]);
+      const call = async (address: string, tls?: TransportTls): Promise<unknown> => {
+        // A TLS server never greets a plaintext client, so that connection must time out.
+        const connection = dial(address, tls === undefined ? { connectTimeoutMs: 500 } : { tls });
+        const failed = connection.call(headOf("echo", { timeoutMs: 15_000 }), bytesOf(""));
+        const error = await errorOf(failed);
+        expect(error === undefined || transport.wasNotExecuted(error)).toBe(true);
+        return error;
+      };
+      const { cert, key } = server;
+      const open = await listen(undefined, { tls: { cert, key } });
+      const { address } = open.listener;
+      expect(await call(address, { ca: authority.cert })).toBeUndefined();
+      expect(await call(address, { rejectUnauthorized: false })).toBeUndefined();
+      expect(await call(address, {})).toMatchObject({ code: Status.UNAVAILABLE });
+      expect(await call(address)).toMatchObject({ code: Status.UNAVAILABLE });
+      const closed = await listen(undefined, { tls: { cert, key, ca: authority.cert } });
+      const known = { ca: authority.cert, cert: client.cert, key: client.key };
+      expect(await call(closed.listener.address, known)).toBeUndefined();
+      const unknown = await call(closed.listener.address, { ca: authority.cert });
+      expect(unknown).toMatchObject({ code: Status.UNAVAILABLE });
+    },
+  );
 
-  it("lets calls under way finish at both ends' close, and cuts them when the time is over", async () => {
+  it("lets calls in flight finish when either end closes, and cancels them after the grace period", async () => {
     const { service, listener, connection } = await connect();
     const sink = connection.open(headOf("sink"));
     await sink.send(bytesOf("1"));

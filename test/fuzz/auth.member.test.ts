@@ -30,7 +30,7 @@ const paths = services
   )
   .filter((path) => path !== openToAll);
 
-test("without a valid token nothing is done, whatever is sent", {
+test("no request succeeds without a valid token", {
   timeout: fuzzTimeoutMs,
 }, async () => {
   const words = fc.constantFrom("root", "alice", "", "a", "root\0", "x".repeat(300));
@@ -123,7 +123,7 @@ function covers(granted: readonly Range[], wanted: Range): boolean {
     .every((at) => granted.some((one) => one[0] <= at && at < endOf(one)));
 }
 
-test("a user may do what the permissions of all roles together cover", {
+test("a user has exactly the union of the permissions of its roles", {
   timeout: fuzzTimeoutMs,
 }, async () => {
   let count = 0;

@@ -70,7 +70,9 @@ async function outcome(
   }
 }
 
-test("arguments", { timeout: fuzzTimeoutMs }, async () => {
+test("arbitrary arguments are parsed or rejected with a ConfigError", {
+  timeout: fuzzTimeoutMs,
+}, async () => {
   const seen = new Set<string>();
   await fc.assert(
     fc.asyncProperty(fc.array(argument, { maxLength: 6 }), async (parts) => {
@@ -81,7 +83,9 @@ test("arguments", { timeout: fuzzTimeoutMs }, async () => {
   expect([...seen]).toEqual(expect.arrayContaining(["config", "refused"]));
 });
 
-test("the environment", { timeout: fuzzTimeoutMs }, async () => {
+test("arbitrary environment variables are parsed or rejected with a ConfigError", {
+  timeout: fuzzTimeoutMs,
+}, async () => {
   const variable = flagName.map((name) => `ETCD_${name.toUpperCase().replaceAll("-", "_")}`);
   await fc.assert(
     fc.asyncProperty(fc.dictionary(variable, value, { maxKeys: 6 }), async (environment) => {
@@ -91,7 +95,9 @@ test("the environment", { timeout: fuzzTimeoutMs }, async () => {
   );
 });
 
-test("the config file", { timeout: fuzzTimeoutMs }, async () => {
+test("an arbitrary config file is parsed or rejected with a ConfigError", {
+  timeout: fuzzTimeoutMs,
+}, async () => {
   const setting = fc.oneof(
     value,
     fc.boolean(),

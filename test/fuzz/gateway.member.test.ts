@@ -154,7 +154,9 @@ const body = fc
 
 const statuses = [200, 400, 401, 403, 404, 408, 409, 412, 413, 429, 499, 500, 501, 503, 504];
 
-test("any body on any path", { timeout: fuzzTimeoutMs }, async () => {
+test("answers any body on any route with JSON and without an internal error", {
+  timeout: fuzzTimeoutMs,
+}, async () => {
   const [endpoint] = portal.endpoints;
   let answered = 0;
   await fc.assert(
