@@ -1,6 +1,8 @@
-// Who turns authentication on in some simulated clusters and then, round after round, permits one user one key and
-// forbids it again. Each round has a key of its own, so that a call whose outcome is not known disturbs no other:
-// before the permission and after it the user's put must not happen, in between nobody may say that it is denied.
+// The client that enables authentication in some simulated clusters and checks that permissions
+// take effect. In each round, it grants one user access to one key and then revokes it. The user's
+// put must fail before the grant and after the revocation, and must not be denied in between.
+//
+// Each round uses a new key, so that a call with an unknown outcome cannot affect later rounds.
 
 import { Random } from "../src/base/random.ts";
 import type { MemberReplica } from "../src/store/member/replica.ts";
@@ -27,7 +29,7 @@ const probed = "probed";
 const timeoutMs = 4000;
 const hopMs = 0.5;
 
-/** What an operator would type, in this order. */
+/** The commands that an operator would run to enable authentication, in order. */
 const beginning: readonly Command[] = [
   addUser("root"),
   grantRole("root", "root"),
@@ -41,7 +43,7 @@ const beginning: readonly Command[] = [
   [CommandField.authEnable, AuthEnableRequest.encode({}).finish()],
 ];
 
-/** It was done before, and nobody was told so. */
+/** Errors which mean that an earlier attempt succeeded but its reply was lost. */
 const alreadyDone: ReadonlySet<string> = new Set(
   [EtcdErrors.userExists, EtcdErrors.roleExists].map(({ message }) => message),
 );
@@ -52,7 +54,7 @@ export class Administrator {
   readonly #report: Report;
   readonly #prober: Caller;
   #isStopped = false;
-  /** Rounds that went through all their steps. */
+  /** Number of rounds that completed all their steps. */
   rounds = 0;
 
   constructor(world: ClientWorld, random: Random, report: Report) {
@@ -63,7 +65,10 @@ export class Administrator {
     this.#later(() => this.#begin(0));
   }
 
-  /** Whether there is one in a cluster; drawn apart, so that the other clusters stay what they were. */
+  /**
+   * Returns whether the cluster for `seed` has an administrator. The choice uses a separate
+   * generator, so that it does not shift the cluster's other random draws.
+   */
   static isIn(seed: number): boolean {
     return new Random(seed ^ 0x617574).chance(0.3);
   }
@@ -132,7 +137,7 @@ export class Administrator {
     });
   }
 
-  /** Asks a member that runs, as root where it knows that one has to say so. */
+  /** Proposes a command on a random member, as root if that member has authentication enabled. */
   #ask([field, message]: Command, done: (answer: Answer) => void): void {
     const { queue, story, machines } = this.#world;
     const machine = this.#random.pick(machines);
@@ -171,7 +176,10 @@ export class Administrator {
   }
 }
 
-/** Users, roles, and whether authentication is on: equal where as much is applied. */
+/**
+ * Describes the users, the roles and whether authentication is enabled. The result must be equal on
+ * members with the same applied index.
+ */
 export function describeAuth({ auth }: MemberReplica): string {
   const users = auth.users().map(({ name, roles }) => `${name}(${roles.join()})`);
   const roles = auth.roles().map(({ name, permissions }) => {

@@ -1,5 +1,5 @@
-// Clients of a simulated cluster: each asks one member at a time for one thing at a time, waits for the answer or
-// gives up, and writes down what it asked and what it was told. Who gives up does not know what has happened.
+// The clients of a simulated cluster. Each client has one call in flight at a time, and records the
+// call and its outcome in the history. If a call times out, its outcome is unknown.
 
 import type { Random } from "../src/base/random.ts";
 import type { MemberReplica } from "../src/store/member/replica.ts";
@@ -16,7 +16,7 @@ import { decodeReply, encodeCommand, outcomeOfError, type Proposed, readNow } fr
 import type { Story } from "./story.ts";
 import type { EventQueue } from "./world/event-queue.ts";
 
-/** Whom clients are, once somebody has to be; may do everything to every key. */
+/** The user that clients act as once authentication is enabled. It can read and write every key. */
 export const everybody = "everybody";
 
 export interface ClientWorld {
@@ -27,10 +27,12 @@ export interface ClientWorld {
   readonly history: History;
 }
 
-/** All calls in the order of their ends, and one order of all invocations and returns. */
+/**
+ * Records calls in order of completion, and assigns a total order to all invocations and returns.
+ */
 export class History {
   readonly calls: Call[] = [];
-  /** Calls that have no outcome yet. */
+  /** Number of calls in flight. */
   open = 0;
   #order = 0;
   #calls = 0;
@@ -47,7 +49,7 @@ export class History {
 const timeoutMs = 4000;
 const hopMs = 0.5;
 
-/** How a client gets one answer out of one member. */
+/** Sends a client's calls to one member at a time and records them in the history. */
 export class Caller {
   readonly name: string;
   readonly world: ClientWorld;
@@ -63,13 +65,15 @@ export class Caller {
     this.machine = random.pick(world.machines);
   }
 
-  /** Goes to a member that runs, if there is one. */
+  /** Switches to a random running member, or to any machine if none is running. */
   switchMachine(): void {
     const running = this.world.machines.filter(({ replica }) => replica !== undefined);
     this.machine = this.random.pick(running.length > 0 ? running : this.world.machines);
   }
 
-  /** `done` is called once, when the outcome is there or is given up. */
+  /**
+   * Invokes the action. Calls `done` exactly once, when the outcome arrives or the call times out.
+   */
   call(action: Action, done: (outcome: Outcome) => void): void {
     const { queue, history, story, leases } = this.world;
     const { machine, name } = this;
@@ -128,7 +132,7 @@ export class Caller {
   }
 }
 
-/** What the services in src/store/api do with a request. */
+/** Executes a request on a replica in the same way as the services in src/store/api. */
 function perform(
   replica: MemberReplica,
   action: Action,
@@ -139,7 +143,8 @@ function perform(
   if (action.kind === "keepAlive") {
     replica.leaseCalls.renew(action.lease).then(
       (ttlSeconds) => {
-        // Alone and on a full disk, a member renews in memory: that is promised to last no longer than its term.
+        // A single-member cluster with a full disk renews leases only in memory. Such a renewal is
+        // guaranteed only for the current term, so record its outcome as unknown.
         if (replica.fullDisk && replica.canReadNow()) answer(outcomeOfError("the disk is full"));
         else answer({ kind: "ok", revision: 0, succeeded: true, results: [], ttlSeconds });
       },
@@ -169,7 +174,7 @@ function propose(
   const [field, message] = encodeCommand(action);
   const reply = (source: Uint8Array, start: number, end: number): void =>
     answer(decodeReply(action, source.subarray(start, end)));
-  // A token says no more than this.
+  // An auth token would carry the same information.
   const asker = replica.auth.enabled ? replica.auth.infoOf(user) : undefined;
   replica.propose(field, { reply, fail }, message, 0, message.length, asker);
 }
@@ -177,7 +182,7 @@ function propose(
 const registerKeys = ["r0", "r1", "r2"];
 const sharedKeys = ["t0", "t1", "t2", "t3"];
 
-/** Puts, reads, deletes, swaps and transactions without end, until it is stopped. */
+/** Issues random puts, reads, deletes, compare-and-swaps and transactions until it is stopped. */
 export class KvClient {
   readonly #caller: Caller;
   readonly #thinkMs: number;
@@ -279,7 +284,10 @@ function write(success: Extract<Action, { kind: "write" }>["success"]): Action {
   return { kind: "write", compares: [], success, failure: [] };
 }
 
-/** Only reads, and stays with its member whatever happens to that: no write or timeout keeps it from seeing stale data. */
+/**
+ * A client that only reads and never switches members. It never blocks on a write or fails over
+ * after a timeout, so it is likely to observe any stale data that its member serves.
+ */
 export class ReadClient {
   readonly #caller: Caller;
   #isStopped = false;
@@ -313,7 +321,10 @@ function get(key: string) {
   return { kind: "get", key, rangeEnd: undefined } as const;
 }
 
-/** Grants a lease, hangs a key on it, keeps it alive for a while, then lets it end or revokes it; again and again. */
+/**
+ * Repeatedly grants a lease, attaches a key, keeps the lease alive for a while, and then revokes it
+ * or lets it expire.
+ */
 export class LeaseClient {
   readonly #caller: Caller;
   readonly #number: number;

@@ -1,5 +1,5 @@
-// Whole clusters: the same seed is the same run, and none of the first seeds finds anything. CI runs thousands:
-// `npm run sim -- --ci`.
+// Checks that the cluster simulation is deterministic and that the first seeds pass. CI runs many
+// more seeds with `npm run sim -- --ci`.
 
 import { expect, it, onTestFinished, vi } from "vitest";
 import { EntryReader } from "../src/store/wal/entry-reader.ts";
@@ -27,7 +27,7 @@ it("clusters keep what they promise, whatever happens to them", async () => {
     expect(violation, `npm run sim -- --seed ${seed}\n${text}`).toBeUndefined();
     for (const [name, count] of Object.entries(counts)) total[name] = (total[name] ?? 0) + count;
   }
-  // The simulation is worth something only if all of this happens in it.
+  // Check coverage: the simulation is only useful if all these events occur in it.
   expect(total.ok).toBeGreaterThan(100 * maxSeeds);
   expect(total.unknown).toBeGreaterThan(maxSeeds);
   expect(total.terms).toBeGreaterThan(2 * maxSeeds);

@@ -1,6 +1,10 @@
-// A whole cluster in one thread, from one seed: real members on simulated machines, clients, faults and checkers.
-// First everything goes wrong that the seed has drawn; then all is healed, and the cluster has to lead, commit and
-// agree within a stated time; then what the clients saw is judged.
+// Simulates a whole cluster in one thread, deterministically from a seed. Real members run on
+// simulated machines, together with clients, a nemesis and checkers. A run has three phases:
+//
+// 1. Safety: the nemesis injects faults while clients issue calls.
+// 2. Liveness: all faults are healed, and the cluster must elect a leader, commit and converge
+//    within a time limit.
+// 3. The checkers verify the clients' history.
 
 import { Random } from "../src/base/random.ts";
 import type { MemberReplica } from "../src/store/member/replica.ts";
@@ -25,11 +29,14 @@ import { Turns } from "./world/turns.ts";
 
 export interface ClusterSeedOptions {
   readonly isTold?: boolean;
-  /** Only these go wrong. */
+  /** Restricts the nemesis to these faults. */
   readonly faults?: readonly FaultKind[] | undefined;
-  /** Commands take long, and every founder is read all the time. */
+  /**
+   * Slows down the apply of commands, and adds a client that reads continuously from each initial
+   * member.
+   */
   readonly hasReaders?: boolean | undefined;
-  /** Makes every member of something else, for planted bugs. */
+  /** Replaces the dependencies of every member, to plant a bug. */
   readonly plant?: MachineDependencies["plant"];
   readonly filter?: (message: Message) => Message | undefined;
   readonly onOpened?: (machine: Machine, replica: MemberReplica) => void;
@@ -40,20 +47,23 @@ export interface ClusterSeedResult {
   readonly violation: Violation | undefined;
   readonly story: Story;
   readonly counts: Record<string, number>;
-  /** Differs when anything that a client saw differs. */
+  /** A hash of the history. It changes if anything that a client observed changes. */
   readonly digest: string;
 }
 
 const safetyMs = 8000;
-/** How long clients go on after everything is healed. */
+/** How long clients keep issuing calls after all faults are healed. */
 const clientsMs = 1500;
-/** Without faults, a cluster leads, commits, brings everybody up to date and ends its leases within this time. */
+/** Time limit for a healed cluster to elect a leader, commit and bring every member up to date. */
 export const livenessMs = 20_000;
 const watchPatienceMs = 5000;
-/** At worst leases start anew with a new leader, with an election's time on top. */
+/**
+ * Extra time for a lease to expire. In the worst case, an election takes place and the new leader
+ * restarts the TTL.
+ */
 const leaseGraceMs = 4000;
 
-/** Runs one seed to its end, or to the first thing that must not be. */
+/** Runs one seed to completion, or until the first invariant violation. */
 export async function runClusterSeed(
   seed: number,
   options: ClusterSeedOptions = {},
@@ -173,7 +183,7 @@ class Cluster {
   }
 
   #addClients(random: Random, founders: number): void {
-    // Clients begin with the founders.
+    // These clients connect only to the initial members.
     const world = { ...this, machines: this.machines.slice(0, founders) };
     for (let i = 0; i < random.between(2, 4); i++) {
       this.#clients.push(new KvClient(`c${i}`, world, random.fork()));
@@ -213,14 +223,14 @@ class Cluster {
     }
   }
 
-  /** Heals everything and gives the cluster its time to be well again. */
+  /** Heals all faults and checks that the cluster recovers within the time limit. */
   async #live(): Promise<void> {
     this.#faults.heal();
     const healedMs = this.queue.nowMs;
     const endMs = healedMs + livenessMs;
     await this.#runUntil(healedMs + clientsMs);
     for (const client of this.#clients) client.stop();
-    // Calls under way end, or are given up.
+    // Wait for the calls in flight to complete or time out.
     while (this.violation === undefined && this.history.open > 0) {
       await this.#runUntil(this.queue.nowMs + 100);
     }
@@ -237,7 +247,7 @@ class Cluster {
       });
     }
     if (this.violation === undefined) await this.#awaitLeases(this.queue.nowMs);
-    // Watches are told the last changes; those that are slow get some time.
+    // Give slow watchers time to receive the last changes.
     const patienceMs = this.queue.nowMs + watchPatienceMs;
     while (this.violation === undefined && this.queue.nowMs < patienceMs) {
       await this.#runUntil(this.queue.nowMs + 300);
@@ -249,7 +259,7 @@ class Cluster {
     }
   }
 
-  /** Nobody keeps any alive any more: they end in time. */
+  /** Checks that all leases expire in time now that the clients have stopped renewing them. */
   async #awaitLeases(quietSinceMs: number): Promise<void> {
     for (;;) {
       const held = this.#leader()?.lessor.leases() ?? [];
@@ -259,14 +269,17 @@ class Cluster {
     }
   }
 
-  /** What a healed cluster still lacks; nothing when it is well. */
+  /**
+   * Restarts or replaces members as an operator would. Returns the reason why the cluster is still
+   * unhealthy, or an empty string if it has recovered.
+   */
   async #whatIsMissing(): Promise<string> {
     for (const machine of this.machines) {
       if (machine.hasBegun && !machine.isDamaged) machine.start();
     }
     const leader = this.#leader();
     if (leader === undefined) {
-      // Whoever was added may be the voter that is missing.
+      // The quorum may depend on a voter that was added but never started.
       for (const { replica } of this.machines) {
         const knows = replica?.members().some(({ ID }) => ID === replica.memberId);
         if (replica && knows) this.#changes.startMissing(replica);
@@ -346,7 +359,9 @@ class Cluster {
     for (const watcher of this.#watchers) checkWatch(watcher.seen(lastRevision), changes, report);
   }
 
-  /** The core counts the votes of just those who are members and no learners. */
+  /**
+   * Checks that the voters in the Raft configuration are exactly the members that are not learners.
+   */
   #checkVoters(replica: MemberReplica): void {
     const { voters, votersOutgoing } = replica.raftStatus().confState;
     const names = (ids: readonly bigint[]) =>
@@ -396,12 +411,16 @@ function drawOptions(random: Random): MachineOptions {
     snapshotCount: random.pick([3, 20, 1000]),
     compactionSleepMs: 10,
     walSegmentBytes: random.pick([2 * 1024, 8 * 1024, 64 * 1024]),
-    // So small that the clients' few keys take several steps, between which anything may happen.
+    // Use tiny steps, so that even the clients' small commands are applied in several steps with
+    // other events in between.
     ...(random.chance(0.5) && { stepKeys: random.pick([1, 2]), applyPauseMs: random.pick([1, 3]) }),
   };
 }
 
-/** The end of a lease deletes its one key, in the simulation. */
+/**
+ * Returns true if the events look like the end of a lease. Each simulated lease has one key, which
+ * starts with `l`.
+ */
 function isLeaseEnd(events: readonly EventSeen[]): boolean {
   return events.length === 1 && events[0]?.type === "delete" && events[0].key.startsWith("l");
 }

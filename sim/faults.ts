@@ -1,5 +1,6 @@
-// What goes wrong in a simulated cluster: which faults, when, to whom, all drawn from the seed. Each run favours some
-// kinds, so that rare ones also come in numbers. Whatever is done here can be undone by `heal`.
+// The nemesis, which injects faults into a simulated cluster. The seed determines the kind, time
+// and target of each fault. Each run uses only a subset of the fault kinds, so that every kind is
+// frequent in some runs (swarm testing). `heal` ends the fault injection.
 
 import type { Random } from "../src/base/random.ts";
 import { systemError } from "../src/io/testing/memory-disk.ts";
@@ -51,7 +52,7 @@ export class Faults {
   constructor(world: FaultsWorld, random: Random, only?: readonly FaultKind[]) {
     this.#world = world;
     this.#random = random;
-    // Some kinds of fault, and the undoing of what cuts the network.
+    // Choose a subset of the fault kinds, and always include the one that heals network partitions.
     this.#kinds = random.shuffle([...kinds]).slice(0, random.between(3, 9));
     this.#kinds.push("openNetwork");
     if (random.chance(0.3)) this.#kinds.push("members", "members", "moveLeader");
@@ -61,7 +62,10 @@ export class Faults {
     this.#next();
   }
 
-  /** Everything is as it should be from now on; what is down starts again. */
+  /**
+   * Stops injecting faults, repairs the network and the disks, and resumes or restarts the
+   * machines.
+   */
   heal(): void {
     this.#isOver = true;
     const { peers, machines, story } = this.#world;
@@ -85,7 +89,10 @@ export class Faults {
     });
   }
 
-  /** Leaders are where it hurts. */
+  /**
+   * Picks a running machine, with a bias towards the leader because faults there are the most
+   * disruptive.
+   */
   #target(): Machine | undefined {
     const { machines } = this.#world;
     const running = machines.filter(({ replica }) => replica !== undefined);
@@ -195,11 +202,15 @@ export class Faults {
     this.#world.story.note("world", () => `network: ${JSON.stringify(network.conditions)}`);
   }
 
-  /** Once, and only where a quorum can do without: the member has to be replaced. */
+  /**
+   * Corrupts a member's WAL, which forces its replacement. This happens at most once per run, and
+   * only if the other voters form a quorum.
+   */
   #damageLog(machine: Machine): void {
     const voters = machine.replica?.members().filter(({ isLearner }) => !isLearner) ?? [];
     if (this.#hasDamaged || voters.length < 3 || this.#world.changes.isBusy) return;
-    // It may not have heard of a removal yet, and of two voters none can be replaced.
+    // This member may not have applied a removal yet. If only two voters remain, neither can be
+    // replaced.
     if (voters.filter(({ ID }) => !this.#world.changes.mayBeRemoved.has(ID)).length < 3) return;
     this.#hasDamaged = true;
     machine.crash(false);

@@ -1,5 +1,5 @@
-// One simulated machine and the member that runs on it: disk and clock outlive the process; a process can
-// be killed, lose its power, be stopped for a while, be closed in order, and be started again.
+// A simulated machine and the member that runs on it. The disk and the clock outlive the member's
+// process, which can be killed, paused, shut down gracefully and restarted, or can lose power.
 
 import type { Random } from "../src/base/random.ts";
 import { MemoryDisk } from "../src/io/testing/memory-disk.ts";
@@ -25,9 +25,9 @@ export interface MachineDependencies {
   readonly random: Random;
   readonly peers: PeerNetwork;
   readonly story: Story;
-  /** Something that must not happen to a member, whatever is done to it. */
+  /** Called when a member fails with an error that no injected fault should cause. */
   readonly onBug: (machine: Machine, error: Error) => void;
-  /** Changes what a member is made of, for planted bugs. */
+  /** Replaces a member's dependencies, to plant a bug. */
   readonly plant?: (dependencies: MemberDependencies, machine: Machine) => MemberDependencies;
   readonly onOpened?: (machine: Machine, replica: MemberReplica) => void;
 }
@@ -41,7 +41,7 @@ type State = "down" | "starting" | "running" | "removed";
 
 const dataDir = "/data";
 
-/** Small enough for every kind of merge in a few seconds. */
+/** LSM settings that are small enough to trigger every kind of compaction within a few seconds. */
 const tuning = {
   ...tinyTuning,
   blockBytes: 512,
@@ -57,15 +57,18 @@ export class Machine {
   readonly time: { readonly offsetMs: number; wallOffsetMs: number };
   life = new ProcessLife();
   state: State = "down";
-  /** How its member is to begin, when it has no data. */
+  /** The initial cluster configuration that the member uses if it has no data. */
   beginning: { readonly clusterState: "new" | "existing"; readonly members: NamedMember[] };
-  /** Lives so far. */
+  /** Number of times that the member has been started. */
   starts = 0;
-  /** A byte of its log is not what was written: it must not start until it is replaced. */
+  /**
+   * Whether the WAL has been corrupted. A member that needs the corrupt record must fail to start
+   * until it is replaced.
+   */
   isDamaged = false;
-  /** Its member has begun: there is data. */
+  /** Whether the member has started successfully at least once, and therefore has data. */
   hasBegun = false;
-  /** Why the last life ended by itself. */
+  /** The error that made the last process exit, if any. */
   failure: Error | undefined;
   readonly #options: MachineOptions;
   readonly #parts: MachineDependencies;
@@ -136,7 +139,9 @@ export class Machine {
     );
   }
 
-  /** kill -9, or with the power going as well. */
+  /**
+   * Kills the process as SIGKILL does. If `isPowerLost`, the disk may also lose unsynced writes.
+   */
   crash(isPowerLost: boolean): void {
     if (isPowerLost) this.disk.crash();
     if (this.state === "removed") return;
@@ -144,7 +149,7 @@ export class Machine {
     this.#end();
   }
 
-  /** Ends in order; resolves when it is down. */
+  /** Shuts the member down gracefully, and resolves once it has stopped. */
   async close(): Promise<void> {
     const opened = this.#opened;
     if (this.state !== "running" || opened === undefined) return;
@@ -154,7 +159,10 @@ export class Machine {
     if (this.life === life) this.#end();
   }
 
-  /** While it is down, one bit of its log turns over. Resolves to false when there is none. */
+  /**
+   * Flips one bit in the WAL of a stopped member. Resolves to false if there is no WAL data to
+   * corrupt.
+   */
   async damageLog(random: Random): Promise<boolean> {
     const folder = `${dataDir}/member/wal`;
     const names = (await this.disk.list(folder)).filter((name) => name.endsWith(".wal"));
@@ -171,7 +179,7 @@ export class Machine {
     return true;
   }
 
-  /** The machine comes back with nothing on it. */
+  /** Stops the process and replaces the disk with an empty one. */
   wipe(): void {
     this.#end();
     this.state = "down";
@@ -181,7 +189,7 @@ export class Machine {
     this.disk = new MemoryDisk(this.#parts.random.uint32());
   }
 
-  /** Its member is not in the cluster any more. */
+  /** Stops the process of a member that has been removed from the cluster. */
   retire(): void {
     this.#end();
     this.state = "removed";
@@ -198,7 +206,7 @@ export class Machine {
     this.#opened = opened;
     this.state = "running";
     this.hasBegun = true;
-    // What was damaged is not needed any more.
+    // The member started, so it does not need any record that was corrupted.
     this.isDamaged = false;
     const { replica } = opened;
     this.#parts.story.note(this.name, () => `runs, entry ${replica.appliedIndex} is applied`);
@@ -221,7 +229,10 @@ export class Machine {
   }
 }
 
-/** What disks and other members do to a member comes as a StatusError or as an error with a code or a cause. */
+/**
+ * Returns true if no injected fault explains the error. Disk and peer failures have a `code` or a
+ * `cause`, except for a full WAL at startup.
+ */
 function isBug(error: Error): boolean {
   if ("code" in error || error.cause !== undefined) return false;
   return error.message !== "no space for the log";

@@ -1,4 +1,5 @@
-// Hundreds of seeds of the crash simulation. `npm run sim -- <seed>` runs one again.
+// Runs the first seeds of the single-member crash simulation. `npm run sim -- <seed>` replays one
+// seed.
 
 import { expect, it } from "vitest";
 import { byLength } from "../test/support/length.ts";
@@ -24,6 +25,6 @@ it("one member loses nothing that it acknowledged, whenever the power goes", asy
       total[name] += counts[name];
   }
   if (replayed) return;
-  // The simulation is worth something only if all of this happens in it.
+  // Check coverage: the simulation is only useful if all these events occur in it.
   for (const count of Object.values(total)) expect(count).toBeGreaterThan(maxSeeds / 10);
 });

@@ -1,6 +1,9 @@
-// One member, driven by a seed: random commands on a disk that tears writes, runs full and fails, and a database
-// whose commits are late or lost. The power goes at any moment. After every start the member is held against a
-// plain model: everything acknowledged is there, what was not is there as a first part of it or not at all.
+// Simulates crashes of a single member, deterministically from a seed. The member executes random
+// commands on a disk that tears writes, fills up and fails, and with a database whose commits are
+// delayed or lost. Power can fail at any point.
+//
+// After each restart, the member is compared with a reference model. It must have every
+// acknowledged command, followed by a prefix (possibly empty) of the unacknowledged commands.
 
 import assert from "node:assert/strict";
 import { updateCrc32c } from "../src/base/encoding/crc32c.ts";
@@ -37,7 +40,10 @@ export interface SimulationCounts {
   lives: number;
   acknowledged: number;
   refusedForSpace: number;
-  /** Without an outcome when the power went: found applied, found missing. */
+  /**
+   * Commands in flight at a crash are counted as `kept` if they survived it, and as `lost`
+   * otherwise.
+   */
   kept: number;
   lost: number;
 }
@@ -45,19 +51,19 @@ export interface SimulationCounts {
 const keys = ["a", "b", "c", "d", "e", "f", "\u0000", "\u00ff\u00fe", "dir/1", "dir/2"];
 const ttlSeconds = 1_000_000;
 
-/** Runs one seed; throws an AssertionError that says what did not hold. */
+/** Runs one seed. Throws an AssertionError that describes the first violation. */
 export async function simulateCrashes(seed: number): Promise<SimulationCounts> {
   const simulation = new Simulation(seed);
   await simulation.run();
   return simulation.counts;
 }
 
-/** What the member should hold. */
+/** The reference model of the member's keys and leases. */
 class MemberModel {
   readonly store = new StoreModel();
   readonly leases = new Map<bigint, Set<string>>();
 
-  /** The revision of the reply, or the text of the refusal. */
+  /** Returns the expected revision of the response, or the expected error message. */
   write(operations: readonly ModelOperation[]): number | string {
     for (const operation of operations) {
       if (operation.kind === "put" && operation.lease !== 0n && !this.leases.has(operation.lease)) {
@@ -93,7 +99,7 @@ class MemberModel {
     return this.store.currentRevision;
   }
 
-  /** As HashKV of the current revision. */
+  /** Returns the hash that HashKV should report for the current revision. */
   hash(): number {
     let crc = updateCrc32c(0, bytes("key"));
     for (const { main, sub, key, kv } of this.store.hashed(this.store.currentRevision)) {
@@ -131,7 +137,7 @@ class Simulation {
   readonly #random: Random;
   readonly #world: MemberWorld;
   readonly #model = new MemberModel();
-  /** Proposed and without a certain outcome, in order. */
+  /** The proposed commands whose outcome is unknown, in proposal order. */
   #unknown: Sent[] = [];
   #value = 0;
   #failed = false;
@@ -162,7 +168,7 @@ class Simulation {
     await this.#world.close();
   }
 
-  /** Power may also go while the member starts. */
+  /** Starts the member. Power may fail several times during startup. */
   async #start(): Promise<void> {
     const { disk } = this.#world;
     this.counts.lives++;
@@ -204,7 +210,7 @@ class Simulation {
     }
   }
 
-  /** A disk with hardly any room left, or with room again. */
+  /** Toggles the disk between almost full and almost empty. */
   #squeezeDisk(): void {
     const { disk } = this.#world;
     if (disk.capacityBytes < 2 ** 40) {
@@ -219,7 +225,7 @@ class Simulation {
   async #end(isLast: boolean): Promise<void> {
     const { disk, database } = this.#world;
     if (this.#random.chance(0.25) && !this.#failed) {
-      // An orderly end, on whatever disk there is.
+      // Shut down gracefully, with any disk faults still active.
       await this.#world.close().catch((error: unknown) => {
         if (!disk.crashed) throw error;
       });
@@ -268,7 +274,10 @@ class Simulation {
     this.#unknown.splice(at, 1);
   }
 
-  /** Finds how many of the commands without an outcome are there: the first few, in order. */
+  /**
+   * Determines which prefix of the commands with an unknown outcome survived the crash, and applies
+   * that prefix to the model.
+   */
   #settleUnknown(): void {
     const unknown = this.#unknown;
     this.#unknown = [];
@@ -417,12 +426,15 @@ function compactOf(revision: number): Sent {
   };
 }
 
-/** Any response begins with its header. */
+/**
+ * Returns the revision of any response. Every response type has its header in field 1, so one
+ * decoder works for all.
+ */
 function revisionOf(reply: Uint8Array): number {
   return CompactionResponse.decode(reply).header?.revision ?? 0;
 }
 
-/** Without bigints, for JSON. */
+/** Converts key-value pairs to a form without bigints, which JSON cannot represent. */
 function plain(kvs: readonly ModelKeyValue[]): unknown[] {
   return kvs.map((kv) => [
     kv.key,

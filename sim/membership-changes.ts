@@ -1,5 +1,6 @@
-// Who changes the members of a simulated cluster while it runs: adds learners and voters on spare machines, promotes,
-// removes, replaces, moves the leadership. One change at a time, as an operator would; refusals are no failure.
+// The operator of a simulated cluster. It adds learners and voters on spare machines, promotes,
+// removes and replaces members, and transfers leadership. It makes one membership change at a time.
+// The cluster may reject a change, which is not a violation.
 
 import type { Random } from "../src/base/random.ts";
 import type { MemberReplica } from "../src/store/member/replica.ts";
@@ -18,10 +19,10 @@ export class MembershipChanges {
   readonly #random: Random;
   #isBusy = false;
   done = 0;
-  /** Those whose removal was asked for, whatever the answer. */
+  /** Members whose removal has been requested, regardless of the outcome. */
   readonly mayBeRemoved = new Set<bigint>();
 
-  /** A change is under way, or may be. */
+  /** Whether a change may be in flight. */
   get isBusy(): boolean {
     return this.#isBusy;
   }
@@ -43,7 +44,7 @@ export class MembershipChanges {
 
   change(): void {
     const asked = this.#anyone();
-    // Before the members have agreed on a version, none can join: as in etcd.
+    // As in etcd, no member can join until the cluster has agreed on a version.
     if (this.#isBusy || asked === undefined || asked.clusterVersion === "") return;
     const damaged = this.#world.machines.find(({ isDamaged }) => isDamaged);
     if (damaged) {
@@ -63,19 +64,25 @@ export class MembershipChanges {
     } else if (members.length > 1) this.#remove(asked, this.#random.pick([...members]).ID);
   }
 
-  /** Starts members that have not begun: whoever added them did not hear of it, or others were added meanwhile. */
+  /**
+   * Starts members that were added but have never run. This happens if the response to the addition
+   * was lost, or if the membership changed again before the member could join.
+   */
   startMissing(replica: MemberReplica): void {
     for (const { peerURLs } of replica.members()) {
       const machine = this.#world.machines.find(({ url }) => peerURLs.includes(url));
       if (machine === undefined) continue;
-      // It was a member under another id before, and was added again.
+      // The machine was a member with another id, and has been added again.
       if (machine.state === "removed") machine.wipe();
       if (machine.hasBegun) continue;
       this.#startJoining(machine, replica);
     }
   }
 
-  /** Takes the member of a machine whose data is lost out of the cluster; then adds the machine again, empty. */
+  /**
+   * Performs the next step in replacing a machine that has lost its data. The first step removes
+   * its member, and the second adds the machine again with an empty disk.
+   */
   replace(leader: MemberReplica, machine: Machine): void {
     if (this.#isBusy || machine.state !== "down") return;
     const member = leader.members().find(({ peerURLs }) => peerURLs.includes(machine.url));
@@ -129,7 +136,7 @@ export class MembershipChanges {
         this.#world.story.note("operator", () => `refused: ${error.message}`);
       },
     );
-    // Whoever was asked may be gone.
+    // The promise never settles if the member crashes, so stop waiting after a timeout.
     this.#world.queue.schedule(5000, () => {
       this.#isBusy = false;
     });
@@ -139,7 +146,7 @@ export class MembershipChanges {
     return this.#world.machines.find(({ replica }) => replica?.isLeader)?.replica;
   }
 
-  /** Somebody who knows the cluster, and itself in it. */
+  /** Picks a running, unpaused replica that is in its own member list. */
   #anyone(): MemberReplica | undefined {
     const running = this.#world.machines.filter(
       ({ replica, isPaused }) =>

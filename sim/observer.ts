@@ -1,5 +1,5 @@
-// Looks at every member after every moment of a simulation, from outside: what it has applied, whether it leads,
-// which leases it has. Feeds the checkers that compare members with each other.
+// Inspects every member after each simulated event: its applied state, its leadership and its
+// leases. Passes the observations to the checkers that compare members with each other.
 
 import type { MemberReplica } from "../src/store/member/replica.ts";
 import type { Message } from "../src/store/raft/message.ts";
@@ -25,7 +25,10 @@ export class Observer {
   readonly #leases: LeaseRules;
   readonly #now: () => number;
   readonly #seen = new Map<Machine, Seen>();
-  /** Events as they are encoded, to see at a glance that another member has the same. */
+  /**
+   * The encoded events of each revision. Comparing these avoids decoding the same events for every
+   * member.
+   */
   readonly #raw = new Map<number, string>();
   #liveLeases = new Set<bigint>();
   #leasesSeenIndex = 0;
@@ -38,7 +41,9 @@ export class Observer {
     this.#now = now;
   }
 
-  /** A raft message that was sent shows what its sender holds. */
+  /**
+   * Checks election safety and log matching against what a Raft message reveals about its sender.
+   */
   noteMessage(message: Message): void {
     const { type, from, term } = message;
     const sender = from.toString(16);
@@ -62,7 +67,8 @@ export class Observer {
       seen = { replica, revision: Math.max(1, replica.store.compactRevision - 1), appliedIndex: 0 };
       this.#seen.set(machine, seen);
     }
-    // In the middle of a command all must look as it did after the one before.
+    // Also check while a command is partly applied. The visible state must then equal the state
+    // after the previous command.
     if (replica.appliedIndex === seen.appliedIndex && !replica.store.openTxn) return;
     seen.appliedIndex = replica.appliedIndex;
     if (replica.store.currentRevision > seen.revision) this.#readEvents(machine, seen);
@@ -109,7 +115,10 @@ export class Observer {
     this.state.noteChanges(revision, events, member);
   }
 
-  /** Whoever is furthest ahead shows first that a lease is gone. */
+  /**
+   * Records the leases that have disappeared, according to the member with the highest applied
+   * index.
+   */
   #noteLeases({ lessor, appliedIndex }: MemberReplica): void {
     if (appliedIndex <= this.#leasesSeenIndex) return;
     this.#leasesSeenIndex = appliedIndex;
@@ -119,7 +128,7 @@ export class Observer {
   }
 }
 
-/** Everything that members must agree on beside the keys' history. */
+/** Describes the state that members must agree on, apart from the history of the keys. */
 export function digestOf(replica: MemberReplica): string {
   const { store, lessor } = replica;
   const leases = lessor.leases().sort();

@@ -1,4 +1,5 @@
-// Calls of clients, between the plain words of histories and the bytes that a member takes and gives.
+// Converts between the actions and outcomes of a history and the protobuf messages that a member
+// handles.
 
 import { asBuffer } from "../src/base/bytes.ts";
 import type { MemberReplica } from "../src/store/member/replica.ts";
@@ -28,7 +29,7 @@ import type {
 
 export type Proposed = Exclude<Action, { kind: "read" | "keepAlive" }>;
 
-/** The command that a member is given. Every write goes as a transaction. */
+/** Encodes an action as a command to propose. Every write is encoded as a transaction. */
 export function encodeCommand(action: Proposed): [CommandField, Uint8Array] {
   switch (action.kind) {
     case "write": {
@@ -73,7 +74,7 @@ export function decodeReply(action: Proposed, reply: Uint8Array): Outcome {
   }
 }
 
-/** Reads the store as it is now. */
+/** Reads from the replica's local store, without a read index. */
 export function readNow(
   { store }: MemberReplica,
   action: Extract<Action, { kind: "read" }>,
@@ -89,7 +90,7 @@ export function readNow(
   return { kind: "ok", revision: store.currentRevision, succeeded: true, results };
 }
 
-/** Errors that say for certain that nothing has happened, nor will. */
+/** Errors which guarantee that the request had no effect and cannot take effect later. */
 const certain = new Set(
   [
     EtcdErrors.noSpace,
@@ -162,14 +163,17 @@ function toKeyValue(kv: KeyValue): KeyValueSeen {
   };
 }
 
-/** An event as the store's history has it: the encoded KeyValue. */
+/** Decodes an event from the store's history, which holds an encoded KeyValue. */
 export function toEvent(type: 0 | 1, encoded: Uint8Array, revision: number): EventSeen {
   const kv = toKeyValue(KeyValue.decode(encoded));
   if (type === 0) return { type: "put", key: kv.key, revision, kv };
   return { type: "delete", key: kv.key, revision, kv: undefined };
 }
 
-/** An event as a watch delivers it: a field of WatchResponse, with its tag and length. */
+/**
+ * Decodes an event from a watch, which delivers it as a WatchResponse field with a tag and a length
+ * prefix.
+ */
 export function decodeWatchEvent(field: Uint8Array): EventSeen {
   let at = 1;
   while ((field[at] as number) >= 0x80) at++;

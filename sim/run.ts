@@ -1,5 +1,6 @@
-// `npm run sim`: replays a seed and tells its story, or runs many and says which failed. A seed that fails here
-// fails everywhere, with the same sources: everything in it is drawn from the seed.
+// The command line of `npm run sim`. It replays one seed and prints its trace, or runs many seeds
+// and lists those that fail. The seed determines the whole run, so a failure reproduces on any
+// machine with the same sources.
 
 import { type ChildProcess, fork } from "node:child_process";
 import { availableParallelism } from "node:os";
@@ -38,14 +39,14 @@ interface Work {
   readonly lastsMsMax: number;
 }
 
-/** Every nth seed of the work, for one process. */
+/** The share of the work for one child process, which is every `jobs`-th seed. */
 interface Job extends Work {
   readonly job: number;
   readonly jobs: number;
   readonly endsAtMs: number;
 }
 
-/** What a child process says of one seed. */
+/** The result of one seed, as a child process reports it. */
 interface SeedReport {
   readonly seed: number;
   readonly failure: string | undefined;
@@ -75,7 +76,7 @@ async function tellSeed(kind: Kind, seed: number, isFull: boolean): Promise<bool
   return violation === undefined;
 }
 
-/** Runs seeds in child processes, each its share. */
+/** Runs the seeds in `jobs` child processes and prints a summary. */
 async function runSeeds(work: Work, jobs: number): Promise<{ passed: number; failed: number }> {
   const total: Record<string, number> = {};
   const counts = { passed: 0, failed: 0 };

@@ -1,6 +1,9 @@
-// The database alone, driven by a seed, against a Map: commits, reads, snapshots and merges on a disk that tears and
-// shortens writes, loses renames, fails at any step and loses power. After a crash it has to hold all that was
-// acknowledged, and of a commit that was refused all or nothing.
+// Simulates the storage engine alone, deterministically from a seed, and compares it with a Map.
+// Commits, reads, snapshots and compactions run on a disk that tears and shortens writes, loses
+// renames, fails at any step and loses power.
+//
+// After a crash, the database must contain every acknowledged commit. A commit that failed must be
+// either fully present or absent.
 
 import assert from "node:assert/strict";
 import { latin1Bytes } from "../src/base/bytes.ts";
@@ -22,7 +25,7 @@ type Readable = Pick<BackendSnapshot, "get" | "scan">;
 export const diskErrors = ["EIO", "ENOSPC", "EDQUOT", "EMFILE"];
 const path = "/member/db";
 
-/** Rejects with what did not hold. */
+/** Runs one seed. Rejects with the first violation. */
 export async function runStorageSeed(seed: number): Promise<void> {
   const world = new StorageWorld(seed);
   const { random, disk } = world;
@@ -44,12 +47,14 @@ export class StorageWorld {
   readonly disk: MemoryDisk;
   #backend!: LsmBackend;
   #rows: Rows = { current: new Map(), history: new Map(), meta: new Map() };
-  /** What refused commits would have made, since the last that was acknowledged. */
+  /**
+   * The states that would result from each commit that has failed since the last acknowledged one.
+   */
   #possible: Rows[] = [];
   #held: { readonly snapshot: BackendSnapshot; readonly rows: Rows } | undefined;
   #appended = 0;
   readonly #timers = new Set<() => void>();
-  /** Timers are due at the next step. */
+  /** A clock whose timers all fire at the next step, regardless of their delay. */
   readonly #clock: Clock = {
     now: () => 0,
     wallNow: () => 0,
@@ -71,7 +76,10 @@ export class StorageWorld {
     await databases.removeOthers(path);
   }
 
-  /** Of the disk's steps from now on, this one fails. Returns what tells whether it has come. */
+  /**
+   * Makes the disk fail after `step` more operations, either once or permanently. Returns a
+   * function that reports whether the fault has occurred.
+   */
   failAt(step: number, code: string, isForGood: boolean): () => boolean {
     let left = step + 1;
     this.disk.fault = (_, file) =>
@@ -92,7 +100,7 @@ export class StorageWorld {
       if (random.chance(0.04)) this.#backend.defragment().catch(requireStatus);
       else if (random.chance(0.1)) this.#backend.reclaim?.();
       else if (random.chance(0.05)) this.#backend.deferReclaim?.();
-      // Merges go on meanwhile, or fall behind.
+      // Give background compactions a random number of turns, so that they sometimes fall behind.
       for (let turn = random.pick([0, 2, 12]); turn > 0; turn--) await new Promise(setImmediate);
       if (disk.crashed) return;
       this.#check(this.#backend, this.#rows);
@@ -101,7 +109,9 @@ export class StorageWorld {
     }
   }
 
-  /** The process is killed, perhaps with the power, and starts again on a sound disk. */
+  /**
+   * Kills the process, optionally with a power failure, and reopens the database on a healthy disk.
+   */
   async restart(isPowerLost: boolean): Promise<void> {
     const { disk } = this;
     this.failAt(0, "EIO", true);
@@ -120,7 +130,10 @@ export class StorageWorld {
     this.#rows = rows;
   }
 
-  /** On a sound disk it takes commits, and keeps no file and no byte that it does not need. */
+  /**
+   * Checks that the database accepts a commit on a healthy disk, and that defragmentation leaves no
+   * unused files or bytes.
+   */
   async finish(): Promise<void> {
     const backend = this.#backend;
     await this.#commit();
@@ -188,7 +201,10 @@ export class StorageWorld {
     assert.deepEqual(scanned(source, table, { ...bounds, reverse, limit }), expected);
   }
 
-  /** Keys that begin with each other, with the lowest and the highest byte, short and long. */
+  /**
+   * Returns a random key. Keys can be short or long, can be prefixes of each other, and can contain
+   * the bytes 0x00 and 0xff.
+   */
   #anyKey(table: Table): string {
     const { random } = this;
     if (table === "history") return numbered(random.below(this.#appended + 2));
@@ -216,7 +232,10 @@ function scanned(source: Readable, table: Table, range: ScanRange): [string, str
   return rows;
 }
 
-/** A refusal is a StatusError, and its cause the disk's. */
+/**
+ * Rethrows the error unless it is an expected failure, which is a StatusError that was not caused
+ * by a TypeError.
+ */
 function requireStatus(error: unknown): void {
   if (!(error instanceof StatusError) || error.cause instanceof TypeError) throw error;
 }

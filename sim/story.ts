@@ -1,5 +1,5 @@
-// What happened, for people: lines with a time and who it happened to. Kept only when somebody asked for it; the
-// texts of a run without a story are never built.
+// The human-readable event log of a run. Each line has a time and a source. Messages are passed as
+// functions, so that they are only formatted when tracing is enabled.
 
 interface StoryLine {
   readonly atMs: number;
@@ -24,7 +24,7 @@ export class Story {
     this.#lines.push({ atMs: this.#now(), who, text: text() });
   }
 
-  /** One line each: the last `count` of those that are not about `without`. */
+  /** Formats the last `count` lines, omitting those whose source is listed in `without`. */
   lines({ count = maxLines, without = [] }: StoryView = {}): string[] {
     const lines = this.#lines.filter(({ who }) => !without.includes(who)).slice(-count);
     const width = Math.max(0, ...lines.map(({ who }) => who.length));

@@ -1,5 +1,6 @@
-// Clients that watch: each follows its range from a revision on, on whatever member it is connected to, and goes on
-// from where it was at another one when that member is gone. Sometimes it does not read for a while.
+// The watch clients of a simulated cluster. Each client watches a key range on one member. If that
+// member fails, the client resumes from its next revision on another member. It sometimes stops
+// reading for a while, to exercise backpressure.
 
 import type { Random } from "../src/base/random.ts";
 import type { MemberReplica } from "../src/store/member/replica.ts";
@@ -12,7 +13,10 @@ import type { ProcessLife } from "./world/process-life.ts";
 
 interface Connection {
   readonly replica: MemberReplica;
-  /** Of the process that it leads to: what is left of one that is gone says nothing any more. */
+  /**
+   * The member process at the other end. The client ignores any events after that process has
+   * exited.
+   */
   readonly life: ProcessLife;
   watcher: Watcher | undefined;
 }
@@ -56,7 +60,10 @@ export class WatchClient {
     };
   }
 
-  /** Connects where somebody runs, again when that one is gone, and now and then elsewhere. */
+  /**
+   * Periodically checks the connection. Connects to a random running member if the current one is
+   * gone, and occasionally even if it is not.
+   */
   #look(): void {
     const { queue, machines } = this.#world;
     queue.schedule(lookMs, () => {
@@ -91,7 +98,7 @@ export class WatchClient {
 
   #sink(connection: Connection): WatchSink {
     const isCurrent = () => this.#connection === connection && !connection.life.isOver;
-    // Like etcd's client, this one passes a revision on only when it has all of its parts.
+    // Like etcd's client, deliver a revision only after all its fragments have arrived.
     const unfinished: EventSeen[] = [];
     const take = (run: EventRun, from: number, to: number, isComplete: boolean): boolean => {
       if (!isCurrent()) return true;

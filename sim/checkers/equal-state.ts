@@ -1,11 +1,12 @@
-// Members that have applied as much hold the same: the changes of a revision, and the digest of everything at an
-// index, are those that the first member had there. Keeps the changes, for the other checkers.
+// Checks that replicas do not diverge. Every member must have the same changes at a revision, and
+// the same state digest at an applied index, as the first member that reached it. The other
+// checkers use the changes that are recorded here.
 
 import type { EventSeen, Report } from "./history.ts";
 import { changesOf } from "./plain-store.ts";
 
 export class EqualState {
-  /** By revision. */
+  /** The changes of each revision. */
   readonly changes = new Map<number, readonly EventSeen[]>();
   lastRevision = 1;
   readonly #report: Report;
@@ -15,7 +16,10 @@ export class EqualState {
     this.#report = report;
   }
 
-  /** All changes of one revision, as a member has them. True when nobody had them before. */
+  /**
+   * Records or compares the changes that a member has at `revision`. Returns true if the revision
+   * is new.
+   */
   noteChanges(revision: number, events: readonly EventSeen[], member: string): boolean {
     const known = this.changes.get(revision);
     if (known === undefined) {
@@ -35,7 +39,7 @@ export class EqualState {
     return false;
   }
 
-  /** A digest of a member's whole state after it applied the entry at `index`. */
+  /** Records or compares the digest of a member's state after it applied the entry at `index`. */
   noteDigest(index: number, digest: string, member: string): void {
     const known = this.#digests.get(index);
     if (known === undefined) this.#digests.set(index, { digest, member });

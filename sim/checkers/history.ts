@@ -1,6 +1,8 @@
-// What clients asked and what they were told: plain data, recorded by whoever drives a cluster (the simulator,
-// or a test of real processes) and read by the checkers. Keys and values have one char per byte. A client puts
-// each value only once, so that a value names the call that wrote it.
+// The types of a history, which is the record of client calls and their outcomes. The simulator or
+// a test with real processes records a history, and the checkers read it.
+//
+// Keys and values are strings with one character per byte. Clients never put the same value twice,
+// so a value identifies the call that wrote it.
 
 export type Step =
   | { readonly kind: "put"; readonly key: string; readonly value: string; readonly lease: bigint }
@@ -12,7 +14,7 @@ export type Compare =
   | { readonly target: "value"; readonly key: string; readonly equals: string };
 
 export type Action =
-  /** Put, DeleteRange and Txn alike: when all compares hold `success` happens, else `failure`. */
+  /** A Put, DeleteRange or Txn. Runs `success` if all compares hold, and `failure` otherwise. */
   | {
       readonly kind: "write";
       readonly compares: readonly Compare[];
@@ -23,7 +25,7 @@ export type Action =
       readonly kind: "read";
       readonly key: string;
       readonly rangeEnd: string | undefined;
-      /** 0: the newest. */
+      /** The revision to read at, or 0 for the current revision. */
       readonly revision: number;
       readonly isSerializable: boolean;
     }
@@ -47,16 +49,16 @@ export type StepResult =
   | { readonly kind: "get"; readonly kvs: readonly KeyValueSeen[] };
 
 export type Outcome =
-  /** `revision` is that of the reply's header. */
+  /** The call completed. `revision` is the revision in the response header. */
   | {
       readonly kind: "ok";
       readonly revision: number;
       readonly succeeded: boolean;
       readonly results: readonly StepResult[];
-      /** Of grant and keepAlive: what the reply says. */
+      /** The TTL in the response to a grant or keepalive. */
       readonly ttlSeconds?: number;
     }
-  /** Certainly without effect, now and later. */
+  /** The call definitely had no effect, and cannot take effect later. */
   | { readonly kind: "refused"; readonly reason: string }
   | { readonly kind: "unknown"; readonly reason: string };
 
@@ -65,7 +67,10 @@ export interface Call {
   readonly client: string;
   readonly member: string;
   readonly action: Action;
-  /** Place in one order of all invocations and returns; the time beside it is for the story and for leases. */
+  /**
+   * Position in the total order of all invocations and returns. The times in milliseconds are only
+   * for the trace and the lease checker.
+   */
   readonly invokedAt: number;
   readonly invokedMs: number;
   readonly returnedAt: number;
@@ -73,29 +78,32 @@ export interface Call {
   readonly outcome: Outcome;
 }
 
-/** One change of one key, as every member must see it. */
+/** A change to one key, which must be identical on every member. */
 export interface EventSeen {
   readonly type: "put" | "delete";
   readonly key: string;
   readonly revision: number;
-  /** Of a put. */
+  /** The new key-value pair of a put, or undefined for a delete. */
   readonly kv: KeyValueSeen | undefined;
 }
 
-/** What one watch was given, over all its connections. */
+/** The events that one watch received across all its connections. */
 export interface WatchSeen {
   readonly name: string;
   readonly key: string;
   readonly rangeEnd: string | undefined;
   readonly startRevision: number;
   readonly events: readonly EventSeen[];
-  /** Where it had to start again, since what came next was compacted: [wanted, resumed from]. */
+  /**
+   * Revisions that the watch skipped because they were compacted, from `wanted` up to but excluding
+   * `resumed`.
+   */
   readonly gaps: readonly { readonly wanted: number; readonly resumed: number }[];
-  /** It must have been given everything up to here. */
+  /** The watch must have received every event up to and including this revision. */
   readonly completeUpTo: number;
 }
 
-/** Something that must never be, was. */
+/** A violation of an invariant. */
 export interface Violation {
   readonly property: string;
   readonly text: string;

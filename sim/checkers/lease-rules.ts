@@ -1,15 +1,18 @@
-// What a client may rely on with leases: one that it keeps alive is not lost before its time, one that nobody keeps
-// alive any more does not stay, and one that was revoked is gone. Times are the world's, in milliseconds.
+// Checks the guarantees that clients rely on for leases. A lease that is kept alive does not expire
+// early, and an abandoned lease eventually expires. Times are simulated milliseconds.
 
 import type { Report } from "./history.ts";
 
 interface LeaseFacts {
   readonly id: bigint;
-  /** As granted; a server may raise what was asked for. */
+  /** The granted TTL, which may be longer than the requested one. */
   ttlMs: number;
-  /** When the last grant or keepalive that was acknowledged was asked for: it lives from then on at least. */
+  /**
+   * Invocation time of the latest acknowledged grant or keepalive, or -1 if there is none. The
+   * lease must live for its TTL from this time.
+   */
   keptFromMs: number;
-  /** When somebody last asked for anything that may have kept it. */
+  /** Time of the latest request or response that may have extended the lease. */
   touchedMs: number;
   revokeAsked: boolean;
   goneAtMs: number | undefined;
@@ -23,14 +26,14 @@ export class LeaseRules {
     this.#report = report;
   }
 
-  /** A grant or keepalive was asked for. */
+  /** Records that a client invoked a grant or keepalive. */
   noteAsked(id: bigint, ttlMs: number, atMs: number): void {
     const lease = this.#lease(id);
     lease.ttlMs = Math.max(lease.ttlMs, ttlMs);
     lease.touchedMs = Math.max(lease.touchedMs, atMs);
   }
 
-  /** It was acknowledged, with this TTL. */
+  /** Records that a grant or keepalive was acknowledged with the given TTL. */
   noteKept(id: bigint, ttlMs: number, askedMs: number, answeredMs: number): void {
     const lease = this.#lease(id);
     lease.ttlMs = ttlMs;
@@ -44,7 +47,7 @@ export class LeaseRules {
     this.#lease(id).revokeAsked = true;
   }
 
-  /** Some member, the first one, does not have the lease any more. */
+  /** Records the first time at which a member no longer has the lease. */
   noteGone(id: bigint, atMs: number): void {
     const lease = this.#lease(id);
     if (lease.goneAtMs !== undefined) return;
@@ -56,7 +59,10 @@ export class LeaseRules {
     return this.#leases.get(id)?.revokeAsked === true;
   }
 
-  /** Leases that should be gone: nobody touched them for their TTL and `graceMs` (failovers start them anew). */
+  /**
+   * Reports each lease in `held` that has not been renewed for its TTL plus `graceMs`. The grace
+   * period is needed because a failover extends leases.
+   */
   checkEnded(held: readonly bigint[], nowMs: number, quietSinceMs: number, graceMs: number): void {
     for (const id of held) {
       const lease = this.#leases.get(id);
@@ -73,7 +79,7 @@ export class LeaseRules {
   #checkGone(lease: LeaseFacts, atMs: number): void {
     if (lease.revokeAsked) return;
     const safeUntilMs = lease.keptFromMs + lease.ttlMs;
-    // Gone, then kept alive again: it can not have been asked for after it was gone.
+    // A lease that was never acknowledged has no guaranteed lifetime.
     if (lease.keptFromMs < 0 || atMs >= safeUntilMs) return;
     this.#report({
       property: "leases last",

@@ -122,7 +122,7 @@ function randomHistory(random: Random): Call[] {
   });
 }
 
-/** The definition itself, without any cleverness. */
+/** Decides linearizability by brute force, directly from its definition. */
 function someOrderFits(
   calls: readonly Call[],
   done: ReadonlySet<Call>,

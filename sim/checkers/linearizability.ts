@@ -1,36 +1,44 @@
-// Is there an order of calls that explains what each of them returned, and that keeps every call between its
-// invocation and its return? The search of Wing and Gong with Lowe's memory of what was tried, for any model.
-// It knows nothing of stores or networks; calls without an outcome may take effect at any later time, or never.
+// A linearizability checker for any sequential model. It searches for a total order of calls that
+// explains every result, and in which each call takes effect between its invocation and its return.
+// The algorithm is Wing and Gong's, with Lowe's cache of visited configurations.
+//
+// A call with an unknown outcome may take effect at any time after its invocation, or never.
 
-/** What the thing under test should do, one call at a time. States are never changed in place. */
+/** The sequential specification of the system under test. States must be immutable. */
 export interface SequentialModel<State, Input, Output> {
   readonly initial: State;
-  /** The state after the call, or undefined when it can not give `output`. Without `output`, any is right. */
+  /**
+   * Returns the state after the call, or undefined if the call cannot produce `output`. An
+   * undefined `output` matches any result.
+   */
   step(state: State, input: Input, output: Output | undefined): State | undefined;
-  /** Equal states give equal texts. */
+  /** Returns a cache key that is the same for equal states. */
   keyOf(state: State): string;
 }
 
 export interface TimedCall<Input, Output> {
   readonly input: Input;
-  /** undefined: unknown. */
+  /** The result, or undefined if the outcome is unknown. */
   readonly output: Output | undefined;
-  /** Places in one common order of invocations and returns; `Infinity` for a return that never came. */
+  /**
+   * Position in the total order of invocations and returns. `returnedAt` is `Infinity` if the call
+   * never returned.
+   */
   readonly invokedAt: number;
   readonly returnedAt: number;
 }
 
 export type LinearizabilityResult =
   | { readonly verdict: "linearizable"; readonly order: readonly number[] }
-  /** `longest`: the most calls that could be put in order, by their places in the list. */
+  /** `longest` holds the indexes of the longest sequence of calls that could be linearized. */
   | { readonly verdict: "violated"; readonly longest: readonly number[] }
   | { readonly verdict: "gaveUp"; readonly steps: number };
 
-/** An invocation or a return, in a list from which calls are taken out once they have their place. */
+/** An invocation or return in a doubly linked list. A call is unlinked once it is linearized. */
 interface Mark {
   readonly call: number;
   readonly isReturn: boolean;
-  /** The return that belongs to an invocation. */
+  /** The return that matches this invocation. */
   match: Mark | undefined;
   previous: Mark | undefined;
   next: Mark | undefined;
@@ -38,7 +46,10 @@ interface Mark {
 
 const stepsMaxDefault = 1_000_000;
 
-/** Decides for one independent part of a history (see `partition`); gives up after `maxSteps` model steps. */
+/**
+ * Checks one independent part of a history (see `partition`). Gives up after `maxSteps` model
+ * steps.
+ */
 export function checkLinearizable<State, Input, Output>(
   model: SequentialModel<State, Input, Output>,
   calls: readonly TimedCall<Input, Output>[],
@@ -71,7 +82,8 @@ export function checkLinearizable<State, Input, Output>(
       }
       continue;
     }
-    // A return is reached before its call found a place (or nothing is left to try): undo the last choice.
+    // The search reached the end of the list, or the return of a call that is not linearized yet.
+    // Backtrack by undoing the last choice.
     const last = path.pop();
     if (last === undefined) return { verdict: "violated", longest };
     unplace(placed, last.mark.call);
@@ -83,7 +95,7 @@ export function checkLinearizable<State, Input, Output>(
   return { verdict: "linearizable", order: path.map(({ mark }) => mark.call) };
 }
 
-/** Groups calls by what they touch; the whole is linearizable when each group is. */
+/** Groups calls by the object that they access. A history is linearizable if every group is. */
 export function partition<Call>(
   calls: readonly Call[],
   keyOf: (call: Call) => string,
@@ -103,12 +115,12 @@ function markList(calls: readonly TimedCall<unknown, unknown>[]): Mark {
   for (const [call, { invokedAt, returnedAt }] of calls.entries()) {
     const invocation = newMark(call, false);
     marks.push({ mark: invocation, at: invokedAt });
-    // What never returned has no mark that it would have to be placed before.
+    // A call that never returned has no return mark, so it can be linearized arbitrarily late.
     if (returnedAt === Number.POSITIVE_INFINITY) continue;
     invocation.match = newMark(call, true);
     marks.push({ mark: invocation.match, at: returnedAt });
   }
-  // At one moment, invocations come first: such calls overlap.
+  // On a tie, invocations sort before returns, so that the calls count as concurrent.
   marks.sort((a, b) => a.at - b.at || Number(a.mark.isReturn) - Number(b.mark.isReturn));
   const head = newMark(-1, false);
   let last = head;
@@ -131,7 +143,7 @@ function takeOut(mark: Mark): void {
   }
 }
 
-/** In the opposite order of `takeOut`. */
+/** Reverses `unlink`, restoring the marks in the opposite order. */
 function putBack(mark: Mark): void {
   for (const back of [mark.match, mark]) {
     if (back?.previous) back.previous.next = back;

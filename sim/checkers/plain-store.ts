@@ -1,4 +1,5 @@
-// A store as one would explain it, for the checkers: every key's versions in a list, nothing is ever forgotten.
+// The checkers' reference model of the store. It keeps a list of all versions of each key and never
+// compacts.
 
 import {
   type Action,
@@ -19,7 +20,7 @@ export interface Executed {
 
 interface Version {
   readonly revision: number;
-  /** undefined: deleted. */
+  /** The key-value pair, or undefined for a tombstone. */
   readonly kv: KeyValueSeen | undefined;
 }
 
@@ -27,7 +28,10 @@ export class PlainStore {
   revision = 1;
   readonly #keys = new Map<string, Version[]>();
 
-  /** What the action would do as the write of `revision`; changes nothing. */
+  /**
+   * Returns the result that the action would have as the write at `revision`. Does not modify the
+   * store.
+   */
   execute(action: WriteAction, revision: number): Executed {
     const written = new Map<string, KeyValueSeen | undefined>();
     const succeeded = action.compares.every((compare) => {
@@ -60,7 +64,7 @@ export class PlainStore {
     return undefined;
   }
 
-  /** Live keys of a range at a revision, ascending. */
+  /** Returns the keys in the range that exist at `revision`, in ascending order. */
   range(key: string, rangeEnd: string | undefined, revision: number): KeyValueSeen[] {
     if (rangeEnd === undefined) {
       const kv = this.at(key, revision);
@@ -120,7 +124,7 @@ export function sameKeyValues(a: readonly KeyValueSeen[], b: readonly KeyValueSe
   return a.length === b.length && a.every((kv, i) => textOf(kv) === textOf(b[i] as KeyValueSeen));
 }
 
-/** A text that differs when an event's outcome differs. */
+/** Returns a string that identifies the key-value pair of an event, for comparisons. */
 export function changesOf(event: EventSeen): string {
   return event.kv === undefined ? "" : textOf(event.kv);
 }

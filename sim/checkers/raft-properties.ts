@@ -1,6 +1,10 @@
-// The safety properties of figure 3 of the Raft paper, from what members are seen to do: at most one leader in a
-// term; equal index and term mean equal logs up to there; a leader has everything that was committed before its
-// term; what is applied at an index is the same everywhere and for ever. Fed as things happen.
+// Online checkers for the safety properties in figure 3 of the Raft paper:
+//
+// - Election safety: a term has at most one leader.
+// - Log matching: two logs that have an entry with the same index and term are identical up to that
+//   entry.
+// - Leader completeness: a leader has every entry that was committed in an earlier term.
+// - State machine safety: all members apply the same entry at an index.
 
 import type { Report } from "./history.ts";
 
@@ -29,12 +33,15 @@ export class ElectionSafety {
 }
 
 interface LogPoint {
-  /** What stands there: two entries with the same text are the same. */
+  /** The entry's type and data. Entries with equal strings are identical. */
   readonly content: string;
   readonly previousTerm: number;
 }
 
-/** Entries by index and term, each with the term of the one before: equal ones have equal pasts, by induction. */
+/**
+ * Checks log matching. Entries with the same index and term must have the same content and the same
+ * preceding term. By induction, the logs before them are then identical.
+ */
 export class LogMatching {
   readonly #report: Report;
   readonly #points = new Map<number, Map<number, LogPoint>>();
@@ -43,7 +50,7 @@ export class LogMatching {
     this.#report = report;
   }
 
-  /** `content` is asked for only when it is needed. */
+  /** Records an entry in a member's log, or compares it with the one already recorded. */
   noteEntry(
     index: number,
     term: number,
@@ -71,13 +78,19 @@ export class LogMatching {
 
 interface Applied {
   readonly term: number;
-  /** The term of who applied it first: it was committed then, or earlier. */
+  /**
+   * The current term of the first member that applied the entry. The entry was committed in this
+   * term or an earlier one.
+   */
   readonly committedIn: number;
   readonly content: string;
   readonly member: string;
 }
 
-/** What was committed where: `noteApplied` by whoever applies, `checkLeader` when one is elected. */
+/**
+ * Checks state machine safety and leader completeness. Call `noteApplied` for every applied entry
+ * and `checkLeader` after every election.
+ */
 export class CommittedLog {
   readonly #report: Report;
   readonly #applied: (Applied | undefined)[] = [];
@@ -94,7 +107,10 @@ export class CommittedLog {
     return this.#applied[index]?.term;
   }
 
-  /** `currentTerm`: the member's own, not the entry's. */
+  /**
+   * Records or compares an applied entry. `term` is the entry's term, and `currentTerm` is the
+   * member's.
+   */
   noteApplied(
     index: number,
     term: number,
@@ -114,7 +130,10 @@ export class CommittedLog {
     });
   }
 
-  /** `termAt` of the new leader's log; undefined where its log was compacted or does not reach. */
+  /**
+   * Checks that a new leader's log has every entry committed in an earlier term. `log.termAt`
+   * returns undefined for an index outside the log.
+   */
   checkLeader(
     member: string,
     term: number,

@@ -1,12 +1,13 @@
-// One key as a register: puts, deletes, reads and compare-and-swap, by value alone. For `checkLinearizable`,
-// one key at a time; revisions play no part in it, so it judges also what the revisions might hide.
+// Models one key as a register with write, delete, read and compare-and-swap, for
+// `checkLinearizable`. The model uses only values, so it can find violations that incorrect
+// revisions would hide.
 
 import type { SequentialModel } from "./linearizability.ts";
 
 export type RegisterInput =
   | { readonly kind: "write"; readonly value: string | undefined }
   | { readonly kind: "read" }
-  /** Writes `value` when the register holds `expected` (undefined: nothing). */
+  /** Writes `value` if the register holds `expected`. Undefined stands for an empty register. */
   | {
       readonly kind: "swap";
       readonly expected: string | undefined;

@@ -1,5 +1,6 @@
-// Judges the keys that are only ever put, read, deleted and swapped by value, one by one, as registers: by values and
-// times alone. What the revisions say is left to revision-order.ts.
+// Checks the linearizability of the register keys, which clients only put, read, delete and
+// compare-and-swap by value. Each key is checked separately, using only values and real-time order.
+// revision-order.ts checks the revisions.
 
 import { type Call, describeAction, describeOutcome, type Report } from "./history.ts";
 import { checkLinearizable, partition, type TimedCall } from "./linearizability.ts";
@@ -12,7 +13,7 @@ interface RegisterCall extends TimedCall<RegisterInput, RegisterOutput> {
 
 const maxSteps = 300_000;
 
-/** Keys that begin with `r` are registers. A history that is too hard to decide passes. */
+/** Checks every key that starts with `r`. A history passes if the search exceeds its step limit. */
 export function checkRegisters(calls: readonly Call[], report: Report): void {
   const registerCalls = calls.map(toRegisterCall).filter((call) => call !== undefined);
   for (const [key, group] of partition(registerCalls, (call) => call.key)) {

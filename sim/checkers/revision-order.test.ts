@@ -6,7 +6,7 @@ import { checkRevisionOrder } from "./revision-order.ts";
 
 const keys = ["a", "b", "c"];
 
-/** A history as a correct store gives it: calls overlap, some outcomes never arrive. */
+/** A random history of a correct store, with concurrent calls and some unknown outcomes. */
 class Recorded {
   readonly changes = new Map<number, readonly EventSeen[]>();
   readonly calls: Call[] = [];
@@ -31,7 +31,8 @@ class Recorded {
   #call(id: number): void {
     const random = this.#random;
     const action = this.#action(id);
-    // It takes effect now; it began up to three calls ago and is answered up to three calls later.
+    // The call takes effect now. It was invoked up to three calls earlier and returns up to three
+    // calls later.
     this.#at += 10;
     const now = this.#at;
     const outcome = this.#execute(action);
@@ -101,7 +102,7 @@ describe("checkRevisionOrder", () => {
       const damaged = history.calls.with(at, { ...call, outcome } as Call);
       if (history.check(damaged).length > 0) found++;
     }
-    // The next revision may say the same; most often it does not.
+    // The response is sometimes also valid at the next revision, so not every change is detectable.
     expect(found).toBeGreaterThan(60);
   });
 

@@ -1,7 +1,12 @@
-// Strict serializability of a store that names the place of every write in one order, its revision. Given the
-// changes of each revision and all calls: each change has exactly one call that made it, each reply is what a plain
-// store in that order would say, and no call takes a place before one that had returned before it began.
-// Complete for such histories, and linear in their length, where a search would not be.
+// Checks strict serializability, using the revisions as the serial order. Given all calls and the
+// changes of each revision, it checks that:
+//
+// - Exactly one call or lease expiry produced each revision.
+// - Each response matches that of a reference store which executes the calls in revision order.
+// - No call is ordered before a call that had returned before it was invoked.
+//
+// The revisions supply the order, so no search is needed. The check is complete for such histories,
+// and its cost is linear in their length.
 
 import {
   type Action,
@@ -15,11 +20,11 @@ import {
 import { changesOf, PlainStore, sameKeyValues, type WriteAction } from "./plain-store.ts";
 
 export interface RevisionHistory {
-  /** Changes by revision, from 2 on; the first revision of an empty store is 1. */
+  /** The changes of each revision, starting at 2. An empty store is at revision 1. */
   readonly changes: ReadonlyMap<number, readonly EventSeen[]>;
   readonly lastRevision: number;
   readonly calls: readonly Call[];
-  /** True for a revision that some lease's end made. */
+  /** Returns true if a lease's expiry or revocation can explain the events of a revision. */
   readonly isLeaseEnd?: (events: readonly EventSeen[]) => boolean;
 }
 
@@ -33,11 +38,13 @@ class RevisionOrder {
   readonly #history: RevisionHistory;
   readonly #report: Report;
   readonly #store = new PlainStore();
-  /** Calls with an outcome that claim the write at a revision; calls that read there. */
+  /**
+   * Acknowledged calls by revision. A writer created the revision, and readers only observed it.
+   */
   readonly #writers = new Map<number, Call>();
   readonly #readers = new Map<number, Call[]>();
   readonly #unknown: Call[] = [];
-  /** Where calls of unknown outcome turned out to have written. */
+  /** The revisions that calls with an unknown outcome turned out to have written. */
   readonly #found = new Map<Call, number>();
 
   constructor(history: RevisionHistory, report: Report) {
@@ -62,7 +69,7 @@ class RevisionOrder {
     this.#checkTime();
   }
 
-  /** Finds which place in the order a call says it has. */
+  /** Indexes a call by the revision in its response, or records that its outcome is unknown. */
   #sort(call: Call): void {
     const { action, outcome } = call;
     if (action.kind !== "write" && action.kind !== "read") return;
@@ -96,14 +103,18 @@ class RevisionOrder {
     this.#fail("explained", `nobody made revision ${revision}: ${seen}${this.#whoWrote(events)}`);
   }
 
-  /** A call without an outcome that would have made just these changes here. */
+  /**
+   * Attributes the revision to a call with an unknown outcome that would have made exactly these
+   * changes. Returns false if there is no such call.
+   */
   #claimUnknown(revision: number, events: readonly EventSeen[]): boolean {
     for (const [i, call] of this.#unknown.entries()) {
       if (call.action.kind !== "write") continue;
       const { changes } = this.#store.execute(call.action, revision);
       if (changes.length === 0 || !sameChanges(changes, events)) continue;
       this.#unknown.splice(i, 1);
-      // Deletes carry no name: another call may have made this one, so its time says nothing.
+      // A delete has no unique value, so another call may have made it. Exclude it from the
+      // real-time check.
       if (events.some((event) => event.type === "put")) this.#found.set(call, revision);
       return true;
     }
@@ -154,7 +165,7 @@ class RevisionOrder {
     this.#fail("reply", `${text(call)}, expected ${expected}`);
   }
 
-  /** Nothing that was acknowledged lies beyond what the members hold in the end. */
+  /** Checks that no acknowledged call has a revision above the cluster's final revision. */
   #checkEnd(): void {
     const { lastRevision } = this.#history;
     for (const [revision, call] of this.#writers) {
@@ -175,7 +186,7 @@ class RevisionOrder {
     }
   }
 
-  /** Walks through invocations and returns in the order in which they were. */
+  /** Checks that the revision order is consistent with the real-time order of the calls. */
   #checkTime(): void {
     const marks: { at: number; call: Call; isReturn: boolean }[] = [];
     for (const call of this.#history.calls) {
@@ -184,7 +195,9 @@ class RevisionOrder {
       if (call.outcome.kind === "ok") marks.push({ at: call.returnedAt, call, isReturn: true });
     }
     marks.sort((a, b) => a.at - b.at);
-    /** The latest place that had returned when a call was invoked. */
+    /**
+     * Maps each call to the call with the highest revision that had returned before it was invoked.
+     */
     const floors = new Map<Call, Call | undefined>();
     let latest: Call | undefined;
     for (const { call, isReturn } of marks) {
@@ -194,7 +207,8 @@ class RevisionOrder {
     for (const [call, floor] of floors) {
       if (floor === undefined) continue;
       if (call.action.kind === "read" && call.action.isSerializable) continue;
-      // A write has its revision for itself; a read may share that of what it sees.
+      // A write needs a strictly higher revision. A read may have the same revision as the write
+      // that it observes.
       const isWrite = this.#writers.get(this.#at(call)) === call || this.#found.has(call);
       const isEarlier = isWrite
         ? this.#at(call) <= this.#at(floor)
@@ -218,7 +232,10 @@ class RevisionOrder {
     return this.#placeOf(call) ?? 0;
   }
 
-  /** For the message: who tried to write these values, and with which outcome. */
+  /**
+   * Describes the calls that tried to write these values and their outcomes, for a violation's
+   * message.
+   */
   #whoWrote(events: readonly EventSeen[]): string {
     const values = new Set(events.flatMap((event) => (event.kv ? [event.kv.value] : [])));
     const authors = this.#history.calls.filter(

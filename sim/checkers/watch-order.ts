@@ -1,4 +1,5 @@
-// A watch gets every change of its range, once, in order, whole: held against the changes of each revision.
+// Checks that a watch receives every change in its range exactly once, in order and unaltered, by
+// comparing its events with the changes of each revision.
 
 import { type EventSeen, isWithin, type Report, type WatchSeen } from "./history.ts";
 import { changesOf } from "./plain-store.ts";
@@ -35,7 +36,7 @@ function expectedEvents(
   const last = Math.max(watch.completeUpTo, watch.events[watch.events.length - 1]?.revision ?? 0);
   const expected: EventSeen[] = [];
   for (let revision = watch.startRevision; revision <= last; revision++) {
-    // What was compacted before it could be read is not there to be had.
+    // The watch cannot receive revisions that were compacted before it read them.
     const gap = watch.gaps.find((g) => revision >= g.wanted && revision < g.resumed);
     if (gap) continue;
     for (const event of changes.get(revision) ?? []) {

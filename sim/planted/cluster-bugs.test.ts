@@ -1,5 +1,5 @@
-// Every planted bug is found, and the seed that finds it is clean without it. They are looked
-// for at full length only.
+// Checks that the simulator finds every planted cluster bug, and that the seed which finds it
+// passes without the bug. Short test runs skip these tests.
 
 import { describe, expect, it } from "vitest";
 import { isShort } from "../../test/support/length.ts";
@@ -7,7 +7,10 @@ import { runClusterSeed } from "../cluster.ts";
 import { type PlantedClusterBug, plantedClusterBugs } from "./cluster-bugs.ts";
 import { findSeed } from "./find-seed.ts";
 
-/** By a checker, or by a member that does not start with what the bug has left it. */
+/**
+ * Returns true if a checker reports a violation, or if the bug makes the run throw, for example
+ * because a member cannot restart.
+ */
 function isFound(seed: number, bug: PlantedClusterBug): Promise<boolean> {
   return runClusterSeed(seed, bug.options).then(
     ({ violation }) => violation !== undefined,

@@ -1,6 +1,6 @@
-// Bugs planted in whole clusters, at the seams of real members: in their disk and database, in what they say to each
-// other, in methods of their parts that are replaced while the run lasts. Each must be found within a stated number
-// of seeds.
+// Bugs that are planted in whole clusters to test the simulator itself. A bug wraps a member's disk
+// or database, alters Raft messages, or replaces a method for the duration of a run. The simulator
+// must find each bug within its stated number of seeds.
 
 import { AuthStore } from "../../src/store/auth/auth-store.ts";
 import { Lessor, RenewResult } from "../../src/store/lease/lessor.ts";
@@ -24,11 +24,13 @@ import { replaceMethod } from "./patch.ts";
 export interface PlantedClusterBug extends Hiding {
   readonly name: string;
   readonly options?: ClusterSeedOptions;
-  /** Plants it; returns what takes it out again. */
+  /** Plants the bug and returns a function that removes it. */
   readonly plant?: () => () => void;
 }
 
-/** Says that it is durable at once; the machine's disk writes it when it likes. */
+/**
+ * Makes syncs succeed without doing anything, so that a power failure can lose acknowledged writes.
+ */
 function withoutSync({ disk, ...others }: MemberDependencies): MemberDependencies {
   const open: MemberDependencies["disk"]["open"] = async (path, mode) => {
     const plain = mode.replace("-durable", "") as typeof mode;
@@ -38,7 +40,7 @@ function withoutSync({ disk, ...others }: MemberDependencies): MemberDependencie
   return { ...others, disk: { ...disk, open } };
 }
 
-/** The index of what the database holds goes with every other commit only. */
+/** Omits the consistent index from every second database commit. */
 function forgettingIndex(dependencies: MemberDependencies): MemberDependencies {
   const { databases } = dependencies;
   if (databases === undefined) return dependencies;

@@ -1,13 +1,16 @@
-// Where a planted bug is looked for.
+// Searches for a seed that exposes a planted bug.
 
 export interface Hiding {
-  /** Found within seeds 1 to this. */
+  /** The bug must be found by a seed between 1 and this number. */
   readonly seedsMax: number;
-  /** One of them that has found it. That spares a long search until the simulation changes; then the test prints another. */
+  /**
+   * A seed that is known to find the bug. It is tried first, to avoid a long search. If a change to
+   * the simulation invalidates it, the test prints a replacement.
+   */
   readonly likelySeed?: number;
 }
 
-/** Resolves to a seed that finds it, or to undefined. */
+/** Resolves to a seed that finds the bug, or to undefined if no seed does. */
 export async function findSeed(
   { seedsMax, likelySeed }: Hiding,
   finds: (seed: number) => boolean | Promise<boolean>,

@@ -1,7 +1,11 @@
-// How bugs are planted where there is no seam: a method or getter of an exported class is replaced for as long as a
-// run lasts. Production code has no switch for any of them.
+// Helpers that plant a bug by temporarily replacing a method or getter of an exported class. They
+// are for code that has no injectable dependency, so that production code needs no switches for
+// planted bugs.
 
-/** Replaces a method; the replacement gets the original to call. Returns what puts it back. */
+/**
+ * Replaces a method with the result of `make`, which receives the original. Returns a function that
+ * restores the original.
+ */
 export function replaceMethod<Instance extends object, Name extends keyof Instance>(
   owner: { readonly prototype: Instance },
   name: Name,
@@ -15,7 +19,7 @@ export function replaceMethod<Instance extends object, Name extends keyof Instan
   };
 }
 
-/** Replaces a getter by another one. */
+/** Replaces a getter. Returns a function that restores the original. */
 export function replaceGetter<Instance extends object, Name extends keyof Instance>(
   owner: { readonly prototype: Instance },
   name: Name,

@@ -1,5 +1,5 @@
-// Every planted bug is found, and the seed that finds it is clean without it. Those that need many seeds are looked
-// for at full length only.
+// Checks that the simulator finds every planted Raft bug, and that the seed which finds it passes
+// without the bug. Short test runs skip the bugs that need many seeds.
 
 import { describe, expect, it } from "vitest";
 import { isShort } from "../../test/support/length.ts";

@@ -1,5 +1,6 @@
-// Bugs planted in groups of bare raft cores: in what surrounds the core by overriding the member's methods, in the
-// core by replacing methods of its classes. Each must be found within a stated number of seeds.
+// Bugs that are planted in groups of bare Raft cores to test the simulator itself. A bug in the
+// code around the core is a subclass of RaftMember, and a bug in the core replaces one of its
+// methods. The simulator must find each bug within its stated number of seeds.
 
 import type { Message, Snapshot } from "../../src/store/raft/message.ts";
 import { MessageType } from "../../src/store/raft/message.ts";
@@ -15,7 +16,7 @@ import { replaceGetter, replaceMethod } from "./patch.ts";
 export interface PlantedRaftBug extends Hiding {
   readonly name: string;
   readonly memberClass?: RaftMemberClass;
-  /** Plants it; returns what takes it out again. */
+  /** Plants the bug and returns a function that removes it. */
   readonly plant?: () => () => void;
 }
 
@@ -29,7 +30,7 @@ class ForgetsItsVote extends RaftMember {
 class AnswersBeforeItIsDurable extends RaftMember {
   protected override write(message: Message, done: () => void): void {
     super.write(message, () => {});
-    // At once, though not within the call that handed it out.
+    // Acknowledge without delay, but asynchronously, to avoid reentering the core.
     this.world.queue.schedule(0, () => this.life.deliver(done));
   }
 }
@@ -44,7 +45,7 @@ class VotesBeforeItIsDurable extends RaftMember {
   }
 }
 
-/** What was written in the last moments before a crash is gone, though it was said to be durable. */
+/** Loses its last two entries in a crash, although it reported them as durable. */
 class SkipsTheSync extends RaftMember {
   protected override recover(): Durable {
     const durable = super.recover();

@@ -1,5 +1,5 @@
-// Every planted bug is found, and the seed that finds it is clean without it. They are looked
-// for at full length only.
+// Checks that the simulator finds every planted scheduler bug, and that the seed which finds it
+// passes without the bug. Short test runs skip these tests.
 
 import { describe, expect, it } from "vitest";
 import { isShort } from "../../test/support/length.ts";

@@ -1,5 +1,6 @@
-// Bugs planted in the scheduler: in what the planner decides, what the store and the agent promise each other, and what
-// they do with late news. Each must be found within a stated number of seeds.
+// Bugs that are planted in the scheduler to test the simulator itself. They affect the planner's
+// decisions, the lease guarantees between the store and the agent, and the handling of stale state.
+// The simulator must find each bug within its stated number of seeds.
 
 import { PlanBuilder } from "../../src/scheduler/planner/plan-builder.ts";
 import type { Condition } from "../../src/scheduler/store/store.ts";
@@ -10,11 +11,11 @@ import { replaceMethod } from "./patch.ts";
 
 export interface PlantedSchedulerBug extends Hiding {
   readonly name: string;
-  /** Plants it; returns what takes it out again. */
+  /** Plants the bug and returns a function that removes it. */
   readonly plant: () => () => void;
 }
 
-/** Every commit without the conditions that `isForgotten` names. */
+/** Makes every commit ignore the conditions for which `isForgotten` returns true. */
 function withoutConditions(isForgotten: (condition: Condition) => boolean): () => void {
   return replaceMethod(
     MemoryStore,
@@ -32,7 +33,8 @@ const keyOf = (condition: Condition) =>
 
 export const plantedSchedulerBugs: readonly PlantedSchedulerBug[] = [
   {
-    // One of these conditions alone stands in for the others most of the time.
+    // Drop all three kinds of condition, because any one of them usually compensates for the
+    // others.
     name: "the planner does not ask whether its news are old",
     seedsMax: 20,
     plant: () =>
@@ -49,7 +51,7 @@ export const plantedSchedulerBugs: readonly PlantedSchedulerBug[] = [
         "renew",
         (renew) =>
           function (this: MemoryStore, id) {
-            // Every other renewal is answered and forgotten.
+            // Acknowledge about half of the renewals without applying them.
             return this.revision % 2 === 0 ? renew.call(this, id) : 20_000;
           },
       ),

@@ -2,7 +2,8 @@ import { expect, onTestFinished, test } from "vitest";
 import { runStorageSeed } from "../storage.ts";
 import { storageBugs } from "./storage-bugs.ts";
 
-// sim/storage.test.ts shows that these seeds pass without a bug.
+// Checks that the simulator finds every planted storage bug. sim/storage.test.ts shows that the
+// same seeds pass without a bug.
 test.each(Object.entries(storageBugs))("found: %s", async (_, plant) => {
   onTestFinished(plant());
   const search = async () => {

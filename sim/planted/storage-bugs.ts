@@ -1,4 +1,5 @@
-// Bugs in merge, manifest and cache that sim/storage.ts has to find. Each plants itself, and returns what takes it out.
+// Bugs in compaction, the manifest and the block cache that sim/storage.ts must find. Each function
+// plants a bug and returns a function that removes it.
 
 import { MemoryDisk } from "../../src/io/testing/memory-disk.ts";
 import { Merge } from "../../src/store/storage/lsm/compaction/merge-runs.ts";

@@ -1,4 +1,4 @@
-// A raft message in a few words, for stories.
+// Formats a Raft message as one line of the trace.
 
 import { type Message, MessageType } from "../../src/store/raft/message.ts";
 

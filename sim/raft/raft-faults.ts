@@ -1,5 +1,8 @@
-// What goes wrong in a group of raft cores: crashes, stops, cuts, bad networks and slow disks, drawn from the seed.
-// In a storm, leaders last hardly long enough to send something, and who votes may have crashed a moment later.
+// The nemesis for a group of Raft cores. It injects crashes, pauses, partitions, unreliable
+// networks and slow disks, as determined by the seed.
+//
+// In storm mode, a leader barely lasts long enough to send a message, and a member may crash right
+// after it votes.
 
 import type { Random } from "../../src/base/random.ts";
 import { type Message, MessageType } from "../../src/store/raft/message.ts";
@@ -17,13 +20,13 @@ export interface RaftFaultsWorld {
   readonly members: ReadonlyMap<bigint, RaftMember>;
   readonly counts: { crashes: number };
   readonly violation: Violation | undefined;
-  /** Of the newest term. */
+  /** Returns the running leader with the highest term. */
   leader(): RaftMember | undefined;
 }
 
 export class RaftFaults {
   readonly isStormy: boolean;
-  /** How long writes may take now. */
+  /** Current maximum latency of a disk write. */
   diskMaxMs = 5;
   readonly #world: RaftFaultsWorld;
   #isHealed = false;
@@ -34,7 +37,9 @@ export class RaftFaults {
     if (isStormy) world.network.conditions = this.#drawConditions();
   }
 
-  /** Everything is as it should be from now on. */
+  /**
+   * Stops injecting faults, repairs the network and the disks, and resumes or restarts the members.
+   */
   heal(): void {
     this.#isHealed = true;
     this.#world.story.note("world", () => "everything is healed");
@@ -46,7 +51,10 @@ export class RaftFaults {
     }
   }
 
-  /** Where it hurts most: right after a vote was given, or when some members have an entry and others do not. */
+  /**
+   * In storm mode, sometimes crashes or isolates a message's sender at a critical point: right
+   * after it grants a vote, or while an entry is only partly replicated.
+   */
   strikeSender(message: Message): void {
     if (!this.isStormy || this.#isHealed) return;
     const sender = this.#world.members.get(message.from);
@@ -79,7 +87,7 @@ export class RaftFaults {
     });
   }
 
-  /** Before it has done what it began, its term is over; soon it is back. */
+  /** Briefly crashes or isolates the leader, so that its term ends with work in flight. */
   #strikeLeader(): void {
     const leader = this.#world.leader();
     if (leader === undefined) return;
@@ -94,7 +102,7 @@ export class RaftFaults {
   #fault(): void {
     const { random } = this.#world;
     const ids = [...this.#world.members.keys()];
-    // Leaders are where it hurts.
+    // Prefer the leader, because faults there are the most disruptive.
     const leader = random.chance(0.4) ? this.#world.leader() : undefined;
     const member = leader ?? (this.#world.members.get(random.pick(ids)) as RaftMember);
     switch (random.below(8)) {

@@ -1,6 +1,6 @@
-// One member around the bare raft core: a disk that is durable some time after it was written to, an apply thread,
-// a state that is a chain of everything applied, snapshots of it. What a node must do, in its simplest form; bugs
-// are planted by overriding its methods.
+// The simplest possible member around the bare Raft core. It has a disk whose writes become durable
+// after a delay, an apply thread, and snapshots. Its state machine is a hash chain of the applied
+// entries. Subclasses plant bugs by overriding its methods.
 
 import type { Random } from "../../src/base/random.ts";
 import { decodeMembershipChange } from "../../src/store/raft/confchange/conf-change.ts";
@@ -29,15 +29,15 @@ export interface RaftMemberOptions {
   readonly checkQuorum: boolean;
   readonly preVote: boolean;
   readonly tickMs: number;
-  /** Applied entries between two snapshots, after which the log is cut. */
+  /** Number of applied entries between snapshots. Each snapshot compacts the log. */
   readonly snapshotEntries: number;
   readonly stepDownOnRemoval: boolean;
 }
 
-/** What of a member survives its process. */
+/** The state of a member that survives a crash. */
 export interface Durable {
   hardState: HardState;
-  /** The state that the log begins after. */
+  /** The snapshot that recovery starts from. */
   snapshot: Snapshot;
   entries: readonly Entry[];
 }
@@ -45,13 +45,13 @@ export interface Durable {
 export interface RaftMemberWorld {
   readonly queue: EventQueue;
   readonly random: Random;
-  /** How long writes take now. */
+  /** Returns a random latency for the next disk write. */
   diskMs(): number;
   transmit(message: Message): void;
   onApplied(member: RaftMember, entry: Entry): void;
   onSnapshotApplied(member: RaftMember, snapshot: Snapshot): void;
   onReadState(member: RaftMember, context: string, index: number): void;
-  /** The core says that something is wrong with itself. */
+  /** Called when the core throws, for example because an assertion failed. */
   onFailure(member: RaftMember, error: Error): void;
   afterStep(member: RaftMember): void;
 }
@@ -73,22 +73,22 @@ export class RaftMember {
   life = new ProcessLife();
   storage = new LogStorage();
   node: RawNode;
-  /** What was applied so far, in short: the state. */
+  /** The state machine, which is a hash of all applied entries. */
   state = "";
   appliedIndex = 0;
   appliedTerm = 0;
   confState: ConfState = noConfState;
-  /** The newest snapshot on the disk. */
+  /** The latest snapshot on disk. */
   snapshot: Snapshot = { metadata: { index: 0, term: 0, confState: noConfState }, data: nothing };
   #draining = false;
   #writing: Message[] = [];
   #diskFreeMs = 0;
   #applyFreeMs = 0;
-  /** Of a snapshot that the core has taken over and the disk does not have yet. */
+  /** Index of the latest snapshot that the core has accepted, which may not be on disk yet. */
   #arrivingIndex = 0;
   readonly #founders: readonly bigint[];
 
-  /** `founders`: empty for one that joins later. */
+  /** `initialVoters` is empty for a member that joins an existing group. */
   constructor(options: RaftMemberOptions, world: RaftMemberWorld, founders: readonly bigint[]) {
     this.options = options;
     this.world = world;
@@ -110,7 +110,7 @@ export class RaftMember {
     return !this.life.isOver;
   }
 
-  /** The process dies. Of what it was writing, a first part may have reached the disk. */
+  /** Kills the process. A prefix of the writes in flight may reach the disk. */
   crash(): void {
     if (this.life.isOver) return;
     this.life.end();
@@ -120,7 +120,7 @@ export class RaftMember {
         this.persist(message);
         continue;
       }
-      // Torn: some of its entries, and not the hard state that comes after them.
+      // Tear the write: persist some of its entries, but not the hard state that follows them.
       if (message.snapshot === undefined && random.chance(0.5)) {
         const kept = random.below(message.entries.length + 1);
         this.persist({ ...message, entries: message.entries.slice(0, kept), term: 0 });
@@ -130,7 +130,7 @@ export class RaftMember {
     this.#writing = [];
   }
 
-  /** A new process on what the disk has. */
+  /** Starts a new process from the state on disk. */
   restart(): void {
     const durable = this.recover();
     this.life = new ProcessLife();
@@ -148,13 +148,19 @@ export class RaftMember {
     this.drain();
   }
 
-  /** Also when a crash came before the beginning was on the disk. */
+  /**
+   * Bootstraps an initial member with an empty log. This also runs after a crash that lost the
+   * bootstrap entries.
+   */
   #bootstrap(): void {
     if (this.#founders.length === 0 || this.storage.lastIndex() > 0) return;
     this.node.bootstrap(this.#founders.map((id) => ({ id, context: nothing })));
   }
 
-  /** Something came in: does what the core wants then, unless the process is stopped. */
+  /**
+   * Runs `action` on the core and processes the resulting Readys. A paused process does so when it
+   * resumes.
+   */
   input(action: (node: RawNode) => void): void {
     this.life.deliver(() => {
       this.guard(() => action(this.node));
@@ -166,12 +172,15 @@ export class RaftMember {
     this.input((node) => node.step(message));
   }
 
-  /** What a start finds. The seam for disks that lie. */
+  /**
+   * Returns the state that a restart finds on disk. Subclasses override this to simulate a faulty
+   * disk.
+   */
   protected recover(): Durable {
     const { storage } = this;
     const entries = storage.entries(storage.firstIndex(), storage.lastIndex() + 1, Infinity) ?? [];
     const { term, vote, commit } = storage.initialState().hardState;
-    // What a snapshot holds is committed, whether the log came to say so or not.
+    // The entries in a snapshot are committed, even if the persisted commit index is lower.
     const known = Math.max(commit, this.snapshot.metadata.index);
     return { hardState: { term, vote, commit: known }, snapshot: this.snapshot, entries };
   }
@@ -188,12 +197,15 @@ export class RaftMember {
     });
   }
 
-  /** Made for whoever needs it: an older one may not know the member that it is for. */
+  /**
+   * Creates a snapshot on demand, because the configuration in an older snapshot may not include
+   * the recipient.
+   */
   protected snapshotToSend(): Snapshot | undefined {
     return this.appliedIndex > 0 ? this.makeSnapshot() : undefined;
   }
 
-  /** Writes what the core wants written; `done` when it is durable. One after the other. */
+  /** Writes a storage message and calls `done` once it is durable. Writes complete in order. */
   protected write(message: Message, done: () => void): void {
     const { life, world } = this;
     this.#writing.push(message);
@@ -201,13 +213,13 @@ export class RaftMember {
     world.queue.schedule(this.#diskFreeMs - world.queue.nowMs, () => {
       if (life.isOver) return;
       this.#writing.shift();
-      // The disk goes on while the process is stopped.
+      // The write completes even while the process is paused.
       this.persist(message);
       life.deliver(done);
     });
   }
 
-  /** The disk has it. */
+  /** Makes the snapshot, entries and hard state of a storage message durable. */
   protected persist(message: Message): void {
     const { storage } = this;
     const { snapshot } = message;
@@ -223,7 +235,7 @@ export class RaftMember {
     }
   }
 
-  /** The answers of a finished write or apply. */
+  /** Delivers the responses of a completed write or apply. */
   protected respond(responses: readonly Message[]): void {
     for (const response of responses) {
       if (response.to === this.id) this.node.step(response);
@@ -254,7 +266,7 @@ export class RaftMember {
     return { metadata: { index, term, confState }, data: Buffer.from(this.state) };
   }
 
-  /** Runs Readys until there is none. */
+  /** Processes Readys until the core has none left. */
   drain(): void {
     if (this.#draining) return;
     this.#draining = true;
@@ -268,7 +280,7 @@ export class RaftMember {
     if (this.isRunning) this.world.afterStep(this);
   }
 
-  /** A failed assertion of the core is a finding, and the end of this member. */
+  /** Runs `action`. If it throws, stops this member and reports a violation. */
   protected guard(action: () => void): void {
     try {
       action();
@@ -322,7 +334,8 @@ export class RaftMember {
       life.deliver(() => {
         this.guard(() => {
           for (const entry of message.entries) {
-            // What a snapshot stands for is not applied any more, from the moment that the core knows it.
+            // Skip the entries that a snapshot covers, as soon as the core has accepted that
+            // snapshot.
             if (entry.index > Math.max(this.appliedIndex, this.#arrivingIndex)) this.apply(entry);
           }
           this.respond(message.responses);
@@ -336,7 +349,8 @@ export class RaftMember {
   #maybeCompact(): void {
     const { snapshotEntries } = this.options;
     if (this.appliedIndex - this.snapshot.metadata.index < snapshotEntries) return;
-    // Applied is not durable here until the log says so; the snapshot stands for what the disk has.
+    // Entries can be applied before they are durable locally. A snapshot must only cover entries
+    // that are on disk.
     if (this.appliedIndex > this.storage.lastIndex()) return;
     this.snapshot = this.makeSnapshot();
     this.storage.compact(Math.max(0, this.appliedIndex - Math.floor(snapshotEntries / 2)));
@@ -354,7 +368,7 @@ export class RaftMember {
   }
 }
 
-/** Whether an entry changes who is in the group, and how many do. */
+/** Returns true if the entry is a configuration change that affects at least one member. */
 export function isMembershipEntry(entry: Entry): boolean {
   if (entry.type === EntryType.normal) return false;
   return decodeMembershipChange(entry.type, entry.data).changes.length > 0;
@@ -364,7 +378,7 @@ export function contentOf(entry: Entry): string {
   return `${entry.type}:${Buffer.from(entry.data).toString("latin1")}`;
 }
 
-/** A short text that depends on everything before it. */
+/** Returns the next state, which is an FNV-1a hash of the previous state and the entry. */
 function chain(state: string, entry: Entry): string {
   let hash = 0x811c_9dc5;
   const text = `${state}|${entry.index}|${contentOf(entry)}`;

@@ -1,4 +1,5 @@
-// Groups of bare raft cores: none of the first seeds breaks a property. `npm run sim -- --raft --seeds A..B` runs more.
+// Checks that the first seeds of the Raft simulation pass. `npm run sim -- --raft --seeds A..B`
+// runs more.
 
 import { expect, it } from "vitest";
 import { byLength } from "../../test/support/length.ts";

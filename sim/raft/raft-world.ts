@@ -1,6 +1,7 @@
-// A group of bare raft cores in one thread, driven by a seed: disks that tear, a network that fails, members that
-// crash, stop and change. Figure 3's properties are checked all the while; in the end everything is healed and the
-// group has to make progress.
+// Simulates a group of bare Raft cores in one thread, deterministically from a seed. Disks tear
+// writes, the network fails, members crash or pause, and the membership changes. The safety
+// properties in figure 3 of the Raft paper are checked throughout. Finally, all faults are healed
+// and the group must make progress.
 
 import { Random } from "../../src/base/random.ts";
 import { type Message, MessageType, type Snapshot } from "../../src/store/raft/message.ts";
@@ -27,7 +28,7 @@ export type RaftMemberClass = new (
 
 export interface RaftSeedOptions {
   readonly isTold?: boolean;
-  /** A member with a bug in it. */
+  /** A RaftMember subclass with a planted bug. */
   readonly memberClass?: RaftMemberClass;
 }
 
@@ -49,16 +50,16 @@ export interface RaftCounts {
 }
 
 const safetyMs = 15_000;
-/** Without faults, a group elects and commits within this time. */
+/** Time limit for a healed group to elect a leader and commit. */
 export const livenessMs = 15_000;
 
 interface PendingRead {
   readonly member: RaftMember;
-  /** What was applied anywhere when it was asked. */
+  /** The highest index that any member had applied when the read was requested. */
   readonly atLeast: number;
 }
 
-/** Runs one seed to its end, or to the first thing that must not be. */
+/** Runs one seed to completion, or until the first invariant violation. */
 export function runRaftSeed(seed: number, options: RaftSeedOptions = {}): RaftSeedResult {
   const world = new RaftWorld(seed, options);
   world.run();
@@ -93,7 +94,10 @@ class RaftWorld implements RaftMemberWorld {
   readonly #ledTerms = new Map<bigint, number>();
   readonly #reads = new Map<string, PendingRead>();
   readonly #states = new Map<number, string>();
-  /** A leader that removes itself can leave others behind who still need its vote: safe, but not live. */
+  /**
+   * Whether a leader may remove itself. Doing so is safe, but it can break liveness if the
+   * remaining members still need its vote.
+   */
   readonly #leadersMayGo: boolean;
   readonly #faults: RaftFaults;
   #proposals = 0;
@@ -135,7 +139,8 @@ class RaftWorld implements RaftMemberWorld {
     this.#isHealed = true;
     this.#faults.heal();
     const { checkQuorum, preVote } = this.#common;
-    // Without either, nobody tells a leader of an earlier term that others have gone on.
+    // Liveness needs CheckQuorum or PreVote. Without both of them, a stale leader may never learn
+    // of a higher term.
     if ((checkQuorum || preVote) && !this.#leadersMayGo) this.#checkLiveness();
     else this.#runUntil(safetyMs + 2000);
   }
@@ -215,7 +220,7 @@ class RaftWorld implements RaftMemberWorld {
     const { storage, node } = member;
     this.#committed.checkLeader(member.name, node.term, {
       firstIndex: storage.firstIndex(),
-      // A leader's log may reach further than its disk.
+      // A leader's log may have entries that are not on its disk yet.
       lastIndex: Math.min(storage.lastIndex(), node.lastIndex),
       termAt: (index) => storage.term(index),
     });
@@ -236,7 +241,7 @@ class RaftWorld implements RaftMemberWorld {
     return member;
   }
 
-  /** What is in a message shows what its sender holds. */
+  /** Checks log matching against the entries in an append message. */
   #noteMessage(message: Message): void {
     if (message.type !== MessageType.app) return;
     let previousTerm = message.logTerm;
@@ -265,7 +270,7 @@ class RaftWorld implements RaftMemberWorld {
   #work(): void {
     const { random } = this;
     const all = [...this.members.values()];
-    // Often at somebody who believes to lead, rightly or not.
+    // Prefer members that consider themselves the leader, including stale leaders.
     const leaders = all.filter(({ isRunning, node }) => isRunning && node.role === "leader");
     const member = random.pick(leaders.length > 0 && random.chance(0.4) ? leaders : all);
     const dice = random.float();
@@ -307,7 +312,10 @@ class RaftWorld implements RaftMemberWorld {
     });
   }
 
-  /** Also changes that make no sense now: the core must see to it that no harm comes of them. */
+  /**
+   * Proposes a random configuration change. The change may be invalid at this point, and the core
+   * must still remain safe.
+   */
   #changeMembers(): void {
     const { random } = this;
     const leader = [...this.members.values()].find((m) => m.isRunning && m.node.role === "leader");
@@ -359,7 +367,7 @@ class RaftWorld implements RaftMemberWorld {
       const hasSaidSo = this.#committed.lastIndex > 0 && leader.appliedTerm === leader.node.term;
       if (isLevel && hasSaidSo && leader.node.commit === leader.node.lastIndex) return;
       leader.input((node) => node.propose([{ type: EntryType.normal, data: Buffer.from(text) }]));
-      // The last proposal of this round is given time.
+      // Give this round's proposal time to commit.
       if (!this.#runUntil(this.queue.nowMs + 300)) return;
     }
     if (this.#isHeldByWhoLeft()) return;
@@ -370,8 +378,9 @@ class RaftWorld implements RaftMemberWorld {
   }
 
   /**
-   * A leader that leaves the voters and stops before the rest know: they still need its vote, and its longer log
-   * refuses it. Raft as etcd has it is stuck then, for lack of a quorum rather than of safety.
+   * Detects a known loss of liveness. A leader can leave the voters and step down before the others
+   * learn that the change is committed. They still need its vote, but it rejects them because its
+   * log is longer. etcd's Raft also stalls in this case, without violating safety.
    */
   #isHeldByWhoLeft(): boolean {
     const members = [...this.members.values()];

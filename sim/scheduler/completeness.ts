@@ -1,4 +1,5 @@
-// Whether everything that is wanted runs, and nothing else: judged by processes and keys, not by what the planner says.
+// Checks that the scheduler has converged, which means that exactly the desired instances are
+// running. The check uses the processes and the stored keys, not the planner's own view.
 
 import { prefixes } from "../../src/scheduler/model/keys.ts";
 import type {
@@ -9,7 +10,7 @@ import type {
 import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
 import type { SimMachine } from "./sim-machine.ts";
 
-/** The first thing that is not as it should be; undefined when all is. */
+/** Describes the first difference from the desired state, or returns undefined if there is none. */
 export function whatIsMissing(
   store: MemoryStore,
   machines: readonly SimMachine[],
@@ -32,7 +33,7 @@ export function whatIsMissing(
   if (orders.size !== claims.size) return `${claims.size} claims, but ${orders.size} orders`;
   for (const [id, { agent }] of claims) {
     if (!orders.has(`${agent}/${id}`)) return `the claim ${id} of ${agent} has no order`;
-    if (id.startsWith("clockwork/")) continue; // It comes and goes.
+    if (id.startsWith("clockwork/")) continue; // This cron job starts and exits constantly.
     const isLiving = living.some(
       ({ name, worker, slot }) => name === agent && id === `${worker}/${slot}`,
     );
@@ -45,7 +46,8 @@ export function whatIsMissing(
   }
   for (const [name, { spec, generation, sameAs }] of read<WorkerRecord>(prefixes.workers)) {
     if (spec.schedule) continue;
-    // An update whose dependency was rolled back waits for a user, and the simulated users have left.
+    // An update whose dependency was rolled back waits for a user, and the simulated users no
+    // longer act in this phase.
     const isRolledBack = (other: string) => deployments.get(other)?.takesBack !== undefined;
     if (deployments.get(name)?.halted === "waiting" && spec.dependsOn.some(isRolledBack)) continue;
     const isCurrent = (one: number) => one === generation || one === sameAs;

@@ -1,4 +1,5 @@
-// What people want of the simulated scheduler, and change while it runs.
+// The workload of the scheduler simulation: the initial workers, and the random changes that users
+// make to them.
 
 import type { Random } from "../../src/base/random.ts";
 import { keys } from "../../src/scheduler/model/keys.ts";
@@ -9,7 +10,7 @@ import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store
 const run = { command: ["run"] };
 const update = { healthyMs: 1_000, maxParallel: 2 };
 
-/** What each seed begins with: some of everything. */
+/** Returns the initial workers, which cover the scheduler's main features. */
 function firstWorkers(random: Random): WorkerSpecInput[] {
   const count = () => random.between(1, 3);
   return [
@@ -44,7 +45,7 @@ export class Demands {
       this.#write(input.name, workerSpecSchema.parse(input));
   }
 
-  /** One change, as somebody would make it. Returns it in words. */
+  /** Makes one random change to a worker and returns its description for the trace. */
   change(): string {
     const random = this.#random;
     const records = this.records;
@@ -67,7 +68,7 @@ export class Demands {
         for (const one of records) if (one.stopped) this.#put({ ...one, stopped: false });
         return "all that is stopped is started";
       case "replace": {
-        // As the command line does it: counting on from what there was.
+        // Like the CLI, continue from the deleted worker's generation number.
         this.#store.commit([], [{ delete: keys.worker(name) }]);
         this.#write(name, spec, record);
         return `${name} is deleted and created anew`;
@@ -75,7 +76,10 @@ export class Demands {
     }
   }
 
-  /** Starts everything, and wants no more of it than so many machines have room for. */
+  /**
+   * Starts every worker, and limits its instance count to the number of machines so that all
+   * instances fit.
+   */
   startAll(machines: number): void {
     for (const record of this.records) {
       const count = Math.min(record.spec.count, machines);

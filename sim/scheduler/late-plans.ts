@@ -1,12 +1,13 @@
-// Copies of what planners have sent, which arrive when their senders lead no more. By delays alone that happens to a
-// placement once in some hundred seeds.
+// Records the planners' placement transactions and replays them after their sender has lost
+// leadership. With network delays alone, such a late placement occurs only once in several hundred
+// seeds.
 
 import { plannerElection, prefixes } from "../../src/scheduler/model/keys.ts";
 import type { Change, Condition } from "../../src/scheduler/store/store.ts";
 import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
 
 export class LatePlans {
-  /** With the key of the mandate that they rest on. */
+  /** The recorded transactions, each with the election key that it is conditional on. */
   readonly #sent: {
     readonly mandate: string;
     readonly transaction: Parameters<MemoryStore["commit"]>;

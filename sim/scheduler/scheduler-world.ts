@@ -1,6 +1,9 @@
-// Machines with real agents and planners on a model store, driven by a seed: cut off, killed, paused, robbed of replies,
-// with clocks that jump, while people change their minds. All the while no slot may have two processes that must be
-// one; then all is healed, and within a stated time everything that is wanted runs, and nothing else.
+// Simulates real agents and planners on an in-memory store, deterministically from a seed. Machines
+// are partitioned, killed and paused, replies are lost and clocks jump, while users change the
+// workers.
+//
+// Throughout the run, a slot must not have two live processes unless its worker allows that. After
+// all faults are healed, exactly the desired instances must be running within a time limit.
 
 import { Random } from "../../src/base/random.ts";
 import type { InstanceOptions } from "../../src/scheduler/instance/types.ts";
@@ -43,11 +46,14 @@ const faultKinds = [
   ...(["power", "wall", "forget", "drain", "users"] as const),
 ];
 const troubleMs = 150_000;
-/** When everybody is well again: two leases, elections, updates and the delays after failures. */
+/**
+ * Time limit for convergence after healing. It allows for two lease TTLs, elections, rolling
+ * updates and restart backoff.
+ */
 export const recoveryMs = 150_000;
 const lookMs = 1_000;
 
-/** Runs one seed to its end, or to the first thing that must not be. */
+/** Runs one seed to completion, or until the first invariant violation. */
 export async function runSchedulerSeed(
   seed: number,
   options: SchedulerSeedOptions = {},
@@ -143,7 +149,10 @@ class SchedulerWorld {
     }
   }
 
-  /** The heart of the matter: whoever begins is alone, unless its worker has asked for the other thing. */
+  /**
+   * Checks the main safety invariants when a process starts. A finished job must not run again. A
+   * slot must have no other live process, unless its worker keeps running during a partition.
+   */
   #onBegin(machine: string, { worker, slot, spec, generation }: InstanceOptions): void {
     this.counts.processes++;
     const id = `${worker}/${slot}`;
@@ -222,7 +231,7 @@ class SchedulerWorld {
         this.#store.forgetHistory();
         break;
       case "users":
-        // Turned on, and nobody is one.
+        // Enable authentication with no users, which locks out every client.
         this.#store.users = new Set();
         later(() => {
           this.#store.users = undefined;
@@ -236,7 +245,7 @@ class SchedulerWorld {
     }
   }
 
-  /** Jobs come to their end, and now and then a service does. */
+  /** Periodically makes jobs exit, and occasionally makes a service fail. */
   #scheduleExits(): void {
     this.queue.schedule(this.#random.between(100, 3_000), () => {
       for (const { processes } of this.#machines) {

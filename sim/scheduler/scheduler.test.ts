@@ -1,4 +1,5 @@
-// The first seeds; CI runs thousands: `npm run sim -- --ci`.
+// Checks that the scheduler simulation is deterministic and that the first seeds pass. CI runs many
+// more seeds with `npm run sim -- --ci`.
 
 import { expect, it } from "vitest";
 import { byLength } from "../../test/support/length.ts";
@@ -21,7 +22,7 @@ it("never two of what must be one, and all again when it is over, whatever happe
     expect(violation, `npm run sim -- --scheduler --seed ${seed}\n${text}`).toBeUndefined();
     for (const [name, count] of Object.entries(counts)) total[name] = (total[name] ?? 0) + count;
   }
-  // The simulation is worth something only if all of this happens in it.
+  // Check coverage: the simulation is only useful if all these events occur in it.
   expect(total.processes).toBeGreaterThan(30 * maxSeeds);
   expect(total.faults).toBeGreaterThan(10 * maxSeeds);
   expect(total.planners).toBeGreaterThan(2 * maxSeeds);

@@ -1,6 +1,7 @@
-// One simulated machine: what outlives a process (disk, workers, the guard, the clock) and the process that comes and
-// goes: a real Agent and a real PlannerLoop on a client of the model store. Everything that reaches the process comes
-// through its life, so that it can stand still or end at any moment.
+// A machine in the scheduler simulation. Its agent process runs a real Agent and a real PlannerLoop
+// on a client of the in-memory store. The disk, the workers, the guard and the clock outlive that
+// process. Every input reaches the process through its ProcessLife, so that it can be paused or
+// killed at any point.
 
 import { silentLogger } from "../../src/base/log/logger.ts";
 import type { Random } from "../../src/base/random.ts";
@@ -33,9 +34,9 @@ export interface SimMachineWorld {
   readonly queue: EventQueue;
   readonly random: Random;
   readonly store: MemoryStore;
-  /** A process of a worker begins, before it counts as living. */
+  /** Called when a worker process starts, before it is counted as live. */
   readonly onBegin: (machine: string, options: InstanceOptions) => void;
-  /** A transaction is sent, whatever becomes of it. */
+  /** Called when a transaction is sent, whether or not it commits. */
   readonly onCommit: (conditions: readonly Condition[], changes: readonly Change[]) => void;
 }
 
@@ -60,9 +61,12 @@ export class SimMachine {
   readonly name: string;
   readonly processes: WatchedProcesses;
   readonly time: MachineTime;
-  /** Chance that a reply gets lost. */
+  /** Probability that a reply from the store is lost. */
   loss = 0;
-  /** Some of what is sent or received takes up to so long: longer than anybody waits for it. */
+  /**
+   * Maximum delay of the occasional slow request or reply, or 0 for none. It can exceed the
+   * client's timeout.
+   */
   slowMs = 0;
   readonly #options: SimMachineOptions;
   readonly #world: SimMachineWorld;
@@ -149,7 +153,7 @@ export class SimMachine {
         openChannel: async () => ({ path: "", send() {}, configure() {}, async close() {} }),
       },
     );
-    // The store refused it at its start: as a service manager does, another one is started.
+    // The agent exits if the store rejects it at startup. Restart it, as a service manager would.
     agent.ended.catch(() => {
       if (this.#running?.life !== life) return;
       this.kill();
@@ -158,7 +162,10 @@ export class SimMachine {
     planner.start();
   }
 
-  /** As by kill -9: the workers go on, and the guard watches over them. */
+  /**
+   * Kills the agent as SIGKILL does. The workers keep running, and the guard still enforces their
+   * deadline.
+   */
   kill(): void {
     if (!this.#running) return;
     const { life, client } = this.#running;
@@ -191,7 +198,9 @@ export class SimMachine {
   }
 }
 
-/** What an instance tells its agent reaches it when it is not standing still. */
+/**
+ * Wraps `createInstance` so that an instance's notifications are held while the agent is paused.
+ */
 function throughLife(createInstance: CreateInstance, life: ProcessLife): CreateInstance {
   const held = <Value>(promise: Promise<Value>): Promise<Value> =>
     new Promise((resolve) => {
@@ -201,7 +210,8 @@ function throughLife(createInstance: CreateInstance, life: ProcessLife): CreateI
     const changed = () => life.deliver(() => host.changed());
     const instance = createInstance(options, { ...host, changed, send: () => {} });
     const ended = held(instance.ended);
-    // As with real ones it is never quite the same twice: so a state that a late write has put back is told anew.
+    // Vary the CPU usage between samples, as in a real process. The agent then reports its state
+    // again, which repairs any state that a delayed write has overwritten.
     let samples = 0;
     instance.sample = async () => {
       const cpuUsed = (++samples % 10) / 10;

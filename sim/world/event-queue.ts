@@ -1,5 +1,5 @@
-// What happens when, in a simulated world: callbacks by time, in the order in which they were put in when the time
-// is the same. Time stands still while one runs.
+// The event queue that drives simulated time. Callbacks run in time order, and in insertion order
+// if their times are equal. Time does not advance while a callback runs.
 
 interface QueuedEvent {
   readonly atMs: number;
@@ -12,7 +12,7 @@ export interface ScheduledEvent {
 }
 
 export class EventQueue {
-  /** A binary heap: the first to come at 0. */
+  /** A binary min-heap, ordered by time and then by insertion order. */
   readonly #heap: QueuedEvent[] = [];
   #order = 0;
   #nowMs = 0;
@@ -21,7 +21,7 @@ export class EventQueue {
     return this.#nowMs;
   }
 
-  /** When the next one is due; Infinity when there is none. */
+  /** Time of the next event, or Infinity if the queue is empty. */
   get nextMs(): number {
     for (;;) {
       const first = this.#heap[0];
@@ -45,7 +45,10 @@ export class EventQueue {
     };
   }
 
-  /** Moves time to the next event and runs it; false when there is none up to `limitMs`, where time is then. */
+  /**
+   * Advances time to the next event and runs it. If no event is due by `limitMs`, advances time to
+   * `limitMs` and returns false.
+   */
   runNext(limitMs: number): boolean {
     if (this.nextMs > limitMs) {
       this.#nowMs = limitMs;

@@ -1,5 +1,6 @@
-// The clock of one simulated machine: runs with the world's time, from a start of its own; its wall clock jumps
-// when somebody sets it. Timers belong to a life.
+// The clock of a simulated process. It follows simulated time with a per-machine offset, and the
+// nemesis can make its wall clock jump. Timers do not fire while the process is paused or after it
+// has exited.
 
 import type { Clock, Timer } from "../../src/io/time/clock.ts";
 import type { EventQueue } from "./event-queue.ts";
@@ -7,9 +8,9 @@ import type { ProcessLife } from "./process-life.ts";
 
 const wallStartMs = 1_700_000_000_000;
 
-/** What of a clock belongs to the machine and outlives a process. */
+/** The clock state that belongs to the machine and survives a process restart. */
 export interface MachineTime {
-  /** Added to the world's time. */
+  /** Offset of the monotonic clock from simulated time. */
   readonly offsetMs: number;
   wallOffsetMs: number;
 }
@@ -36,7 +37,7 @@ export class MemberClock implements Clock {
   setTimer(delayMs: number, callback: () => void): Timer {
     let isCancelled = false;
     const event = this.#queue.schedule(delayMs, () =>
-      // Held back by a pause, it may still be cancelled before it runs.
+      // A timer that is held during a pause can still be cancelled before it runs.
       this.#life.deliver(() => {
         if (!isCancelled) callback();
       }),

@@ -1,12 +1,13 @@
-// What one life of a simulated process sees of its machine's disk: writes take effect at once and are durable
-// some time later, as with a page cache; after the life's end nothing is answered. Faults come from the disk itself.
+// A simulated process's view of its machine's disk. As with a page cache, writes are visible
+// immediately and become durable later. No operation completes after the process has exited. The
+// underlying disk injects the faults.
 
 import type { Random } from "../../src/base/random.ts";
 import type { Disk, DiskFile, OpenMode } from "../../src/io/disk/disk.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { ProcessLife } from "./process-life.ts";
 
-/** How long the machine's disk takes for what it writes. Changes while it runs. */
+/** The range of a disk's write latency. The nemesis changes it during a run. */
 export interface DiskSpeed {
   minMs: number;
   maxMs: number;
@@ -23,7 +24,7 @@ export interface MemberDiskDependencies {
 export function memberDisk(parts: MemberDiskDependencies): Disk {
   const { disk, queue, life, speed, random } = parts;
   const never = new Promise<never>(() => {});
-  /** Resolves when the disk is done with what was begun now. */
+  /** Resolves after a random disk latency. */
   const delay = (): Promise<void> =>
     new Promise((resolve) => {
       const ms = speed.minMs + random.float() * (speed.maxMs - speed.minMs);
@@ -69,7 +70,10 @@ export function memberDisk(parts: MemberDiskDependencies): Disk {
   };
 }
 
-/** Written to the page cache first: what makes it durable comes apart from it. */
+/**
+ * Returns the non-durable variant of an open mode, so that the write and its sync are separate
+ * steps.
+ */
 function cachedMode(mode: OpenMode): OpenMode {
   return mode === "read" ? mode : mode.startsWith("create") ? "create-exclusive" : "read-write";
 }

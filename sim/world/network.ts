@@ -1,17 +1,18 @@
-// A network that delays, loses, doubles and reorders what members send, and that can be cut in one direction or in
-// both. It carries anything; who is attached under an id gets what is sent to it.
+// A simulated network that delays, drops, duplicates and reorders packets. A link can be cut in one
+// or both directions. A packet can be any value, and it is delivered to the receiver that is
+// attached under the destination id.
 
 import type { Random } from "../../src/base/random.ts";
 import type { EventQueue } from "./event-queue.ts";
 
-/** How bad all links are at a time. */
+/** The current quality of all links. */
 export interface NetworkConditions {
   readonly delayMinMs: number;
   readonly delayMaxMs: number;
-  /** Probabilities of one message. */
+  /** Probability that a packet is dropped. `duplicate` is the probability that it arrives twice. */
   readonly loss: number;
   readonly duplicate: number;
-  /** Of being much later than others, which overtake it. */
+  /** Probability that a packet is delayed for so long that later packets overtake it. */
   readonly straggle: number;
 }
 
@@ -33,7 +34,9 @@ export class Network<Id, Parcel> {
   readonly #random: Random;
   readonly #receivers = new Map<Id, (parcel: Parcel) => void>();
   readonly #cuts = new Map<Id, Set<Id>>();
-  /** When the last parcel of a link arrives: none overtakes another unless it straggles. */
+  /**
+   * Arrival time of the last packet on each link. Packets arrive in order, except for stragglers.
+   */
   readonly #lastArrivals = new Map<Id, Map<Id, number>>();
 
   constructor(queue: EventQueue, random: Random) {
@@ -53,7 +56,7 @@ export class Network<Id, Parcel> {
     return this.#receivers.has(id);
   }
 
-  /** Nothing goes from one to the other any more; the way back stays open. */
+  /** Cuts the link in one direction. The reverse direction is unaffected. */
   cut(from: Id, to: Id): void {
     let cuts = this.#cuts.get(from);
     if (cuts === undefined) {
@@ -67,18 +70,18 @@ export class Network<Id, Parcel> {
     return this.#cuts.get(from)?.has(to) === true;
   }
 
-  /** All ways are open again, as bad as they are. */
+  /** Restores all cut links, but leaves the loss and delay settings unchanged. */
   open(): void {
     this.#cuts.clear();
   }
 
-  /** All ways are open again, and the network is as it should be. */
+  /** Restores all cut links and resets the loss and delay settings. */
   heal(): void {
     this.open();
     this.conditions = calmNetwork;
   }
 
-  /** Whoever is attached when it arrives gets it, or nobody. */
+  /** Sends a packet. It is dropped if no receiver is attached when it arrives. */
   send(from: Id, to: Id, parcel: Parcel, isRepeatable = true): Sent {
     if (this.isCut(from, to)) return "cut";
     const random = this.#random;
@@ -89,7 +92,7 @@ export class Network<Id, Parcel> {
     return "sent";
   }
 
-  /** A time on the way, for what is not a parcel. */
+  /** Returns a random one-way latency. */
   delayMs(): number {
     const { delayMinMs, delayMaxMs } = this.conditions;
     return delayMinMs + this.#random.float() * (delayMaxMs - delayMinMs);
@@ -103,7 +106,7 @@ export class Network<Id, Parcel> {
     } else {
       delayMs = this.#inOrder(from, to, delayMs);
     }
-    // What was on its way when the link was cut still arrives.
+    // A packet that is already in flight when its link is cut still arrives.
     this.#queue.schedule(delayMs, () => this.#receivers.get(to)?.(parcel));
   }
 

@@ -1,5 +1,5 @@
-// What members say to each other in the simulator: raft messages and snapshots as a Transport, and calls to peer
-// URLs as a PeerClient. Both go over one network of machines, where anything may happen to them.
+// Simulates peer communication. A Transport carries Raft messages and snapshots, and a PeerClient
+// makes calls to peer URLs. Both use the same simulated network and are subject to its faults.
 
 import { Random } from "../../src/base/random.ts";
 import { Status, StatusError } from "../../src/base/status.ts";
@@ -18,18 +18,18 @@ import type { EventQueue } from "./event-queue.ts";
 import { Network } from "./network.ts";
 import type { ProcessLife } from "./process-life.ts";
 
-/** A machine as the network sees it. */
+/** The parts of a machine that the network needs. */
 export interface NetworkedMachine {
   readonly name: string;
   readonly disk: MemoryDisk;
   readonly life: ProcessLife;
-  /** Of the running process, once it is open. */
+  /** The replica of the running process, or undefined until it has opened. */
   readonly replica: MemberReplica | undefined;
 }
 
 type Parcel = (to: NetworkedMachine) => void;
 
-/** Sees every raft message that is sent. */
+/** Observes every Raft message that is sent. */
 export type MessageTap = (message: Message, fate: string) => void;
 
 const snapshotTimeoutMs = 3000;
@@ -37,7 +37,10 @@ const snapshotTimeoutMs = 3000;
 const snapshotTransferMs = [0, 400, 1000];
 const dialMs = 500;
 const noticeMs = 20;
-/** Each time a member looks, of each peer: about one in three seconds for a cluster of three. */
+/**
+ * Probability of wrongly reporting a live peer as gone, per peer and per check. In a three-member
+ * cluster, this happens about once every three seconds.
+ */
 const falseAlarmChance = 0.001;
 
 export class PeerNetwork {
@@ -45,7 +48,7 @@ export class PeerNetwork {
   readonly queue: EventQueue;
   readonly random: Random;
   onMessage: MessageTap = () => {};
-  /** May change or swallow what is sent; for planted bugs. */
+  /** Can alter or drop an outgoing message, to plant a bug. */
   filter: (message: Message) => Message | undefined = (message) => message;
   readonly #machines = new Map<string, NetworkedMachine>();
   readonly #transports = new Map<string, SimulatedTransport>();
@@ -71,7 +74,7 @@ export class PeerNetwork {
     return this.#transports.get(name);
   }
 
-  /** Calls of one life of a machine to others' peer URLs. */
+  /** Creates the PeerClient that a machine's process uses to call other members. */
   client(machine: NetworkedMachine): PeerClient {
     const call = <Answer>(
       url: string,
@@ -106,13 +109,16 @@ export class PeerNetwork {
     };
   }
 
-  /** Hands a parcel over; what comes of it happens in the receiver's process. */
+  /** Sends a packet, which is a callback that runs in the receiver's process. */
   send(from: string, to: string, parcel: Parcel, isRepeatable = true) {
     const deliver: Parcel = (machine) => machine.life.deliver(() => parcel(machine));
     return this.network.send(from, to, deliver, isRepeatable);
   }
 
-  /** The process of a machine that has ended, and whose port refuses connections from `from`; else undefined. */
+  /**
+   * Returns the process of machine `name` if it has exited and `from` would see its connections
+   * refused. Returns undefined otherwise.
+   */
   endedLife(from: string, name: string): ProcessLife | undefined {
     const life = this.#machines.get(name)?.life;
     return life?.isOver === true && !this.network.isCut(from, name) ? life : undefined;
@@ -166,9 +172,9 @@ export class SimulatedTransport implements Transport {
   readonly #life: ProcessLife;
   readonly #peers = new Map<bigint, string>();
   readonly #activeSinceMs = new Map<bigint, number>();
-  /** Whose end was noticed already. */
+  /** The last process exit that was reported for each peer. */
   readonly #ended = new Map<bigint, ProcessLife>();
-  /** Of its own, so that false alarms do not change what else happens. */
+  /** A separate generator, so that false alarms do not shift the other random draws. */
   readonly #chance: Random;
   #handler: TransportHandler | undefined;
 
@@ -186,7 +192,10 @@ export class SimulatedTransport implements Transport {
     this.#noticeEnds();
   }
 
-  /** A process that has ended refuses connections. Now and then one that lives seems to do so as well. */
+  /**
+   * Periodically reports peers whose process has exited and therefore refuses connections.
+   * Occasionally reports a live peer as well.
+   */
   #noticeEnds(): void {
     this.#world.queue.schedule(noticeMs, () => {
       if (this.#life.isOver) return;
@@ -201,7 +210,10 @@ export class SimulatedTransport implements Transport {
     });
   }
 
-  /** Streams are opened again and again; whoever answers tells a removed member that it is one. */
+  /**
+   * Periodically dials every peer, as the real transport does. A peer that knows of this member's
+   * removal reports it in response.
+   */
   #dial(): void {
     this.#world.queue.schedule(dialMs, () => {
       if (this.#life.isOver) return;
@@ -231,7 +243,8 @@ export class SimulatedTransport implements Transport {
       const receive = (to: NetworkedMachine) => {
         this.#world.transportOf(to.name)?.receive([message], this.#machine.name);
       };
-      // A proposal that is forwarded twice is made twice; connections repeat nothing.
+      // Never duplicate a forwarded proposal. It would be applied twice, and a real connection does
+      // not duplicate data.
       const isRepeatable = message.type !== MessageType.prop;
       const fate = this.#world.send(this.#machine.name, peer, receive, isRepeatable);
       this.#world.onMessage(message, fate);
@@ -239,7 +252,7 @@ export class SimulatedTransport implements Transport {
     }
   }
 
-  /** Messages from another machine; called in this member's process. */
+  /** Handles messages from another machine. Runs in this member's process. */
   receive(messages: readonly Message[], from: string): void {
     const handler = this.#handler;
     if (handler === undefined || this.#life.isOver) return;
@@ -252,19 +265,23 @@ export class SimulatedTransport implements Transport {
       });
       return;
     }
-    // A stream carries its sender's URLs: who does not know it yet can answer all the same.
+    // A real stream carries its sender's URLs, so a member can reply to a peer that it does not
+    // know yet.
     if (!this.#peers.has(first.from)) this.#peers.set(first.from, from);
     const nowMs = this.#world.queue.nowMs;
     if (!this.#activeSinceMs.has(first.from)) this.#activeSinceMs.set(first.from, nowMs);
     handler.onMessages(wanted);
   }
 
-  /** Somebody says that this member was removed. */
+  /** Handles a peer's report that this member has been removed from the cluster. */
   gone(memberId: bigint): void {
     if (memberId === this.memberId && !this.#life.isOver) this.#handler?.onRemovedFromCluster();
   }
 
-  /** Both ways are taken, as in a cluster with etcd in it. */
+  /**
+   * Every simulated peer answers polls. `takesArchives` answers at random, to exercise both
+   * snapshot formats as a cluster with etcd members would.
+   */
   answersPolls(): boolean {
     return true;
   }

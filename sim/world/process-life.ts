@@ -1,6 +1,6 @@
-// One life of a simulated process: everything that reaches it from outside (time, messages, disk completions,
-// requests) goes through `deliver`, so that it can be stopped for a while, and so that after its end nothing of it
-// goes on: its promises never resolve, its timers never fire.
+// The lifetime of one simulated process. Every input (timers, messages, disk completions and
+// requests) goes through `deliver`, so that the process can be paused or killed. After it has
+// exited, its pending promises never resolve and its timers never fire.
 
 export class ProcessLife {
   #isOver = false;
@@ -15,7 +15,10 @@ export class ProcessLife {
     return this.#isPaused;
   }
 
-  /** Now, after the pause, or never. */
+  /**
+   * Runs the callback now, or holds it if the process is paused. Drops it if the process has
+   * exited.
+   */
   deliver(callback: () => void): void {
     if (this.#isOver) return;
     if (this.#isPaused) this.#held.push(callback);
@@ -26,7 +29,7 @@ export class ProcessLife {
     this.#isPaused = true;
   }
 
-  /** What was held back comes at once, in order. */
+  /** Resumes the process and immediately runs the held callbacks in order. */
   resume(): void {
     this.#isPaused = false;
     for (const callback of this.#held.splice(0)) this.deliver(callback);

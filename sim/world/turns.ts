@@ -1,6 +1,6 @@
-// The event loop's turns, taken over: `setImmediate` queues here while a simulation runs, and `settle` runs turn
-// after turn until the code under test has nothing left to do but wait for the world. So a simulated moment ends
-// exactly when everything that follows from it has happened, and the same way every time.
+// Takes control of the event loop during a simulation. `setImmediate` queues its callbacks here,
+// and `settle` runs them until the code under test is only waiting for simulated events. All
+// consequences of one event therefore run before the next event, in a deterministic order.
 
 type Immediate = (...values: unknown[]) => void;
 
@@ -31,7 +31,7 @@ export class Turns {
     globalThis.clearImmediate = clear as unknown as typeof clearImmediate;
   }
 
-  /** Gives the loop back; what was queued meanwhile by others goes to the real one. */
+  /** Restores the real `setImmediate` and passes it any callbacks that are still queued. */
   restore(): void {
     if (!this.#isInstalled) return;
     this.#isInstalled = false;
@@ -42,10 +42,13 @@ export class Turns {
     }
   }
 
-  /** Until no promise can go on and no turn is asked for. Throws when that does not end. */
+  /**
+   * Runs turns until no microtask or immediate is pending. Throws if that takes more than
+   * `maxTurns`.
+   */
   async settle(): Promise<void> {
     for (let turn = 0; turn < maxTurns; turn++) {
-      // A real turn: all that promises can do has been done when it comes.
+      // Wait for one real turn of the event loop, which drains the microtask queue.
       await new Promise<void>((resolve) => this.#original.set(resolve));
       this.taken++;
       if (this.#queue.length === 0) return;
