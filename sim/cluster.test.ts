@@ -8,7 +8,7 @@ import { runClusterSeed } from "./cluster.ts";
 
 const maxSeeds = byLength({ short: 8, full: 60 });
 
-it.skipIf(isShort)("a seed is the same run every time", async () => {
+it.skipIf(isShort)("produces the same run for the same seed", async () => {
   const first = await runClusterSeed(7);
   const again = await runClusterSeed(7, { isTold: true });
   expect(again.digest).toBe(first.digest);
@@ -17,7 +17,7 @@ it.skipIf(isShort)("a seed is the same run every time", async () => {
   expect((await runClusterSeed(8)).digest).not.toBe(first.digest);
 });
 
-it("clusters keep what they promise, whatever happens to them", async () => {
+it("maintains every cluster invariant under fault injection", async () => {
   const total: Record<string, number> = {};
   const backlogReads = vi.spyOn(EntryReader.prototype, "read");
   onTestFinished(() => backlogReads.mockRestore());
@@ -38,7 +38,7 @@ it("clusters keep what they promise, whatever happens to them", async () => {
   expect(total.membershipChanges).toBeGreaterThan(maxSeeds / 6);
 });
 
-it("reads beside long commands are linearizable", async () => {
+it("keeps reads linearizable while long commands are being applied", async () => {
   for (let seed = 1; seed <= byLength({ short: 1, full: 8 }); seed++) {
     expect(
       (await runClusterSeed(seed, { hasReaders: true })).violation,

@@ -8,7 +8,7 @@ import { type SimulationCounts, simulateCrashes } from "./member-crash.ts";
 const replayed = process.env.PORTAL_SIM_SEED;
 const maxSeeds = byLength({ short: 20, full: 200 });
 
-it("one member loses nothing that it acknowledged, whenever the power goes", async () => {
+it("a single member loses no acknowledged write when power fails at any point", async () => {
   const total: SimulationCounts = {
     lives: 0,
     acknowledged: 0,

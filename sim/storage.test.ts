@@ -4,14 +4,14 @@ import { diskErrors, runStorageSeed, StorageWorld } from "./storage.ts";
 
 const seeds = byLength({ short: 10, full: 100, long: 3000 });
 
-test("the database holds what was acknowledged, whatever the disk does", async () => {
+test("keeps every acknowledged commit under disk faults", async () => {
   for (let seed = 1; seed <= seeds; seed++) {
     await expect(runStorageSeed(seed), `seed ${seed}`).resolves.toBeUndefined();
   }
 });
 
 test.each([...diskErrors, "power loss"])(
-  "%s at every step of commits and merges loses nothing",
+  "loses no data when %s occurs at any step of a commit or compaction",
   async (fault) => {
     let step = 0;
     for (let hasCome = true; hasCome; step += byLength({ short: 11, full: 1 })) {

@@ -33,14 +33,14 @@ describe("checkWatch", () => {
     return found;
   };
 
-  it("accepts all of its range in order", () => {
+  it("accepts every event in the watched range, in order", () => {
     expect(watch([put(2, "a"), put(3, "a"), put(5, "a")])).toEqual([]);
     expect(watch([put(3, "a"), put(5, "a")], { startRevision: 3 })).toEqual([]);
     expect(watch([put(2, "a")], { completeUpTo: 2 })).toEqual([]);
     expect(watch([put(5, "a")], { gaps: [{ wanted: 2, resumed: 4 }] })).toEqual([]);
   });
 
-  it("finds what is missing, doubled, out of order, or of another range", () => {
+  it("reports events that are missing, duplicated, out of order or outside the range", () => {
     expect(watch([put(2, "a"), put(5, "a")])).toHaveLength(1);
     expect(watch([put(2, "a"), put(3, "a")])).toHaveLength(1);
     expect(watch([put(2, "a"), put(2, "a"), put(3, "a"), put(5, "a")])).toHaveLength(1);
@@ -49,8 +49,8 @@ describe("checkWatch", () => {
   });
 });
 
-describe("the raft properties", () => {
-  it("one leader per term", () => {
+describe("Raft safety properties", () => {
+  it("reports two leaders in the same term", () => {
     const { found, report } = collect();
     const safety = new ElectionSafety(report);
     safety.noteLeader(2, "m1");
@@ -61,7 +61,7 @@ describe("the raft properties", () => {
     expect(found).toHaveLength(1);
   });
 
-  it("log matching: content and past", () => {
+  it("reports entries with the same index and term but a different content or predecessor", () => {
     const { found, report } = collect();
     const matching = new LogMatching(report);
     matching.noteEntry(5, 2, 1, "x", "m1");
@@ -73,7 +73,7 @@ describe("the raft properties", () => {
     expect(found).toHaveLength(2);
   });
 
-  it("state machine safety and leader completeness", () => {
+  it("reports a leader that lacks a committed entry, and conflicting entries applied at one index", () => {
     const { found, report } = collect();
     const log = new CommittedLog(report);
     log.noteApplied(1, 1, "x", "m1", 1);
@@ -106,7 +106,7 @@ describe("EqualState", () => {
 });
 
 describe("LeaseRules", () => {
-  it("a lease lasts as long as it was kept alive, and not for ever", () => {
+  it("reports a lease that expires early or does not expire", () => {
     const { found, report } = collect();
     const rules = new LeaseRules(report);
     rules.noteAsked(1n, 2000, 0);
@@ -129,7 +129,7 @@ describe("LeaseRules", () => {
     expect(found.map(({ property }) => property)).toEqual(["leases last", "leases end"]);
   });
 
-  it("hears of a keepalive after the lease was gone", () => {
+  it("reports an early expiry when the keepalive is acknowledged after the lease is gone", () => {
     const { found, report } = collect();
     const rules = new LeaseRules(report);
     rules.noteAsked(1n, 2000, 0);

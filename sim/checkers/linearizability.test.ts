@@ -33,22 +33,22 @@ const never = Number.POSITIVE_INFINITY;
 const verdict = (calls: readonly Call[]) => checkLinearizable(registerModel, calls).verdict;
 
 describe("checkLinearizable", () => {
-  it("accepts what overlaps in either order", () => {
+  it("accepts concurrent calls in either order", () => {
     expect(verdict([write("a", 0, 10), read("a", 1, 2), read("a", 3, 4)])).toBe("linearizable");
     expect(verdict([write("a", 0, 10), read(undefined, 1, 2), read("a", 3, 4)])).toBe(
       "linearizable",
     );
   });
 
-  it("refuses a read that goes back", () => {
+  it("rejects a read that returns an older value than an earlier read", () => {
     expect(verdict([write("a", 0, 10), read("a", 1, 2), read(undefined, 3, 4)])).toBe("violated");
   });
 
-  it("refuses a stale read after a write has returned", () => {
+  it("rejects a stale read after a write has returned", () => {
     expect(verdict([write("a", 0, 1), write("b", 2, 3), read("a", 4, 5)])).toBe("violated");
   });
 
-  it("lets a write of unknown outcome happen late, or never", () => {
+  it("allows a write with an unknown outcome to take effect late or never", () => {
     const unknown = write("b", 2, never);
     const before = [write("a", 0, 1), unknown];
     expect(verdict([...before, read("a", 3, 4), read("a", 5, 6)])).toBe("linearizable");
@@ -56,7 +56,7 @@ describe("checkLinearizable", () => {
     expect(verdict([...before, read("b", 3, 4), read("a", 5, 6)])).toBe("violated");
   });
 
-  it("refuses two swaps that both won", () => {
+  it("rejects two conflicting compare-and-swaps that both succeeded", () => {
     const first = swap(undefined, "a", true, 0, 10);
     expect(verdict([first, swap(undefined, "b", false, 0, 10)])).toBe("linearizable");
     expect(verdict([first, swap(undefined, "b", true, 0, 10)])).toBe("violated");
@@ -65,7 +65,7 @@ describe("checkLinearizable", () => {
     );
   });
 
-  it("agrees with trying every order", () => {
+  it("agrees with a brute-force search on random histories", () => {
     const random = new Random(7);
     const seen = { linearizable: 0, violated: 0, gaveUp: 0 };
     for (let round = 0; round < 1500; round++) {
@@ -80,7 +80,7 @@ describe("checkLinearizable", () => {
     expect(seen.violated).toBeGreaterThan(200);
   });
 
-  it("decides a long history with many unknown outcomes in time", () => {
+  it("decides a long history with many unknown outcomes within the step limit", () => {
     const random = new Random(3);
     const calls: Call[] = [];
     let value: string | undefined;

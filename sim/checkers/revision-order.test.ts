@@ -84,12 +84,12 @@ class Recorded {
 }
 
 describe("checkRevisionOrder", () => {
-  it("accepts what a correct store does", () => {
+  it("accepts the histories of a correct store", () => {
     for (let seed = 0; seed < 200; seed++)
       expect(new Recorded(seed).check(), `${seed}`).toEqual([]);
   });
 
-  it("finds a reply that is not what the store would say", () => {
+  it("reports a response with the wrong revision", () => {
     let found = 0;
     for (let seed = 0; seed < 100; seed++) {
       const history = new Recorded(seed);
@@ -106,7 +106,7 @@ describe("checkRevisionOrder", () => {
     expect(found).toBeGreaterThan(60);
   });
 
-  it("finds a stale read, a lost write, a write made twice, and one that nobody made", () => {
+  it("reports a stale read, a lost write, a duplicated write and a write that no call made", () => {
     const history = new Recorded(1);
     const { calls, changes, store } = history;
     const lastWrite = calls.findLastIndex(

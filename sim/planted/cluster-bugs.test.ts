@@ -27,7 +27,7 @@ async function seedsNeeded(bug: PlantedClusterBug): Promise<number | undefined> 
   }
 }
 
-describe("bugs planted in a cluster are found", () => {
+describe("finds each bug planted in a cluster", () => {
   for (const bug of plantedClusterBugs) {
     it.skipIf(isShort)(bug.name, async () => {
       const needed = await seedsNeeded(bug);

@@ -22,7 +22,7 @@ async function seedsNeeded(bug: PlantedRaftBug): Promise<number | undefined> {
   }
 }
 
-describe("bugs planted in a raft group are found", () => {
+describe("finds each bug planted in a Raft group", () => {
   for (const bug of plantedRaftBugs) {
     it.skipIf(bug.seedsMax > maxQuickSeeds && isShort)(bug.name, async () => {
       const needed = await seedsNeeded(bug);

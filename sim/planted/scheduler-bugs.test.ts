@@ -19,7 +19,7 @@ async function seedsNeeded(bug: PlantedSchedulerBug): Promise<number | undefined
   }
 }
 
-describe("bugs planted in the scheduler are found", () => {
+describe("finds each bug planted in the scheduler", () => {
   for (const bug of plantedSchedulerBugs) {
     it.skipIf(isShort)(bug.name, async () => {
       const needed = await seedsNeeded(bug);

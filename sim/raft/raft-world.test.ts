@@ -7,7 +7,7 @@ import { runRaftSeed } from "./raft-world.ts";
 
 const maxSeeds = byLength({ short: 50, full: 500 });
 
-it("groups keep the properties of figure 3, whatever happens to them", () => {
+it("maintains the Raft safety properties under fault injection", () => {
   const total: Record<string, number> = {};
   for (let seed = 1; seed <= maxSeeds; seed++) {
     const { violation, counts } = runRaftSeed(seed);

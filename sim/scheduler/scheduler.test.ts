@@ -7,14 +7,14 @@ import { runSchedulerSeed } from "./scheduler-world.ts";
 
 const maxSeeds = byLength({ short: 4, full: 12 });
 
-it("a seed is the same run every time", async () => {
+it("produces the same run for the same seed", async () => {
   const first = await runSchedulerSeed(3, { isTold: true });
   const again = await runSchedulerSeed(3, { isTold: true });
   expect(again.counts).toEqual(first.counts);
   expect(again.story.lines()).toEqual(first.story.lines());
 });
 
-it("never two of what must be one, and all again when it is over, whatever happens", async () => {
+it("never runs a slot twice under fault injection, and converges after healing", async () => {
   const total: Record<string, number> = {};
   for (let seed = 1; seed <= maxSeeds; seed++) {
     const { violation, counts } = await runSchedulerSeed(seed);
