@@ -124,10 +124,13 @@ export class Administrator {
     const isDenied =
       outcome.kind === "refused" && outcome.reason === EtcdErrors.permissionDenied.message;
     if (!isPermitted && outcome.kind === "ok") {
-      this.#report({ property: "permissions", text: `${key} was written without a permission` });
+      this.#report({ property: "permissions", text: `${key} was written without permission` });
     }
     if (isPermitted && isDenied) {
-      this.#report({ property: "permissions", text: `${key} was denied, though permitted` });
+      this.#report({
+        property: "permissions",
+        text: `a put of ${key} was denied although the user has permission`,
+      });
     }
   }
 

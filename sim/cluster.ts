@@ -243,7 +243,7 @@ class Cluster {
     if (this.violation === undefined && what !== "") {
       this.#report({
         property: "progress",
-        text: `${livenessMs} ms after everything was healed: ${what}; ${this.#describeMembers()}`,
+        text: `the cluster has not recovered ${livenessMs} ms after all faults were healed: ${what}; ${this.#describeMembers()}`,
       });
     }
     if (this.violation === undefined) await this.#awaitLeases(this.queue.nowMs);
@@ -289,7 +289,7 @@ class Cluster {
     const damaged = this.machines.find(({ isDamaged, state }) => isDamaged && state === "down");
     if (damaged) {
       this.#changes.replace(leader, damaged);
-      return `${damaged.name} is damaged and not replaced`;
+      return `${damaged.name} has a corrupt WAL and has not been replaced`;
     }
     this.#changes.startMissing(leader);
     const members = leader.members();
@@ -297,16 +297,16 @@ class Cluster {
       const machine = this.machines.find(({ url }) => peerURLs.includes(url));
       const { replica } = machine ?? {};
       if (machine === undefined || replica?.memberId !== ID) {
-        return `member ${ID.toString(16)} does not run${machine?.failure ? `: ${machine.failure.message}` : ""}`;
+        return `member ${ID.toString(16)} is not running${machine?.failure ? `: ${machine.failure.message}` : ""}`;
       }
       const outcome = await this.#probe(machine);
-      if (outcome !== "ok") return `a put at ${machine.name} is ${outcome}`;
+      if (outcome !== "ok") return `a put on ${machine.name} had the outcome "${outcome}"`;
     }
     const indexes = members.map(
       ({ peerURLs }) =>
         this.machines.find(({ url }) => peerURLs.includes(url))?.replica?.appliedIndex ?? 0,
     );
-    return new Set(indexes).size === 1 ? "" : `applied are ${indexes.join()}`;
+    return new Set(indexes).size === 1 ? "" : `the applied indexes differ: ${indexes.join()}`;
   }
 
   async #probe(machine: Machine): Promise<string> {
@@ -349,7 +349,7 @@ class Cluster {
     if (new Set(hashes).size > 1) {
       this.#report({
         property: "equal state",
-        text: `in the end, hashes are ${hashes.join(" / ")}`,
+        text: `the members' final hashes differ: ${hashes.join(" / ")}`,
       });
     }
   }
@@ -372,7 +372,7 @@ class Cluster {
     const members = replica.members().filter(({ isLearner }) => !isLearner);
     const expected = names(members.map(({ ID }) => ID));
     if (names(voters) === expected && votersOutgoing.length === 0) return;
-    const text = `${replica.memberId.toString(16)} counts the votes of ${names(voters)}, members are ${expected}`;
+    const text = `${replica.memberId.toString(16)} has the Raft voters ${names(voters)}, but the voting members are ${expected}`;
     this.#report({ property: "voters are members", text });
   }
 

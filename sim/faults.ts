@@ -69,7 +69,7 @@ export class Faults {
   heal(): void {
     this.#isOver = true;
     const { peers, machines, story } = this.#world;
-    story.note("world", () => "everything is healed");
+    story.note("world", () => "all faults are healed");
     peers.network.heal();
     for (const machine of machines) {
       this.#mendDisk(machine);
@@ -124,13 +124,13 @@ export class Faults {
       case "split":
         return this.#split();
       case "openNetwork":
-        story.note("world", () => "the network is open");
+        story.note("world", () => "the network is healed");
         return peers.network.heal();
       case "badNetwork":
         return this.#worsenNetwork();
       case "slowDisk":
         machine.speed.maxMs = random.pick([2, 20, 200, 1000]);
-        story.note(machine.name, () => `its disk takes up to ${machine.speed.maxMs} ms`);
+        story.note(machine.name, () => `disk latency is now up to ${machine.speed.maxMs} ms`);
         return;
       case "diskError":
       case "fullDisk":
@@ -156,18 +156,18 @@ export class Faults {
     const { life } = machine;
     if (life.isPaused) return;
     const ms = this.#random.float() * this.#random.pick([600, 3500, 6000]);
-    this.#world.story.note(machine.name, () => `is stopped for ${ms.toFixed(0)} ms`);
+    this.#world.story.note(machine.name, () => `is paused for ${ms.toFixed(0)} ms`);
     life.pause();
     this.#world.queue.schedule(ms, () => {
       if (life.isOver || !life.isPaused) return;
-      this.#world.story.note(machine.name, () => "goes on");
+      this.#world.story.note(machine.name, () => "is resumed");
       life.resume();
     });
   }
 
   #cutOff(machine: Machine, which: "both" | "in" | "out"): void {
     const { story, peers, machines } = this.#world;
-    story.note("world", () => `${machine.name} is cut off (${which})`);
+    story.note("world", () => `${machine.name} is isolated (direction: ${which})`);
     for (const { name } of machines) {
       if (name === machine.name) continue;
       if (which !== "in") peers.network.cut(machine.name, name);
@@ -179,7 +179,10 @@ export class Faults {
     const { story, peers, machines } = this.#world;
     const names = this.#random.shuffle(machines.map(({ name }) => name));
     const few = names.slice(0, this.#random.between(1, Math.max(1, names.length >> 1)));
-    story.note("world", () => `${few.join(" and ")} can not talk to the others`);
+    story.note(
+      "world",
+      () => `the network is partitioned between ${few.join(" and ")} and the other machines`,
+    );
     for (const a of few) {
       for (const b of names) {
         if (few.includes(b)) continue;

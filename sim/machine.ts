@@ -153,7 +153,7 @@ export class Machine {
   async close(): Promise<void> {
     const opened = this.#opened;
     if (this.state !== "running" || opened === undefined) return;
-    this.#parts.story.note(this.name, () => "is asked to end");
+    this.#parts.story.note(this.name, () => "is shutting down");
     const { life } = this;
     await opened.close().catch((error: Error) => this.#onFailed(life, error));
     if (this.life === life) this.#end();
@@ -175,7 +175,7 @@ export class Machine {
     bytes[at] = (bytes[at] as number) ^ (1 << random.below(8));
     this.disk.replace(path, bytes);
     this.isDamaged = true;
-    this.#parts.story.note(this.name, () => `byte ${at} of ${path} is damaged`);
+    this.#parts.story.note(this.name, () => `byte ${at} of ${path} is corrupted`);
     return true;
   }
 
@@ -209,7 +209,10 @@ export class Machine {
     // The member started, so it does not need any record that was corrupted.
     this.isDamaged = false;
     const { replica } = opened;
-    this.#parts.story.note(this.name, () => `runs, entry ${replica.appliedIndex} is applied`);
+    this.#parts.story.note(
+      this.name,
+      () => `is running, with applied index ${replica.appliedIndex}`,
+    );
     replica.onFatal = (error) => this.#onFailed(life, error);
     replica.onRemoved = () => {
       this.#parts.story.note(this.name, () => "learns that it was removed");
@@ -222,7 +225,7 @@ export class Machine {
 
   #onFailed(life: ProcessLife, error: Error): void {
     if (this.life !== life || life.isOver) return;
-    this.#parts.story.note(this.name, () => `ends by itself: ${error.message}`);
+    this.#parts.story.note(this.name, () => `exits with an error: ${error.message}`);
     this.failure = error;
     this.#end();
     if (isBug(error)) this.#parts.onBug(this, error);

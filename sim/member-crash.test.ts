@@ -19,7 +19,9 @@ it("a single member loses no acknowledged write when power fails at any point", 
   const seeds = replayed ? [Number(replayed)] : Array.from({ length: maxSeeds }, (_, i) => i + 1);
   for (const seed of seeds) {
     const counts = await simulateCrashes(seed).catch((error: unknown) => {
-      throw new Error(`seed ${seed} failed; again with: npm run sim -- ${seed}`, { cause: error });
+      throw new Error(`seed ${seed} failed. Replay it with: npm run sim -- ${seed}`, {
+        cause: error,
+      });
     });
     for (const name of Object.keys(total) as (keyof SimulationCounts)[])
       total[name] += counts[name];

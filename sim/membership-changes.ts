@@ -38,7 +38,7 @@ export class MembershipChanges {
     const others = leader.members().filter(({ ID }) => ID !== leader.memberId);
     if (others.length === 0) return;
     const { ID, name } = this.#random.pick(others);
-    this.#world.story.note("operator", () => `moves the leadership to ${name}`);
+    this.#world.story.note("operator", () => `transfers leadership to ${name}`);
     this.#watch(leader.reconfigurer.moveLeader(ID), () => {});
   }
 
@@ -128,12 +128,12 @@ export class MembershipChanges {
       () => {
         this.#isBusy = false;
         this.done++;
-        this.#world.story.note("operator", () => "it is done");
+        this.#world.story.note("operator", () => "the change succeeded");
         onDone();
       },
       (error: Error) => {
         this.#isBusy = false;
-        this.#world.story.note("operator", () => `refused: ${error.message}`);
+        this.#world.story.note("operator", () => `the change failed: ${error.message}`);
       },
     );
     // The promise never settles if the member crashes, so stop waiting after a timeout.

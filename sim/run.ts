@@ -12,16 +12,17 @@ import { runSchedulerSeed } from "./scheduler/scheduler-world.ts";
 import type { Story } from "./story.ts";
 
 const usage = `Usage:
-  npm run sim -- --seed N               run one seed and tell its story (the end of it; --full: all, with messages)
-  npm run sim -- --seeds A..B           run these seeds
-  npm run sim -- --hours H [--from N]   run for so long, from seed N on (1)
-  npm run sim -- --ci                   what CI runs: raft groups 1 to 3,000, clusters 1 to 400, schedulers 1 to 600
-  npm run sim -- --long                 10,000 seeds: 6,000, 2,000 and 2,000
-  npm run sim -- --member N             one member on a disk that loses its power, seed N
+  npm run sim -- --seed N               run one seed and, if it fails, print the end of its trace
+  npm run sim -- --seed N --full        run one seed and print its whole trace, including Raft messages
+  npm run sim -- --seeds A..B           run seeds A to B
+  npm run sim -- --hours H [--from N]   run for H hours, starting at seed N (default: 1)
+  npm run sim -- --ci                   run the CI seeds: 3,000 Raft groups, 400 clusters, 600 schedulers
+  npm run sim -- --long                 run 6,000 Raft groups, 2,000 clusters and 2,000 schedulers
+  npm run sim -- --member N             run seed N of the single-member power failure simulation
 
-  --raft      groups of bare raft cores instead of whole clusters
-  --scheduler machines with agents and planners on a model of a store
-  --jobs J    processes at a time (all cores)`;
+  --raft      simulate groups of bare Raft cores instead of whole clusters
+  --scheduler simulate the scheduler's agents and planners on an in-memory store
+  --jobs J    number of parallel processes (default: one per core)`;
 
 interface SeedResult {
   readonly seed: number;
@@ -88,7 +89,9 @@ async function runSeeds(work: Work, jobs: number): Promise<{ passed: number; fai
     else {
       counts.failed++;
       const flag = work.kind === "cluster" ? "" : ` --${work.kind}`;
-      print(`seed ${seed} failed; its story: npm run sim -- --seed ${seed}${flag}\n  ${failure}`);
+      print(
+        `seed ${seed} failed. Replay it with: npm run sim -- --seed ${seed}${flag}\n  ${failure}`,
+      );
     }
     if (Date.now() - saidMs < 30_000) return;
     saidMs = Date.now();
@@ -102,7 +105,7 @@ async function runSeeds(work: Work, jobs: number): Promise<{ passed: number; fai
   const seconds = (Date.now() - startedMs) / 1000;
   const done = counts.passed + counts.failed;
   const perSeed = (1000 * seconds) / Math.max(1, done);
-  print(`${work.kind}: ${seconds.toFixed(0)} s, ${perSeed.toFixed(1)} ms for a seed`);
+  print(`${work.kind}: ${seconds.toFixed(0)} s, ${perSeed.toFixed(1)} ms per seed`);
   print(`  ${JSON.stringify(total)}`);
   return counts;
 }
@@ -113,7 +116,7 @@ function runJob(job: Job, onReport: (report: SeedReport) => void): Promise<void>
   return new Promise((resolve, reject) => {
     child.on("exit", (status) => {
       if (status === 0) resolve();
-      else reject(new Error(`a process of the simulation ended with status ${status}`));
+      else reject(new Error(`a simulator process exited with status ${status}`));
     });
   });
 }
@@ -146,7 +149,8 @@ function readOptions() {
     },
   });
   for (const name of ["seed", "from", "jobs"] as const) {
-    if (!/^\d+$/.test(values[name] ?? "0")) throw new Error(`--${name} takes a whole number`);
+    if (!/^\d+$/.test(values[name] ?? "0"))
+      throw new Error(`--${name} must be a non-negative integer`);
   }
   return values;
 }

@@ -32,10 +32,10 @@ export async function runStorageSeed(seed: number): Promise<void> {
   await world.open();
   for (let life = 0; life < 4; life++) {
     await world.work(random.below(12));
-    const fault = random.pick(["once", "for good", "full", "torn"]);
+    const fault = random.pick(["once", "permanent", "full", "torn"]);
     if (fault === "full") disk.capacityBytes = world.usedBytes() + random.below(3000);
     else if (fault === "torn") disk.writesUntilCrash = random.below(20);
-    else world.failAt(random.below(60), random.pick(diskErrors), fault === "for good");
+    else world.failAt(random.below(60), random.pick(diskErrors), fault === "permanent");
     await world.work(random.between(1, 8));
     await world.restart(disk.crashed || random.chance(0.7));
   }
@@ -126,7 +126,7 @@ export class StorageWorld {
     const isFound = (rows: Rows) =>
       JSON.stringify(tables.map((table) => sorted(rows[table]))) === found;
     const rows = [this.#rows, ...this.#possible.splice(0)].find(isFound);
-    assert.ok(rows, "after a crash the database holds what no commit has made");
+    assert.ok(rows, "after a crash, the database is in a state that no commit produced");
     this.#rows = rows;
   }
 
@@ -137,7 +137,7 @@ export class StorageWorld {
   async finish(): Promise<void> {
     const backend = this.#backend;
     await this.#commit();
-    assert.equal(this.#possible.length, 0, "a commit was refused on a sound disk");
+    assert.equal(this.#possible.length, 0, "a commit failed on a healthy disk");
     await backend.defragment();
     for (const table of tables)
       assert.deepEqual(scanned(backend, table, {}), sorted(this.#rows[table]));

@@ -78,7 +78,7 @@ export class WatchClient {
       const machine = this.#random.pick(running);
       this.#world.story.note(
         this.name,
-        () => `watches at ${machine.name} from revision ${this.#nextRevision} on`,
+        () => `watches on ${machine.name} from revision ${this.#nextRevision}`,
       );
       this.#connect(machine.replica as MemberReplica, machine.life);
     });
@@ -123,7 +123,10 @@ export class WatchClient {
       deliverPart: (run, _, isLast) => take(run, 0, run.count, isLast),
       compacted: (compactRevision) => {
         if (!isCurrent()) return true;
-        this.#world.story.note(this.name, () => `is told that ${compactRevision} was compacted`);
+        this.#world.story.note(
+          this.name,
+          () => `watch is canceled by the compaction at revision ${compactRevision}`,
+        );
         this.#gaps.push({ wanted: this.#nextRevision, resumed: compactRevision });
         this.#nextRevision = compactRevision;
         this.#connection = undefined;

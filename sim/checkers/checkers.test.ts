@@ -121,12 +121,15 @@ describe("LeaseRules", () => {
     rules.noteAsked(3n, 2000, 0);
     rules.noteKept(3n, 2000, 1000, 1010);
     rules.noteGone(3n, 2900);
-    expect(found.map(({ property }) => property)).toEqual(["leases last"]);
+    expect(found.map(({ property }) => property)).toEqual(["no early lease expiry"]);
     rules.noteAsked(4n, 2000, 0);
     rules.checkEnded([4n], 4000, 1500, 1000);
     expect(found).toHaveLength(1);
     rules.checkEnded([4n], 4501, 1500, 1000);
-    expect(found.map(({ property }) => property)).toEqual(["leases last", "leases end"]);
+    expect(found.map(({ property }) => property)).toEqual([
+      "no early lease expiry",
+      "leases expire",
+    ]);
   });
 
   it("reports an early expiry when the keepalive is acknowledged after the lease is gone", () => {
@@ -136,6 +139,6 @@ describe("LeaseRules", () => {
     rules.noteKept(1n, 2000, 0, 10);
     rules.noteGone(1n, 2001);
     rules.noteKept(1n, 2000, 1900, 2100);
-    expect(found.map(({ property }) => property)).toEqual(["leases last"]);
+    expect(found.map(({ property }) => property)).toEqual(["no early lease expiry"]);
   });
 });

@@ -33,7 +33,7 @@ export class EqualState {
     if (!isSame) {
       this.#report({
         property: "equal state",
-        text: `revision ${revision} at ${member} is ${events.map(textOf).join(", ")}; elsewhere ${known.map(textOf).join(", ")}`,
+        text: `revision ${revision} is ${events.map(textOf).join(", ")} on ${member}, but ${known.map(textOf).join(", ")} on another member`,
       });
     }
     return false;
@@ -46,7 +46,7 @@ export class EqualState {
     else if (known.digest !== digest) {
       this.#report({
         property: "equal state",
-        text: `after entry ${index}, ${member} holds ${digest} and ${known.member} ${known.digest}`,
+        text: `after entry ${index}, ${member} has ${digest}, but ${known.member} has ${known.digest}`,
       });
     }
   }

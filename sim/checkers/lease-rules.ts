@@ -70,8 +70,8 @@ export class LeaseRules {
       const dueMs = Math.max(lease.touchedMs, quietSinceMs) + lease.ttlMs + graceMs;
       if (nowMs <= dueMs) continue;
       this.#report({
-        property: "leases end",
-        text: `lease ${id} (${lease.ttlMs} ms) is still there at ${nowMs} ms, last touched at ${lease.touchedMs} ms`,
+        property: "leases expire",
+        text: `lease ${id} (TTL ${lease.ttlMs} ms) still exists at ${nowMs} ms, although it was last renewed at ${lease.touchedMs} ms`,
       });
     }
   }
@@ -82,8 +82,8 @@ export class LeaseRules {
     // A lease that was never acknowledged has no guaranteed lifetime.
     if (lease.keptFromMs < 0 || atMs >= safeUntilMs) return;
     this.#report({
-      property: "leases last",
-      text: `lease ${lease.id} was gone at ${atMs} ms, though kept alive at ${lease.keptFromMs} ms for ${lease.ttlMs} ms`,
+      property: "no early lease expiry",
+      text: `lease ${lease.id} expired at ${atMs} ms, although it was renewed at ${lease.keptFromMs} ms for ${lease.ttlMs} ms`,
     });
   }
 

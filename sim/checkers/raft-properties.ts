@@ -22,7 +22,7 @@ export class ElectionSafety {
     else if (other !== member) {
       this.#report({
         property: "one leader per term",
-        text: `${member} leads in term ${term}, and so does ${other}`,
+        text: `${member} and ${other} are both leaders in term ${term}`,
       });
     }
   }
@@ -71,7 +71,7 @@ export class LogMatching {
     if (known.content === content && known.previousTerm === previousTerm) return;
     this.#report({
       property: "log matching",
-      text: `entry ${index} of term ${term} at ${member} is not what it is elsewhere: ${content} after term ${previousTerm}, elsewhere ${known.content} after term ${known.previousTerm}`,
+      text: `entry ${index} of term ${term} is ${content} after term ${previousTerm} on ${member}, but ${known.content} after term ${known.previousTerm} on another member`,
     });
   }
 }
@@ -126,7 +126,7 @@ export class CommittedLog {
     if (known.term === term && known.content === content) return;
     this.#report({
       property: "state machine safety",
-      text: `${member} applies entry ${index} as ${content} of term ${term}, ${known.member} had ${known.content} of term ${known.term}`,
+      text: `${member} applied ${content} of term ${term} at index ${index}, but ${known.member} applied ${known.content} of term ${known.term}`,
     });
   }
 
@@ -150,7 +150,7 @@ export class CommittedLog {
       if (found === committed.term) continue;
       this.#report({
         property: "leader completeness",
-        text: `${member} leads in term ${term} without entry ${index} of term ${committed.term}, which is committed; it has ${found ?? "nothing"} there`,
+        text: `${member} is the leader in term ${term} but lacks committed entry ${index} of term ${committed.term} (term at that index: ${found ?? "none"})`,
       });
       return;
     }

@@ -24,7 +24,7 @@ export function checkRegisters(calls: readonly Call[], report: Report): void {
     const { action, outcome, id } = (stuck as RegisterCall).call;
     report({
       property: "linearizable",
-      text: `key ${key}: no order explains its ${group.length} calls; ${result.longest.length} have a place, and then not call ${id}: ${describeAction(action)} → ${describeOutcome(outcome)}`,
+      text: `key ${key}: its ${group.length} calls are not linearizable. The longest valid order has ${result.longest.length} calls and excludes call ${id}: ${describeAction(action)} → ${describeOutcome(outcome)}`,
     });
   }
 }

@@ -123,7 +123,9 @@ describe("checkRevisionOrder", () => {
     expect(history.check([...calls, read(store.revision)])).toEqual([]);
     const properties = (violations: Violation[]) => violations.map(({ property }) => property);
     expect(properties(history.check([...calls, read(2)]))).toContain("stale read");
-    expect(properties(history.check(calls.toSpliced(lastWrite, 1)))).toContain("explained");
+    expect(properties(history.check(calls.toSpliced(lastWrite, 1)))).toContain(
+      "unexplained revision",
+    );
 
     const lastRevision = store.revision;
     const lost = new Map(changes);
@@ -138,6 +140,6 @@ describe("checkRevisionOrder", () => {
     const last = changes.get(lastRevision) as EventSeen[];
     twice.set(lastRevision + 1, last);
     checkRevisionOrder({ changes: twice, lastRevision: lastRevision + 1, calls }, report);
-    expect(properties(violations)).toContain("explained");
+    expect(properties(violations)).toContain("unexplained revision");
   });
 });

@@ -100,7 +100,10 @@ class RevisionOrder {
     if (this.#claimUnknown(revision, events)) return;
     if (this.#history.isLeaseEnd?.(events) === true) return;
     const seen = events.map(describeEvent).join(", ");
-    this.#fail("explained", `nobody made revision ${revision}: ${seen}${this.#whoWrote(events)}`);
+    this.#fail(
+      "unexplained revision",
+      `no call explains revision ${revision}: ${seen}${this.#whoWrote(events)}`,
+    );
   }
 
   /**
@@ -127,7 +130,7 @@ class RevisionOrder {
       if (action.kind === "write") {
         const { changes, succeeded, results } = this.#store.execute(action, revision + 1);
         if (changes.length > 0) {
-          this.#fail("acknowledged write", `${text(call)}, but it should have changed something`);
+          this.#fail("acknowledged write", `${text(call)}, but it should have modified the store`);
         }
         this.#compareResults(call, succeeded, results);
       } else if (action.kind === "read") {
@@ -143,7 +146,7 @@ class RevisionOrder {
     const [seen] = (call.outcome as OkOutcome).results;
     if (seen?.kind === "get" && sameKeyValues(seen.kvs, expected)) return;
     const list = expected.map((kv) => `${kv.key}=${kv.value}@${kv.modRevision}`).join(" ");
-    this.#fail("read", `${text(call)}, but at revision ${at} there is [${list}]`);
+    this.#fail("read", `${text(call)}, but the range at revision ${at} is [${list}]`);
   }
 
   #compareResults(call: Call, succeeded: boolean, results: OkOutcome["results"]): void {
@@ -180,7 +183,7 @@ class RevisionOrder {
       for (const call of calls) {
         this.#fail(
           "read",
-          `${text(call)} saw a revision that is not there: ${lastRevision} is the last`,
+          `${text(call)} observed a revision that does not exist: the last revision is ${lastRevision}`,
         );
       }
     }
@@ -217,7 +220,7 @@ class RevisionOrder {
         const property = isWrite ? "real time order" : "stale read";
         this.#fail(
           property,
-          `${text(call)} at ${this.#at(call)}, after ${text(floor)} had returned`,
+          `${text(call)} is ordered at revision ${this.#at(call)}, but was invoked after ${text(floor)} had returned`,
         );
       }
     }

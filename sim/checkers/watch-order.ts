@@ -15,7 +15,7 @@ export function checkWatch(
     const seen = watch.events[i] as EventSeen;
     const wanted = expected[i];
     if (wanted === undefined) {
-      fail(`${describe(seen)} is more than there is; ${expected.length} events were to come`);
+      fail(`received the extra event ${describe(seen)}, expected only ${expected.length} events`);
       return;
     }
     if (!same(seen, wanted)) {
@@ -25,7 +25,9 @@ export function checkWatch(
   }
   const next = expected[watch.events.length];
   if (next !== undefined && next.revision <= watch.completeUpTo) {
-    fail(`${describe(next)} never came, and all up to ${watch.completeUpTo} should have`);
+    fail(
+      `never received ${describe(next)}, expected all events up to revision ${watch.completeUpTo}`,
+    );
   }
 }
 

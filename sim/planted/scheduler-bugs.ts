@@ -35,7 +35,7 @@ export const plantedSchedulerBugs: readonly PlantedSchedulerBug[] = [
   {
     // Drop all three kinds of condition, because any one of them usually compensates for the
     // others.
-    name: "the planner does not ask whether its news are old",
+    name: "the planner commits plans that are based on stale state",
     seedsMax: 20,
     plant: () =>
       withoutConditions((one) =>
@@ -43,7 +43,7 @@ export const plantedSchedulerBugs: readonly PlantedSchedulerBug[] = [
       ),
   },
   {
-    name: "leases end before their time",
+    name: "leases expire early",
     seedsMax: 20,
     plant: () =>
       replaceMethod(
@@ -57,7 +57,7 @@ export const plantedSchedulerBugs: readonly PlantedSchedulerBug[] = [
       ),
   },
   {
-    name: "an agent that takes its lease up again believes that it lasts for ever",
+    name: "an agent that resumes its lease assumes that it never expires",
     seedsMax: 20,
     plant: () =>
       replaceMethod(
@@ -74,7 +74,7 @@ export const plantedSchedulerBugs: readonly PlantedSchedulerBug[] = [
       ),
   },
   {
-    name: "stopping is forgotten",
+    name: "the planner never stops an instance",
     seedsMax: 10,
     plant: () => replaceMethod(PlanBuilder, "stop", () => () => {}),
   },

@@ -12,7 +12,7 @@ import { VersionSet } from "../../src/store/storage/lsm/version-set.ts";
 import { replaceMethod } from "./patch.ts";
 
 export const storageBugs: Readonly<Record<string, () => () => void>> = {
-  "a merge drops tombstones above older runs": () =>
+  "a compaction drops tombstones that shadow older runs": () =>
     replaceMethod(
       Merge,
       "run",
@@ -21,7 +21,7 @@ export const storageBugs: Readonly<Record<string, () => () => void>> = {
           return run.call(this, { ...input, isOldest: true });
         },
     ),
-  "a merge lets the older row win": () =>
+  "a compaction keeps the older version of a row": () =>
     replaceMethod(
       Merge,
       "run",
@@ -30,11 +30,11 @@ export const storageBugs: Readonly<Record<string, () => () => void>> = {
           return run.call(this, { ...input, runs: input.runs.toReversed() });
         },
     ),
-  "a merge keeps a segment that another run reaches into": () =>
+  "a compaction reuses an SSTable that overlaps another run": () =>
     replaceMethod(MergingIterator, "isSSTableDisjoint", () => () => true),
-  "a merge removes files that a snapshot reads": () =>
+  "a compaction deletes files that a snapshot still reads": () =>
     replaceMethod(VersionSet, "hold", () => () => () => {}),
-  "the manifest lists runs from the oldest on": () =>
+  "the manifest lists runs in reverse order": () =>
     replaceMethod(
       ManifestEncoder,
       "encode",
@@ -56,8 +56,9 @@ export const storageBugs: Readonly<Record<string, () => () => void>> = {
         },
     ),
   "the manifest's rename is not made durable": () => skipSyncOf(/member$/),
-  "the manifest names files whose names are not durable": () => skipSyncOf(/tables\/\d+$/),
-  "the cache hands out a slot that it has used again": () => {
+  "the manifest lists files whose directory entries are not durable": () =>
+    skipSyncOf(/tables\/\d+$/),
+  "the block cache returns a slot that it has reused": () => {
     const known = new WeakMap<object, Buffer>();
     return replaceMethod(
       BlockCache,
@@ -70,9 +71,9 @@ export const storageBugs: Readonly<Record<string, () => () => void>> = {
         },
     );
   },
-  "a filter goes on reading a slot that the cache has taken from it": () =>
+  "a filter keeps reading a slot that the block cache has evicted": () =>
     replaceMethod(SSTableFilter, "delete", () => () => {}),
-  "the cache takes a block of another file": () => {
+  "the block cache returns a block of another file": () => {
     const known = new Map<string, Buffer>();
     return replaceMethod(
       BlockCache,

@@ -42,7 +42,7 @@ export class RaftFaults {
    */
   heal(): void {
     this.#isHealed = true;
-    this.#world.story.note("world", () => "everything is healed");
+    this.#world.story.note("world", () => "all faults are healed");
     this.#world.network.heal();
     this.diskMaxMs = 2;
     for (const member of this.#world.members.values()) {
@@ -119,7 +119,7 @@ export class RaftFaults {
         }
         return;
       case 5:
-        this.#world.story.note("world", () => "the network is open again");
+        this.#world.story.note("world", () => "the network is healed");
         this.#world.network.heal();
         return;
       case 6:
@@ -159,24 +159,24 @@ export class RaftFaults {
 
   #restart(member: RaftMember): void {
     if (member.isRunning || this.#world.violation) return;
-    this.#world.story.note(member.name, () => "starts again");
+    this.#world.story.note(member.name, () => "restarts");
     member.restart();
   }
 
   #pause(member: RaftMember): void {
     if (!member.isRunning || member.life.isPaused) return;
     const { life } = member;
-    this.#world.story.note(member.name, () => "is stopped");
+    this.#world.story.note(member.name, () => "is paused");
     life.pause();
     this.#world.queue.schedule(this.#world.random.float() * 2500, () => {
       if (life.isOver || !life.isPaused) return;
-      this.#world.story.note(member.name, () => "goes on");
+      this.#world.story.note(member.name, () => "is resumed");
       life.resume();
     });
   }
 
   #cutOff(member: RaftMember, which: "both" | "in" | "out"): void {
-    this.#world.story.note("world", () => `${member.name} is cut off (${which})`);
+    this.#world.story.note("world", () => `${member.name} is isolated (direction: ${which})`);
     for (const other of this.#world.members.keys()) {
       if (other === member.id) continue;
       if (which !== "in") this.#world.network.cut(member.id, other);

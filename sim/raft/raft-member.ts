@@ -272,7 +272,8 @@ export class RaftMember {
     this.#draining = true;
     this.guard(() => {
       for (let rounds = 0; this.isRunning && this.node.hasReady(); rounds++) {
-        if (rounds === maxReadyRounds) throw new Error("the core always wants something more");
+        if (rounds === maxReadyRounds)
+          throw new Error(`the Raft core still has a Ready after ${maxReadyRounds} rounds`);
         this.#handleReady();
       }
     });

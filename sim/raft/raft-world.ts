@@ -175,7 +175,7 @@ class RaftWorld implements RaftMemberWorld {
 
   onSnapshotApplied(member: RaftMember, { metadata }: Snapshot): void {
     this.counts.snapshots++;
-    this.story.note(member.name, () => `continues from snapshot ${metadata.index}`);
+    this.story.note(member.name, () => `restores snapshot ${metadata.index}`);
   }
 
   onReadState(member: RaftMember, context: string, index: number): void {
@@ -186,7 +186,7 @@ class RaftWorld implements RaftMemberWorld {
     if (index >= read.atLeast) return;
     this.#report({
       property: "stale read",
-      text: `${member.name} may read at ${index}, though ${read.atLeast} was applied before it asked`,
+      text: `${member.name} got read index ${index}, although entry ${read.atLeast} was applied before the request`,
     });
   }
 
@@ -202,7 +202,7 @@ class RaftWorld implements RaftMemberWorld {
     if (node.role === "leader" && this.#ledTerms.get(member.id) !== node.term) {
       this.#ledTerms.set(member.id, node.term);
       this.counts.leaders++;
-      this.story.note(member.name, () => `leads in term ${node.term}`);
+      this.story.note(member.name, () => `becomes leader in term ${node.term}`);
       this.#elections.noteLeader(node.term, member.name);
       this.#checkLeader(member);
     }
@@ -211,7 +211,7 @@ class RaftWorld implements RaftMemberWorld {
     else if (known !== state) {
       this.#report({
         property: "equal state",
-        text: `after entry ${appliedIndex}, ${member.name} is not in the state of others`,
+        text: `after entry ${appliedIndex}, the state of ${member.name} differs from that of another member`,
       });
     }
   }
@@ -280,7 +280,7 @@ class RaftWorld implements RaftMemberWorld {
     else {
       const to = random.pick([...this.members.keys()]);
       this.counts.transfers++;
-      this.story.note("world", () => `asks ${member.name} to hand over to m${to}`);
+      this.story.note("world", () => `asks ${member.name} to transfer leadership to m${to}`);
       member.input((node) => node.transferLeader(to));
     }
   }
@@ -292,10 +292,7 @@ class RaftWorld implements RaftMemberWorld {
       data: Buffer.from(`p${this.#proposals++}`),
     }));
     member.input((node) => {
-      this.story.note(
-        member.name,
-        () => `is asked for ${proposals.map(({ data }) => data).join()}`,
-      );
+      this.story.note(member.name, () => `proposes ${proposals.map(({ data }) => data).join()}`);
       node.propose(proposals);
     });
   }
@@ -306,7 +303,7 @@ class RaftWorld implements RaftMemberWorld {
       this.#reads.set(context, { member, atLeast: this.#committed.lastIndex });
       this.story.note(
         member.name,
-        () => `is asked to read, at ${this.#committed.lastIndex} or later`,
+        () => `requests a read index, which must be at least ${this.#committed.lastIndex}`,
       );
       node.readIndex(Buffer.from(context));
     });
@@ -330,7 +327,10 @@ class RaftWorld implements RaftMemberWorld {
     if (kinds.length === 0 || (id === leader.id && !this.#leadersMayGo)) return;
     const type = random.pick(kinds);
     if (!this.members.has(id)) this.#addMember(id, []);
-    this.story.note("world", () => `asks ${leader.name} for change ${type} of m${id}`);
+    this.story.note(
+      "world",
+      () => `asks ${leader.name} to propose a configuration change of type ${type} for m${id}`,
+    );
     const others = voters.filter(
       (voter) => voter !== id && (voter !== leader.id || this.#leadersMayGo),
     );
@@ -373,7 +373,7 @@ class RaftWorld implements RaftMemberWorld {
     if (this.#isHeldByWhoLeft()) return;
     this.#report({
       property: "progress",
-      text: `${livenessMs} ms after everything was healed: ${this.#describeMembers()}`,
+      text: `the group has not recovered ${livenessMs} ms after all faults were healed: ${this.#describeMembers()}`,
     });
   }
 
@@ -406,7 +406,7 @@ class RaftWorld implements RaftMemberWorld {
     return [...this.members.values()]
       .map(({ name, node, appliedIndex, confState }) => {
         const { role, term, commit, lastIndex } = node;
-        return `${name} ${role} of term ${term}, log to ${lastIndex}, commit ${commit}, applied ${appliedIndex}, voters ${confState.voters.join()} learners ${confState.learners.join()}`;
+        return `${name} ${role} of term ${term}, last index ${lastIndex}, commit ${commit}, applied ${appliedIndex}, voters ${confState.voters.join()} learners ${confState.learners.join()}`;
       })
       .join("; ");
   }
@@ -415,5 +415,5 @@ class RaftWorld implements RaftMemberWorld {
 function textOf(entry: Entry): string {
   return entry.type === EntryType.normal
     ? Buffer.from(entry.data).toString()
-    : "a change of members";
+    : "a configuration change";
 }

@@ -38,11 +38,12 @@ export function whatIsMissing(
       ({ name, worker, slot }) => name === agent && id === `${worker}/${slot}`,
     );
     const state = JSON.stringify(states.get(`${agent}/${id}`) ?? "nothing");
-    if (!isLiving) return `${id} is claimed by ${agent}, and does not live there: it says ${state}`;
+    if (!isLiving)
+      return `${id} is claimed by ${agent} but is not running there (reported state: ${state})`;
   }
   for (const { name, worker, slot } of living) {
     if (!orders.has(`${name}/${worker}/${slot}`))
-      return `${worker}/${slot} lives on ${name} unclaimed`;
+      return `${worker}/${slot} is running on ${name} without a claim`;
   }
   for (const [name, { spec, generation, sameAs }] of read<WorkerRecord>(prefixes.workers)) {
     if (spec.schedule) continue;
@@ -60,7 +61,7 @@ export function whatIsMissing(
     const wanted = spec.count - done.length;
     if (all.length !== wanted || current.length !== wanted) {
       const counts = `${all.length} processes of ${name}, ${current.length} of them current`;
-      return `there are ${counts}, and ${wanted} are wanted`;
+      return `found ${counts}, expected ${wanted}`;
     }
   }
   return undefined;

@@ -66,12 +66,12 @@ export class Demands {
         return `${name} is stopped`;
       case "start":
         for (const one of records) if (one.stopped) this.#put({ ...one, stopped: false });
-        return "all that is stopped is started";
+        return "all stopped workers are started";
       case "replace": {
         // Like the CLI, continue from the deleted worker's generation number.
         this.#store.commit([], [{ delete: keys.worker(name) }]);
         this.#write(name, spec, record);
-        return `${name} is deleted and created anew`;
+        return `${name} is deleted and recreated`;
       }
     }
   }

@@ -132,7 +132,10 @@ class SchedulerWorld {
       if (missing === undefined) break;
     }
     if (missing !== undefined) {
-      this.#report({ property: "recovery", text: `after ${recoveryMs / 1000} s ${missing}` });
+      this.#report({
+        property: "recovery",
+        text: `not converged after ${recoveryMs / 1000} s: ${missing}`,
+      });
     }
     this.counts.revisions = this.#store.revision;
   }
@@ -145,7 +148,7 @@ class SchedulerWorld {
       if (now === undefined || now === this.#leader) continue;
       this.#leader = now;
       this.counts.planners++;
-      this.story.note(now, () => "plans");
+      this.story.note(now, () => "becomes the planner");
     }
   }
 
@@ -156,17 +159,17 @@ class SchedulerWorld {
   #onBegin(machine: string, { worker, slot, spec, generation }: InstanceOptions): void {
     this.counts.processes++;
     const id = `${worker}/${slot}`;
-    this.story.note(machine, () => `${id} begins, generation ${generation}`);
+    this.story.note(machine, () => `${id} starts, generation ${generation}`);
     const result = keys.result(worker, slot, generation);
     if (this.#store.read([result]).entries.length > 0) {
-      const text = `${id} begins on ${machine} although it has a result: it would run twice`;
+      const text = `${id} started on ${machine} although it already has a result, so the job would run twice`;
       this.#report({ property: "jobs run once", text });
     }
     if (spec.whenCutOff !== "stop") return;
     for (const other of this.#machines) {
       if (other.processes.find(worker, slot) === undefined) continue;
-      const text = `${id} begins on ${machine} while one of it lives on ${other.name}`;
-      this.#report({ property: "never two", text });
+      const text = `${id} started on ${machine} while it is still running on ${other.name}`;
+      this.#report({ property: "one process per slot", text });
     }
   }
 
@@ -181,7 +184,7 @@ class SchedulerWorld {
       if (this.#random.chance(0.3)) {
         this.counts.changes++;
         const text = this.#demands.change();
-        this.story.note("people", () => text);
+        this.story.note("user", () => text);
       } else {
         this.counts.faults++;
         this.#fault(this.#random.pick(this.#machines));
@@ -255,7 +258,7 @@ class SchedulerWorld {
             this.counts.runs++;
             processes.exit(worker, slot, this.#random.chance(0.9) ? 0 : 1);
           } else if (!this.#isHealed && !isJob && this.#random.chance(0.002)) {
-            this.story.note("worker", () => `${worker}/${slot} fails for good`);
+            this.story.note("worker", () => `${worker}/${slot} fails permanently`);
             processes.exit(worker, slot, 1);
           }
         }
@@ -267,7 +270,7 @@ class SchedulerWorld {
   #heal(): void {
     this.#isHealed = true;
     this.#store.users = undefined;
-    this.story.note("world", () => "all is healed");
+    this.story.note("world", () => "all faults are healed");
     this.#latePlans.deliver(this.#store);
     this.#demands.startAll(this.#machines.length);
     const drains = this.#store.read([prefixes.drains]).entries.map(({ key }) => ({ delete: key }));

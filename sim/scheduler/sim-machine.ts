@@ -127,7 +127,7 @@ export class SimMachine {
     };
     const planner = new PlannerLoop({ name: `agent ${this.name}` }, { store: client, clock });
     this.#running = { life, client, planner };
-    const randomId = () => `word of ${this.name}`;
+    const randomId = () => `id of ${this.name}`;
     const folder = await AgentDirectory.open({ path: "/data" }, { disk: this.#disk, randomId });
     const { name, labels, leaseTtlMs } = this.#options;
     const agent = new Agent(

@@ -105,7 +105,8 @@ export class PeerNetwork {
         if (times === undefined) throw toStatusError(EtcdErrors.leaseNotFound);
         return times;
       },
-      hashKv: () => Promise.reject(unavailable("hashes are compared otherwise here")),
+      hashKv: () =>
+        Promise.reject(unavailable("the simulator does not implement the peer HashKV call")),
     };
   }
 

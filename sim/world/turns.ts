@@ -56,6 +56,6 @@ export class Turns {
       this.#queue = [];
       for (const { callback, values } of due) callback?.(...values);
     }
-    throw new Error(`the event loop did not come to rest within ${maxTurns} turns`);
+    throw new Error(`the event loop did not become idle within ${maxTurns} turns`);
   }
 }
