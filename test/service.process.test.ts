@@ -1,4 +1,5 @@
-// A member as a service of its machine: under systemd, under nohup, with clients that vanish.
+// Runs Portal as a system service: under systemd, under nohup, as PID 1 and with clients that
+// disappear.
 
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -14,7 +15,10 @@ const etcd = join(dirname(portalScript), "etcd");
 const isLinux = process.platform === "linux";
 const has = (program: string) => isLinux && spawnSync(program, ["--version"]).status === 0;
 
-/** Stands in for systemd: prints each notice behind the process id that the kernel gives for its sender. */
+/**
+ * A stand-in for systemd. It prints each notification after the sender's pid, as the kernel reports
+ * it.
+ */
 const receiver = `
 import socket, struct, sys
 s = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
@@ -38,7 +42,7 @@ type Launch = (
   cwd: string,
 ) => Promise<{ pid: number }>;
 
-/** For what is no member itself. */
+/** Launches a program that needs a running member, such as an agent or a proxy. */
 const besideMember: Launch = async (words, env, cwd) => {
   const { endpoint } = await start([etcd]);
   const child = spawn(portalScript, [...words, `--endpoints=${endpoint}`], {
@@ -112,7 +116,7 @@ test.each([
   const server = await start(["nohup", ...command]);
   process.kill(server.pid, "SIGHUP");
   expect((await fetch(`http://${server.endpoint}/health`)).status).toBe(200);
-  // It ends by the first signal that it heeds.
+  // The exit reports the first signal that the member acted on, which must not be SIGHUP.
   process.kill(server.pid, "SIGINT");
   expect(await server.exited).toMatchObject({ signal: "SIGINT" });
 });
@@ -136,7 +140,10 @@ test.runIf(spawnSync("unshare", [...asFirstProcess, "true"]).status === 0 && has
   },
 );
 
-/** Runs a member at a terminal, closes that when it serves, and prints how the member ended. */
+/**
+ * Runs a member on a pseudo-terminal, closes the terminal once the member is serving, and prints
+ * the wait status.
+ */
 const terminal = `
 import os, pty, sys
 pid, screen = pty.fork()
@@ -164,7 +171,7 @@ test.runIf(isLinux)("the system asks after silent clients and peers within 30 s"
     const socket = connect(port, "127.0.0.1").on("error", () => {});
     await once(socket, "connect");
     const hex = (number = 0) => number.toString(16).padStart(4, "0");
-    // Timer 2 is keepalive; it counts hundredths of a second.
+    // In /proc/net/tcp, timer type 2 is keepalive, and its value is in hundredths of a second.
     const row = new RegExp(`:${hex(port)} \\w+:${hex(socket.localPort)} 01 \\S+ 02:(\\w+)`, "i");
     const left = () =>
       Number.parseInt(row.exec(readFileSync("/proc/net/tcp", "utf8"))?.[1] ?? "", 16);

@@ -1,4 +1,4 @@
-// `npm start` as a newcomer has it: member, dashboard and agent come and go together.
+// Tests `npm start`, which starts and stops a member, the dashboard and an agent together.
 import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { get, type IncomingMessage } from "node:http";
@@ -60,7 +60,7 @@ test("npm start runs workers and serves the dashboard, and ends all of it at a s
   await vi.waitFor(async () => expect(await isServed(), text).toBe(true), patience);
   expect(text).toContain(`dashboard  ${url}`);
 
-  // What a page does that somebody has open in a browser on this machine.
+  // Simulate cross-origin and DNS rebinding requests from a web page in a local browser.
   const write = async (headers: Record<string, string>) => {
     const options = { method: "POST", headers, body: '{"key":"YQ==","value":"YQ=="}' };
     return (await fetch(`http://127.0.0.1:${clients}/v3/kv/put`, options)).status;

@@ -1,5 +1,5 @@
-// The programs of examples/ that need a server, against a member of Portal, and also against an etcd when PORTAL_TEST_STORE
-// names its endpoint.
+// Runs the programs in examples/ that need a server against a Portal member. Set PORTAL_TEST_STORE
+// to an etcd endpoint to also run them against etcd.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { tmpdir } from "node:os";

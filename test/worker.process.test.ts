@@ -1,4 +1,5 @@
-// "portal-kv/worker" as programs use it: under a real instance with its channel, by hand, and in the documentation.
+// Tests "portal-kv/worker" under a real instance with its channel, when run standalone, and in the
+// documentation's examples.
 
 import { execFile, spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -39,7 +40,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** An instance with its channel, as an agent makes it. */
+/** Starts an instance with its channel, as an agent does. */
 async function start(spec: Omit<WorkerSpecInput, "name">) {
   const own = mkdtempSync(join(folder, "i"));
   const messages: WorkerMessage[] = [];
@@ -90,7 +91,7 @@ test("threads are ready together, fail alone, and end in order", async () => {
   const restart = { minDelayMs: 10 };
   const { instance, messages, log } = await start({ run, restart, checks: readyByMessage });
   await vi.waitFor(() => expect(instance.facts.ready).toBe(true), patience);
-  // What a thread prints takes another way than its "ready".
+  // A thread's output and its ready message travel separately, so wait for the output too.
   await vi.waitFor(() => expect(log().match(/main of \d true\n/g)).toHaveLength(3), patience);
   expect(log()).toContain("Error: as it was told to");
   expect(log().match(/thread 1 of 3\n/g)).toHaveLength(2);
@@ -177,7 +178,10 @@ test("docs/scheduler/writing-workers.md prints what it says of workers", async (
   }
 });
 
-/** Runs a block under an agent that changes GREETING and then stops the worker; resolves to the lines it prints. */
+/**
+ * Runs a code block under a fake agent that changes GREETING and then stops the worker. Resolves to
+ * the printed lines.
+ */
 async function runBlock(code: string, endpoints: string): Promise<string[]> {
   const lines: string[] = [];
   const log = (...args: unknown[]) => lines.push(formatWithOptions({ colors: false }, ...args));

@@ -1,4 +1,5 @@
-// What released versions stored opens whole: every key with its place in history, leases, users. What is written then is there at the next start.
+// Opens the data directories and backups that earlier releases wrote. All keys, history, leases and
+// users must be intact, and new writes must survive a restart.
 import { execFile } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -28,7 +29,7 @@ test.each(kept)(
     const dataDir = join(folder, `${release}-${name}`);
     unpackFolder(packed, dataDir);
     const stored = readPacked(`${packed}.txt`).toString().split("\n");
-    // A first start that does not come to its end does no harm.
+    // An interrupted first start must not damage the data.
     if (name === "killed") await dieStarting(dataDir);
 
     const isGuarded = stored.includes(hasAuthentication);
@@ -40,8 +41,8 @@ test.each(kept)(
     await withMember(dataDir, isGuarded, async (client) => {
       const now = await contentOf(client);
       const written = now.filter((line) => line.includes("written by this version"));
-      expect(written).toHaveLength(2); // The key, and its change.
-      // The hash is that of all history.
+      expect(written).toHaveLength(2); // One line for the key and one for its put event.
+      // The hash covers the whole history, so the new write has changed it.
       const lasting = (lines) =>
         lines.filter((line) => !line.startsWith("hash ") && !written.includes(line));
       expect(differences(lasting(stored), lasting(now))).toEqual([]);
@@ -92,7 +93,7 @@ async function checkRefusals(endpoints) {
   }
 }
 
-/** The scheduler understands what it finds: all that was asked for is still asked for. */
+/** Checks that the current scheduler reads each stored worker spec without losing a field. */
 async function checkWorkers(client) {
   for (const stored of (await client.getAll(prefix("scheduler/workers/"))).kvs) {
     const { spec } = stored.json();

@@ -1,5 +1,5 @@
-// What programs can import, by run and by type: each export of each entry of package.json, and the members of classes, the options and
-// the fields that this package declares for it.
+// Lists the package's public API. This covers every value and type that an entry point in
+// package.json exports, and the members that this package declares on them.
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -9,7 +9,7 @@ import { API, SymbolFlags } from "typescript/unstable/sync";
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const { name: packageName, exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 
-/** What programs can import, each with the file of its types. */
+/** The package's entry points, each with its declaration file. */
 export const entries = Object.entries(exports)
   .filter(([, { types }]) => types !== undefined)
   .map(([entry, { types }]) => ({
@@ -17,7 +17,7 @@ export const entries = Object.entries(exports)
     types: join(root, types),
   }));
 
-/** "export portal-kv Client.put", "type portal-kv ClientOptions.auth". */
+/** Returns lines such as "export portal-kv Client.put" and "type portal-kv ClientOptions.auth". */
 export async function exportLines() {
   const modules = await Promise.all(
     entries.map(async (entry) => ({ ...entry, values: await import(entry.name) })),
@@ -41,19 +41,19 @@ function membersOf(symbol, checker) {
   const isAlias = (symbol.flags & SymbolFlags.Alias) !== 0;
   const target = isAlias ? checker.getAliasedSymbol(symbol) : symbol;
   const isValue = (target.flags & SymbolFlags.Value) !== 0;
-  // A class is both: what its objects have, and what it has itself.
+  // A class has two types: one for its instances and one for its static members.
   const types = [checker.getDeclaredTypeOfSymbol(target)];
   if (isValue) types.push(checker.getTypeOfSymbol(target));
   const members = types
     .flatMap((type) => checker.getPropertiesOfType(type))
-    // The rest comes from Node, the language and other packages.
+    // Skip members that are inherited from Node, the standard library or other packages.
     .filter(({ declarations }) => declarations.some(({ path }) => path.includes("/dist/src/")))
     .map((member) => member.name)
     .filter((member) => /^\w+$/.test(member) && member !== "prototype");
   return [...new Set(members)];
 }
 
-/** Calls `use` with what the compiler knows of these files. */
+/** Calls `use` with a TypeScript project that contains these files. */
 export function withProject(files, use) {
   const folder = mkdtempSync(join(tmpdir(), "portal-surface-"));
   const config = join(folder, "tsconfig.json");

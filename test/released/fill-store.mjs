@@ -1,4 +1,5 @@
-// What a release's data directories hold: keys of every kind with a history, part of it compacted, a lease, a worker, users.
+// Writes the contents of a release's recorded data directories: keys of many kinds with a partly
+// compacted history, a lease, a worker and users.
 import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { op, prefix } from "./built-package.mjs";
@@ -8,7 +9,7 @@ export const rootAccount = { name: "root", password: "secret" };
 const portalScript = fileURLToPath(new URL("../../bin/portal", import.meta.url));
 const keysTotal = 1_000;
 const keysOfTxn = 100;
-/** It must not end before the tests of a later decade. */
+/** About 28 years, so that the recorded lease does not expire in future test runs. */
 const leaseSeconds = 900_000_000;
 
 export async function fillStore(client) {
@@ -40,7 +41,7 @@ async function writeAll(client, round) {
   }
 }
 
-/** As a person does it, so that it is under the scheduler's keys as this version writes them. */
+/** Creates a worker through the CLI, so that it is stored in this version's format. */
 export async function createWorker({ endpoints }) {
   const words = ["worker", "create", "demo", "--count", "2", "--cwd", "/", "--no-wait"];
   const command = [portalScript, "--endpoints", endpoints.join(), ...words, "--", "node", "a.js"];

@@ -1,4 +1,5 @@
-// Opens the data directory that is given, and dies in the middle of it, as when a machine loses its power then.
+// Opens the data directory named by the first argument, and kills itself partway through startup to
+// simulate a crash.
 import { Portal } from "portal-kv";
 
 let reportsLeft = 3;

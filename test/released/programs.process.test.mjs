@@ -1,4 +1,4 @@
-// Programs written for released versions compile, run and print what they printed then.
+// Programs written for earlier releases must still compile, run and print their recorded output.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";

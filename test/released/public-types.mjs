@@ -1,12 +1,12 @@
-// The rules that the public types of all entries follow (STYLE.md, "Entries"), checked on the built declarations.
-// Prints one line for each fault:
+// Checks the built declarations of all entry points against the rules in STYLE.md, "Public APIs".
+// Prints one line for each violation.
 //
-//   node test/released/public-types.mjs
+//     node test/released/public-types.mjs
 import { SyntaxKind } from "typescript/unstable/ast";
 import { SymbolFlags } from "typescript/unstable/sync";
 import { entries, withProject } from "./exports.mjs";
 
-/** Its names and shapes are those of another package. */
+/** The grpc-js entry points copy another package's API, so the rules do not apply to them. */
 const isImitation = ({ name }) => name.includes("/grpc-js");
 const isOurs = ({ path }) => path.includes("/dist/src/");
 const isWritten = (declaration) => isOurs(declaration) && !declaration.path.includes("/generated/");
@@ -32,7 +32,7 @@ function faultsOf({ program, checker }) {
     }
   }
   const found = new Set();
-  // A type that is missing joins the others, so that what it names is told in the same run.
+  // An unexported type is added to the map, so that this loop also checks the types it refers to.
   for (const { entry, symbol } of offered.values()) {
     for (const node of nodesOf(symbol)) {
       const fault = faultOfMember(node);
@@ -61,7 +61,7 @@ function faultsOf({ program, checker }) {
   return found;
 }
 
-/** All of a declaration but for its deprecated parts, which have to stay as they were released. */
+/** Returns a declaration's syntax nodes, except deprecated ones, which must stay as released. */
 function nodesOf(symbol) {
   const nodes = [];
   const visit = (node) => {
@@ -103,7 +103,7 @@ function faultOfMember(node) {
     return "durations are given in milliseconds";
   }
   if (node.kind !== SyntaxKind.MethodDeclaration) return undefined;
-  // A method that is told of something, unlike one that takes a listener.
+  // An onX or noteX method that takes no listener is an internal notification hook.
   const takesListener = node.parameters.some(({ type }) => type?.kind === SyntaxKind.FunctionType);
   if (/^(on|note)[A-Z]/.test(name) && !takesListener)
     return "only Portal calls this; mark it @internal";

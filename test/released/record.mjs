@@ -1,6 +1,7 @@
-// Keeps what the version that is checked out here promises, in the next folder beside this file. To be run with each release:
+// Records the public API, example programs, data directories and backups of the checked-out version
+// in the next numbered directory. Run it for each release:
 //
-//   node tools/build.mjs && node test/released/record.mjs
+//     node tools/build.mjs && node test/released/record.mjs
 import { execFileSync } from "node:child_process";
 import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -15,14 +16,14 @@ import { runPrograms } from "./run-programs.mjs";
 import { contentOf, packFolder, writePacked } from "./stored-data.mjs";
 
 const examples = fileURLToPath(new URL("../../examples", import.meta.url));
-/** What is run together: see runPrograms. */
+/** Groups of commands that run together, in the format of `runPrograms`. */
 const runs = [
   ["embed.mjs DATA", "embed.mjs DATA"],
   ["cluster.mjs"],
   ["service.mjs ENDPOINT &", "service-client.mjs ENDPOINT Ann"],
   ["together.mjs ENDPOINT"],
 ];
-/** Examples that need a server and nothing else. */
+/** Examples that need only a running server. */
 const clients = ["client.mjs", "broker.mjs", "cache.mjs", "resolver.mjs"];
 
 const folder = join(releasedFolder, String((releases().at(-1)?.number ?? 0) + 1));
@@ -68,7 +69,7 @@ async function recordPrograms() {
   writeFileSync(join(programs, "runs.json"), `${JSON.stringify(outputs, undefined, 2)}\n`);
 }
 
-/** What clients are told at the end is what later versions have to tell. */
+/** Records a data directory and the contents that clients see, which later versions must match. */
 async function recordData(name, finish) {
   const server = await startPortal();
   const asNobody = new Client({ endpoints: server.endpoint });

@@ -1,14 +1,14 @@
-// The released versions whose promises are kept here, a folder each: 1, 2, ...
+// Helpers for the recorded releases, which are in the numbered directories next to this file.
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 export const releasedFolder = fileURLToPath(new URL(".", import.meta.url));
 
-/** For one test. It ends what hangs: a busy machine takes ten times as long as a good one. */
+/** Timeout of one test. It only catches hangs, because a busy machine can be ten times slower. */
 export const patienceMs = 300_000;
 
-/** The oldest first. */
+/** Returns the recorded releases, oldest first. */
 export function releases() {
   return readdirSync(releasedFolder)
     .filter((name) => /^\d+$/.test(name))
@@ -18,7 +18,7 @@ export function releases() {
 
 const differencesShown = 20;
 
-/** What `now` lacks of what was `recorded`, and has beside it; the first of them. */
+/** Returns the first few lines that are in only one of `recorded` and `now`. */
 export function differences(recorded, now) {
   const [then, today] = [new Set(recorded), new Set(now)];
   const all = [

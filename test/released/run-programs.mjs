@@ -1,4 +1,5 @@
-// Runs programs as their users do, each in a process of its own, and gathers what they print. Those in TypeScript are compiled before.
+// Runs recorded programs, each in its own process, and collects their output. TypeScript programs
+// are compiled first.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -9,10 +10,13 @@ import { packageCommand, run } from "../../tools/support.mjs";
 import { Portal } from "./built-package.mjs";
 import { releasedFolder } from "./releases.mjs";
 
-/** Within the package, so that programs find it by its name. */
+/** The output directory is inside the package, so that programs can import the package by name. */
 const compiledFolder = fileURLToPath(new URL("../../dist/.released", import.meta.url));
 
-/** Compiles those of all releases against the types of today. Resolves to what the compiler has to say against them. */
+/**
+ * Compiles the TypeScript programs of all releases against the current types. Resolves to the
+ * compiler's errors, or to "" on success.
+ */
 export async function compilePrograms() {
   const words = ["-p", releasedFolder, "--outDir", compiledFolder, "--pretty", "false"];
   const { status, output } = await run(packageCommand("tsc"), words, { capture: true });
@@ -20,8 +24,11 @@ export async function compilePrograms() {
 }
 
 /**
- * Runs commands such as "client.mjs ENDPOINT" one after the other; ENDPOINT is a new member's, DATA an empty folder. One that ends in "&"
- * stays until the others have ended, and they wait until it has said something. Resolves to the lines that all of them print.
+ * Runs commands such as "client.mjs ENDPOINT" in order, and resolves to their output lines.
+ *
+ * ENDPOINT is replaced by the address of a new member, and DATA by an empty directory. A command
+ * that ends in "&" runs in the background until the others have exited. The next command starts
+ * once it has printed something.
  */
 export async function runPrograms(folder, commands) {
   const places = { DATA: mkdtempSync(join(tmpdir(), "portal-program-")) };
@@ -67,7 +74,9 @@ function startProgram(folder, name, words) {
   return { child, exited, speaks: Promise.race([once(child.stdout, "data"), exited]) };
 }
 
-/** Sorted, since what happens side by side is told in any order, and without what differs from run to run. */
+/**
+ * Masks addresses and versions, and sorts the lines because concurrent output has no fixed order.
+ */
 function told(text) {
   return text
     .replace(/127\.0\.0\.1:\d+/g, "ADDRESS")

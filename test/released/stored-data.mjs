@@ -1,4 +1,5 @@
-// Data directories as a release left them: how they are kept here, each file compressed by itself, and all that a client can see of one.
+// Packs and unpacks recorded data directories, in which each file is compressed separately. Also
+// lists everything that a client can see of a store.
 import { createHash } from "node:crypto";
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
@@ -9,11 +10,11 @@ const suffix = ".br";
 const emptyDirectoryMarker = ".empty";
 const bytesShown = 200;
 
-/** The line of a store that asks its callers who they are. */
+/** The line that `contentOf` adds when authentication is enabled. */
 export const hasAuthentication = "authentication is on";
 
 export function writePacked(file, bytes) {
-  // Files are mostly zeros and repetitions that lie far apart.
+  // Use the largest window, because the files are mostly zeros and distant repetitions.
   const params = { [constants.BROTLI_PARAM_LGWIN]: constants.BROTLI_MAX_WINDOW_BITS };
   mkdirSync(dirname(file), { recursive: true });
   writeFileSync(file + suffix, brotliCompressSync(bytes, { params }));
@@ -47,7 +48,7 @@ export function unpackFolder(packed, target) {
   }
 }
 
-/** A line for each fact: a key, a change, a lease, a user. */
+/** Describes the store with one line for each key, event, lease, user and role. */
 export async function contentOf(client) {
   const { hash, hashRevision: revision, compactRevision } = await client.maintenance.hashKv();
   const { kvs } = await client.getAll({ all: true });
@@ -66,7 +67,7 @@ function factsOf({ key, value, createRevision, modRevision, version, lease }) {
   return `${textOf(key)} = ${textOf(value)}: ${place}, lease ${lease}`;
 }
 
-/** Each byte a character; what is long by its hash. */
+/** Formats bytes as a latin1 string, or as their length and hash if they are long. */
 function textOf(bytes) {
   if (bytes.length <= bytesShown) return JSON.stringify(Buffer.from(bytes).toString("latin1"));
   return `${bytes.length} bytes with SHA-256 ${createHash("sha256").update(bytes).digest("hex")}`;
@@ -82,7 +83,7 @@ async function changesOf(client, startRevision, endRevision) {
   return changes;
 }
 
-/** By what was granted: the time that is left differs. */
+/** Describes each lease with its granted TTL, because the remaining TTL varies between runs. */
 async function leasesOf({ leases }) {
   const { ids } = await leases.list();
   const found = await Promise.all(ids.map((id) => leases.timeToLive(id, { keys: true })));

@@ -1,7 +1,8 @@
-// What this version offers to programs and to people, one line each: exports with their members and options, commands with their flags, REST
-// calls with what they take and give, messages and calls of the protocols. Each line is a promise: every later version prints it too.
+// Prints this version's public surface, one item per line: exports and their members, commands and
+// flags, REST routes and their fields, and protobuf messages and methods. Every later version must
+// print all lines of a recorded release. Run it on a built checkout:
 //
-//   node test/released/surface.mjs        on a built checkout
+//     node test/released/surface.mjs
 import { readdirSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import fastify from "fastify";
@@ -27,7 +28,7 @@ async function commandLines() {
   const everywhere = flagsOf(program);
   const described = (command, path) => {
     const flags = flagsOf(command);
-    // Those of `portal` itself may stand behind most commands too: one line instead of twenty.
+    // Most commands accept all global flags. Print one line for that instead of twenty.
     const takesAll = command !== program && everywhere.every((flag) => flags.includes(flag));
     return [
       `command ${path}`,
@@ -43,7 +44,7 @@ async function commandLines() {
   return [...described(program, "portal"), ...(await servingLines(io))];
 }
 
-/** "--prefix", "-w VALUE". */
+/** Returns a command's flags in the form "--prefix" or "-w VALUE". */
 function flagsOf(command) {
   return command.options.flatMap((option) =>
     [option.long, option.short]
@@ -52,7 +53,7 @@ function flagsOf(command) {
   );
 }
 
-/** The commands that serve have flags of their own, which only their help tells. */
+/** Lists the flags of the server commands, which are only available from their help text. */
 async function servingLines(io) {
   const helpOf = async (run) => {
     let text = "";
@@ -73,7 +74,7 @@ async function servingLines(io) {
   );
 }
 
-/** Of the OpenAPI document, without a cluster. */
+/** Lists the routes and schemas of the OpenAPI document, without starting a cluster. */
 async function routeLines() {
   const server = fastify();
   await server.register(transferRoutes, { store: new MemoryStore(systemClock).client() });
@@ -106,7 +107,10 @@ function bodyOf({ content = {} } = {}) {
   return Object.values(content).flatMap(({ schema }) => propertiesOf(schema));
 }
 
-/** "run.command" for each property, however deep; "kind=job" for each value that it may have; a schema with a name is told by that. */
+/**
+ * Flattens a JSON schema into lines: "run.command" for a nested property and "kind=job" for an enum
+ * value. A reference to a named schema is listed by its name.
+ */
 function propertiesOf({ $ref, properties = {}, ...schema }, path = "") {
   if ($ref !== undefined) return [`${path} ${$ref.split("/").at(-1)}`.trim()];
   const { items, anyOf = [], oneOf = [], allOf = [], enum: values = [] } = schema;
@@ -120,7 +124,10 @@ function propertiesOf({ $ref, properties = {}, ...schema }, path = "") {
   ];
 }
 
-/** The fields' numbers are what stands on the wire and on the disk, their names what stands in JSON. */
+/**
+ * Lists protobuf fields, enum values and methods. Field numbers matter on the wire and on disk, and
+ * field names matter in JSON.
+ */
 async function messageLines() {
   const folder = fileURLToPath(new URL("../../proto/", import.meta.url));
   const root = new protobuf.Root();

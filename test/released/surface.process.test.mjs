@@ -1,4 +1,4 @@
-// Nothing that a release offered has gone: see surface.mjs for what that is.
+// Checks that no item of a release's public surface has been removed. surface.mjs lists the items.
 import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,7 +7,7 @@ import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import { patienceMs, releases } from "./releases.mjs";
 
-/** Whom it hits, by the first word of a line. */
+/** Explains what a removal would break, keyed by the first word of the line. */
 const victims = {
   export: "programs import or call it",
   type: "programs in TypeScript name it",

@@ -1,5 +1,6 @@
-// Services and callers of today talk to those of the first release, over each transport. The released code is built from
-// its commit, so these tests are left out where the history is not at hand.
+// Checks that current clients and services interoperate with those of the first release over each
+// transport. The released code is built from its commit, so the tests are skipped if the git
+// history is not available.
 
 import { execFileSync, spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";

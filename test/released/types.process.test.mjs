@@ -1,11 +1,14 @@
-// The types of today: they follow the rules of all entries, are whole without what is internal, and fit the examples and
-// guides that were released in JavaScript.
+// Checks the current type declarations. They must follow the public API rules, be complete without
+// their internal members, and accept the JavaScript examples and guides of each release.
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { packageCommand, run } from "../../tools/support.mjs";
 import { patienceMs, releasedFolder } from "./releases.mjs";
 
-/** Where TypeScript would want a type argument or a check, and a call that a guide makes wrongly on purpose. */
+/**
+ * Expected errors: places where TypeScript would need a type argument or a check, and a call that a
+ * guide deliberately gets wrong.
+ */
 const onlyJavaScript = [
   "1/programs/client-guide.mjs(20,45)",
   "1/programs/cluster.mjs(54,15)",

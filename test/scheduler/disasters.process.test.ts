@@ -1,6 +1,9 @@
-// The whole scheduler as real processes: three members, three agents, two Transfers. Each of them is killed, and the
-// workers run on, or elsewhere, and never two in one place: each holds a lock of the system while it lives, and writes
-// down when it finds it taken. With PORTAL_TEST_ETCD, the path of an etcd binary, the members are etcd's.
+// Runs the whole scheduler as real processes (three members, three agents and two Transfers) and
+// kills each kind in turn. Workers must keep running or move to another agent, and a slot must
+// never run twice at once. To detect that, each instance holds a file lock and records when it
+// finds the lock taken.
+//
+// Set PORTAL_TEST_ETCD to an etcd binary to use etcd members instead.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
@@ -37,7 +40,7 @@ afterEach(async () => {
 
 afterAll(() => scheduler?.stop(), 60_000);
 
-/** Costs next to nothing, however many there are. */
+/** A lightweight worker script that takes its slot's lock, records the result and sleeps. */
 const locked = [
   'exec 9>>"$MARKS.$PORTAL_WORKER.$PORTAL_SLOT"',
   'flock -n 9 || { echo "second $PORTAL_WORKER $PORTAL_SLOT" >>"$MARKS"; exit 7; }',
@@ -163,7 +166,7 @@ test("a version that does not run is taken back, and has replaced one instance a
   const update = { healthyMs: 300, deadlineMs: patienceMs };
   const restart = { attempts: 1, minDelayMs: 50 };
   await create("web", 3, { update, restart });
-  // What has not proved to be well is nothing to go back to.
+  // Only a version whose deployment succeeded can be the target of a rollback.
   const before = await scheduler.running("web", (web) => web.deployment?.state === "succeeded");
   const bad = { run: { shell: "echo cannot; exit 3" }, count: 3, update, restart };
   await scheduler.call("PUT", "/manage/workers/web", bad);

@@ -1,4 +1,5 @@
-// Files of other supervisors, imported and run by a real agent; and commands tried in a worker's environment.
+// Imports the configuration files of other process supervisors and runs them on a real agent. Also
+// tests `portal worker exec`.
 
 import { writeFileSync } from "node:fs";
 import { get } from "node:http";
@@ -51,7 +52,7 @@ test("the processes of a pm2 cluster share a port, come back alone, and end by S
   const pids = new Set<string>();
   const ask = () =>
     new Promise<string>((resolve, reject) => {
-      // A connection that was handed to a dying process gets no answer.
+      // Use a timeout, because a connection that was handed to a dying process gets no response.
       const options = { host: "127.0.0.1", port, agent: false, signal: AbortSignal.timeout(3_000) };
       get(options, (reply) => resolve(text(reply))).on("error", reject);
     });

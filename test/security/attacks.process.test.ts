@@ -1,6 +1,6 @@
-// Attacks on a running server, from the network and without any right: each must leave everybody else served, the
-// process alive and its memory bounded. SECURITY.md lists them. Frames and headers of HTTP/2 that are attacks in
-// themselves are in src/rpc/http2/attacks.test.ts.
+// Sends hostile traffic to a running server without credentials. In each case other clients must
+// still be served, the process must survive and its memory must stay bounded. SECURITY.md lists the
+// attacks. Attacks with HTTP/2 frames and headers are in src/rpc/http2/attacks.test.ts.
 import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { patienceMs } from "../../src/base/testing/patience.ts";
@@ -10,7 +10,7 @@ import { type Server, startPortal } from "../support/servers.mjs";
 import { Bystander, memoryOf } from "./bystander.ts";
 import { bytesField, callWithBytes, framed, openSocket, varint } from "./raw-client.ts";
 
-/** Others wait no longer than this for the server. */
+/** Longest time that a legitimate client may have to wait for the server. */
 const maxWaitMs = 5_000;
 const maxGrowthMegabytes = 250;
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -21,7 +21,10 @@ beforeAll(async () => {
 });
 afterAll(() => server.stop());
 
-/** Attacks while somebody else works. Resolves to what the attack resolves to. */
+/**
+ * Runs the attack beside a legitimate client, checks that client's latency and the server's memory,
+ * and resolves to the attack's result.
+ */
 async function whileOthersWork<Result>(attack: () => Promise<Result>): Promise<Result> {
   const bystander = new Bystander(server);
   const memoryBefore = memoryOf(server.pid);
@@ -34,7 +37,10 @@ async function whileOthersWork<Result>(attack: () => Promise<Result>): Promise<R
   return result;
 }
 
-/** The status alone: the reply may be a stream that goes on. Undefined when there was no answer to speak of. */
+/**
+ * Returns only the HTTP status, because the body may be an endless stream. Returns undefined if the
+ * request fails or times out.
+ */
 async function postJson(path: string, body: string | Buffer<ArrayBuffer>) {
   const isStream = path === "/v3/watch" || path === "/v3/lease/keepalive";
   const signal = AbortSignal.timeout(isStream ? 300 : patienceMs);
@@ -125,11 +131,11 @@ test("a message that says it has four gigabytes is refused before any of them is
   });
 });
 
-/** A transaction in a transaction in a transaction ... */
+/** Encodes a transaction that is nested `depth` levels deep. */
 function nested(depth: number): Buffer {
   const heads: Buffer[] = [];
   let length = 0;
-  // From the innermost outwards: request_txn = 4, and success = 2 around it.
+  // Build from the inside out. Each level is a request_txn (field 4) inside a success (field 2).
   for (let level = 0; level < depth; level++) {
     for (const field of [4, 2]) {
       const head = Buffer.concat([varint(field * 8 + 2), varint(length)]);
@@ -155,7 +161,7 @@ test("transactions within transactions end in an error, however deep", async () 
 });
 
 test("a transaction with as many nested operations as fit is checked in time", async () => {
-  // Chains of one operation each, with bushes at their ends: what is written below is looked at on each level.
+  // A long chain with wide subtrees at its end, so that every level has to check all nested writes.
   const put = (key: number) => bytesField(2, bytesField(1, Buffer.from(`k${key}`)));
   let keys = 0;
   const bush = (width: number): Buffer =>
@@ -217,7 +223,7 @@ test("the gateway refuses what is too deep, too large or no JSON", async () => {
         );
       }
     }
-    // The connection may be closed before all is sent; then the answer does not get through.
+    // The server may close the connection during the upload, in which case the 413 is lost.
     expect([413, undefined]).toContain(await postJson("/v3/kv/put", Buffer.alloc(5 << 20, " ")));
   });
 });

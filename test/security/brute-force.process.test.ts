@@ -1,5 +1,5 @@
-// Somebody tries passwords as fast as the network takes them, at the cost that is the default: who is logged in is
-// served as before, and others still get in.
+// Floods a server with wrong passwords at the default bcrypt cost. Clients that are logged in must
+// be served as before, and other clients must still be able to log in.
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { patienceMs } from "../../src/base/testing/patience.ts";
 import { connect } from "../support/etcd-client.mjs";
@@ -57,7 +57,7 @@ test("a flood of wrong passwords slows nobody but its sender", async () => {
     slowestMs = Math.max(slowestMs, await put(i));
   }
   const honest = connect(server.endpoint);
-  // From the same address as the attack: the fairness there is among addresses, so it may have to wait its turn.
+  // Logins are queued fairly per address. This one shares the attackers' address, so it may wait.
   const login = honest.call(
     "authenticate",
     { name: "root", password: "right" },

@@ -1,6 +1,6 @@
-// Somebody who uses the server as it should be used while another attacks it: puts and reads, one after the other,
-// and notes how long the slowest one took. On a machine that has other work as well, what counts is how long the server
-// let it wait, not how long the machine had no processor for the two.
+// A legitimate client that runs during an attack. It alternates puts and reads and records the
+// highest latency. Time spent waiting for a CPU is excluded, so that the result measures the server
+// and not the load on the machine.
 import { readFileSync } from "node:fs";
 import { connect, type EtcdClient } from "../support/etcd-client.mjs";
 import type { Server } from "../support/servers.mjs";
@@ -13,7 +13,7 @@ export class Bystander {
   readonly #pid: number;
   readonly #done: Promise<void>;
   #isOver = false;
-  /** Of the slowest pair of calls so far, in milliseconds. */
+  /** Duration of the slowest put and read pair so far, in milliseconds. */
   slowestMs = 0;
   calls = 0;
 
@@ -21,11 +21,11 @@ export class Bystander {
     this.#client = connect(endpoint);
     this.#pid = pid;
     this.#done = this.#live();
-    // Told by stop().
+    // stop() reports the error.
     this.#done.catch(() => {});
   }
 
-  /** Ends; rejects when a call has failed. */
+  /** Stops the client. Rejects if any of its calls failed. */
   async stop(): Promise<void> {
     this.#isOver = true;
     await this.#done;
@@ -46,18 +46,24 @@ export class Bystander {
   }
 }
 
-/** A clock that stands while the server's main thread, or this one, is ready to run and has to wait for a processor. */
+/**
+ * Returns the time in milliseconds, minus the time that the main threads of the server and of this
+ * process have spent waiting for a CPU.
+ */
 export function unqueuedNow(pid: number): number {
   return performance.now() - queuedMs(pid) - queuedMs(process.pid);
 }
 
-/** Resident memory of a process, in MiB. */
+/** Returns the resident memory of a process, in MiB. */
 export function memoryOf(pid: number): number {
   const status = readFileSync(`/proc/${pid}/status`, "utf8");
   return Number(/^VmRSS:\s+(\d+) kB/m.exec(status)?.[1]) / 1024;
 }
 
-/** How long a process's main thread has waited for a processor since it began; 0 where the kernel does not tell. */
+/**
+ * Returns the total time that a process's main thread has waited for a CPU, or 0 if the kernel does
+ * not report it.
+ */
 function queuedMs(pid: number): number {
   try {
     const [, queuedNanoseconds] = readFileSync(`/proc/${pid}/schedstat`, "latin1").split(" ");

@@ -1,5 +1,6 @@
-// More than a member can do at once: very many watchers, very many long ranges (read to the end, or never read), and one
-// client that floods it. A real process: others stay served, memory stays bounded, and who is refused is told why.
+// Overloads a real member with watchers, large ranges (read or never read) and a flood of puts.
+// Other clients must still be served, memory must stay bounded, and each rejection must name the
+// limit that was reached.
 import http2 from "node:http2";
 import net from "node:net";
 import { afterEach, expect, test } from "vitest";
@@ -8,7 +9,7 @@ import { type Server, startPortal } from "../support/servers.mjs";
 import { Bystander, memoryOf } from "./bystander.ts";
 import { bytesField, framed } from "./raw-client.ts";
 
-/** Others wait no longer than this for the server. */
+/** Longest time that a legitimate client may have to wait for the server. */
 const maxWaitMs = 5_000;
 const rangeReplyMegabytes = 3;
 
@@ -20,7 +21,7 @@ afterEach(async () => {
   await server?.stop();
 });
 
-/** A client with another address than everybody else's. */
+/** Opens a session from a different loopback address, so that the server sees a separate client. */
 function stranger(host = "127.0.0.2"): http2.ClientHttp2Session {
   const [address = "", port] = (server as Server).endpoint.split(":");
   const session = http2.connect(`http://${(server as Server).endpoint}`, {
@@ -47,7 +48,7 @@ interface Ending {
   readonly bytes: number;
 }
 
-/** Reads all that comes. */
+/** Reads a stream to its end, and resolves to its status and the number of bytes received. */
 function ending(stream: http2.ClientHttp2Stream): Promise<Ending> {
   let bytes = 0;
   let [status, message] = ["", ""];
@@ -86,7 +87,7 @@ test("a thousand long ranges that nobody reads, and some that are read", async (
   const before = memoryOf(server.pid);
   const bystander = new Bystander(server);
   const unread = stranger();
-  // Three gigabytes in all.
+  // The responses would total 3 GB.
   const held = Array.from({ length: 1000 }, () =>
     call(unread, "/etcdserverpb.KV/Range", bigRange).end(),
   );
@@ -107,7 +108,7 @@ test("a thousand long ranges that nobody reads, and some that are read", async (
     expect(status).toBe("0");
     expect(bytes).toBeGreaterThan(rangeReplyMegabytes * 1024 * 1024);
   }
-  // One more of the same client.
+  // A further range from the same client is rejected.
   const more = await ending(call(unread, "/etcdserverpb.KV/Range", bigRange).end());
   expect(more.status).toBe("8");
   expect(more.message).toMatch(/long ranges in flight \(see --limit-client-ranges\)/);
@@ -135,7 +136,7 @@ test("ten thousand watchers of one client, and one too many", async () => {
   for (let i = 1; i < 10_001; i += 1) stream.write(framed(watchKey(i)));
   await expect.poll(() => text).toContain("(see --limit-client-watchers)");
   expect(text).toContain("this client has 10000 watchers");
-  // Those that are there work, and other clients may have their own.
+  // The existing watchers still receive events.
   const key = Buffer.from("watched/77");
   await client.call("put", { key, value: Buffer.from("an event") });
   await expect.poll(() => text).toContain("an event");

@@ -1,8 +1,10 @@
-// What an attacker needs that no client library gives: sockets with bytes of one's own choosing.
+// Low-level clients that send arbitrary bytes, which client libraries do not allow.
 import http2 from "node:http2";
 import net from "node:net";
 
-/** Connects, and tells how it ended. Errors of the socket count as an end. */
+/**
+ * Connects to a local port and keeps the first 4 KiB received. A socket error counts as a close.
+ */
 export function openSocket(port: number) {
   const socket = net.connect(port, "127.0.0.1");
   socket.on("error", () => {});
@@ -18,7 +20,7 @@ export function openSocket(port: number) {
   return { socket, closed, connected, received: () => received };
 }
 
-/** One gRPC message after its prefix of five bytes. */
+/** Adds gRPC's five-byte prefix to a message. */
 export function framed(message: Uint8Array, isCompressed = false): Buffer {
   const prefix = Buffer.alloc(5);
   prefix[0] = isCompressed ? 1 : 0;
@@ -31,7 +33,7 @@ export interface GrpcAnswer {
   readonly message: string;
 }
 
-/** A unary call with these bytes as its body, whatever they are. */
+/** Makes a unary gRPC call with arbitrary bytes as its body. */
 export async function callWithBytes(
   url: string,
   path: string,
@@ -67,7 +69,7 @@ export async function callWithBytes(
   }
 }
 
-/** A protobuf field with bytes. */
+/** Encodes a length-delimited protobuf field. */
 export function bytesField(field: number, content: Uint8Array): Buffer {
   return Buffer.concat([varint(field * 8 + 2), varint(content.length), content]);
 }

@@ -1,5 +1,6 @@
-// What a member writes down and shows: never a password, a token only to whom it was given, and files for its owner
-// alone.
+// Checks that a member does not leak secrets. Passwords must not appear in its logs, files or HTTP
+// responses, tokens must reach only the client that logged in, and only the owner may read its
+// files.
 import { execFile } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -51,7 +52,8 @@ beforeAll(async () => {
     PORTAL_DIAL_TIMEOUT: `${patienceMs}ms`,
     PORTAL_USER: `root:${rootPassword}`,
   };
-  // A blocked process would miss that the server closes an idle connection, and use it again.
+  // Run asynchronously. A blocked event loop would miss the server closing an idle connection and
+  // would reuse it.
   await promisify(execFile)(
     portalScript,
     ["snapshot", "save", backup, `--endpoints=${server.endpoint}`],

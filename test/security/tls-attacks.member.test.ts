@@ -1,5 +1,5 @@
-// What can be done to an address with TLS without a certificate: handshakes that are begun and left, negotiated
-// again and again, or none at all. None of it keeps others from being served.
+// Attacks a TLS port without a client certificate, using abandoned handshakes, repeated
+// renegotiation and plaintext. None of these may block other clients.
 import tls from "node:tls";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { AuthFixture, type Caller } from "../../src/store/server/testing/auth-fixture.ts";
@@ -7,7 +7,7 @@ import { isShort } from "../support/length.ts";
 import { unqueuedNow } from "./bystander.ts";
 import { openSocket } from "./raw-client.ts";
 
-/** The first bytes of a ClientHello that promises 512 more. */
+/** The start of a ClientHello whose record header declares 512 bytes. */
 const helloBegun = Buffer.from([0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc, 0x03, 0x03]);
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 

@@ -1,4 +1,5 @@
-// Transfer between strangers and a cluster with users: it has rights of its own there, and lends them to nobody.
+// Transfer has its own credentials for a cluster with authentication. It must never use them on
+// behalf of a caller.
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,5 +1,6 @@
-// The load of the soak: workers are created, changed, crashed and deleted without end, while others read, watch and
-// follow logs. Counts what was done and what was refused; ends when its signal aborts.
+// The soak test's workload. It continuously creates, updates, crashes and deletes workers while
+// other clients read, watch and follow logs. It counts completed and failed operations, and stops
+// when its signal aborts.
 import { setTimeout as sleep } from "node:timers/promises";
 
 const programs = [
@@ -9,22 +10,24 @@ const programs = [
 ];
 const workersTotal = 10;
 const instancesMax = 4;
-/** Of each kind of request, so many are under way at a time at most. */
+/** Maximum number of concurrent requests of each kind. */
 const lanes = 6;
-/** Longer ones are counted as failures of the cluster. */
+/** A key request that takes longer counts as a failure. */
 const requestLimitMs = 30_000;
 
 export class Churn {
-  /** What was done -> how often. */
+  /** Number of completed operations of each kind. */
   done = new Map();
-  /** What went wrong that should not have: text -> how often. */
+  /** Number of unexpected errors, by message. */
   failures = new Map();
   #scheduler;
   #client;
   #signal;
   #seeded;
 
-  /** `client` is one of the cluster's, `seeded` the chance. */
+  /**
+   * `client` is a client of the scheduler's cluster, and `seeded` is the random number generator.
+   */
   constructor({ scheduler, client, seeded, signal }) {
     this.#scheduler = scheduler;
     this.#client = client;
@@ -36,7 +39,10 @@ export class Churn {
     return [...this.done.values()].reduce((sum, count) => sum + count, 0);
   }
 
-  /** `changesPerSecond` of workers; everything else in proportion. Resolves when all has ended. */
+  /**
+   * Changes workers `changesPerSecond` times a second and runs the other operations in proportion.
+   * Resolves when all have stopped.
+   */
   async run(changesPerSecond) {
     const pauseMs = 1000 / changesPerSecond;
     await Promise.all([
@@ -49,7 +55,7 @@ export class Churn {
     ]);
   }
 
-  /** Once in `pauseMs` on average, also when each takes longer than that. */
+  /** Runs `action` about every `pauseMs`, on several lanes so that slow actions can overlap. */
   async #sideBySide(what, pauseMs, action) {
     await Promise.all(
       Array.from({ length: lanes }, () => this.#repeat(what, pauseMs * lanes, action)),
@@ -71,7 +77,7 @@ export class Churn {
   }
 
   #note(what, error) {
-    // Two changes of one worker at a time, or one that was deleted meanwhile.
+    // These statuses are expected when a worker is changed or deleted concurrently.
     if (/: (404|409) /.test(error.message)) return;
     const text = `${what}: ${String(error.message).slice(0, 200)}`;
     if (this.failures.size < 50) this.failures.set(text, (this.failures.get(text) ?? 0) + 1);
@@ -115,11 +121,11 @@ export class Churn {
     try {
       process.kill(this.#seeded.pick(pids), "SIGKILL");
     } catch {
-      // It has ended meanwhile.
+      // The process has already exited.
     }
   }
 
-  /** What the dashboard and people's scripts ask for. */
+  /** Requests one of the routes that the dashboard and scripts use. */
   async #readPage() {
     await this.#call(
       "GET",
@@ -138,7 +144,7 @@ export class Churn {
     );
   }
 
-  /** Watches all changes, or follows a log, for a while, and goes without a word. */
+  /** Watches all changes or follows a log for a short time, and then disconnects abruptly. */
   async #followStream() {
     const { url } = this.#seeded.pick(this.#scheduler.transfers);
     const name = `churn-${this.#seeded.between(0, workersTotal - 1)}`;
@@ -163,7 +169,7 @@ export class Churn {
     else await this.#client.put(key, "x".repeat(100 + this.#seeded.next() * 1_000), options);
   }
 
-  /** Otherwise history alone would grow. */
+  /** Compacts the history, whose growth would otherwise look like a leak. */
   async #compact() {
     const { revision } = await this.#client.put("soak/now", "");
     await sleep(5_000, undefined, { signal: this.#signal });

@@ -1,13 +1,14 @@
-// What the processes use, over time, and whether that is flat: a line is laid through the samples after the warm-up, and
-// what it rises by until the end has to stay below a bound.
+// Samples the memory and open files of processes over time, and detects leaks. A trend line is
+// fitted to the samples after the warm-up, and its rise over the run must stay below a limit.
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 const MiB = 1024 * 1024;
 
 /**
- * Quantity -> what it may rise by in a whole run, as a number and as a part of its level; the larger counts. `live` is
- * sharp; the resident size is also what the allocator keeps, and moves in steps.
+ * The measured quantities and how much each may rise in a run. The limit is the larger of an
+ * absolute amount and a fraction of the median. The live heap is precise. The resident size
+ * includes memory that the allocator retains and moves in steps, so its limit is higher.
  */
 export const quantities = {
   live: { name: "live heap", atLeast: 6 * MiB, part: 0.1 },
@@ -16,16 +17,16 @@ export const quantities = {
 };
 
 export class MemoryRecord {
-  /** Name of a process -> its samples, in the order of time. */
+  /** The samples of each process, by name, in chronological order. */
   series = new Map();
   #folder;
 
-  /** `folder` is where report-heap.mjs writes. */
+  /** `folder` is the directory that report-heap.mjs writes to. */
   constructor(folder) {
     this.#folder = folder;
   }
 
-  /** `processes`: name and pid of each. One that is gone has no sample. */
+  /** Samples each `{ name, pid }` in `processes`, skipping those that have exited. */
   sample(processes, atMs) {
     for (const { name, pid } of processes) {
       const sample = readProcess(pid, this.#folder);
@@ -35,15 +36,15 @@ export class MemoryRecord {
     }
   }
 
-  /** The newest sample of each process whose name begins so, added up. */
+  /** Sums the latest samples of all processes whose names start with `prefix`. */
   sum(prefix, quantity) {
     const wanted = [...this.series].filter(([name]) => name.startsWith(prefix));
     return wanted.reduce((sum, [, samples]) => sum + (samples.at(-1)[quantity] ?? 0), 0);
   }
 
-  /** One row for each process and quantity. */
+  /** Returns the trend and the verdict for each process and quantity. */
   judge(warmUpMs) {
-    // A short run is over before caches are full: it finds only what leaks fast.
+    // A short run ends before the caches are full, so it can only detect fast leaks.
     const leniency = warmUpMs < 5 * 60_000 ? 3 : 1;
     return [...this.series].flatMap(([name, samples]) =>
       Object.entries(quantities).flatMap(([quantity, { atLeast, part }]) => {
@@ -80,7 +81,7 @@ function readHeap(pid, folder) {
   }
 }
 
-/** Theil and Sen's: the median of the slopes between all pairs. Single peaks do not turn it. */
+/** Returns the Theil-Sen slope, the median of all pairwise slopes, which resists outliers. */
 export function slopeOf(points) {
   const step = Math.max(1, Math.floor(points.length / 300));
   const some = points.filter((_, index) => index % step === 0);

@@ -1,10 +1,10 @@
-// Memory over time as an SVG picture: one plot for what is alive on the heaps, one for the resident sizes.
+// Plots memory over time as SVG, with one chart for the live heap and one for the resident size.
 import { quantities } from "./memory.mjs";
 
 const [width, height, left, top, between] = [900, 260, 60, 30, 70];
 const MiB = 1024 * 1024;
 
-/** `series` is that of a MemoryRecord. */
+/** Renders the `series` of a `MemoryRecord`. */
 export function plotSvg(series) {
   const plots = ["live", "resident"].map((quantity, index) => {
     const y = top + index * (height + between);

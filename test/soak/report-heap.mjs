@@ -1,5 +1,6 @@
-// Loaded into the processes under test by `--import`: tells how many bytes are alive there, right after a collection of
-// garbage, so that what grows is a leak and not laziness. Needs --expose-gc.
+// Preloaded with `--import` into the processes under test. It periodically forces a garbage
+// collection and then reports the live heap size, so that growth indicates a leak and not
+// uncollected garbage. Requires --expose-gc.
 import { rename, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { isMainThread } from "node:worker_threads";
@@ -11,7 +12,7 @@ async function report() {
   globalThis.gc();
   const { heapUsed, external } = process.memoryUsage();
   const file = join(folder, `${process.pid}.json`);
-  // Never half a file for who reads.
+  // Write and rename, so that a reader never sees a partial file.
   await writeFile(`${file}.new`, JSON.stringify({ live: heapUsed + external }));
   await rename(`${file}.new`, file);
 }

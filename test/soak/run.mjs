@@ -1,7 +1,8 @@
-// `npm run soak`: members, agents and Transfers under a high rate of changes, for as long as one likes. Measures every
-// process, prints a line a minute, and ends with 1 when the memory or the open files of one of them grow.
+// The soak test runs members, agents and Transfers under a high rate of changes. It measures every
+// process, prints a progress line each minute, and exits with status 1 if any process's memory or
+// number of open files keeps growing.
 //
-//   npm run soak -- --minutes 60 [--rate 5] [--seed 1] [--plot soak.svg] [--etcd BINARY]
+//     npm run soak -- --minutes 60 [--rate 5] [--seed 1] [--plot soak.svg] [--etcd BINARY]
 import { setMaxListeners } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -23,13 +24,13 @@ ensureBuilt();
 const { Client } = await import("../../dist/src/index.js");
 const folder = mkdtempSync(join(tmpdir(), "portal-soak-"));
 const runMs = options.minutes * 60_000;
-/** Caches fill, code is compiled, and the first workers come. */
+/** Time for caches to fill, the JIT to warm up and the first workers to start. */
 const warmUpMs = Math.min(runMs * 0.3, 10 * 60_000);
 const sampleMs = Math.max(2_000, Math.min(15_000, runMs / 100));
 process.exitCode = await soak();
 
 async function soak() {
-  // Members, agents and Transfers inherit it.
+  // Members, agents and Transfers inherit these variables.
   process.env.PORTAL_SOAK_FOLDER = folder;
   process.env.PORTAL_SOAK_HEAP_MS = String(sampleMs);
   const heapReport = fileURLToPath(new URL("report-heap.mjs", import.meta.url));
@@ -39,12 +40,13 @@ async function soak() {
     kinds: [kind, kind, kind],
     etcdBinary: options.etcd,
     portalCommand: [process.execPath, ...flags, mainScript],
-    // Members keep so much of the log in memory: less than by default, so that it is full after the warm-up.
+    // Retain fewer log entries in memory than the default, so that the log is full after the
+    // warm-up.
     memberArguments: ["--snapshot-count=500", "--snapshot-catchup-entries=500"],
   });
   const client = new Client({ endpoints: scheduler.cluster.endpoints });
   const stop = new AbortController();
-  // All that goes on at a time hears of it.
+  // Every concurrent operation adds a listener to this signal.
   setMaxListeners(0, stop.signal);
   for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => stop.abort());
   const record = new MemoryRecord(folder);

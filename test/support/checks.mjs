@@ -1,14 +1,14 @@
-// A very small check runner for the interop scripts: named checks one after another, a line for each
-// failure, and the closing line "N passed, N failed" that run.mjs and CI add up.
+// A minimal test runner for the interop scripts. It runs named checks in order, prints each
+// failure, and ends with the line "N passed, N failed", which run.mjs and CI add up.
 
-/** Begins a suite. `skipped` checks are named with their reason. */
+/** Creates a suite. Skipped checks are printed with their reason. */
 export function createChecks(suite, { verbose = process.argv.includes("--verbose") } = {}) {
   let passed = 0;
   const failures = [];
   const skips = [];
 
   return {
-    /** Runs `body`; it fails by throwing. Resolves to whether it passed. */
+    /** Runs `body`, which fails by throwing, and resolves to whether it passed. */
     async check(name, body, timeoutMs = 60_000) {
       try {
         await withTimeout(body, timeoutMs);

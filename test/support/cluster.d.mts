@@ -1,4 +1,4 @@
-// Types of cluster.mjs and peer-network.mjs, for tests in TypeScript.
+// Type declarations for cluster.mjs and peer-network.mjs.
 
 import type { EtcdClient } from "./etcd-client.mjs";
 import type { ExitResult } from "./servers.mjs";
@@ -6,16 +6,16 @@ import type { ExitResult } from "./servers.mjs";
 export type MemberKind = "portal" | "etcd";
 
 export interface ClusterOptions {
-  /** One for each member. */
+  /** The kind of each member. */
   readonly kinds: readonly MemberKind[];
-  /** Needed when a kind is "etcd". */
+  /** Path of the etcd binary. Required if any kind is "etcd". */
   readonly etcdBinary?: string;
-  /** Another way to start Portal. */
+  /** The command that starts a Portal member, instead of `bin/portal server`. */
   readonly portalCommand?: readonly string[];
-  /** Extra flags of every member, after the common ones. */
+  /** Extra flags for every member, appended after the common ones. */
   readonly args?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
-  /** False: members reach each other directly, and rules of the network do nothing. */
+  /** If false, members connect to each other directly and network rules have no effect. */
   readonly hasProxies?: boolean;
 }
 

@@ -1,6 +1,6 @@
-// A cluster of real processes under test: Portal, the real etcd, or both, on free ports of 127.0.0.1, in a
-// temporary folder, with a PeerNetwork between the members that can be cut, held up and slowed. Ends only what it
-// started.
+// Runs a test cluster of real Portal or etcd processes, on free loopback ports and in a temporary
+// directory. Peer traffic passes through a `PeerNetwork`, which can partition, hold and delay it.
+// The cluster kills only the processes that it started.
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ import { PeerNetwork } from "./peer-network.mjs";
 import { isHealthy, portalScript, ServerStartError, spawnServer } from "./servers.mjs";
 
 const pollMs = 20;
-/** What hangs ends here: on a busy machine a member takes a hundred times as long to start as on a good one. */
+/** Only catches hangs. On a busy machine a member can take a hundred times longer to start. */
 const readyTimeoutMs = 120_000;
 
 /** Starts a cluster and resolves when every member is healthy. See ClusterOptions in cluster.d.mts. */
@@ -40,7 +40,7 @@ export class Cluster {
     this.#options = { hasProxies: true, args: [], ...options };
   }
 
-  /** Gives a member its ports, folder and proxy, without starting it. */
+  /** Allocates a new member's ports, data directory and proxy, without starting it. */
   async define(kind) {
     const [port, peerPort, proxyPort, failpointPort] = await freePorts(4);
     this.#defined += 1;
@@ -79,7 +79,7 @@ export class Cluster {
     return this.members.filter((member) => member.isRunning);
   }
 
-  /** Resolves to the member that the others follow, once a majority agrees about it. */
+  /** Resolves to the leader once a majority agrees on it. */
   async leader(timeoutMs = readyTimeoutMs) {
     const deadline = performance.now() + timeoutMs;
     let last = [];
@@ -111,7 +111,7 @@ export class Cluster {
     await Promise.all(this.running.map((member) => member.waitUntilHealthy(timeoutMs)));
   }
 
-  /** Resolves to each member's hash at one revision, once all have come that far. */
+  /** Resolves to each member's hash at the same revision, once all members have applied it. */
   async hashes() {
     const revision = Math.max(
       ...(await Promise.all(
@@ -130,7 +130,7 @@ export class Cluster {
     );
   }
 
-  /** Learns the members' ids, which rules of the network and `leader` need. */
+  /** Fetches the member ids, which the network rules and `leader()` need. */
   async identifyMembers() {
     await Promise.all(
       this.members.map(async (member) => {
@@ -141,7 +141,7 @@ export class Cluster {
     );
   }
 
-  /** Removes a member from the cluster, throws its data away, and has it join again on the same addresses. */
+  /** Removes a member, deletes its data and adds it again with the same addresses. */
   async replace(member) {
     const helper = this.running.find((other) => other !== member);
     await retry(() => helper.client.call("memberRemove", { ID: member.id }));
@@ -155,7 +155,7 @@ export class Cluster {
     await this.identifyMembers();
   }
 
-  /** Adds one member more, as a learner or with a vote, and starts it. */
+  /** Adds a voter or a learner and starts it. */
   async grow(kind, { isLearner = false, wait = true, args } = {}) {
     const [helper] = this.running;
     const member = await this.define(kind);
@@ -167,7 +167,7 @@ export class Cluster {
     return member;
   }
 
-  /** Takes a member out of the cluster and ends it. */
+  /** Removes a member from the cluster and kills it. */
   async shrink(member) {
     const helper = this.running.find((other) => other !== member);
     await retry(() => helper.client.call("memberRemove", { ID: member.id }));
@@ -176,7 +176,7 @@ export class Cluster {
     member.close();
   }
 
-  /** Ends the processes and the proxies and removes the data. */
+  /** Kills the members, closes the proxies and deletes the data. */
   async stop() {
     for (const member of this.members) member.close();
     await Promise.all(this.members.map((member) => member.kill()));
@@ -214,13 +214,13 @@ class Member {
     return this.#server?.pid;
   }
 
-  /** The end of what it printed, without the many lines that tell of our asking whether it is ready. */
+  /** The tail of the member's output, without the errors that readiness polling causes. */
   get output() {
     const lines = (this.#server?.output ?? "").split("\n");
     return lines.filter((line) => !line.includes("/health error")).join("\n");
   }
 
-  /** A client of this member alone. */
+  /** A client that connects only to this member. */
   get client() {
     this.#client ??= connect(this.endpoint);
     return this.#client;
@@ -256,16 +256,17 @@ class Member {
       this.#server = undefined;
       this.lastExit = { ...result, output: server.output };
     });
-    // A learner refuses linearizable reads, so /health says no; it serves as soon as it answers.
+    // A learner rejects linearizable reads and so fails /health. It is ready once it answers
+    // Status.
     if (!wait) return;
     if (isLearner) await this.#waitFor(async () => (await this.tryStatus()) !== undefined);
     else await this.waitUntilHealthy();
   }
 
-  /** Resolves when it serves linearizable reads, and `client` has a connection to it. */
+  /** Resolves when the member serves linearizable reads and `client` is connected to it. */
   async waitUntilHealthy(timeoutMs = readyTimeoutMs) {
     await this.#waitFor(() => isHealthy(this.port), timeoutMs);
-    // A client that asked while nobody listened refuses calls until it has dialled again, up to 240 ms later.
+    // After a failed connection, the client rejects calls until it reconnects, up to 240 ms later.
     await this.client.connected(timeoutMs);
   }
 
@@ -288,17 +289,17 @@ class Member {
     this.id = header.memberId;
   }
 
-  /** The member's Status, or undefined when it does not answer within half a second. */
+  /** Resolves to the member's status, or to undefined if it does not answer within 500 ms. */
   tryStatus() {
     return this.client.call("status", {}, { timeoutMs: 500 }).catch(() => undefined);
   }
 
-  /** Portal can be stopped, delayed and ended at named points; the real etcd has none. */
+  /** Whether the member supports failpoints. etcd's release binaries do not. */
   get hasFailpoints() {
     return this.kind === "portal";
   }
 
-  /** Switches a failpoint to a term, e.g. `sleep("30ms")`, `panic`, `off`. */
+  /** Sets a failpoint to a gofail term, such as `sleep("30ms")`, `panic` or `off`. */
   async setFailpoint(name, term) {
     const url = `http://127.0.0.1:${this.#facts.failpointPort}/${name}`;
     const response = await fetch(url, { method: "PUT", body: term });
@@ -315,7 +316,7 @@ class Member {
     this.#server?.signal("SIGCONT");
   }
 
-  /** kill -9; the data stays. */
+  /** Kills the process with SIGKILL and keeps its data. */
   async kill() {
     const server = this.#server;
     this.#server = undefined;
@@ -323,7 +324,7 @@ class Member {
     await server?.kill();
   }
 
-  /** SIGTERM, and waits; the data stays. */
+  /** Sends SIGTERM, waits for the process to exit and keeps its data. */
   async terminate() {
     const server = this.#server;
     this.#server = undefined;
@@ -345,7 +346,10 @@ function describeMember(member) {
   return `${member.name} ${member.isRunning ? "runs" : "is down"} ${member.output.slice(-400)}`;
 }
 
-/** Tries again while the cluster says no: reconfiguration waits for members to have been connected a while. */
+/**
+ * Retries `action` until it succeeds or the time runs out. For example, a cluster rejects
+ * membership changes until its members have been connected for a while.
+ */
 export async function retry(action, timeoutMs = readyTimeoutMs) {
   const deadline = performance.now() + timeoutMs;
   for (;;) {

@@ -1,9 +1,9 @@
-// The fenced code blocks of a Markdown page, in order.
+// Extracts the fenced code blocks of a Markdown page, in order.
 
 export interface CodeBlock {
-  /** What stands behind the opening fence; "" for a plain block. */
+  /** The text after the opening fence, or "" for a plain block. */
   readonly language: string;
-  /** With the last line's end. */
+  /** The contents, including the final newline. */
   readonly text: string;
 }
 

@@ -1,4 +1,4 @@
-// Types of disasters.mjs, for tests in TypeScript.
+// Type declarations for disasters.mjs.
 
 import type { Cluster } from "./cluster.mjs";
 import type { Seeded } from "./seeded.mjs";

@@ -1,5 +1,6 @@
-// What a cluster of real processes goes through: each disaster takes a cluster, a seeded chance and how long it
-// should last, and leaves the cluster whole again. Those that need a leader wait for one.
+// Fault injection for a cluster of real processes. Each disaster takes the cluster, a seeded random
+// number generator and a duration, and restores the cluster before it resolves. Disasters that
+// target the leader first wait for one to be elected.
 import { setTimeout as sleep } from "node:timers/promises";
 
 const endings = [
@@ -46,7 +47,9 @@ export const disasters = {
   async pauseAll(cluster, _random, lastsMs) {
     await pauseFor(cluster.members, lastsMs);
   },
-  /** Every write to the log takes 20 to 120 ms longer. The real etcd has no failpoint for it: it stalls instead. */
+  /**
+   * Delays every WAL sync by 20 to 120 ms. An etcd leader has no failpoints and is stalled instead.
+   */
   async slowDiskOfLeader(cluster, random, lastsMs) {
     const leader = await cluster.leader();
     if (!leader.hasFailpoints) return disasters.stallLeader(cluster, random, lastsMs);
@@ -61,17 +64,17 @@ export const disasters = {
     await sleep(lastsMs);
     await follower.setFailpoint("walAfterSync", "off");
   },
-  /** One member ends, as by kill -9, at a place of chance: before or after it has written, sent, flushed. */
+  /** Crashes a random member at a random failpoint in its write, send or flush path. */
   async endAtFailpoint(cluster, random, lastsMs) {
     const member = random.pick(cluster.members);
     if (!member.hasFailpoints) return killFor([member], lastsMs);
     await member.setFailpoint(random.pick(endings), "panic");
     const end = performance.now() + lastsMs * 2;
     while (member.isRunning && performance.now() < end) await sleep(10);
-    // Not every place is passed in this time.
+    // The member may not have reached the failpoint in time, so kill it in any case.
     await killFor([member], 0);
   },
-  /** It stands still again and again, 20 to 150 ms each time. */
+  /** Pauses the leader repeatedly, for 20 to 150 ms each time. */
   async stallLeader(cluster, random, lastsMs) {
     const leader = await cluster.leader();
     const end = performance.now() + lastsMs;
@@ -95,7 +98,7 @@ export const disasters = {
     cluster.network.partition([names.slice(0, size), names.slice(size)], mode);
     await healAfter(cluster, lastsMs);
   },
-  /** The leader is heard and does not hear, or hears and is not heard. */
+  /** Blocks either all messages to the leader or all messages from it. */
   async oneWayAtLeader(cluster, random, lastsMs) {
     const leader = await cluster.leader();
     const isDeaf = random.chance(0.5);
@@ -107,14 +110,14 @@ export const disasters = {
     }
     await healAfter(cluster, lastsMs);
   },
-  /** Every member hears only its neighbours. */
+  /** Arranges the members in a ring, in which each can reach only its neighbours. */
   async ring(cluster, random, lastsMs) {
     const names = random.shuffled(cluster.names);
     for (const [index, a] of names.entries()) {
       for (const [other, b] of names.entries()) {
         const distance = Math.abs(index - other);
         const isNear = distance <= 1 || distance === names.length - 1;
-        // Of three, two ends do not hear each other.
+        // A ring of three is fully connected, so cut the link between the first and the last.
         const isCut = names.length === 3 ? distance === 2 : !isNear;
         if (isCut) cluster.network.setRule(a, b, { mode: "cut" });
       }
@@ -136,7 +139,7 @@ export const disasters = {
   async moveLeader(cluster) {
     const leader = await cluster.leader();
     const target = cluster.members.find((member) => member !== leader);
-    // A transfer that does not come off in time is refused, which is no harm.
+    // A leadership transfer may time out, which is harmless.
     await leader.client
       .call("moveLeader", { targetID: target.id }, { timeoutMs: 10_000 })
       .catch(() => {});
@@ -166,7 +169,10 @@ async function healAfter(cluster, lastsMs) {
   cluster.network.heal();
 }
 
-/** One after another, with calm between them. `onStep(name)` hears of each; throws with the story so far. */
+/**
+ * Runs the disasters in order, with a pause after each, and calls `onStep(name)` before each. An
+ * error lists the disasters that have run so far.
+ */
 export async function sufferDisasters(cluster, names, random, { lastsMs = 1_500, calmMs, onStep }) {
   const story = [];
   for (const name of names) {

@@ -1,8 +1,9 @@
-// Types of etcd-client.mjs, for tests in TypeScript. Requests and responses are those of src/wire/generated.
+// Type declarations for etcd-client.mjs. Requests and responses have the types in
+// src/wire/generated.
 
 export interface CallOptions {
   readonly timeoutMs?: number;
-  /** Who asks; the client's own token when absent. */
+  /** The auth token to send. Defaults to the client's `token`. */
   readonly token?: string;
   /** Sends the metadata `hasleader: true`. */
   readonly requiresLeader?: boolean;

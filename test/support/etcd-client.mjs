@@ -1,11 +1,14 @@
-// A plain etcd client on @grpc/grpc-js, for judging: it adds nothing (no retries, no defaults), so that what
-// a server answers is what a test sees. Messages are those of the generated wire code.
+// A minimal etcd client built on @grpc/grpc-js. It adds no retries and no defaults, so a test sees
+// exactly what the server answered. Messages use the generated protobuf code.
 import { Client, credentials, Metadata } from "@grpc/grpc-js";
 import * as rpc from "../../dist/src/wire/generated/rpc.js";
 
-/** What hangs ends here, and no busy machine does. */
+/** A timeout that only a hang exceeds, even on a busy machine. */
 const patienceMs = 120_000;
-/** The interop suites ask the real etcd, which holds a call that it has dropped until its deadline, and then ask again. */
+/**
+ * The interop suites run outside vitest and use a short timeout before they retry, because etcd
+ * leaves a dropped call pending until its deadline.
+ */
 const callTimeoutMs = process.env.VITEST ? patienceMs : 10_000;
 
 const services = {};
@@ -25,7 +28,7 @@ export function connect(endpoint) {
 }
 
 export class EtcdClient {
-  /** Sent with every call that names no other: who asks. */
+  /** The auth token for calls that do not specify one. */
   token;
   #client;
 
@@ -38,7 +41,7 @@ export class EtcdClient {
     });
   }
 
-  /** Resolves when there is a connection; rejects when there is none in time. */
+  /** Resolves when the client is connected, and rejects on timeout. */
   connected(timeoutMs = patienceMs) {
     return new Promise((resolve, reject) => {
       this.#client.waitForReady(Date.now() + timeoutMs, (error) =>
@@ -47,7 +50,10 @@ export class EtcdClient {
     });
   }
 
-  /** One unary call by its name in camel case, e.g. `call("range", { key })`. Rejects with { code, details }. */
+  /**
+   * Makes a unary call by its camelCase name, such as `call("range", { key })`. Rejects with `{
+   * code, details }`.
+   */
   call(name, request = {}, { timeoutMs = callTimeoutMs, token = this.token, requiresLeader } = {}) {
     const method = services[name];
     return new Promise((resolve, reject) => {
@@ -63,7 +69,7 @@ export class EtcdClient {
     });
   }
 
-  /** A server stream, read to its end: resolves to all messages. */
+  /** Reads a server stream to its end and resolves to all of its messages. */
   collect(name, request = {}, { timeoutMs = patienceMs, token = this.token } = {}) {
     const method = services[name];
     return new Promise((resolve, reject) => {
@@ -82,7 +88,7 @@ export class EtcdClient {
     });
   }
 
-  /** A bidirectional stream: `send(request)`, `next()` (rejects after `timeoutMs`), `end()`, `cancel()`. */
+  /** Opens a bidirectional stream. Its `next(timeoutMs)` rejects if no message arrives in time. */
   open(name, { token = this.token, requiresLeader } = {}) {
     const method = services[name];
     const stream = this.#client.makeBidiStreamRequest(
@@ -151,7 +157,7 @@ class Duplex {
     });
   }
 
-  /** What has arrived and was not taken. */
+  /** Removes and returns the messages that have arrived but have not been read. */
   drain() {
     return this.#received.splice(0);
   }

@@ -1,3 +1,3 @@
-// Types of free-ports.mjs, for tests in TypeScript.
+// Type declarations for free-ports.mjs.
 
 export function freePorts(count: number): Promise<number[]>;

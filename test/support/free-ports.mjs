@@ -1,18 +1,18 @@
-// Ports for servers under test, which may be killed and started again on the same one: below those that the system
-// gives to outgoing connections, so that a restart finds its own free.
+// Allocates ports for test servers, which may be killed and restarted on the same port. The ports
+// are below the ephemeral range, so an outgoing connection cannot take one during a restart.
 import { createServer } from "node:net";
 
 const firstPort = 21_000;
 const blocksTotal = 110;
-/** The first port of a block is nobody's to use: the process that has the block listens there. */
+/** Size of a block of ports. A process reserves a block by listening on its first port. */
 const portsOfBlock = 100;
-/** Those of a block that this process has not given out. */
+/** The ports of the current block that have not been handed out yet. */
 let left = [];
 let lastWork = Promise.resolve();
 
 /**
- * Ports of 127.0.0.1 that nobody listens on now, each given once. No other process gets them while this one lives, whether
- * a server listens there or is just being started again.
+ * Resolves to unused loopback ports, each of which is handed out only once. Other test processes do
+ * not get them while this process runs, even when no server is listening on them.
  */
 export function freePorts(count) {
   const ports = lastWork.then(() => takePorts(count));

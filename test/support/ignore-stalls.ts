@@ -1,15 +1,16 @@
-// For tests in which short deadlines, leases and elections run on real sockets, so that a ManualClock will not do.
-// The system's clock is made to stand still while this process does: 100 ms are at least 25 turns of its event loop,
-// however long it has to wait for a processor.
+// Makes `systemClock` pause while this process is stalled. This is for tests that use short
+// deadlines, leases or elections on real sockets and therefore cannot use a `ManualClock`. With
+// this clock, 100 ms always span at least 25 event loop turns, however long the process waits for a
+// CPU.
 import { afterAll, beforeAll } from "vitest";
 import { type Clock, systemClock } from "../../src/io/time/clock.ts";
 
 const turnMs = 2;
 const maxTurnMs = 4;
 
-/** Holds for the whole file; call it before any hook. */
+/** Installs the clock for the whole test file. Call it before registering any hook. */
 export function ignoreStalls(): void {
-  // The leases of a store in another process do not wait.
+  // An external store's leases expire in real time, so the clock must not pause.
   if (process.env.PORTAL_TEST_STORE ?? process.env.PORTAL_TEST_ENDPOINTS) return;
   const real = { ...systemClock };
   let turns: NodeJS.Timeout;

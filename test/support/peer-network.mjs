@@ -1,10 +1,14 @@
-// The network between the members of a cluster under test: one TCP proxy in front of each member's peer
-// port, and a rule for each direction between two members. Who dials is read from the X-Server-From header of
-// a connection's first request; a connection without one (probes, version pages) counts as from "?".
+// Injects network faults between the members of a test cluster. A TCP proxy sits in front of each
+// member's peer port, and each direction between two members has a rule. The dialing member is
+// identified by the X-Server-From header of a connection's first request. A connection without that
+// header, such as a probe or a version request, counts as coming from "?".
 //
-// Rules: open; hold (bytes wait, and arrive when the rule changes, as TCP does it); drop (bytes vanish, and the
-// connection ends when the rule changes); cut (connections are reset, and so are new ones). With delayMs (and
-// jitterMs) or bytesPerSecond an open link is slow.
+// A rule has one of these modes:
+//
+// - open: bytes are forwarded. `delayMs`, `jitterMs` and `bytesPerSecond` slow the link down.
+// - hold: bytes are buffered and delivered when the rule changes, as with TCP retransmission.
+// - drop: bytes are discarded, and the connection is closed when the rule changes.
+// - cut: existing and new connections are closed.
 import { createServer, connect as dial } from "node:net";
 
 const open = { mode: "open" };
@@ -18,7 +22,7 @@ export class PeerNetwork {
   #servers = [];
   #nameOfId = new Map();
 
-  /** Listens on `port` of 127.0.0.1 and passes connections on to `targetPort`, where member `name` listens. */
+  /** Listens on a loopback `port` and forwards connections to member `name` at `targetPort`. */
   async addProxy(name, port, targetPort) {
     const server = createServer((socket) => this.#accept(name, targetPort, socket));
     await new Promise((resolve, reject) => {
@@ -28,7 +32,7 @@ export class PeerNetwork {
     this.#servers.push(server);
   }
 
-  /** Tells which member has this id (a bigint), so that rules find its connections. */
+  /** Registers a member's id (a bigint), so that rules can match its connections. */
   identify(id, name) {
     this.#nameOfId.set(id.toString(16), name);
   }
@@ -37,7 +41,10 @@ export class PeerNetwork {
     return this.#nameOfId.get(hexId) ?? unknownDialer;
   }
 
-  /** Sets the rule for bytes that go from one member to another: `{ mode, delayMs, jitterMs, bytesPerSecond }`. */
+  /**
+   * Sets the rule `{ mode, delayMs, jitterMs, bytesPerSecond }` for bytes sent from one member to
+   * another.
+   */
   setRule(from, to, rule) {
     this.#rules.set(`${from}>${to}`, { ...open, ...rule });
     for (const connection of [...this.#connections]) connection.onRulesChanged();
@@ -47,7 +54,7 @@ export class PeerNetwork {
     return this.#rules.get(`${from}>${to}`) ?? open;
   }
 
-  /** Parts the groups from each other, both ways. `mode` as in rules. */
+  /** Partitions the groups from each other in both directions, with the given rule mode. */
   partition(groups, mode = "hold") {
     for (const [index, group] of groups.entries()) {
       for (const other of groups.slice(index + 1)) {
@@ -61,7 +68,7 @@ export class PeerNetwork {
     this.setRule(b, a, { mode });
   }
 
-  /** The same rule for all that goes to and from `name`. */
+  /** Applies one rule to all traffic to and from member `name`. */
   surround(name, others, rule) {
     for (const other of [...others, unknownDialer]) {
       if (other === name) continue;
@@ -70,7 +77,7 @@ export class PeerNetwork {
     }
   }
 
-  /** Everything flows again. */
+  /** Removes all rules. */
   heal() {
     this.#rules.clear();
     for (const connection of [...this.#connections]) connection.onRulesChanged();
@@ -117,7 +124,7 @@ class ProxiedConnection {
     client.on("end", () => this.destroy());
   }
 
-  /** Collects the first request's head, which says who dials; then the connection is made. */
+  /** Buffers the first request's headers, which identify the dialer, and then connects upstream. */
   #onHead(chunk) {
     this.#head.push(chunk);
     this.#headBytes += chunk.length;
@@ -145,7 +152,7 @@ class ProxiedConnection {
     there.take(head);
   }
 
-  // Members dial each other before their ids are known here, so the name is looked up each time.
+  // Members dial each other before their ids are registered, so look up the name each time.
   #ruleThere() {
     return this.#network.rule(this.#network.nameOf(this.#dialerId), this.#target);
   }

@@ -1,7 +1,7 @@
-// A program that starts programs of its own: all are in one process group, so that none outlives it.
+// Spawns a program in its own process group, so that its descendants can be killed with it.
 import { spawn } from "node:child_process";
 
-/** What ends the groups that are under way. */
+/** The functions that kill each running group. */
 const running = new Set();
 const endAllGroups = () => {
   for (const end of running) end();
@@ -11,7 +11,7 @@ for (const signal of ["SIGINT", "SIGTERM"]) {
   process.on(signal, () => process.exit(1));
 }
 
-/** Like spawn, in a process group of its own; `endAll()` kills what is left of it. */
+/** Like `spawn`, but in a new process group. The child's `endAll()` kills the whole group. */
 export function spawnTogether(command, args, options) {
   const child = spawn(command, args, {
     stdio: ["ignore", "pipe", "pipe"],
@@ -22,7 +22,7 @@ export function spawnTogether(command, args, options) {
     try {
       process.kill(-child.pid, "SIGKILL");
     } catch {
-      // Nothing is left of it.
+      // The group has no processes left.
     }
   };
   running.add(endAll);

@@ -1,4 +1,4 @@
-// Types of recorded-load.mjs, seeded.mjs and disasters.mjs, for tests in TypeScript.
+// Type declarations for recorded-load.mjs.
 
 import type { Call, EventSeen } from "../../sim/checkers/history.ts";
 import type { RegisterInput, RegisterOutput } from "../../sim/checkers/register-model.ts";
@@ -6,12 +6,12 @@ import type { Member } from "./cluster.mjs";
 import type { Seeded } from "./seeded.mjs";
 
 export interface LoadOptions {
-  /** Those that may be asked, looked at before each call. */
+  /** Returns the members that clients may call. It is evaluated before each call. */
   readonly members: () => readonly Member[];
   readonly random: Seeded;
   readonly keys?: number;
   readonly clients?: number;
-  /** Between two calls of one client, on average. */
+  /** Average pause between two calls of one client. */
   readonly pauseMs?: number;
 }
 

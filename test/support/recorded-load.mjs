@@ -1,6 +1,8 @@
-// Clients that write, swap, delete and read under disaster, and a record of every call: when it began and
-// ended and what came of it, in the form of sim/checkers/history.ts. A client has one call under way at a time.
-// What timed out or broke off is of unknown outcome: it may take effect later, or never.
+// A workload of clients that put, compare-and-swap, delete and read during fault injection. It
+// records the start, end and outcome of every call in the format of sim/checkers/history.ts.
+//
+// Each client has one call in flight at a time. A write that times out or is interrupted has an
+// unknown outcome, because it may take effect later or never.
 import { setTimeout as sleep } from "node:timers/promises";
 
 const callTimeoutMs = 1_000;
@@ -9,7 +11,7 @@ const equal = 0;
 const targets = { modRevision: 2, value: 3 };
 
 export class RecordedLoad {
-  /** All calls so far. Those under way at the end count as unknown. */
+  /** The calls that have completed or failed so far. */
   calls = [];
   #members;
   #random;
@@ -19,7 +21,7 @@ export class RecordedLoad {
   #isOver = false;
   #lanes = [];
 
-  /** `members()` are those that may be asked; `keys` and `clients` are counts. */
+  /** `members()` returns the members that clients may call. `keys` and `clients` are counts. */
   constructor({ members, random, keys = 12, clients = 10, pauseMs = 0 }) {
     this.#members = members;
     this.#random = random;
@@ -34,7 +36,7 @@ export class RecordedLoad {
     ).length;
   }
 
-  /** Ends the load; resolves to the calls. */
+  /** Stops the workload and resolves to the recorded calls. */
   async stop() {
     this.#isOver = true;
     await Promise.all(this.#lanes);
@@ -90,7 +92,7 @@ export class RecordedLoad {
     };
   }
 
-  /** A swap that has a fair chance: what the last reads saw is often still there. */
+  /** Builds a comparison with the key's most recently observed value, so that it often succeeds. */
   #compareWithWhatWasSeen(key) {
     for (let index = this.calls.length - 1; index >= Math.max(0, this.calls.length - 40); index--) {
       const { action, outcome } = this.calls[index];
@@ -140,7 +142,9 @@ async function read(client, { key, rangeEnd, isSerializable }) {
   return { kind: "ok", revision: Number(header.revision), succeeded: true, results };
 }
 
-/** Reads never have an effect; a call that never got a connection has none either. */
+/**
+ * Reports whether a failed call certainly had no effect, because it was a read or never connected.
+ */
 function hadNoEffect(action, error) {
   return action.kind === "read" || /ECONNREFUSED|No connection established/.test(error?.details);
 }
@@ -191,7 +195,9 @@ export function keyValueOf(kv) {
 
 const latin1 = (text) => Buffer.from(text, "latin1");
 
-/** Everything that one member's history holds from a revision on, by revision, read with a watch. */
+/**
+ * Reads a member's history from `startRevision` with a watch, and groups the events by revision.
+ */
 export async function readChanges(member, startRevision = 2) {
   const { header } = await member.client.call("range", { key: latin1("k") });
   const last = Number(header.revision);
@@ -226,8 +232,8 @@ export async function readChanges(member, startRevision = 2) {
 }
 
 /**
- * The same calls as single-key registers, for a search: `{ client, key, input, output, invokedAt, returnedAt }`.
- * Reads of several keys become one of each; serializable reads, which may be old, are left out.
+ * Converts calls to operations on single-key registers, for the linearizability search. A range
+ * read becomes one read per key. Serializable reads may be stale and are omitted.
  */
 export function registerCalls(calls) {
   const keys = new Set(

@@ -1,4 +1,4 @@
-// Runs a program of examples/ as a user does; they import the built package.
+// Runs a program from examples/ as a user would. The examples import the built package.
 import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 
 export const examplesFolder = fileURLToPath(new URL("../../examples", import.meta.url));
 
-/** What it prints. Rejects when it ends badly. */
+/** Runs an example in `folder` and resolves to its stdout. Rejects if the example fails. */
 export async function runExampleIn(
   folder: string,
   name: string,

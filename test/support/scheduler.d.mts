@@ -1,19 +1,21 @@
-// Types of scheduler.mjs, for tests in TypeScript.
+// Type declarations for scheduler.mjs.
 
 import type { AgentList, WorkerView } from "../../src/scheduler/transfer/api.ts";
 import type { Cluster, MemberKind } from "./cluster.mjs";
 
 export interface SchedulerOptions {
-  /** One for each member; three of Portal without it. */
+  /** The kind of each member. Defaults to three Portal members. */
   readonly kinds?: readonly MemberKind[];
-  /** Needed when a kind is "etcd". */
+  /** Path of the etcd binary. Required if any kind is "etcd". */
   readonly etcdBinary?: string;
   readonly memberArguments?: readonly string[];
-  /** What stands before `server`, `agent` and `transfer`: another Node, or with flags. */
+  /**
+   * The command that precedes `server`, `agent` and `transfer`, for example Node with extra flags.
+   */
   readonly portalCommand?: readonly string[];
   readonly agents?: number;
   readonly transfers?: number;
-  /** Of the agents; 20 s without it, as people have it. */
+  /** The agents' lease TTL. Defaults to 20 s, as in production. */
   readonly leaseTtlMs?: number;
 }
 
@@ -37,7 +39,7 @@ export interface Scheduler {
   readonly agents: readonly Part[];
   readonly transfers: readonly TransferPart[];
   readonly parts: readonly Part[];
-  /** For the tests' own files; goes with all the rest. */
+  /** A temporary directory that tests may write to. `stop()` deletes it. */
   readonly folder: string;
   answers(transfer: TransferPart): Promise<void>;
   call<Reply = WorkerView>(

@@ -1,5 +1,6 @@
-// The scheduler as people run it: members, agents and Transfers as real processes on free ports, any of which can be
-// killed and started again. Ends only what it started, the workers included.
+// Runs the scheduler as in production, with members, agents and Transfers as real processes on free
+// ports. Each process can be killed and restarted. Only the processes started here, including their
+// workers, are ever stopped.
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -57,7 +58,7 @@ class Scheduler {
       const part = new Part(`transfer-${port}`, [...command, "transfer", ...listen, ...endpoints]);
       this.transfers.push(Object.assign(part, { port, url: `http://127.0.0.1:${port}` }));
     }
-    // Agents first: then one of them plans, and the others come before the Transfers.
+    // Start the agents first, so that they precede the Transfers in the planner election.
     for (const agent of this.agents) agent.start();
     await waitFor(
       async () => (await this.#candidates()).length === agents,
@@ -72,7 +73,7 @@ class Scheduler {
     return [...this.agents, ...this.transfers];
   }
 
-  /** Resolves when this Transfer answers; rejects when it has ended. */
+  /** Resolves when the Transfer answers requests, and rejects if it has exited. */
   async answers(transfer) {
     const isThere = () => fetch(`${transfer.url}/manage/workers`).then(({ ok }) => ok);
     const explain = () => `${transfer.name} does not answer: ${transfer.output}`;
@@ -82,7 +83,10 @@ class Scheduler {
     }, explain);
   }
 
-  /** A REST call to whichever Transfer runs. Rejects with the whole answer when the status is not from 200 to 299. */
+  /**
+   * Makes a REST call, by default to the first running Transfer. If the status is not 2xx, rejects
+   * with the status and the response body.
+   */
   async call(
     method,
     path,
@@ -102,7 +106,10 @@ class Scheduler {
     return text === "" ? undefined : JSON.parse(text);
   }
 
-  /** Resolves to what GET gives once `isDone` holds for it. Who asks may be refused meanwhile, as when a leader is missing. */
+  /**
+   * Polls `path` until `isDone` accepts the response, and resolves to it. Failed requests are
+   * retried, because the cluster may have no leader for a while.
+   */
   async until(path, isDone, timeoutMs = patienceMs) {
     let last;
     await waitFor(
@@ -116,14 +123,16 @@ class Scheduler {
     return last;
   }
 
-  /** Resolves to the worker once all of its instances are ready, in its newest generation. */
+  /** Resolves to the worker once all instances of its latest generation are ready. */
   running(name, isDone = () => true) {
     const isRunning = (worker) =>
       worker.status === "running" && worker.ready === worker.wanted && isDone(worker);
     return this.until(`/manage/workers/${name}`, isRunning);
   }
 
-  /** `portal` with these words, on this cluster. Resolves to what it prints; rejects when it fails. */
+  /**
+   * Runs the `portal` CLI against this cluster. Resolves to its output, and rejects if it fails.
+   */
   async portal(...words) {
     const at = words.includes("--") ? words.indexOf("--") : words.length;
     const endpoints = ["--endpoints", this.cluster.endpoints.join(",")];
@@ -139,7 +148,7 @@ class Scheduler {
     throw new Error(`portal ${words.join(" ")} ended with ${status}:\n${output}`);
   }
 
-  /** The agent or Transfer that plans now. */
+  /** Resolves to the agent or Transfer that is the current planner. */
   async planner() {
     let found;
     await waitFor(
@@ -155,7 +164,9 @@ class Scheduler {
     return found;
   }
 
-  /** Who stands for planning, who plans first. None when the member does not answer. */
+  /**
+   * Returns the planner candidates with the leader first, or none if the member does not answer.
+   */
   async #candidates() {
     const [member] = this.cluster.running;
     const [key, rangeEnd] = ["scheduler/planner/", "scheduler/planner0"].map((t) => Buffer.from(t));
@@ -164,7 +175,7 @@ class Scheduler {
     return sorted.map(({ value }) => Buffer.from(value).toString());
   }
 
-  /** Ends all: workers by way of their agents, which need the cluster for it. */
+  /** Stops everything. The agents go first, because they need the cluster to stop their workers. */
   async stop() {
     await Promise.all(this.agents.map((agent) => agent.end()));
     await Promise.all(this.transfers.map((transfer) => transfer.end()));
@@ -173,7 +184,7 @@ class Scheduler {
   }
 }
 
-/** One agent or Transfer, over all its lives. */
+/** An agent or Transfer process that can be killed and restarted. */
 class Part {
   #command;
   #server;
@@ -191,7 +202,7 @@ class Part {
     return this.#server?.pid;
   }
 
-  /** The end of what the last process has printed. */
+  /** The tail of the most recent process's output. */
   output = "";
 
   start() {
@@ -203,7 +214,7 @@ class Part {
     });
   }
 
-  /** kill -9 */
+  /** Kills the process with SIGKILL. */
   async kill() {
     const server = this.#server;
     this.#server = undefined;
@@ -215,7 +226,7 @@ class Part {
   }
 }
 
-/** Polls; when it takes too long, rejects with what `explain` says. */
+/** Polls until `isDone` returns true. On timeout, rejects with the message from `explain`. */
 export async function waitFor(isDone, explain, timeoutMs = patienceMs) {
   const deadline = performance.now() + timeoutMs;
   while (!(await isDone())) {

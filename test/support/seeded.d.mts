@@ -1,4 +1,4 @@
-// Types of seeded.mjs, for tests in TypeScript.
+// Type declarations for seeded.mjs.
 
 export class Seeded {
   constructor(seed: number);

@@ -1,6 +1,6 @@
-// Chance with a seed, for tests that must be able to say how to run them again.
+// Seeded random numbers, which make a failed test reproducible.
 
-/** Numbers from a seed, the same for the same seed. */
+/** A deterministic random number generator (Mulberry32). */
 export class Seeded {
   #state;
 
@@ -8,7 +8,7 @@ export class Seeded {
     this.#state = seed >>> 0;
   }
 
-  /** In [0, 1). */
+  /** Returns a number in [0, 1). */
   next() {
     this.#state = (this.#state + 0x6d2b79f5) >>> 0;
     let mixed = Math.imul(this.#state ^ (this.#state >>> 15), this.#state | 1);
@@ -16,7 +16,7 @@ export class Seeded {
     return ((mixed ^ (mixed >>> 14)) >>> 0) / 4294967296;
   }
 
-  /** A whole number from `low` to `high`, both included. */
+  /** Returns an integer from `low` to `high`, inclusive. */
   between(low, high) {
     return low + Math.floor(this.next() * (high - low + 1));
   }
@@ -29,7 +29,7 @@ export class Seeded {
     return this.next() < probability;
   }
 
-  /** The list in another order. */
+  /** Returns a shuffled copy of the list. */
   shuffled(list) {
     const order = list.map((each) => ({ each, at: this.next() }));
     return order.sort((a, b) => a.at - b.at).map(({ each }) => each);

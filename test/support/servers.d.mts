@@ -1,16 +1,19 @@
-// Types of servers.mjs, for tests in TypeScript.
+// Type declarations for servers.mjs.
 
 export interface ServerOptions {
-  /** Extra flags, after the common ones; both servers take etcd's. */
+  /** Extra flags, appended after the common ones. Both servers accept etcd's flags. */
   readonly args?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
-  /** Kept when given; otherwise a temporary folder that stop() removes. */
+  /**
+   * A data directory that outlives the server. The default is a temporary one that `stop()`
+   * deletes.
+   */
   readonly dataDir?: string;
-  /** Client and peer port, to start again on the same ones. */
+  /** The client port. Set it together with `peerPort` to restart a server on the same ports. */
   readonly port?: number;
   readonly peerPort?: number;
   readonly readyTimeoutMs?: number;
-  /** Portal: another Node binary, its flags, or a whole other command. */
+  /** The Node binary that runs Portal. `command` replaces the whole command line instead. */
   readonly node?: string;
   readonly nodeFlags?: readonly string[];
   readonly command?: readonly string[];
@@ -26,7 +29,7 @@ export interface Server {
   readonly pid: number;
   readonly port: number;
   readonly peerPort: number;
-  /** host:port of the client URL. */
+  /** The host:port of the client URL. */
   readonly endpoint: string;
   readonly dataDir: string;
   readonly readyAfterMs: number;
@@ -44,7 +47,7 @@ export class ServerStartError extends Error {
   readonly output: string;
 }
 
-/** What people start Portal with. */
+/** Path of the bin/portal launcher. */
 export const portalScript: string;
 export const mainScript: string;
 export function startPortal(options?: ServerOptions): Promise<Server>;

@@ -1,5 +1,6 @@
-// Starts and stops real server processes: Portal from dist/, or the real etcd, with the same flags, on
-// free ports of 127.0.0.1 and in temporary folders. What is started here is ended here.
+// Starts and stops real server processes, either Portal from dist/ or etcd. Both get the same
+// flags, free loopback ports and a temporary directory. Servers that are still running when this
+// process exits are killed.
 
 import { spawn } from "node:child_process";
 import { appendFileSync, mkdtempSync, rmSync } from "node:fs";
@@ -10,15 +11,15 @@ import { fileURLToPath } from "node:url";
 import { freePorts } from "./free-ports.mjs";
 
 const root = join(dirname(fileURLToPath(import.meta.url)), "../..");
-/** What people start Portal with. It becomes the server: no process stands between. */
+/** Path of the launcher. It execs the server, so the child's pid is the server's pid. */
 export const portalScript = join(root, "bin/portal");
 export const mainScript = join(root, "dist/src/main.js");
 const readyPollMs = 5;
 const outputKeptBytes = 64 * 1024;
-/** Keeps all that servers print in files of this folder, to find out what happened. */
+/** If set, each server's full output is written to a file in this directory, for debugging. */
 const logFolder = process.env.PORTAL_TEST_LOGS;
 
-/** Processes that would outlive a test run that is cut short. */
+/** The running servers, which are killed if the test run exits early. */
 const running = new Set();
 process.on("exit", () => {
   for (const child of running) child.kill("SIGKILL");
@@ -35,7 +36,7 @@ export function startPortal(options = {}) {
   return startServer("portal", options.command ?? command, options);
 }
 
-/** Starts the real etcd whose binary is `options.binary`. */
+/** Starts etcd from the binary at `options.binary`. */
 export function startEtcd(options) {
   return startServer("etcd", [options.binary], options);
 }
@@ -74,7 +75,7 @@ async function startServer(name, command, options) {
   return server;
 }
 
-/** Starts a process with these words and does not wait for it; see Server for what can be done with it. */
+/** Spawns `command` and returns a `Server` without waiting for it to be ready. */
 export function spawnServer({ command, env, ...facts }) {
   const child = spawn(command[0], command.slice(1), {
     stdio: ["ignore", "pipe", "pipe"],
@@ -89,7 +90,7 @@ async function resolvePorts(options) {
 }
 
 class Server {
-  /** Milliseconds from spawn to the first good answer of /health. */
+  /** Milliseconds from spawn to the first successful /health response. */
   readyAfterMs = 0;
   #child;
   #folder;
@@ -127,12 +128,12 @@ class Server {
     return this.#child.pid;
   }
 
-  /** The end of what the process has printed. */
+  /** The tail of the process's output. */
   get output() {
     return this.#output;
   }
 
-  /** Resolves to { status, signal } once the process is gone. */
+  /** Resolves to `{ status, signal }` when the process has exited. */
   get exited() {
     return this.#exited;
   }
@@ -157,18 +158,18 @@ class Server {
     this.readyAfterMs = performance.now() - startedAt;
   }
 
-  /** Sends a signal and waits for nothing, e.g. SIGSTOP and SIGCONT. */
+  /** Sends a signal, such as SIGSTOP or SIGCONT, without waiting. */
   signal(name) {
     this.#child.kill(name);
   }
 
-  /** SIGKILL; the data stays for another start. */
+  /** Kills the process with SIGKILL and keeps its data. */
   async kill() {
     this.#child.kill("SIGKILL");
     return this.#exited;
   }
 
-  /** SIGTERM, and SIGKILL when that takes too long; the data stays. */
+  /** Sends SIGTERM, and then SIGKILL if the process does not exit in time. Keeps the data. */
   async terminate(patienceMs = 60_000) {
     this.#child.kill("SIGTERM");
     const timer = setTimeout(() => this.#child.kill("SIGKILL"), patienceMs);
@@ -177,7 +178,7 @@ class Server {
     return result;
   }
 
-  /** Ends the process and removes its temporary folder. */
+  /** Terminates the process and deletes its temporary directory. */
   async stop() {
     await this.terminate(10_000);
     this.#removeFolder();
@@ -188,7 +189,7 @@ class Server {
   }
 }
 
-/** The process ended before it was ready. */
+/** Thrown when a server exits before it is ready. */
 export class ServerStartError extends Error {
   name = "ServerStartError";
 
@@ -200,7 +201,7 @@ export class ServerStartError extends Error {
   }
 }
 
-/** One GET /health; false when nothing answers yet. */
+/** Requests /health once, and resolves to whether the server answered with status 200. */
 export function isHealthy(port) {
   return new Promise((resolve) => {
     const request = get({ host: "127.0.0.1", port, path: "/health", agent: false, timeout: 2_000 });

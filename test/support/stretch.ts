@@ -1,12 +1,16 @@
-// Other processes keep the real time, and a test that waits for a lease or an election to run out can not make them as
-// long as its patience. They are made as long as the machine needs now, as an operator would.
+// Scales lease and election timeouts to the machine's current load. Child processes use real time,
+// so short timeouts can fire spuriously on a busy machine. Very long ones would slow down the tests
+// that wait for them to expire.
 
 const sampleMs = 50;
-/** The usual times have room for a machine that is this many times slower. */
+/** The default timeouts tolerate a machine that is this many times slower. */
 const slownessBorne = 4;
 const maxStretch = 10;
 
-/** What to multiply such times by: 1 on a machine that is calm, or busy with these tests alone. */
+/**
+ * Returns the factor by which to multiply timeouts. It is 1 on a machine that is idle or runs only
+ * these tests.
+ */
 export function measureStretch(): number {
   const [startedMs, before] = [performance.now(), process.cpuUsage()];
   for (let usedMs = 0; usedMs < sampleMs; ) {
@@ -17,7 +21,7 @@ export function measureStretch(): number {
   return Math.max(1, Math.min(maxStretch, Math.floor(slowness / slownessBorne)));
 }
 
-/** Flags for members whose leader is not to be voted out for want of a processor. */
+/** Returns Raft timing flags that keep a leader in office when it has to wait for a CPU. */
 export function electionFlags(stretch = measureStretch()): string[] {
   return [`--heartbeat-interval=${100 * stretch}`, `--election-timeout=${1_000 * stretch}`];
 }

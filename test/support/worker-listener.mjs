@@ -1,4 +1,5 @@
-// What test/worker.process.test.ts runs in a thread: works until it is ended, and does not ask when that is.
+// A worker thread for test/worker.process.test.ts. It reads its configuration and runs until it is
+// stopped, without listening for the stop.
 import { worker } from "portal-kv/worker";
 
 console.log(worker.configuration.get("GREETING", "hello"));

@@ -1,4 +1,5 @@
-// What test/worker.process.test.ts runs in threads: ends as its arguments say, the first time only.
+// A worker thread for test/worker.process.test.ts. The thread whose index is the first argument
+// fails on its first start.
 import { existsSync, writeFileSync } from "node:fs";
 import { worker } from "portal-kv/worker";
 

@@ -1,4 +1,4 @@
-// What test/worker.process.test.ts runs in a thread: it does nothing but wait for its end.
+// A worker thread for test/worker.process.test.ts that only waits for its abort signal.
 export default async function main(worker) {
   const { signal } = worker;
   worker.ready();
