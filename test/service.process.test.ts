@@ -82,7 +82,7 @@ test.runIf(has("python3") && has("perl")).each([
   ["a path", ""],
   ["an abstract name", "@"],
 ])(
-  "bin/etcd itself tells systemd at %s that it is ready, alive and stopping",
+  "bin/etcd sends READY, WATCHDOG and STOPPING from its own pid to a systemd socket at %s",
   async (_, prefix) => {
     const { pid, heard } = await underSystemd([etcd], prefix);
     expect(heard).toMatch(new RegExp(`^bound\n(${pid} (READY|WATCHDOG|STOPPING)=1\n?)+$`));
@@ -96,13 +96,13 @@ test
     "grpc-proxy start --listen-addr=127.0.0.1:0 --advertise-client-url=",
     "agent --data-dir=agent",
     "transfer --listen=127.0.0.1:0",
-  ])("so does portal %s", async (command) => {
+  ])("portal %s sends READY, WATCHDOG and STOPPING from its own pid", async (command) => {
   const { pid, heard } = await underSystemd(command.split(" "), "", besideMember);
   expect(heard).toMatch(new RegExp(`^bound\n(${pid} (READY|WATCHDOG|STOPPING)=1\n?)+$`));
 });
 
 test.runIf(has("python3") && has("systemd-notify"))(
-  "without a launcher, systemd-notify does",
+  "a member started without a launcher notifies systemd through systemd-notify",
   async () => {
     const { heard } = await underSystemd([process.execPath, mainScript, "server"], "");
     expect(heard.match(/READY=1/g)).toHaveLength(1);
@@ -112,7 +112,7 @@ test.runIf(has("python3") && has("systemd-notify"))(
 test.each([
   ["bin/etcd", [etcd]],
   ["node", [process.execPath, mainScript, "etcd"]],
-])("started by nohup and %s, a member outlives a hangup", async (_, command) => {
+])("a member started with nohup and %s survives SIGHUP", async (_, command) => {
   const server = await start(["nohup", ...command]);
   process.kill(server.pid, "SIGHUP");
   expect((await fetch(`http://${server.endpoint}/health`)).status).toBe(200);
@@ -121,7 +121,7 @@ test.each([
   expect(await server.exited).toMatchObject({ signal: "SIGINT" });
 });
 
-test("without nohup a hangup stops it in order", async () => {
+test("without nohup, SIGHUP shuts a member down gracefully", async () => {
   const server = await start([portalScript, "server"]);
   process.kill(server.pid, "SIGHUP");
   expect(await server.exited).toMatchObject({ status: 0 });
@@ -130,7 +130,7 @@ test("without nohup a hangup stops it in order", async () => {
 const asFirstProcess = ["--pid", "--kill-child", "--mount-proc"];
 
 test.runIf(spawnSync("unshare", [...asFirstProcess, "true"]).status === 0 && has("pgrep"))(
-  "as the first process of a container it ends on SIGTERM, with status 0",
+  "a member that is PID 1 of a container exits with status 0 on SIGTERM",
   async () => {
     const server = await start(["unshare", ...asFirstProcess, etcd]);
     const pid = Number(spawnSync("pgrep", ["-P", String(server.pid)]).stdout);
@@ -154,28 +154,28 @@ os.close(screen)
 print(os.waitpid(pid, 0)[1])
 `;
 
-test.runIf(has("python3"))(
-  "a terminal that is closed stops it in order, without a crash",
+test.runIf(has("python3"))("closing the terminal shuts a member down gracefully", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "terminal-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const urls = ["client", "peer"].map((kind) => `--listen-${kind}-urls=http://127.0.0.1:0`);
+  const member = [process.execPath, mainScript, "server", `--data-dir=${folder}`, ...urls];
+  expect(await text(spawn("python3", ["-c", terminal, ...member]).stdout)).toBe("0\n");
+});
+
+test.runIf(isLinux)(
+  "idle client and peer connections get a TCP keepalive probe within 30 s",
   async () => {
-    const folder = mkdtempSync(join(tmpdir(), "terminal-"));
-    onTestFinished(() => rmSync(folder, { recursive: true }));
-    const urls = ["client", "peer"].map((kind) => `--listen-${kind}-urls=http://127.0.0.1:0`);
-    const member = [process.execPath, mainScript, "server", `--data-dir=${folder}`, ...urls];
-    expect(await text(spawn("python3", ["-c", terminal, ...member]).stdout)).toBe("0\n");
+    const server = await start([etcd]);
+    for (const port of [server.port, server.peerPort]) {
+      const socket = connect(port, "127.0.0.1").on("error", () => {});
+      await once(socket, "connect");
+      const hex = (number = 0) => number.toString(16).padStart(4, "0");
+      // In /proc/net/tcp, timer type 2 is keepalive, and its value is in hundredths of a second.
+      const row = new RegExp(`:${hex(port)} \\w+:${hex(socket.localPort)} 01 \\S+ 02:(\\w+)`, "i");
+      const left = () =>
+        Number.parseInt(row.exec(readFileSync("/proc/net/tcp", "utf8"))?.[1] ?? "", 16);
+      await expect.poll(left).toBeLessThanOrEqual(3000);
+      socket.destroy();
+    }
   },
 );
-
-test.runIf(isLinux)("the system asks after silent clients and peers within 30 s", async () => {
-  const server = await start([etcd]);
-  for (const port of [server.port, server.peerPort]) {
-    const socket = connect(port, "127.0.0.1").on("error", () => {});
-    await once(socket, "connect");
-    const hex = (number = 0) => number.toString(16).padStart(4, "0");
-    // In /proc/net/tcp, timer type 2 is keepalive, and its value is in hundredths of a second.
-    const row = new RegExp(`:${hex(port)} \\w+:${hex(socket.localPort)} 01 \\S+ 02:(\\w+)`, "i");
-    const left = () =>
-      Number.parseInt(row.exec(readFileSync("/proc/net/tcp", "utf8"))?.[1] ?? "", 16);
-    await expect.poll(left).toBeLessThanOrEqual(3000);
-    socket.destroy();
-  }
-});

@@ -31,7 +31,7 @@ function isAlive(pid: number): boolean {
   }
 }
 
-test("npm start runs workers and serves the dashboard, and ends all of it at a signal", async () => {
+test("npm start runs workers, serves the dashboard and stops everything on SIGINT", async () => {
   const [clients, peers, dashboard] = [await freePort(), await freePort(), await freePort()];
   const args = [
     "--data-dir",

@@ -29,7 +29,7 @@ describe.each(stores)("on %s", (name) => {
   });
   afterAll(() => portal?.close());
 
-  it("client.mjs writes, claims, watches", async () => {
+  it("client.mjs writes, claims and watches keys", async () => {
     expect((await run("client.mjs")).split("\n")).toEqual([
       "colour: green",
       "claimed: true",
@@ -41,7 +41,7 @@ describe.each(stores)("on %s", (name) => {
     ]);
   });
 
-  it("broker.mjs tells everyone, and one of a queue", async () => {
+  it("broker.mjs delivers each message to every plain subscriber and to one queue subscriber", async () => {
     const lines = (await run("broker.mjs")).trim().split("\n");
     const of = (who: string) =>
       lines.filter((line) => line.startsWith(who)).map((line) => line.slice(who.length));
@@ -49,7 +49,7 @@ describe.each(stores)("on %s", (name) => {
     expect(of("packed: ").sort()).toEqual(["bread", "salt", "tea"]);
   });
 
-  it("service.mjs is found and called, and leaves in peace", async () => {
+  it("service.mjs is discovered, answers a call and exits cleanly on SIGTERM", async () => {
     const service = spawn(process.execPath, [join(examplesFolder, "service.mjs"), endpoint]);
     try {
       const [line] = await once(service.stdout, "data");
@@ -62,7 +62,7 @@ describe.each(stores)("on %s", (name) => {
     }
   });
 
-  it("cache.mjs loads once for three, and again after a change", async () => {
+  it("cache.mjs loads a value once for three caches, and again after a change", async () => {
     expect((await run("cache.mjs")).split("\n")).toEqual([
       "loading ann",
       "ann is 30, 30, 30",
@@ -73,7 +73,7 @@ describe.each(stores)("on %s", (name) => {
     ]);
   });
 
-  it("resolver.mjs finds servers by name, and misses none that leaves", async () => {
+  it("resolver.mjs finds servers by name and drops a server that leaves", async () => {
     expect((await run("resolver.mjs")).split("\n")).toEqual([
       "[ 'one: hello, Ann', 'two: hello, Ann' ]",
       "[ 'two: hello, Ann' ]",

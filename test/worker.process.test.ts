@@ -73,7 +73,7 @@ async function start(spec: Omit<WorkerSpecInput, "name">) {
   return { instance, channel, messages, log: () => readFileSync(join(own, "log"), "utf8") };
 }
 
-test("a worker says when it is ready, hears of configuration, and ends in order", async () => {
+test("a worker reports readiness, receives configuration changes and stops gracefully", async () => {
   const run = { command: [process.execPath, hello] };
   const { instance, channel, log } = await start({ run, checks: readyByMessage });
   await vi.waitFor(() => expect(instance.facts.ready).toBe(true), patience);
@@ -85,7 +85,7 @@ test("a worker says when it is ready, hears of configuration, and ends in order"
   expect(instance.facts).toMatchObject({ exitCode: 0 });
 });
 
-test("threads are ready together, fail alone, and end in order", async () => {
+test("threads become ready together, restart individually and stop gracefully", async () => {
   const module = "test/support/worker-threads.mjs";
   const run = { module, threadCount: 3, arguments: ["1", join(folder, "failed")] };
   const restart = { minDelayMs: 10 };
@@ -104,15 +104,18 @@ test("threads are ready together, fail alone, and end in order", async () => {
   expect(instance.facts).toMatchObject({ exitCode: 0 });
 });
 
-test.each([1, 3])("a module that none of its %i threads can load fails", async (threadCount) => {
-  const run = { module: "test/support/not-there.mjs", threadCount };
-  const { instance, log } = await start({ run, restart: { minDelayMs: 60_000 } });
-  await vi.waitFor(() => expect(instance.facts).toMatchObject({ exitCode: 1 }), patience);
-  expect(instance.facts.ready).toBe(false);
-  expect(log()).toContain("Cannot find module");
-});
+test.each([1, 3])(
+  "an instance fails when none of its %i threads can load the module",
+  async (threadCount) => {
+    const run = { module: "test/support/not-there.mjs", threadCount };
+    const { instance, log } = await start({ run, restart: { minDelayMs: 60_000 } });
+    await vi.waitFor(() => expect(instance.facts).toMatchObject({ exitCode: 1 }), patience);
+    expect(instance.facts.ready).toBe(false);
+    expect(log()).toContain("Cannot find module");
+  },
+);
 
-test("a thread that follows nothing but its configuration ends at once", async () => {
+test("a thread that only reads its configuration exits immediately on stop", async () => {
   const run = { module: "test/support/worker-listener.mjs" };
   const { instance, log } = await start({ run, checks: readyByMessage });
   await vi.waitFor(() => expect(instance.facts.ready).toBe(true), patience);
@@ -121,7 +124,7 @@ test("a thread that follows nothing but its configuration ends at once", async (
   expect(instance.facts).toMatchObject({ exitCode: 0 });
 });
 
-test("a thread that waits for nothing but its signal lives until then", async () => {
+test("a thread that only waits for its signal stays alive until the signal aborts", async () => {
   const run = { module: "test/support/worker-waiter.mjs" };
   const { instance, log } = await start({ run, checks: readyByMessage });
   await vi.waitFor(() => expect(instance.facts.ready).toBe(true), patience);
@@ -130,7 +133,7 @@ test("a thread that waits for nothing but its signal lives until then", async ()
   expect(instance.facts).toMatchObject({ exitCode: 0 });
 });
 
-test("examples/worker/ works by hand, until Ctrl-C", async () => {
+test("the programs in examples/worker/ run standalone until Ctrl-C", async () => {
   for (const [name, expected] of [
     ["hello.mjs", /^hello from worker\/0, 1\n(.*\n)*good bye from worker\/0\n$/],
     ["web.mjs", /^listening on http:.*\n$/],
@@ -149,7 +152,7 @@ test("examples/worker/ works by hand, until Ctrl-C", async () => {
   }
 });
 
-test("a process that its agent has not released ends with the agent", async () => {
+test("a process that its agent has not released exits with the agent", async () => {
   const script = `
     import { systemProcesses } from "./dist/src/io/process/processes.js";
     const environment = { PATH: process.env.PATH };
@@ -166,7 +169,7 @@ test("a process that its agent has not released ends with the agent", async () =
   await vi.waitFor(async () => expect(await groupMembers(pid)).toEqual([]), patience);
 });
 
-test("docs/scheduler/writing-workers.md prints what it says of workers", async () => {
+test("the examples in docs/scheduler/writing-workers.md print the documented output", async () => {
   const portal = await Portal.start({ memory: true });
   ends.push(() => portal.close());
   const page = readFileSync(join(root, "docs/scheduler/writing-workers.md"), "utf8");

@@ -23,7 +23,7 @@ const kept = releases().flatMap(({ number: release, folder: released }) =>
 );
 
 test.each(kept)(
-  "data of release $release opens whole: $name",
+  "a data directory of release $release opens intact: $name",
   { timeout: patienceMs },
   async ({ release, name, packed }) => {
     const dataDir = join(folder, `${release}-${name}`);

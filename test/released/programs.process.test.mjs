@@ -20,12 +20,12 @@ beforeAll(async () => {
   complaints = await compilePrograms();
 }, patienceMs);
 
-test("TypeScript programs of all releases compile against the types of today", () => {
+test("TypeScript programs of all releases compile against the current types", () => {
   expect(complaints, "mend the types, not the programs: users have such ones").toBe("");
 });
 
 test.each(recorded)(
-  "release $release: $title",
+  "programs of release $release print their recorded output: $title",
   { timeout: patienceMs },
   async ({ folder, run, prints }) => {
     expect(await runPrograms(join(folder, "programs"), run)).toEqual(prints);

@@ -18,7 +18,7 @@ const victims = {
   call: "clients and other members call it",
 };
 
-test("what releases offered is still there", { timeout: patienceMs }, async () => {
+test("the public surface of every release still exists", { timeout: patienceMs }, async () => {
   const script = fileURLToPath(new URL("surface.mjs", import.meta.url));
   const { stdout } = await promisify(execFile)(process.execPath, [script], {
     maxBuffer: 64 * 1024 * 1024,

@@ -96,7 +96,7 @@ describe.skipIf(!hasHistory)("with the first release", () => {
       expect(await received).toEqual(sent);
     });
 
-    test("tell each other that a call is given up, and that one was not begun", async () => {
+    test("propagate a cancellation, and recognize a call that was not executed", async () => {
       const { service, listener, connection, calling } = await connect();
       const wanted = new AbortController();
       const call = errorOf(connection.call(headOf("hang"), bytesOf(""), { signal: wanted.signal }));
@@ -109,7 +109,7 @@ describe.skipIf(!hasHistory)("with the first release", () => {
       expect(calling.wasNotExecuted(late)).toBe(true);
     });
 
-    test("speak TLS", async () => {
+    test("communicate over TLS", async () => {
       const authority = await TestAuthority.create("authority");
       const { cert, key } = await authority.issue("a");
       const { connection } = await connect({ tls: { cert, key } }, { tls: { ca: authority.cert } });

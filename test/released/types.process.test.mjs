@@ -21,7 +21,7 @@ const onlyJavaScript = [
   "2/programs/micro-guide.mjs(24,36)",
 ];
 
-test("all entries follow the rules of public types", { timeout: patienceMs }, async () => {
+test("all entry points follow the rules for public types", { timeout: patienceMs }, async () => {
   const script = join(releasedFolder, "public-types.mjs");
   expect(await run(process.execPath, [script], { capture: true })).toMatchObject({
     status: 0,
@@ -29,7 +29,7 @@ test("all entries follow the rules of public types", { timeout: patienceMs }, as
   });
 });
 
-test("released examples compile against the types of today", { timeout: patienceMs }, async () => {
+test("released examples compile against the current types", { timeout: patienceMs }, async () => {
   const words = ["-p", join(releasedFolder, "tsconfig.examples.json"), "--pretty", "false"];
   const { output } = await run(packageCommand("tsc"), words, { capture: true });
   expect(output.match(/(?<=released\/)\S+(?=: error)/g), output).toEqual(onlyJavaScript);

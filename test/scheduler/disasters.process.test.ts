@@ -70,7 +70,7 @@ function agentCalled(name: string | undefined): Part {
   return scheduler.agents.find((agent) => agent.name === name) as Part;
 }
 
-test("three instances by one command, or by one REST call, one on each machine", async () => {
+test("one command or one REST call starts three instances, one on each agent", async () => {
   const command = ["--", process.execPath, "examples/worker/hello.mjs"];
   const printed = await scheduler.portal(
     "worker",
@@ -88,7 +88,7 @@ test("three instances by one command, or by one REST call, one on each machine",
   expect(agentsOf(await create("again", 3)).sort()).toEqual(names);
 });
 
-test("a worker that is killed starts again where it was", async () => {
+test("a killed worker restarts on the same agent", async () => {
   const before = await create("one", 1);
   process.kill(pidsOf(before)[0] as number, "SIGKILL");
   const after = await scheduler.running("one", ({ instances }) => instances[0]?.restarts === 1);
@@ -96,7 +96,7 @@ test("a worker that is killed starts again where it was", async () => {
   expect(after.instances[0]).toMatchObject({ signal: "SIGKILL" });
 });
 
-test("an agent that is killed and comes back takes up its workers, which have not noticed", async () => {
+test("an agent that is killed and restarted adopts its workers without restarting them", async () => {
   const before = await create("kept", 3);
   const agent = agentCalled(agentsOf(before)[0]);
   await agent.kill();
@@ -108,7 +108,7 @@ test("an agent that is killed and comes back takes up its workers, which have no
   expect(pidsOf(await scheduler.running("kept"))).toEqual(pidsOf(before));
 });
 
-test("the work of an agent that stays dead moves, and is never done twice at a time", async () => {
+test("the worker of a dead agent moves to another agent and never runs twice at once", async () => {
   const before = await create("single", 1);
   const agent = agentCalled(agentsOf(before)[0]);
   await agent.kill();
@@ -124,7 +124,7 @@ test("the work of an agent that stays dead moves, and is never done twice at a t
   await allAgentsReady();
 });
 
-test("workers do not notice that the leading member is killed, and can be changed without it", async () => {
+test("workers keep running and can be scaled after the Raft leader is killed", async () => {
   const before = await create("calm", 3);
   const leader = await scheduler.cluster.leader();
   await leader.kill();
@@ -134,7 +134,7 @@ test("workers do not notice that the leading member is killed, and can be change
   await leader.start();
 });
 
-test("any Transfer does what a killed one did", async () => {
+test("another Transfer serves requests when one is killed", async () => {
   const before = await create("served", 2);
   const [first, second] = scheduler.transfers as [Transfer, Transfer];
   await first.kill();
@@ -149,7 +149,7 @@ test("any Transfer does what a killed one did", async () => {
 
 type Transfer = Scheduler["transfers"][number];
 
-test("somebody else plans when the agent that plans is killed", async () => {
+test("another planner takes over when the planning agent is killed", async () => {
   await create("planned", 2);
   const planner = await scheduler.planner();
   expect(scheduler.agents).toContain(planner);
@@ -162,7 +162,7 @@ test("somebody else plans when the agent that plans is killed", async () => {
   await allAgentsReady();
 });
 
-test("a version that does not run is taken back, and has replaced one instance at most", async () => {
+test("a failing version is rolled back after replacing at most one instance", async () => {
   const update = { healthyMs: 300, deadlineMs: patienceMs };
   const restart = { attempts: 1, minDelayMs: 50 };
   await create("web", 3, { update, restart });
@@ -178,7 +178,7 @@ test("a version that does not run is taken back, and has replaced one instance a
   expect(history.generations.map(({ generation }) => generation)).toEqual([3, 2, 1]);
 });
 
-test("a machine that is drained gives its work to others, and gets none until it may", async () => {
+test("a drained agent's instances move to other agents, and it is ready again when the drain ends", async () => {
   const before = await create("moved", 3);
   const [name] = agentsOf(before) as [string];
   await scheduler.portal("agents", "drain", name, "--reason", "new disk");

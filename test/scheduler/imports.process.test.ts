@@ -31,7 +31,7 @@ async function logOf(name: string): Promise<string> {
   return (await fetch(`${scheduler.transfers[0]?.url}/manage/workers/${name}/logs`)).text();
 }
 
-test("the processes of a pm2 cluster share a port, come back alone, and end by SIGINT", async () => {
+test("the processes of a pm2 cluster share a port, restart individually and stop on SIGINT", async () => {
   const [port] = await freePorts(1);
   write(
     "shop.cjs",
@@ -67,7 +67,7 @@ test("the processes of a pm2 cluster share a port, come back alone, and end by S
     .toEqual(["goodbye from 0", "goodbye from 1"]);
 });
 
-test("what the files say reaches the programs word for word", async () => {
+test("imported arguments and variables reach the programs verbatim", async () => {
   write("say", 'printf "<%s>" "$@" "$WORD"; echo; exec sleep 1000');
   write(".env", "PORT=7000\nWORD=a b");
   await scheduler.portal(
@@ -88,7 +88,7 @@ test("what the files say reaches the programs word for word", async () => {
   await expect.poll(() => logOf("unit")).toContain("before\n<a b><|><`id`><>");
 });
 
-test("exec has a worker's variables, secrets and folder, here and on an agent", async () => {
+test("exec uses a worker's variables, secrets and directory, locally and on an agent", async () => {
   await scheduler.portal("put", "word", "hush");
   await scheduler.call("POST", "/manage/create", {
     name: "idle",

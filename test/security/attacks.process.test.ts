@@ -54,7 +54,7 @@ async function postJson(path: string, body: string | Buffer<ArrayBuffer>) {
   }
 }
 
-test("slow headers of HTTP/1.1, slow bodies and silence hold up nobody", async () => {
+test("slow HTTP/1.1 headers, slow bodies and idle connections do not block other clients", async () => {
   await whileOthersWork(async () => {
     const begun = [
       "GET /health HTTP/1.1\r\nhost: a\r\nx-a: ",
@@ -76,19 +76,16 @@ test("slow headers of HTTP/1.1, slow bodies and silence hold up nobody", async (
   });
 });
 
-test.skipIf(isShort)(
-  "connections that never finish a request are closed after a while",
-  async () => {
-    const slow = openSocket(server.port);
-    slow.socket.write("GET /health HTTP/1.1\r\nx-a: ");
-    const silent = openSocket(server.port);
-    const half = openSocket(server.port);
-    half.socket.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
-    await Promise.all([silent.closed, half.closed, slow.closed]);
-  },
-);
+test.skipIf(isShort)("connections that never finish a request are eventually closed", async () => {
+  const slow = openSocket(server.port);
+  slow.socket.write("GET /health HTTP/1.1\r\nx-a: ");
+  const silent = openSocket(server.port);
+  const half = openSocket(server.port);
+  half.socket.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
+  await Promise.all([silent.closed, half.closed, slow.closed]);
+});
 
-test("headers that are too long are refused", async () => {
+test("oversized headers are rejected", async () => {
   await whileOthersWork(async () => {
     const long = openSocket(server.port);
     long.socket.write(`GET /health HTTP/1.1\r\nhost: a\r\nx-a: ${"a".repeat(2_000_000)}\r\n\r\n`);
@@ -105,7 +102,7 @@ test("headers that are too long are refused", async () => {
   });
 });
 
-test("a small message that expands to a gigabyte is refused", async () => {
+test("a gzip bomb is rejected", async () => {
   const bomb = gzipSync(Buffer.alloc(256 * 1024 * 1024));
   await whileOthersWork(async () => {
     const answers = await Promise.all(
@@ -119,7 +116,7 @@ test("a small message that expands to a gigabyte is refused", async () => {
   });
 });
 
-test("a message that says it has four gigabytes is refused before any of them is awaited", async () => {
+test("a message that declares a length of 4 GiB is rejected without waiting for its body", async () => {
   await whileOthersWork(async () => {
     const prefix = Buffer.of(0, 0xff, 0xff, 0xff, 0xff, 1, 2, 3);
     const answers = await Promise.all(
@@ -146,7 +143,7 @@ function nested(depth: number): Buffer {
   return Buffer.concat(heads.reverse());
 }
 
-test("transactions within transactions end in an error, however deep", async () => {
+test("excessively nested transactions fail with an error at any depth", async () => {
   await whileOthersWork(async () => {
     for (const depth of [100, 127, 129, 1_000, 3_000, 5_000, 20_000, 150_000]) {
       const body = framed(nested(depth));
@@ -160,7 +157,7 @@ test("transactions within transactions end in an error, however deep", async () 
   });
 });
 
-test("a transaction with as many nested operations as fit is checked in time", async () => {
+test("validating a transaction with very many nested operations does not block other clients", async () => {
   // A long chain with wide subtrees at its end, so that every level has to check all nested writes.
   const put = (key: number) => bytesField(2, bytesField(1, Buffer.from(`k${key}`)));
   let keys = 0;
@@ -187,7 +184,7 @@ test("a transaction with as many nested operations as fit is checked in time", a
   });
 });
 
-test("a range whose end is as long as a request may be costs little", async () => {
+test("a range with a very long range end does not block other clients", async () => {
   const client = connect(server.endpoint);
   await whileOthersWork(async () => {
     const end = Buffer.alloc(1_400_000, 0xff);
@@ -198,7 +195,7 @@ test("a range whose end is as long as a request may be costs little", async () =
   client.close();
 });
 
-test("the gateway refuses what is too deep, too large or no JSON", async () => {
+test("the gateway survives bodies that are too deep, too large or not JSON", async () => {
   await whileOthersWork(async () => {
     const deep = 400_000;
     const bodies = [
@@ -228,7 +225,7 @@ test("the gateway refuses what is too deep, too large or no JSON", async () => {
   });
 });
 
-test("many long bodies that never end take a bounded amount of memory", async () => {
+test("many large unfinished bodies use a bounded amount of memory", async () => {
   await whileOthersWork(async () => {
     const head = "POST /v3/kv/range HTTP/1.1\r\nhost: a\r\ncontent-length: 2000000\r\n\r\n";
     const most = Buffer.alloc(1_900_000, " ");
@@ -245,7 +242,7 @@ test("many long bodies that never end take a bounded amount of memory", async ()
   expect(await postJson("/v3/kv/range", '{"key":"YQ=="}')).toBe(200);
 });
 
-test("a flood of watches leaves others their replies", async () => {
+test("a flood of watches does not block other clients", async () => {
   const client = connect(server.endpoint);
   await whileOthersWork(async () => {
     const streams = Array.from({ length: 10 }, () => client.open("watch"));
@@ -261,7 +258,7 @@ test("a flood of watches leaves others their replies", async () => {
   client.close();
 });
 
-test("a flood of leases leaves others their replies", async () => {
+test("a flood of lease grants does not block other clients", async () => {
   const client = connect(server.endpoint);
   await whileOthersWork(async () => {
     for (let round = 0; round < 5; round++) {

@@ -35,7 +35,7 @@ async function put(value: number): Promise<number> {
   return unqueuedNow(server.pid) - startedMs;
 }
 
-test("a flood of wrong passwords slows nobody but its sender", async () => {
+test("a flood of wrong passwords does not block authenticated clients or a valid login", async () => {
   const memoryBefore = memoryOf(server.pid);
   const attackers = Array.from({ length: 5 }, () => connect(server.endpoint));
   const answers = new Map<string, number>();

@@ -80,7 +80,7 @@ const bigRange = Buffer.concat([
   bytesField(2, Buffer.from("big0")),
 ]);
 
-test("a thousand long ranges that nobody reads, and some that are read", async () => {
+test("a thousand unread large ranges use bounded memory and do not block other readers", async () => {
   server = await startPortal({ args: ["--limit-range-bytes=67108864"] });
   const client = connect(server.endpoint);
   await fill(client);
@@ -123,7 +123,7 @@ test("a thousand long ranges that nobody reads, and some that are read", async (
   client.close();
 });
 
-test("ten thousand watchers of one client, and one too many", async () => {
+test("a client can have ten thousand watchers, and the next one is rejected", async () => {
   server = await startPortal({ args: ["--limit-client-watchers=10000"] });
   const client = connect(server.endpoint);
   const before = memoryOf(server.pid);
@@ -150,7 +150,7 @@ function watchKey(number: number): Buffer {
   return bytesField(1, bytesField(1, Buffer.from(`watched/${number}`)));
 }
 
-test("a client that floods is refused what is too much; others are not", async () => {
+test("a flooding client's excess calls are rejected while other clients are served", async () => {
   server = await startPortal({ args: ["--limit-client-calls=500"] });
   const before = memoryOf(server.pid);
   const bystander = new Bystander(server);

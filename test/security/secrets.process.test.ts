@@ -78,12 +78,12 @@ function everyFile(path: string): string[] {
   return [path, ...readdirSync(path).flatMap((name) => everyFile(join(path, name)))];
 }
 
-test("the calls did what they should", () => {
+test("the setup obtained tokens and enabled debug logging", () => {
   for (const token of tokens) expect(token).toMatch(/^[a-zA-Z]{16}\.\d+$/);
   expect(server.output).toContain('"log-level":"debug"');
 });
 
-test("passwords and tokens are not in the log, at its most talkative", () => {
+test("passwords and tokens do not appear in the debug log", () => {
   for (const secret of [...passwords, ...tokens]) expect(server.output).not.toContain(secret);
 });
 
@@ -100,7 +100,7 @@ test("passwords are neither in the data directory nor in a backup", () => {
   }
 });
 
-test("neither are they in the pages, the arguments or the environment", () => {
+test("passwords and tokens do not appear in HTTP endpoints, process arguments or the environment", () => {
   const about = ["cmdline", "environ"].map((name) =>
     readFileSync(`/proc/${server.pid}/${name}`, "latin1"),
   );
@@ -109,7 +109,7 @@ test("neither are they in the pages, the arguments or the environment", () => {
   }
 });
 
-test("the data directory and what is in it are for the owner alone, and so is a backup", () => {
+test("only the owner can access the data directory and a backup", () => {
   expect(statSync(dataDir).mode & 0o777).toBe(0o700);
   expect(statSync(backup).mode & 0o777).toBe(0o600);
   for (const path of everyFile(dataDir)) {

@@ -26,7 +26,7 @@ beforeAll(async () => {
 });
 afterAll(() => world.close());
 
-test("handshakes that are begun and left hold up nobody", async () => {
+test("abandoned handshakes do not block other clients", async () => {
   const sockets = Array.from({ length: 400 }, () => openSocket(port));
   for (const [i, { socket }] of sockets.entries()) if (i % 2 === 0) socket.write(helloBegun);
   await Promise.all(sockets.map(({ connected }) => connected));
@@ -36,7 +36,7 @@ test("handshakes that are begun and left hold up nobody", async () => {
   for (const { socket } of sockets) socket.destroy();
 });
 
-test.skipIf(isShort)("and are closed after ten seconds", async () => {
+test.skipIf(isShort)("abandoned handshakes are closed after ten seconds", async () => {
   const startedMs = unqueuedNow(process.pid);
   const sockets = [openSocket(port), openSocket(port)];
   sockets[0]?.socket.write(helloBegun);
@@ -44,7 +44,7 @@ test.skipIf(isShort)("and are closed after ten seconds", async () => {
   expect(unqueuedNow(process.pid) - startedMs).toBeLessThan(25_000);
 });
 
-test("what is no TLS is closed without an answer of ours", async () => {
+test("a plaintext request is closed without an HTTP response", async () => {
   const { socket, closed, received } = openSocket(port);
   socket.write("GET /health HTTP/1.1\r\nhost: a\r\n\r\n");
   await closed;
@@ -52,7 +52,7 @@ test("what is no TLS is closed without an answer of ours", async () => {
   expect(received()).not.toContain("true");
 });
 
-test("a client can not have the keys negotiated again and again", async () => {
+test("a client cannot renegotiate TLS repeatedly", async () => {
   const options = { port, host: "127.0.0.1", rejectUnauthorized: false } as const;
   const socket = tls.connect({ ...options, maxVersion: "TLSv1.2", ALPNProtocols: ["http/1.1"] });
   socket.on("error", () => {});
@@ -73,7 +73,7 @@ test("a client can not have the keys negotiated again and again", async () => {
   expect(await caller.put("b")).toBe("ok");
 });
 
-test("old versions of TLS are refused", async () => {
+test("TLS versions before 1.2 are rejected", async () => {
   const options = { port, host: "127.0.0.1", rejectUnauthorized: false, ciphers: "ALL@SECLEVEL=0" };
   const socket = tls.connect({ ...options, minVersion: "TLSv1", maxVersion: "TLSv1.1" });
   const error = await new Promise((resolve) => {

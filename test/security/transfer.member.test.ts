@@ -11,7 +11,7 @@ import { transferRoutes } from "../../src/scheduler/transfer/routes.ts";
 import { TestAuthority } from "../../src/store/config/testing/test-authority.ts";
 import { AuthFixture } from "../../src/store/server/testing/auth-fixture.ts";
 
-test("the name in Transfer's certificate is no name for those who have none", async () => {
+test("unauthenticated callers do not act as the user in Transfer's certificate", async () => {
   const authority = await TestAuthority.create("authority");
   const [member, transfer] = [await authority.issue("localhost"), await authority.issue("root")];
   const folder = mkdtempSync(join(tmpdir(), "portal-transfer-"));

@@ -5,7 +5,7 @@ import { ignoreStalls } from "./ignore-stalls.ts";
 
 ignoreStalls();
 
-test("a stall uses up no deadline, and waiting does", async () => {
+test("timers do not advance during a stall, but do while the event loop runs", async () => {
   const [due, cancelled] = [vi.fn(), vi.fn()];
   const timer = systemClock.setTimer(50, cancelled);
   systemClock.setTimer(100, due);
