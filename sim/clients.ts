@@ -11,9 +11,9 @@ import {
   type Outcome,
 } from "./checkers/history.ts";
 import type { LeaseRules } from "./checkers/lease-rules.ts";
+import type { Story } from "./event-log.ts";
 import type { Machine } from "./machine.ts";
 import { decodeReply, encodeCommand, outcomeOfError, type Proposed, readNow } from "./requests.ts";
-import type { Story } from "./story.ts";
 import type { EventQueue } from "./world/event-queue.ts";
 
 /** The user that clients act as once authentication is enabled. It can read and write every key. */

@@ -13,7 +13,7 @@ import {
 import type { MemberReplica } from "../src/store/member/replica.ts";
 import { LsmDatabaseFiles } from "../src/store/storage/lsm/lsm-database-files.ts";
 import { tinyTuning } from "../src/store/storage/testing/tiny-tuning.ts";
-import type { Story } from "./story.ts";
+import type { Story } from "./event-log.ts";
 import type { EventQueue } from "./world/event-queue.ts";
 import { MemberClock } from "./world/member-clock.ts";
 import { type DiskSpeed, memberDisk } from "./world/member-disk.ts";

@@ -4,8 +4,8 @@
 
 import type { Random } from "../src/base/random.ts";
 import type { MemberReplica } from "../src/store/member/replica.ts";
+import type { Story } from "./event-log.ts";
 import type { Machine } from "./machine.ts";
-import type { Story } from "./story.ts";
 import type { EventQueue } from "./world/event-queue.ts";
 
 export interface MembershipWorld {

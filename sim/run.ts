@@ -7,9 +7,9 @@ import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import type { Violation } from "./checkers/history.ts";
 import { runClusterSeed } from "./cluster.ts";
+import type { Story } from "./event-log.ts";
 import { runRaftSeed } from "./raft/raft-world.ts";
 import { runSchedulerSeed } from "./scheduler/scheduler-world.ts";
-import type { Story } from "./story.ts";
 
 const usage = `Usage:
   npm run sim -- --seed N               run one seed and, if it fails, print the end of its trace

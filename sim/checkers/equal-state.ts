@@ -3,7 +3,7 @@
 // checkers use the changes that are recorded here.
 
 import type { EventSeen, Report } from "./history.ts";
-import { changesOf } from "./plain-store.ts";
+import { changesOf } from "./reference-store.ts";
 
 export class EqualState {
   /** The changes of each revision. */

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { Random } from "../../src/base/random.ts";
 import type { Action, Call, EventSeen, Outcome, Violation } from "./history.ts";
-import { PlainStore, type WriteAction } from "./plain-store.ts";
+import { PlainStore, type WriteAction } from "./reference-store.ts";
 import { checkRevisionOrder } from "./revision-order.ts";
 
 const keys = ["a", "b", "c"];

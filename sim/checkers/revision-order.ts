@@ -17,7 +17,7 @@ import {
   type Outcome,
   type Report,
 } from "./history.ts";
-import { changesOf, PlainStore, sameKeyValues, type WriteAction } from "./plain-store.ts";
+import { changesOf, PlainStore, sameKeyValues, type WriteAction } from "./reference-store.ts";
 
 export interface RevisionHistory {
   /** The changes of each revision, starting at 2. An empty store is at revision 1. */

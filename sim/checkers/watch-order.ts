@@ -2,7 +2,7 @@
 // comparing its events with the changes of each revision.
 
 import { type EventSeen, isWithin, type Report, type WatchSeen } from "./history.ts";
-import { changesOf } from "./plain-store.ts";
+import { changesOf } from "./reference-store.ts";
 
 export function checkWatch(
   watch: WatchSeen,

@@ -9,11 +9,10 @@ import { type Entry, EntryType } from "../../src/store/raft/types.ts";
 import { ConfChange, ConfChangeTransition, ConfChangeV2 } from "../../src/wire/generated/raft.ts";
 import type { Violation } from "../checkers/history.ts";
 import { CommittedLog, ElectionSafety, LogMatching } from "../checkers/raft-properties.ts";
-import { Story } from "../story.ts";
+import { Story } from "../event-log.ts";
 import { EventQueue } from "../world/event-queue.ts";
 import { Network } from "../world/network.ts";
 import { describeMessage } from "./describe-message.ts";
-import { RaftFaults } from "./raft-faults.ts";
 import {
   contentOf,
   isMembershipEntry,
@@ -21,6 +20,7 @@ import {
   type RaftMemberOptions,
   type RaftMemberWorld,
 } from "./raft-member.ts";
+import { RaftFaults } from "./raft-nemesis.ts";
 
 export type RaftMemberClass = new (
   ...values: ConstructorParameters<typeof RaftMember>

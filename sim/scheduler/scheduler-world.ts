@@ -10,15 +10,15 @@ import type { InstanceOptions } from "../../src/scheduler/instance/types.ts";
 import { keys, prefixes } from "../../src/scheduler/model/keys.ts";
 import { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
 import type { Violation } from "../checkers/history.ts";
-import { Story } from "../story.ts";
+import { Story } from "../event-log.ts";
 import { EventQueue } from "../world/event-queue.ts";
 import { MemberClock } from "../world/member-clock.ts";
 import { ProcessLife } from "../world/process-life.ts";
 import { Turns } from "../world/turns.ts";
-import { whatIsMissing } from "./completeness.ts";
-import { Demands } from "./demands.ts";
+import { whatIsMissing } from "./convergence.ts";
 import { LatePlans } from "./late-plans.ts";
 import { SimMachine } from "./sim-machine.ts";
+import { Demands } from "./workload.ts";
 
 export interface SchedulerSeedOptions {
   readonly isTold?: boolean;

@@ -4,9 +4,9 @@
 
 import type { Random } from "../src/base/random.ts";
 import { systemError } from "../src/io/testing/memory-disk.ts";
+import type { Story } from "./event-log.ts";
 import type { Machine } from "./machine.ts";
 import type { MembershipChanges } from "./membership-changes.ts";
-import type { Story } from "./story.ts";
 import type { EventQueue } from "./world/event-queue.ts";
 import type { PeerNetwork } from "./world/peer-network.ts";
 

@@ -7,7 +7,7 @@
 import type { Random } from "../../src/base/random.ts";
 import { type Message, MessageType } from "../../src/store/raft/message.ts";
 import type { Violation } from "../checkers/history.ts";
-import type { Story } from "../story.ts";
+import type { Story } from "../event-log.ts";
 import type { EventQueue } from "../world/event-queue.ts";
 import type { Network, NetworkConditions } from "../world/network.ts";
 import type { RaftMember } from "./raft-member.ts";
