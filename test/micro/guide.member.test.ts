@@ -13,36 +13,32 @@ import * as micro from "../../src/micro/index.ts";
 
 const docs = fileURLToPath(new URL("../../docs/services", import.meta.url));
 
-test.each([
-  "README.md",
-  "events.md",
-  "groupcache.md",
-  "access.md",
-  "inspect.md",
-  "state.md",
-])("the examples in %s print the documented output", async (name) => {
-  await using portal = await portalKv.Portal.start({ memory: true });
-  const { endpoints } = portal;
-  class Client extends portalKv.Client {
-    constructor() {
-      super({ endpoints });
+test.each(["README.md", "events.md", "groupcache.md", "access.md", "inspect.md", "state.md"])(
+  "the examples in %s print the documented output",
+  async (name) => {
+    await using portal = await portalKv.Portal.start({ memory: true });
+    const { endpoints } = portal;
+    class Client extends portalKv.Client {
+      constructor() {
+        super({ endpoints });
+      }
     }
-  }
-  const modules: Readonly<Record<string, object>> = {
-    "portal-kv": { ...portalKv, Client },
-    "portal-kv/micro": micro,
-    "portal-kv/groupcache": groupcache,
-    zod,
-  };
-  const lines: string[] = [];
-  const log = (...args: unknown[]) => lines.push(formatWithOptions({ colors: false }, ...args));
-  const text = readFileSync(join(docs, name), "utf8");
-  const code = [...text.matchAll(/^```js\n(.*?)^```$/gms)].map(([, block]) => block).join("\n");
-  const program = code.replace(/^import (.*) from (".*");$/gm, "const $1 = modules[$2];");
-  const AsyncFunction = (async () => {}).constructor as FunctionConstructor;
-  const run = new AsyncFunction("modules", "console", program) as (
-    ...values: unknown[]
-  ) => Promise<void>;
-  await run(modules, { log });
-  expect(lines).toEqual([...code.matchAll(/\/\/ -> (.*)$/gm)].map((match) => match[1]));
-});
+    const modules: Readonly<Record<string, object>> = {
+      "portal-kv": { ...portalKv, Client },
+      "portal-kv/micro": micro,
+      "portal-kv/groupcache": groupcache,
+      zod,
+    };
+    const lines: string[] = [];
+    const log = (...args: unknown[]) => lines.push(formatWithOptions({ colors: false }, ...args));
+    const text = readFileSync(join(docs, name), "utf8");
+    const code = [...text.matchAll(/^```js\n(.*?)^```$/gms)].map(([, block]) => block).join("\n");
+    const program = code.replace(/^import (.*) from (".*");$/gm, "const $1 = modules[$2];");
+    const AsyncFunction = (async () => {}).constructor as FunctionConstructor;
+    const run = new AsyncFunction("modules", "console", program) as (
+      ...values: unknown[]
+    ) => Promise<void>;
+    await run(modules, { log });
+    expect(lines).toEqual([...code.matchAll(/\/\/ -> (.*)$/gm)].map((match) => match[1]));
+  },
+);
