@@ -18,28 +18,28 @@ import {
   AuthUserGrantRoleRequest,
 } from "../src/wire/generated/rpc.ts";
 import type { Outcome, Report } from "./checkers/history.ts";
-import { Caller, type ClientWorld, everybody } from "./clients.ts";
+import { Caller, type ClientWorld, defaultUser } from "./clients.ts";
 import { bytes } from "./requests.ts";
 
 type Command = [field: CommandField, message: Uint8Array];
-type Answer = "ok" | "refused" | "unknown";
+type CommandOutcome = "ok" | "refused" | "unknown";
 
-const probed = "probed";
+const probeUser = "probed";
 
 const timeoutMs = 4000;
 const hopMs = 0.5;
 
 /** The commands that an operator would run to enable authentication, in order. */
-const beginning: readonly Command[] = [
+const setupCommands: readonly Command[] = [
   addUser("root"),
   grantRole("root", "root"),
-  addUser(everybody),
-  addRole(everybody),
-  grant(everybody, "\0", "\0"),
-  grantRole(everybody, everybody),
-  addUser(probed),
-  addRole(probed),
-  grantRole(probed, probed),
+  addUser(defaultUser),
+  addRole(defaultUser),
+  grant(defaultUser, "\0", "\0"),
+  grantRole(defaultUser, defaultUser),
+  addUser(probeUser),
+  addRole(probeUser),
+  grantRole(probeUser, probeUser),
   [CommandField.authEnable, AuthEnableRequest.encode({}).finish()],
 ];
 
@@ -61,8 +61,8 @@ export class Administrator {
     this.#world = world;
     this.#random = random;
     this.#report = report;
-    this.#prober = new Caller(probed, world, random.fork(), probed);
-    this.#later(() => this.#begin(0));
+    this.#prober = new Caller(probeUser, world, random.fork(), probeUser);
+    this.#later(() => this.#setUp(0));
   }
 
   /**
@@ -77,50 +77,55 @@ export class Administrator {
     this.#isStopped = true;
   }
 
-  #begin(step: number): void {
-    const command = beginning[step];
+  #setUp(step: number): void {
+    const command = setupCommands[step];
     if (command === undefined) {
       this.#round(1);
       return;
     }
-    this.#ask(command, (answer) =>
-      this.#later(() => this.#begin(answer === "ok" ? step + 1 : step)),
+    this.#propose(command, (answer) =>
+      this.#later(() => this.#setUp(answer === "ok" ? step + 1 : step)),
     );
   }
 
   #round(number: number): void {
     const key = `q${number}`;
     const next = () => this.#later(() => this.#round(number + 1));
-    const steps: ((done: (goesOn: boolean) => void) => void)[] = [
+    const steps: ((done: (shouldContinue: boolean) => void) => void)[] = [
       (done) => this.#probe(key, "a", false, done),
-      (done) => this.#ask(grant(probed, key), (answer) => done(answer === "ok")),
+      (done) => this.#propose(grant(probeUser, key), (answer) => done(answer === "ok")),
       (done) => this.#probe(key, "b", true, done),
-      (done) => this.#ask(revoke(probed, key), (answer) => done(answer === "ok")),
+      (done) => this.#propose(revoke(probeUser, key), (answer) => done(answer === "ok")),
       (done) => this.#probe(key, "c", false, done),
     ];
-    const go = (at: number): void => {
+    const runStep = (at: number): void => {
       const step = steps[at];
       if (step === undefined) {
         this.rounds++;
         next();
       } else {
-        this.#later(() => step((goesOn) => (goesOn ? go(at + 1) : next())));
+        this.#later(() => step((shouldContinue) => (shouldContinue ? runStep(at + 1) : next())));
       }
     };
-    go(0);
+    runStep(0);
   }
 
-  #probe(key: string, mark: string, isPermitted: boolean, done: (goesOn: boolean) => void): void {
+  #probe(
+    key: string,
+    mark: string,
+    isPermitted: boolean,
+    done: (shouldContinue: boolean) => void,
+  ): void {
     this.#prober.switchMachine();
     const put = { kind: "put", key, value: `${key}${mark}`, lease: 0n } as const;
     const action = { kind: "write", compares: [], success: [put], failure: [] } as const;
     this.#prober.call(action, (outcome) => {
-      this.#judge(key, isPermitted, outcome);
+      this.#check(key, isPermitted, outcome);
       done(true);
     });
   }
 
-  #judge(key: string, isPermitted: boolean, outcome: Outcome): void {
+  #check(key: string, isPermitted: boolean, outcome: Outcome): void {
     const isDenied =
       outcome.kind === "refused" && outcome.reason === EtcdErrors.permissionDenied.message;
     if (!isPermitted && outcome.kind === "ok") {
@@ -141,20 +146,20 @@ export class Administrator {
   }
 
   /** Proposes a command on a random member, as root if that member has authentication enabled. */
-  #ask([field, message]: Command, done: (answer: Answer) => void): void {
-    const { queue, story, machines } = this.#world;
+  #propose([field, message]: Command, done: (answer: CommandOutcome) => void): void {
+    const { queue, eventLog, machines } = this.#world;
     const machine = this.#random.pick(machines);
     const { life } = machine;
-    let isOver = false;
-    const finish = (answer: Answer, why = ""): void => {
-      if (isOver) return;
-      isOver = true;
+    let isFinished = false;
+    const finish = (answer: CommandOutcome, reason = ""): void => {
+      if (isFinished) return;
+      isFinished = true;
       timer.cancel();
-      story.note("admin", () => `command ${field} at ${machine.name}: ${answer} ${why}`);
+      eventLog.note("admin", () => `command ${field} at ${machine.name}: ${answer} ${reason}`);
       done(answer);
     };
-    const answer = (outcome: Answer, why = ""): void => {
-      queue.schedule(hopMs, () => finish(outcome, why));
+    const answer = (outcome: CommandOutcome, reason = ""): void => {
+      queue.schedule(hopMs, () => finish(outcome, reason));
     };
     const timer = queue.schedule(timeoutMs, () => finish("unknown", "no answer"));
     queue.schedule(hopMs, () => {
@@ -164,8 +169,8 @@ export class Administrator {
         return;
       }
       life.deliver(() => {
-        const asker = replica.auth.enabled ? replica.auth.infoOf("root") : undefined;
-        replica.proposeAsync(field, message, asker).then(
+        const principal = replica.auth.enabled ? replica.auth.infoOf("root") : undefined;
+        replica.proposeAsync(field, message, principal).then(
           () => {
             if (!life.isOver) answer("ok");
           },

@@ -11,17 +11,17 @@ import {
   type Outcome,
 } from "./checkers/history.ts";
 import type { LeaseRules } from "./checkers/lease-rules.ts";
-import type { Story } from "./event-log.ts";
+import type { EventLog } from "./event-log.ts";
 import type { Machine } from "./machine.ts";
 import { decodeReply, encodeCommand, outcomeOfError, type Proposed, readNow } from "./requests.ts";
 import type { EventQueue } from "./world/event-queue.ts";
 
 /** The user that clients act as once authentication is enabled. It can read and write every key. */
-export const everybody = "everybody";
+export const defaultUser = "everybody";
 
 export interface ClientWorld {
   readonly queue: EventQueue;
-  readonly story: Story;
+  readonly eventLog: EventLog;
   readonly leases: LeaseRules;
   readonly machines: readonly Machine[];
   readonly history: History;
@@ -57,7 +57,7 @@ export class Caller {
   readonly #user: string;
   machine: Machine;
 
-  constructor(name: string, world: ClientWorld, random: Random, user = everybody) {
+  constructor(name: string, world: ClientWorld, random: Random, user = defaultUser) {
     this.name = name;
     this.world = world;
     this.random = random;
@@ -75,7 +75,7 @@ export class Caller {
    * Invokes the action. Calls `done` exactly once, when the outcome arrives or the call times out.
    */
   call(action: Action, done: (outcome: Outcome) => void): void {
-    const { queue, history, story, leases } = this.world;
+    const { queue, history, eventLog, leases } = this.world;
     const { machine, name } = this;
     const started = {
       id: history.nextCall(),
@@ -85,20 +85,20 @@ export class Caller {
       invokedAt: history.next(),
       invokedMs: queue.nowMs,
     };
-    story.note(name, () => `call ${started.id} at ${machine.name}: ${describeAction(action)}`);
+    eventLog.note(name, () => `call ${started.id} at ${machine.name}: ${describeAction(action)}`);
     if (action.kind === "grant")
-      leases.noteAsked(action.lease, action.ttlSeconds * 1000, queue.nowMs);
-    if (action.kind === "keepAlive") leases.noteAsked(action.lease, 0, queue.nowMs);
-    if (action.kind === "revoke") leases.noteRevokeAsked(action.lease);
+      leases.noteRequested(action.lease, action.ttlSeconds * 1000, queue.nowMs);
+    if (action.kind === "keepAlive") leases.noteRequested(action.lease, 0, queue.nowMs);
+    if (action.kind === "revoke") leases.noteRevokeRequested(action.lease);
     history.open++;
-    let isOver = false;
+    let isFinished = false;
     const finish = (outcome: Outcome): void => {
-      if (isOver) return;
-      isOver = true;
+      if (isFinished) return;
+      isFinished = true;
       history.open--;
       timer.cancel();
       const ended = { returnedAt: history.next(), returnedMs: queue.nowMs };
-      story.note(name, () => `call ${started.id}: ${describeOutcome(outcome)}`);
+      eventLog.note(name, () => `call ${started.id}: ${describeOutcome(outcome)}`);
       this.#noteLease(action, outcome, started.invokedMs);
       history.calls.push({ ...started, ...ended, outcome });
       done(outcome);
@@ -127,7 +127,7 @@ export class Caller {
     if (action.kind !== "grant" && action.kind !== "keepAlive") return;
     const ttlMs = (outcome.ttlSeconds ?? 0) * 1000;
     if (ttlMs > 0) {
-      this.world.leases.noteKept(action.lease, ttlMs, invokedMs, this.world.queue.nowMs);
+      this.world.leases.noteRenewed(action.lease, ttlMs, invokedMs, this.world.queue.nowMs);
     }
   }
 }
@@ -175,8 +175,8 @@ function propose(
   const reply = (source: Uint8Array, start: number, end: number): void =>
     answer(decodeReply(action, source.subarray(start, end)));
   // An auth token would carry the same information.
-  const asker = replica.auth.enabled ? replica.auth.infoOf(user) : undefined;
-  replica.propose(field, { reply, fail }, message, 0, message.length, asker);
+  const principal = replica.auth.enabled ? replica.auth.infoOf(user) : undefined;
+  replica.propose(field, { reply, fail }, message, 0, message.length, principal);
 }
 
 const registerKeys = ["r0", "r1", "r2"];
@@ -206,8 +206,8 @@ export class KvClient {
     world.queue.schedule(random.float() * 2 * this.#thinkMs, () => {
       if (this.#isStopped) return;
       if (random.chance(0.03)) this.#caller.switchMachine();
-      this.#caller.call(this.#draw(), (outcome) => {
-        this.#learn(outcome);
+      this.#caller.call(this.#randomAction(), (outcome) => {
+        this.#recordOutcome(outcome);
         if (outcome.kind === "unknown" || outcome.kind === "refused") {
           if (random.chance(0.7)) this.#caller.switchMachine();
         }
@@ -216,7 +216,7 @@ export class KvClient {
     });
   }
 
-  #learn(outcome: Outcome): void {
+  #recordOutcome(outcome: Outcome): void {
     if (outcome.kind !== "ok") return;
     this.#lastRevision = Math.max(this.#lastRevision, outcome.revision);
     for (const result of outcome.results) {
@@ -227,18 +227,18 @@ export class KvClient {
     }
   }
 
-  #draw(): Action {
+  #randomAction(): Action {
     const { random } = this.#caller;
     const key = random.pick(registerKeys);
-    const dice = random.float();
-    if (dice < 0.32) return write([this.#put(key)]);
-    if (dice < 0.37) return write([{ kind: "delete", key, rangeEnd: undefined }]);
-    if (dice < 0.65) return read(key, undefined, random.chance(0.1));
-    if (dice < 0.73) return this.#swap(key);
-    if (dice < 0.86) return this.#txn();
-    if (dice < 0.93) return read("t", "u", false);
-    if (dice < 0.96) return this.#readPast();
-    if (dice < 0.98)
+    const roll = random.float();
+    if (roll < 0.32) return write([this.#put(key)]);
+    if (roll < 0.37) return write([{ kind: "delete", key, rangeEnd: undefined }]);
+    if (roll < 0.65) return read(key, undefined, random.chance(0.1));
+    if (roll < 0.73) return this.#swap(key);
+    if (roll < 0.86) return this.#txn();
+    if (roll < 0.93) return read("t", "u", false);
+    if (roll < 0.96) return this.#readPast();
+    if (roll < 0.98)
       return write([{ kind: "delete", key: random.pick(["t1", "t3"]), rangeEnd: "u" }]);
     return { kind: "compact", revision: Math.max(1, this.#lastRevision - random.below(20)) };
   }
@@ -364,17 +364,19 @@ export class LeaseClient {
 
   #attach(lease: bigint, ttlMs: number): void {
     const put = { kind: "put", key: `l${lease}`, value: `lease-${lease}`, lease } as const;
-    this.#caller.call(write([put]), () => this.#keep(lease, ttlMs, this.#caller.random.below(8)));
+    this.#caller.call(write([put]), () =>
+      this.#keepAlive(lease, ttlMs, this.#caller.random.below(8)),
+    );
   }
 
-  #keep(lease: bigint, ttlMs: number, times: number): void {
+  #keepAlive(lease: bigint, ttlMs: number, times: number): void {
     const { random } = this.#caller;
     this.#later(ttlMs / 3, () => {
       if (times > 0) {
         this.#caller.call({ kind: "keepAlive", lease }, (outcome) => {
           if (outcome.kind !== "ok") this.#caller.switchMachine();
           if (outcome.kind === "refused" && outcome.reason !== "not running") this.#grant();
-          else this.#keep(lease, ttlMs, times - 1);
+          else this.#keepAlive(lease, ttlMs, times - 1);
         });
       } else if (random.chance(0.3)) {
         this.#caller.call({ kind: "revoke", lease }, () => this.#grant());

@@ -10,10 +10,10 @@ const maxSeeds = byLength({ short: 8, full: 60 });
 
 it.skipIf(isShort)("produces the same run for the same seed", async () => {
   const first = await runClusterSeed(7);
-  const again = await runClusterSeed(7, { isTold: true });
+  const again = await runClusterSeed(7, { recordsEvents: true });
   expect(again.digest).toBe(first.digest);
   expect(again.counts).toEqual(first.counts);
-  expect(again.story.lines().length).toBeGreaterThan(500);
+  expect(again.eventLog.lines().length).toBeGreaterThan(500);
   expect((await runClusterSeed(8)).digest).not.toBe(first.digest);
 });
 

@@ -10,16 +10,16 @@ import { Random } from "../src/base/random.ts";
 import type { MemberReplica } from "../src/store/member/replica.ts";
 import type { Message } from "../src/store/raft/message.ts";
 import { Administrator } from "./administrator.ts";
-import type { EventSeen, Report, Violation } from "./checkers/history.ts";
+import type { ObservedEvent, Report, Violation } from "./checkers/history.ts";
 import { LeaseRules } from "./checkers/lease-rules.ts";
 import { checkRegisters } from "./checkers/registers.ts";
 import { checkRevisionOrder } from "./checkers/revision-order.ts";
 import { checkWatch } from "./checkers/watch-order.ts";
 import { Caller, History, KvClient, LeaseClient, ReadClient } from "./clients.ts";
-import { Story } from "./event-log.ts";
+import { EventLog } from "./event-log.ts";
 import { Machine, type MachineDependencies, type MachineOptions } from "./machine.ts";
 import { MembershipChanges } from "./membership-changes.ts";
-import { type FaultKind, Faults } from "./nemesis.ts";
+import { type FaultKind, Nemesis } from "./nemesis.ts";
 import { digestOf, Observer } from "./observer.ts";
 import { describeMessage } from "./raft/describe-message.ts";
 import { WatchClient } from "./watch-client.ts";
@@ -28,7 +28,7 @@ import { PeerNetwork } from "./world/peer-network.ts";
 import { Turns } from "./world/turns.ts";
 
 export interface ClusterSeedOptions {
-  readonly isTold?: boolean;
+  readonly recordsEvents?: boolean;
   /** Restricts the nemesis to these faults. */
   readonly faults?: readonly FaultKind[] | undefined;
   /**
@@ -45,7 +45,7 @@ export interface ClusterSeedOptions {
 export interface ClusterSeedResult {
   readonly seed: number;
   readonly violation: Violation | undefined;
-  readonly story: Story;
+  readonly eventLog: EventLog;
   readonly counts: Record<string, number>;
   /** A hash of the history. It changes if anything that a client observed changes. */
   readonly digest: string;
@@ -56,7 +56,7 @@ const safetyMs = 8000;
 const clientsMs = 1500;
 /** Time limit for a healed cluster to elect a leader, commit and bring every member up to date. */
 export const livenessMs = 20_000;
-const watchPatienceMs = 5000;
+const watchTimeoutMs = 5000;
 /**
  * Extra time for a lease to expire. In the worst case, an election takes place and the new leader
  * restarts the TTL.
@@ -70,13 +70,13 @@ export async function runClusterSeed(
 ): Promise<ClusterSeedResult> {
   const cluster = new Cluster(seed, options);
   await cluster.run();
-  const { violation, story } = cluster;
-  return { seed, violation, story, counts: cluster.counts(), digest: cluster.digest() };
+  const { violation, eventLog } = cluster;
+  return { seed, violation, eventLog, counts: cluster.counts(), digest: cluster.digest() };
 }
 
 class Cluster {
   readonly queue = new EventQueue();
-  readonly story: Story;
+  readonly eventLog: EventLog;
   readonly machines: Machine[] = [];
   readonly history = new History();
   readonly leases: LeaseRules;
@@ -86,55 +86,55 @@ class Cluster {
   readonly #turns = new Turns();
   readonly #observer: Observer;
   readonly #changes: MembershipChanges;
-  readonly #faults: Faults;
+  readonly #nemesis: Nemesis;
   readonly #clients: (KvClient | ReadClient | LeaseClient | Administrator)[] = [];
   #administrator: Administrator | undefined;
   readonly #watchers: WatchClient[] = [];
   readonly #report = (violation: Violation): void => {
     this.violation ??= violation;
-    this.story.note("checker", () => `${violation.property}: ${violation.text}`);
+    this.eventLog.note("checker", () => `${violation.property}: ${violation.text}`);
   };
 
   constructor(
     seed: number,
-    { isTold = false, plant, filter, onOpened, faults, hasReaders }: ClusterSeedOptions,
+    { recordsEvents = false, plant, filter, onOpened, faults, hasReaders }: ClusterSeedOptions,
   ) {
     this.#random = new Random(seed);
     const random = this.#random;
-    this.story = new Story(isTold, () => this.queue.nowMs);
+    this.eventLog = new EventLog(recordsEvents, () => this.queue.nowMs);
     this.leases = new LeaseRules(this.#report);
     this.#observer = new Observer(this.#report, this.leases, () => this.queue.nowMs);
     this.peers = new PeerNetwork(this.queue, random.fork());
     if (filter) this.peers.filter = filter;
     this.peers.onMessage = (message, fate) => {
       this.#observer.noteMessage(message);
-      this.story.note("network", () => describeMessage(message, fate));
+      this.eventLog.note("network", () => describeMessage(message, fate));
     };
     const options = { ...drawOptions(random), ...(hasReaders && { stepKeys: 1, applyPauseMs: 8 }) };
-    const founders = random.pick([1, 3, 3, 3, 3, 5]);
-    const named = Array.from({ length: founders }, (_, i) => ({
+    const initialSize = random.pick([1, 3, 3, 3, 3, 5]);
+    const named = Array.from({ length: initialSize }, (_, i) => ({
       name: `m${i + 1}`,
       peerUrls: [`http://m${i + 1}:2380`],
     }));
-    for (let i = 1; i <= founders + 1; i++) {
-      const parts: MachineDependencies = {
+    for (let i = 1; i <= initialSize + 1; i++) {
+      const dependencies: MachineDependencies = {
         ...this,
         random: random.fork(),
         onBug: (machine, error) => this.#onBug(machine, error),
         ...(plant ? { plant } : {}),
         ...(onOpened ? { onOpened } : {}),
       };
-      const machine = new Machine(`m${i}`, options, parts, named);
+      const machine = new Machine(`m${i}`, options, dependencies, named);
       this.machines.push(machine);
       this.peers.attach(machine);
     }
     this.#changes = new MembershipChanges(this, random.fork());
-    this.#addClients(random, founders);
-    for (const machine of this.machines.slice(0, hasReaders ? founders : 0)) {
+    this.#addClients(random, initialSize);
+    for (const machine of this.machines.slice(0, hasReaders ? initialSize : 0)) {
       this.#clients.push(new ReadClient(machine, this, random.fork()));
     }
-    if (Administrator.isIn(seed)) this.#addAdministrator(seed, founders);
-    this.#faults = new Faults({ ...this, changes: this.#changes }, random.fork(), faults);
+    if (Administrator.isIn(seed)) this.#addAdministrator(seed, initialSize);
+    this.#nemesis = new Nemesis({ ...this, changes: this.#changes }, random.fork(), faults);
   }
 
   async run(): Promise<void> {
@@ -143,8 +143,8 @@ class Cluster {
       for (const machine of this.machines.slice(0, -1)) machine.start();
       await this.#turns.settle();
       await this.#runUntil(safetyMs);
-      if (!this.violation) await this.#live();
-      if (!this.violation) this.#judge();
+      if (!this.violation) await this.#checkLiveness();
+      if (!this.violation) this.#checkHistory();
     } finally {
       for (const machine of this.machines) machine.life.end();
       this.#turns.restore();
@@ -182,9 +182,9 @@ class Cluster {
     return `${calls.length}-${(hash >>> 0).toString(16)}-${this.queue.nowMs}`;
   }
 
-  #addClients(random: Random, founders: number): void {
+  #addClients(random: Random, initialSize: number): void {
     // These clients connect only to the initial members.
-    const world = { ...this, machines: this.machines.slice(0, founders) };
+    const world = { ...this, machines: this.machines.slice(0, initialSize) };
     for (let i = 0; i < random.between(2, 4); i++) {
       this.#clients.push(new KvClient(`c${i}`, world, random.fork()));
     }
@@ -197,8 +197,8 @@ class Cluster {
     this.#watchers.push(new WatchClient("w1", this, random.fork(), some));
   }
 
-  #addAdministrator(seed: number, founders: number): void {
-    const world = { ...this, machines: this.machines.slice(0, founders) };
+  #addAdministrator(seed: number, initialSize: number): void {
+    const world = { ...this, machines: this.machines.slice(0, initialSize) };
     this.#administrator = new Administrator(world, new Random(~seed), this.#report);
     this.#clients.push(this.#administrator);
   }
@@ -214,7 +214,7 @@ class Cluster {
     while (this.violation === undefined && this.queue.runNext(limitMs)) {
       await this.#turns.settle();
       for (const machine of this.machines) {
-        this.#observer.look(machine);
+        this.#observer.observe(machine);
         if (machine.disk.crashed) {
           machine.crash(true);
           this.queue.schedule(this.#random.float() * 2000, () => machine.start());
@@ -224,8 +224,8 @@ class Cluster {
   }
 
   /** Heals all faults and checks that the cluster recovers within the time limit. */
-  async #live(): Promise<void> {
-    this.#faults.heal();
+  async #checkLiveness(): Promise<void> {
+    this.#nemesis.heal();
     const healedMs = this.queue.nowMs;
     const endMs = healedMs + livenessMs;
     await this.#runUntil(healedMs + clientsMs);
@@ -234,28 +234,28 @@ class Cluster {
     while (this.violation === undefined && this.history.open > 0) {
       await this.#runUntil(this.queue.nowMs + 100);
     }
-    let what = "";
+    let problem = "";
     while (this.violation === undefined && this.queue.nowMs < endMs) {
-      what = await this.#whatIsMissing();
-      if (what === "") break;
+      problem = await this.#findProblem();
+      if (problem === "") break;
       await this.#runUntil(this.queue.nowMs + 500);
     }
-    if (this.violation === undefined && what !== "") {
+    if (this.violation === undefined && problem !== "") {
       this.#report({
         property: "progress",
-        text: `the cluster has not recovered ${livenessMs} ms after all faults were healed: ${what}; ${this.#describeMembers()}`,
+        text: `the cluster has not recovered ${livenessMs} ms after all faults were healed: ${problem}; ${this.#describeMembers()}`,
       });
     }
     if (this.violation === undefined) await this.#awaitLeases(this.queue.nowMs);
     // Give slow watchers time to receive the last changes.
-    const patienceMs = this.queue.nowMs + watchPatienceMs;
-    while (this.violation === undefined && this.queue.nowMs < patienceMs) {
+    const watchDeadlineMs = this.queue.nowMs + watchTimeoutMs;
+    while (this.violation === undefined && this.queue.nowMs < watchDeadlineMs) {
       await this.#runUntil(this.queue.nowMs + 300);
-      let isLevel = true;
+      let isCaughtUp = true;
       this.#checkWatches(() => {
-        isLevel = false;
+        isCaughtUp = false;
       });
-      if (isLevel) break;
+      if (isCaughtUp) break;
     }
   }
 
@@ -263,7 +263,7 @@ class Cluster {
   async #awaitLeases(quietSinceMs: number): Promise<void> {
     for (;;) {
       const held = this.#leader()?.lessor.leases() ?? [];
-      this.leases.checkEnded(held, this.queue.nowMs, quietSinceMs, leaseGraceMs);
+      this.leases.checkExpired(held, this.queue.nowMs, quietSinceMs, leaseGraceMs);
       if (held.length === 0 || this.violation !== undefined) return;
       await this.#runUntil(this.queue.nowMs + 200);
     }
@@ -273,9 +273,9 @@ class Cluster {
    * Restarts or replaces members as an operator would. Returns the reason why the cluster is still
    * unhealthy, or an empty string if it has recovered.
    */
-  async #whatIsMissing(): Promise<string> {
+  async #findProblem(): Promise<string> {
     for (const machine of this.machines) {
-      if (machine.hasBegun && !machine.isDamaged) machine.start();
+      if (machine.hasData && !machine.isCorrupt) machine.start();
     }
     const leader = this.#leader();
     if (leader === undefined) {
@@ -286,10 +286,10 @@ class Cluster {
       }
       return "there is no leader";
     }
-    const damaged = this.machines.find(({ isDamaged, state }) => isDamaged && state === "down");
-    if (damaged) {
-      this.#changes.replace(leader, damaged);
-      return `${damaged.name} has a corrupt WAL and has not been replaced`;
+    const corrupt = this.machines.find(({ isCorrupt, state }) => isCorrupt && state === "down");
+    if (corrupt) {
+      this.#changes.replace(leader, corrupt);
+      return `${corrupt.name} has a corrupt WAL and has not been replaced`;
     }
     this.#changes.startMissing(leader);
     const members = leader.members();
@@ -332,7 +332,7 @@ class Cluster {
     return best;
   }
 
-  #judge(): void {
+  #checkHistory(): void {
     const { changes, lastRevision } = this.#observer.state;
     const { calls } = this.history;
     checkRevisionOrder({ changes, lastRevision, calls, isLeaseEnd }, this.#report);
@@ -421,7 +421,7 @@ function drawOptions(random: Random): MachineOptions {
  * Returns true if the events look like the end of a lease. Each simulated lease has one key, which
  * starts with `l`.
  */
-function isLeaseEnd(events: readonly EventSeen[]): boolean {
+function isLeaseEnd(events: readonly ObservedEvent[]): boolean {
   return events.length === 1 && events[0]?.type === "delete" && events[0].key.startsWith("l");
 }
 

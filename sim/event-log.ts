@@ -1,40 +1,41 @@
 // The human-readable event log of a run. Each line has a time and a source. Messages are passed as
-// functions, so that they are only formatted when tracing is enabled.
+// functions, so that they are only formatted when the log is enabled.
 
-interface StoryLine {
+interface EventLogLine {
   readonly atMs: number;
-  readonly who: string;
+  readonly source: string;
   readonly text: string;
 }
 
 const maxLines = 200_000;
 
-export class Story {
-  readonly isTold: boolean;
+export class EventLog {
+  readonly isEnabled: boolean;
   readonly #now: () => number;
-  readonly #lines: StoryLine[] = [];
+  readonly #lines: EventLogLine[] = [];
 
-  constructor(isTold: boolean, now: () => number) {
-    this.isTold = isTold;
+  constructor(isEnabled: boolean, now: () => number) {
+    this.isEnabled = isEnabled;
     this.#now = now;
   }
 
-  note(who: string, text: () => string): void {
-    if (!this.isTold || this.#lines.length >= maxLines) return;
-    this.#lines.push({ atMs: this.#now(), who, text: text() });
+  note(source: string, text: () => string): void {
+    if (!this.isEnabled || this.#lines.length >= maxLines) return;
+    this.#lines.push({ atMs: this.#now(), source, text: text() });
   }
 
   /** Formats the last `count` lines, omitting those whose source is listed in `without`. */
-  lines({ count = maxLines, without = [] }: StoryView = {}): string[] {
-    const lines = this.#lines.filter(({ who }) => !without.includes(who)).slice(-count);
-    const width = Math.max(0, ...lines.map(({ who }) => who.length));
+  lines({ count = maxLines, without = [] }: EventLogView = {}): string[] {
+    const lines = this.#lines.filter(({ source }) => !without.includes(source)).slice(-count);
+    const width = Math.max(0, ...lines.map(({ source }) => source.length));
     return lines.map(
-      ({ atMs, who, text }) => `${atMs.toFixed(1).padStart(9)} ms  ${who.padEnd(width)}  ${text}`,
+      ({ atMs, source, text }) =>
+        `${atMs.toFixed(1).padStart(9)} ms  ${source.padEnd(width)}  ${text}`,
     );
   }
 }
 
-export interface StoryView {
+export interface EventLogView {
   readonly count?: number;
   readonly without?: readonly string[];
 }

@@ -13,7 +13,7 @@ import {
 import type { MemberReplica } from "../src/store/member/replica.ts";
 import { LsmDatabaseFiles } from "../src/store/storage/lsm/lsm-database-files.ts";
 import { tinyTuning } from "../src/store/storage/testing/tiny-tuning.ts";
-import type { Story } from "./event-log.ts";
+import type { EventLog } from "./event-log.ts";
 import type { EventQueue } from "./world/event-queue.ts";
 import { MemberClock } from "./world/member-clock.ts";
 import { type DiskSpeed, memberDisk } from "./world/member-disk.ts";
@@ -24,7 +24,7 @@ export interface MachineDependencies {
   readonly queue: EventQueue;
   readonly random: Random;
   readonly peers: PeerNetwork;
-  readonly story: Story;
+  readonly eventLog: EventLog;
   /** Called when a member fails with an error that no injected fault should cause. */
   readonly onBug: (machine: Machine, error: Error) => void;
   /** Replaces a member's dependencies, to plant a bug. */
@@ -58,33 +58,33 @@ export class Machine {
   life = new ProcessLife();
   state: State = "down";
   /** The initial cluster configuration that the member uses if it has no data. */
-  beginning: { readonly clusterState: "new" | "existing"; readonly members: NamedMember[] };
+  bootstrap: { readonly clusterState: "new" | "existing"; readonly members: NamedMember[] };
   /** Number of times that the member has been started. */
   starts = 0;
   /**
    * Whether the WAL has been corrupted. A member that needs the corrupt record must fail to start
    * until it is replaced.
    */
-  isDamaged = false;
+  isCorrupt = false;
   /** Whether the member has started successfully at least once, and therefore has data. */
-  hasBegun = false;
+  hasData = false;
   /** The error that made the last process exit, if any. */
   failure: Error | undefined;
   readonly #options: MachineOptions;
-  readonly #parts: MachineDependencies;
+  readonly #dependencies: MachineDependencies;
   #opened: OpenedMember | undefined;
 
   constructor(
     name: string,
     options: MachineOptions,
-    parts: MachineDependencies,
+    dependencies: MachineDependencies,
     members: NamedMember[],
   ) {
     this.name = name;
     this.#options = options;
-    this.#parts = parts;
-    this.beginning = { clusterState: "new", members };
-    const { random } = parts;
+    this.#dependencies = dependencies;
+    this.bootstrap = { clusterState: "new", members };
+    const { random } = dependencies;
     this.disk = new MemoryDisk(random.uint32());
     this.time = { offsetMs: random.below(1_000_000), wallOffsetMs: random.between(-2000, 2000) };
     this.life.end();
@@ -104,14 +104,14 @@ export class Machine {
 
   start(): void {
     if (this.state !== "down") return;
-    const { story, queue, random, peers } = this.#parts;
+    const { eventLog, queue, random, peers } = this.#dependencies;
     const life = new ProcessLife();
     this.life = life;
     this.state = "starting";
     this.failure = undefined;
     this.starts++;
-    story.note(this.name, () => "starts");
-    const { clusterState, members: initialCluster } = this.beginning;
+    eventLog.note(this.name, () => "starts");
+    const { clusterState, members: initialCluster } = this.bootstrap;
     const options: MemberOptions = {
       ...this.#options,
       dataDir,
@@ -120,8 +120,17 @@ export class Machine {
       initialCluster,
       clusterState,
     };
-    const diskParts = { disk: this.disk, queue, life, speed: this.speed, random: random.fork() };
-    const world = { clock: new MemberClock(queue, life, this.time), disk: memberDisk(diskParts) };
+    const diskDependencies = {
+      disk: this.disk,
+      queue,
+      life,
+      speed: this.speed,
+      random: random.fork(),
+    };
+    const world = {
+      clock: new MemberClock(queue, life, this.time),
+      disk: memberDisk(diskDependencies),
+    };
     const dependencies: MemberDependencies = {
       ...world,
       databases: new LsmDatabaseFiles(tuning, world),
@@ -130,9 +139,9 @@ export class Machine {
       peerClient: peers.client(this),
       lookUpHost: async (name) => name,
       random: random.fork(),
-      trace: (line) => story.note(this.name, () => line),
+      trace: (line) => eventLog.note(this.name, () => line),
     };
-    const planted = this.#parts.plant?.(dependencies, this) ?? dependencies;
+    const planted = this.#dependencies.plant?.(dependencies, this) ?? dependencies;
     openMember(options, planted).then(
       (opened) => this.#onOpened(life, opened),
       (error: Error) => this.#onFailed(life, error),
@@ -145,7 +154,7 @@ export class Machine {
   crash(isPowerLost: boolean): void {
     if (isPowerLost) this.disk.crash();
     if (this.state === "removed") return;
-    this.#parts.story.note(this.name, () => (isPowerLost ? "loses power" : "is killed"));
+    this.#dependencies.eventLog.note(this.name, () => (isPowerLost ? "loses power" : "is killed"));
     this.#end();
   }
 
@@ -153,7 +162,7 @@ export class Machine {
   async close(): Promise<void> {
     const opened = this.#opened;
     if (this.state !== "running" || opened === undefined) return;
-    this.#parts.story.note(this.name, () => "is shutting down");
+    this.#dependencies.eventLog.note(this.name, () => "is shutting down");
     const { life } = this;
     await opened.close().catch((error: Error) => this.#onFailed(life, error));
     if (this.life === life) this.#end();
@@ -163,7 +172,7 @@ export class Machine {
    * Flips one bit in the WAL of a stopped member. Resolves to false if there is no WAL data to
    * corrupt.
    */
-  async damageLog(random: Random): Promise<boolean> {
+  async corruptWal(random: Random): Promise<boolean> {
     const folder = `${dataDir}/member/wal`;
     const names = (await this.disk.list(folder)).filter((name) => name.endsWith(".wal"));
     if (names.length === 0) return false;
@@ -174,8 +183,8 @@ export class Machine {
     const at = random.below(used);
     bytes[at] = (bytes[at] as number) ^ (1 << random.below(8));
     this.disk.replace(path, bytes);
-    this.isDamaged = true;
-    this.#parts.story.note(this.name, () => `byte ${at} of ${path} is corrupted`);
+    this.isCorrupt = true;
+    this.#dependencies.eventLog.note(this.name, () => `byte ${at} of ${path} is corrupted`);
     return true;
   }
 
@@ -183,10 +192,10 @@ export class Machine {
   wipe(): void {
     this.#end();
     this.state = "down";
-    this.hasBegun = false;
-    this.isDamaged = false;
+    this.hasData = false;
+    this.isCorrupt = false;
     this.starts = 0;
-    this.disk = new MemoryDisk(this.#parts.random.uint32());
+    this.disk = new MemoryDisk(this.#dependencies.random.uint32());
   }
 
   /** Stops the process of a member that has been removed from the cluster. */
@@ -205,30 +214,30 @@ export class Machine {
     if (this.life !== life || life.isOver) return;
     this.#opened = opened;
     this.state = "running";
-    this.hasBegun = true;
+    this.hasData = true;
     // The member started, so it does not need any record that was corrupted.
-    this.isDamaged = false;
+    this.isCorrupt = false;
     const { replica } = opened;
-    this.#parts.story.note(
+    this.#dependencies.eventLog.note(
       this.name,
       () => `is running, with applied index ${replica.appliedIndex}`,
     );
     replica.onFatal = (error) => this.#onFailed(life, error);
     replica.onRemoved = () => {
-      this.#parts.story.note(this.name, () => "learns that it was removed");
+      this.#dependencies.eventLog.note(this.name, () => "learns that it was removed");
       this.retire();
     };
-    this.#parts.onOpened?.(this, replica);
+    this.#dependencies.onOpened?.(this, replica);
     const attributes = { name: this.name, clientUrls: [`http://${this.name}:2379`] };
     replica.publish(attributes).catch(() => {});
   }
 
   #onFailed(life: ProcessLife, error: Error): void {
     if (this.life !== life || life.isOver) return;
-    this.#parts.story.note(this.name, () => `exits with an error: ${error.message}`);
+    this.#dependencies.eventLog.note(this.name, () => `exits with an error: ${error.message}`);
     this.failure = error;
     this.#end();
-    if (isBug(error)) this.#parts.onBug(this, error);
+    if (isBug(error)) this.#dependencies.onBug(this, error);
   }
 }
 

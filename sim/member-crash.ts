@@ -120,7 +120,7 @@ function encode(key: string, kv: ModelKeyValue | undefined): Uint8Array {
 }
 
 /** A command that has been proposed. */
-interface Sent {
+interface Proposal {
   readonly command: Command;
   readonly applyTo: (model: MemberModel) => number | string;
   readonly text: string;
@@ -138,7 +138,7 @@ class Simulation {
   readonly #world: MemberWorld;
   readonly #model = new MemberModel();
   /** The proposed commands whose outcome is unknown, in proposal order. */
-  #unknown: Sent[] = [];
+  #unknown: Proposal[] = [];
   #value = 0;
   #failed = false;
 
@@ -157,12 +157,12 @@ class Simulation {
     const lives = this.#random.between(3, 7);
     for (let life = 0; life < lives; life++) {
       await this.#start();
-      this.#settleUnknown();
-      await this.#live();
+      this.#resolveUnknown();
+      await this.#runWorkload();
       await this.#end(life === lives - 1);
     }
     await this.#start();
-    this.#settleUnknown();
+    this.#resolveUnknown();
     await this.#world.pass(500, 20);
     this.#check();
     await this.#world.close();
@@ -188,7 +188,7 @@ class Simulation {
     };
   }
 
-  async #live(): Promise<void> {
+  async #runWorkload(): Promise<void> {
     const random = this.#random;
     const { disk, database } = this.#world;
     const steps = random.between(3, 40);
@@ -198,7 +198,7 @@ class Simulation {
       if (random.chance(0.1)) {
         database.commitError = random.chance(0.4) ? systemError("ENOSPC", "db") : undefined;
       }
-      if (random.chance(0.1)) this.#squeezeDisk();
+      if (random.chance(0.1)) this.#toggleFullDisk();
       const count = random.pick([1, 1, 2, 8]);
       for (let i = 0; i < count; i++) this.#propose();
       await turns(random.below(6));
@@ -211,7 +211,7 @@ class Simulation {
   }
 
   /** Toggles the disk between almost full and almost empty. */
-  #squeezeDisk(): void {
+  #toggleFullDisk(): void {
     const { disk } = this.#world;
     if (disk.capacityBytes < 2 ** 40) {
       disk.capacityBytes = 2 ** 40;
@@ -238,19 +238,19 @@ class Simulation {
   }
 
   #propose(): void {
-    const sent = this.#randomCommand();
+    const proposal = this.#randomCommand();
     const outcomes = new Outcomes();
-    outcomes.onOutcome = (_ticket, outcome) => this.#onOutcome(sent, outcome);
-    this.#unknown.push(sent);
-    const [field, message] = sent.command;
+    outcomes.onOutcome = (_ticket, outcome) => this.#onOutcome(proposal, outcome);
+    this.#unknown.push(proposal);
+    const [field, message] = proposal.command;
     this.#world.replica.propose(field, outcomes.proposer(0), message, 0, message.length);
   }
 
-  #onOutcome(sent: Sent, outcome: Outcome): void {
+  #onOutcome(proposal: Proposal, outcome: Outcome): void {
     if (!outcome.ok) {
       const isUncertain = outcome.message === EtcdErrors.stopped.message;
       if (isUncertain) return;
-      this.#remove(sent);
+      this.#remove(proposal);
       if (outcome.message === EtcdErrors.noSpace.message) this.counts.refusedForSpace++;
       if (
         outcome.message === EtcdErrors.noSpace.message ||
@@ -258,19 +258,19 @@ class Simulation {
       ) {
         return;
       }
-      assert.equal(outcome.message, sent.applyTo(this.#model), sent.text);
+      assert.equal(outcome.message, proposal.applyTo(this.#model), proposal.text);
       return;
     }
-    assert.equal(sent, this.#unknown[0], `replies came out of order: ${sent.text}`);
-    this.#remove(sent);
+    assert.equal(proposal, this.#unknown[0], `replies came out of order: ${proposal.text}`);
+    this.#remove(proposal);
     this.counts.acknowledged++;
-    const expected = sent.applyTo(this.#model);
-    assert.equal(revisionOf(outcome.reply), expected, sent.text);
+    const expected = proposal.applyTo(this.#model);
+    assert.equal(revisionOf(outcome.reply), expected, proposal.text);
   }
 
-  #remove(sent: Sent): void {
-    const at = this.#unknown.indexOf(sent);
-    assert.ok(at >= 0, `answered twice: ${sent.text}`);
+  #remove(proposal: Proposal): void {
+    const at = this.#unknown.indexOf(proposal);
+    assert.ok(at >= 0, `answered twice: ${proposal.text}`);
     this.#unknown.splice(at, 1);
   }
 
@@ -278,7 +278,7 @@ class Simulation {
    * Determines which prefix of the commands with an unknown outcome survived the crash, and applies
    * that prefix to the model.
    */
-  #settleUnknown(): void {
+  #resolveUnknown(): void {
     const unknown = this.#unknown;
     this.#unknown = [];
     for (let kept = 0; ; kept++) {
@@ -332,7 +332,7 @@ class Simulation {
     }
   }
 
-  #randomCommand(): Sent {
+  #randomCommand(): Proposal {
     const random = this.#random;
     const key = random.pick(keys);
     switch (random.pick(["put", "put", "put", "put", "delete", "txn", "lease", "compact"])) {
@@ -357,7 +357,7 @@ class Simulation {
     }
   }
 
-  #randomPut(key: string): Sent {
+  #randomPut(key: string): Proposal {
     const operation = this.#putOf(key);
     const { value, lease } = operation;
     return {
@@ -374,7 +374,7 @@ class Simulation {
     return { kind: "put", key, value: `${this.#value++}`.padEnd(size, "."), lease };
   }
 
-  #randomTxn(): Sent {
+  #randomTxn(): Proposal {
     const chosen = this.#random.shuffle([...keys]).slice(0, this.#random.between(1, 4));
     const operations = chosen.map(
       (key): ModelOperation =>
@@ -408,7 +408,7 @@ class Simulation {
   }
 }
 
-function deleteOf(key: string, rangeEnd: string): Sent {
+function deleteOf(key: string, rangeEnd: string): Proposal {
   const request = DeleteRangeRequest.fromPartial({ key: bytes(key), rangeEnd: bytes(rangeEnd) });
   return {
     command: [CommandField.deleteRange, DeleteRangeRequest.encode(request).finish()],
@@ -417,7 +417,7 @@ function deleteOf(key: string, rangeEnd: string): Sent {
   };
 }
 
-function compactOf(revision: number): Sent {
+function compactOf(revision: number): Proposal {
   const message = CompactionRequest.encode({ revision, physical: false }).finish();
   return {
     command: [CommandField.compaction, message],

@@ -4,13 +4,13 @@
 
 import type { Random } from "../src/base/random.ts";
 import type { MemberReplica } from "../src/store/member/replica.ts";
-import type { Story } from "./event-log.ts";
+import type { EventLog } from "./event-log.ts";
 import type { Machine } from "./machine.ts";
 import type { EventQueue } from "./world/event-queue.ts";
 
 export interface MembershipWorld {
   readonly queue: EventQueue;
-  readonly story: Story;
+  readonly eventLog: EventLog;
   readonly machines: readonly Machine[];
 }
 
@@ -38,30 +38,30 @@ export class MembershipChanges {
     const others = leader.members().filter(({ ID }) => ID !== leader.memberId);
     if (others.length === 0) return;
     const { ID, name } = this.#random.pick(others);
-    this.#world.story.note("operator", () => `transfers leadership to ${name}`);
-    this.#watch(leader.reconfigurer.moveLeader(ID), () => {});
+    this.#world.eventLog.note("operator", () => `transfers leadership to ${name}`);
+    this.#track(leader.reconfigurer.moveLeader(ID), () => {});
   }
 
   change(): void {
-    const asked = this.#anyone();
+    const contact = this.#pickReplica();
     // As in etcd, no member can join until the cluster has agreed on a version.
-    if (this.#isBusy || asked === undefined || asked.clusterVersion === "") return;
-    const damaged = this.#world.machines.find(({ isDamaged }) => isDamaged);
-    if (damaged) {
-      this.replace(asked, damaged);
+    if (this.#isBusy || contact === undefined || contact.clusterVersion === "") return;
+    const corrupt = this.#world.machines.find(({ isCorrupt }) => isCorrupt);
+    if (corrupt) {
+      this.replace(contact, corrupt);
       return;
     }
-    const members = asked.members();
+    const members = contact.members();
     const spare = this.#world.machines.filter(
       ({ url, state }) =>
         (state === "down" || state === "removed") && !members.some((m) => m.peerURLs.includes(url)),
     );
     const learners = members.filter(({ isLearner }) => isLearner);
-    const dice = this.#random.float();
-    if (learners.length > 0 && dice < 0.6) this.#promote(asked, learners[0]?.ID as bigint);
-    else if (spare.length > 0 && members.length < 5 && dice < 0.7) {
-      this.#add(asked, this.#random.pick(spare), this.#random.chance(0.7));
-    } else if (members.length > 1) this.#remove(asked, this.#random.pick([...members]).ID);
+    const roll = this.#random.float();
+    if (learners.length > 0 && roll < 0.6) this.#promote(contact, learners[0]?.ID as bigint);
+    else if (spare.length > 0 && members.length < 5 && roll < 0.7) {
+      this.#add(contact, this.#random.pick(spare), this.#random.chance(0.7));
+    } else if (members.length > 1) this.#remove(contact, this.#random.pick([...members]).ID);
   }
 
   /**
@@ -74,7 +74,7 @@ export class MembershipChanges {
       if (machine === undefined) continue;
       // The machine was a member with another id, and has been added again.
       if (machine.state === "removed") machine.wipe();
-      if (machine.hasBegun) continue;
+      if (machine.hasData) continue;
       this.#startJoining(machine, replica);
     }
   }
@@ -90,26 +90,26 @@ export class MembershipChanges {
     else this.#add(leader, machine, false);
   }
 
-  #add(asked: MemberReplica, machine: Machine, isLearner: boolean): void {
-    this.#world.story.note(
+  #add(contact: MemberReplica, machine: Machine, isLearner: boolean): void {
+    this.#world.eventLog.note(
       "operator",
       () => `adds ${machine.name} as a ${isLearner ? "learner" : "voter"}`,
     );
-    this.#watch(asked.reconfigurer.addMember([machine.url], isLearner), () => {
+    this.#track(contact.reconfigurer.addMember([machine.url], isLearner), () => {
       machine.wipe();
-      this.#startJoining(machine, asked);
+      this.#startJoining(machine, contact);
     });
   }
 
-  #promote(asked: MemberReplica, id: bigint): void {
-    this.#world.story.note("operator", () => `promotes ${id.toString(16)}`);
-    this.#watch(asked.reconfigurer.promoteMember(id), () => {});
+  #promote(contact: MemberReplica, id: bigint): void {
+    this.#world.eventLog.note("operator", () => `promotes ${id.toString(16)}`);
+    this.#track(contact.reconfigurer.promoteMember(id), () => {});
   }
 
-  #remove(asked: MemberReplica, id: bigint): void {
-    this.#world.story.note("operator", () => `removes ${id.toString(16)}`);
+  #remove(contact: MemberReplica, id: bigint): void {
+    this.#world.eventLog.note("operator", () => `removes ${id.toString(16)}`);
     this.mayBeRemoved.add(id);
-    this.#watch(asked.reconfigurer.removeMember(id), () => {});
+    this.#track(contact.reconfigurer.removeMember(id), () => {});
   }
 
   #startJoining(machine: Machine, replica: MemberReplica): void {
@@ -118,22 +118,22 @@ export class MembershipChanges {
       name: peerURLs.includes(machine.url) ? machine.name : name || (peerURLs[0] as string),
       peerUrls: [...peerURLs],
     }));
-    machine.beginning = { clusterState: "existing", members };
+    machine.bootstrap = { clusterState: "existing", members };
     machine.start();
   }
 
-  #watch<Result>(change: Promise<Result>, onDone: () => void): void {
+  #track<Result>(change: Promise<Result>, onDone: () => void): void {
     this.#isBusy = true;
     change.then(
       () => {
         this.#isBusy = false;
         this.done++;
-        this.#world.story.note("operator", () => "the change succeeded");
+        this.#world.eventLog.note("operator", () => "the change succeeded");
         onDone();
       },
       (error: Error) => {
         this.#isBusy = false;
-        this.#world.story.note("operator", () => `the change failed: ${error.message}`);
+        this.#world.eventLog.note("operator", () => `the change failed: ${error.message}`);
       },
     );
     // The promise never settles if the member crashes, so stop waiting after a timeout.
@@ -147,7 +147,7 @@ export class MembershipChanges {
   }
 
   /** Picks a running, unpaused replica that is in its own member list. */
-  #anyone(): MemberReplica | undefined {
+  #pickReplica(): MemberReplica | undefined {
     const running = this.#world.machines.filter(
       ({ replica, isPaused }) =>
         replica?.members().some(({ ID }) => ID === replica.memberId) && !isPaused,

@@ -4,15 +4,15 @@
 
 import type { Random } from "../src/base/random.ts";
 import { systemError } from "../src/io/testing/memory-disk.ts";
-import type { Story } from "./event-log.ts";
+import type { EventLog } from "./event-log.ts";
 import type { Machine } from "./machine.ts";
 import type { MembershipChanges } from "./membership-changes.ts";
 import type { EventQueue } from "./world/event-queue.ts";
 import type { PeerNetwork } from "./world/peer-network.ts";
 
-export interface FaultsWorld {
+export interface NemesisWorld {
   readonly queue: EventQueue;
-  readonly story: Story;
+  readonly eventLog: EventLog;
   readonly peers: PeerNetwork;
   readonly machines: readonly Machine[];
   readonly changes: MembershipChanges;
@@ -40,16 +40,16 @@ const kinds = [
 
 export type FaultKind = (typeof kinds)[number];
 
-export class Faults {
+export class Nemesis {
   readonly counts = new Map<FaultKind, number>();
-  readonly #world: FaultsWorld;
+  readonly #world: NemesisWorld;
   readonly #random: Random;
   readonly #kinds: FaultKind[];
   readonly #intervalMs: number;
-  #isOver = false;
-  #hasDamaged = false;
+  #isHealed = false;
+  #hasCorrupted = false;
 
-  constructor(world: FaultsWorld, random: Random, only?: readonly FaultKind[]) {
+  constructor(world: NemesisWorld, random: Random, only?: readonly FaultKind[]) {
     this.#world = world;
     this.#random = random;
     // Choose a subset of the fault kinds, and always include the one that heals network partitions.
@@ -67,12 +67,12 @@ export class Faults {
    * machines.
    */
   heal(): void {
-    this.#isOver = true;
-    const { peers, machines, story } = this.#world;
-    story.note("world", () => "all faults are healed");
+    this.#isHealed = true;
+    const { peers, machines, eventLog } = this.#world;
+    eventLog.note("world", () => "all faults are healed");
     peers.network.heal();
     for (const machine of machines) {
-      this.#mendDisk(machine);
+      this.#repairDisk(machine);
       machine.speed.maxMs = 2;
       if (machine.isPaused) machine.life.resume();
       if (machine.starts > 0) machine.start();
@@ -81,10 +81,10 @@ export class Faults {
 
   #next(): void {
     this.#world.queue.schedule(this.#random.float() * 2 * this.#intervalMs, () => {
-      if (this.#isOver) return;
+      if (this.#isHealed) return;
       const kind = this.#random.pick(this.#kinds);
       this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
-      this.#cause(kind);
+      this.#inject(kind);
       this.#next();
     });
   }
@@ -101,11 +101,11 @@ export class Faults {
     return running.length > 0 ? this.#random.pick(running) : undefined;
   }
 
-  #cause(kind: FaultKind): void {
+  #inject(kind: FaultKind): void {
     const machine = this.#target();
     if (machine === undefined) return;
     const random = this.#random;
-    const { peers, story, changes } = this.#world;
+    const { peers, eventLog, changes } = this.#world;
     switch (kind) {
       case "kill":
       case "powerLoss":
@@ -120,24 +120,24 @@ export class Faults {
       case "pause":
         return this.#pause(machine);
       case "cutOff":
-        return this.#cutOff(machine, random.pick(["both", "in", "out"]));
+        return this.#isolate(machine, random.pick(["both", "in", "out"]));
       case "split":
-        return this.#split();
+        return this.#partition();
       case "openNetwork":
-        story.note("world", () => "the network is healed");
+        eventLog.note("world", () => "the network is healed");
         return peers.network.heal();
       case "badNetwork":
-        return this.#worsenNetwork();
+        return this.#degradeNetwork();
       case "slowDisk":
         machine.speed.maxMs = random.pick([2, 20, 200, 1000]);
-        story.note(machine.name, () => `disk latency is now up to ${machine.speed.maxMs} ms`);
+        eventLog.note(machine.name, () => `disk latency is now up to ${machine.speed.maxMs} ms`);
         return;
       case "diskError":
       case "fullDisk":
       case "databaseError":
-        return this.#damageDisk(machine, kind);
+        return this.#injectDiskFault(machine, kind);
       case "damage":
-        return this.#damageLog(machine);
+        return this.#corruptWal(machine);
       case "wallClock":
         machine.time.wallOffsetMs += random.between(-100_000, 100_000);
         return;
@@ -156,74 +156,74 @@ export class Faults {
     const { life } = machine;
     if (life.isPaused) return;
     const ms = this.#random.float() * this.#random.pick([600, 3500, 6000]);
-    this.#world.story.note(machine.name, () => `is paused for ${ms.toFixed(0)} ms`);
+    this.#world.eventLog.note(machine.name, () => `is paused for ${ms.toFixed(0)} ms`);
     life.pause();
     this.#world.queue.schedule(ms, () => {
       if (life.isOver || !life.isPaused) return;
-      this.#world.story.note(machine.name, () => "is resumed");
+      this.#world.eventLog.note(machine.name, () => "is resumed");
       life.resume();
     });
   }
 
-  #cutOff(machine: Machine, which: "both" | "in" | "out"): void {
-    const { story, peers, machines } = this.#world;
-    story.note("world", () => `${machine.name} is isolated (direction: ${which})`);
+  #isolate(machine: Machine, direction: "both" | "in" | "out"): void {
+    const { eventLog, peers, machines } = this.#world;
+    eventLog.note("world", () => `${machine.name} is isolated (direction: ${direction})`);
     for (const { name } of machines) {
       if (name === machine.name) continue;
-      if (which !== "in") peers.network.cut(machine.name, name);
-      if (which !== "out") peers.network.cut(name, machine.name);
+      if (direction !== "in") peers.network.cut(machine.name, name);
+      if (direction !== "out") peers.network.cut(name, machine.name);
     }
   }
 
-  #split(): void {
-    const { story, peers, machines } = this.#world;
+  #partition(): void {
+    const { eventLog, peers, machines } = this.#world;
     const names = this.#random.shuffle(machines.map(({ name }) => name));
-    const few = names.slice(0, this.#random.between(1, Math.max(1, names.length >> 1)));
-    story.note(
+    const minority = names.slice(0, this.#random.between(1, Math.max(1, names.length >> 1)));
+    eventLog.note(
       "world",
-      () => `the network is partitioned between ${few.join(" and ")} and the other machines`,
+      () => `the network is partitioned between ${minority.join(" and ")} and the other machines`,
     );
-    for (const a of few) {
+    for (const a of minority) {
       for (const b of names) {
-        if (few.includes(b)) continue;
+        if (minority.includes(b)) continue;
         peers.network.cut(a, b);
         peers.network.cut(b, a);
       }
     }
   }
 
-  #worsenNetwork(): void {
+  #degradeNetwork(): void {
     const random = this.#random;
     const { network } = this.#world.peers;
     network.conditions = {
-      delayMinMs: 0.2,
-      delayMaxMs: random.pick([2, 20, 200]),
+      minDelayMs: 0.2,
+      maxDelayMs: random.pick([2, 20, 200]),
       loss: random.pick([0, 0.05, 0.3]),
       duplicate: random.pick([0, 0.1, 0.3]),
       straggle: random.pick([0, 0.05, 0.3]),
     };
-    this.#world.story.note("world", () => `network: ${JSON.stringify(network.conditions)}`);
+    this.#world.eventLog.note("world", () => `network: ${JSON.stringify(network.conditions)}`);
   }
 
   /**
    * Corrupts a member's WAL, which forces its replacement. This happens at most once per run, and
    * only if the other voters form a quorum.
    */
-  #damageLog(machine: Machine): void {
+  #corruptWal(machine: Machine): void {
     const voters = machine.replica?.members().filter(({ isLearner }) => !isLearner) ?? [];
-    if (this.#hasDamaged || voters.length < 3 || this.#world.changes.isBusy) return;
+    if (this.#hasCorrupted || voters.length < 3 || this.#world.changes.isBusy) return;
     // This member may not have applied a removal yet. If only two voters remain, neither can be
     // replaced.
     if (voters.filter(({ ID }) => !this.#world.changes.mayBeRemoved.has(ID)).length < 3) return;
-    this.#hasDamaged = true;
+    this.#hasCorrupted = true;
     machine.crash(false);
-    void machine.damageLog(this.#random).then(() => this.#restartLater(machine));
+    void machine.corruptWal(this.#random).then(() => this.#restartLater(machine));
   }
 
-  #damageDisk(machine: Machine, kind: "diskError" | "fullDisk" | "databaseError"): void {
+  #injectDiskFault(machine: Machine, kind: "diskError" | "fullDisk" | "databaseError"): void {
     const { disk, name } = machine;
-    const { queue, story } = this.#world;
-    story.note(name, () => `disk: ${kind}`);
+    const { queue, eventLog } = this.#world;
+    eventLog.note(name, () => `disk: ${kind}`);
     if (kind === "databaseError") {
       const code = this.#random.pick(["ENOSPC", "EDQUOT", "EIO"]);
       disk.fault = (_, path) =>
@@ -236,12 +236,12 @@ export class Faults {
         operation === "write" || operation === "datasync" ? systemError("EIO", name) : undefined;
     }
     queue.schedule(this.#random.float() * 2500, () => {
-      this.#mendDisk(machine);
+      this.#repairDisk(machine);
       machine.start();
     });
   }
 
-  #mendDisk({ disk }: Machine): void {
+  #repairDisk({ disk }: Machine): void {
     disk.fault = () => undefined;
     disk.capacityBytes = Number.POSITIVE_INFINITY;
     disk.writesUntilCrash = Number.POSITIVE_INFINITY;

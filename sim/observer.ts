@@ -6,13 +6,13 @@ import type { Message } from "../src/store/raft/message.ts";
 import { MessageType } from "../src/store/raft/message.ts";
 import { describeAuth } from "./administrator.ts";
 import { EqualState } from "./checkers/equal-state.ts";
-import type { EventSeen, Report } from "./checkers/history.ts";
+import type { ObservedEvent, Report } from "./checkers/history.ts";
 import type { LeaseRules } from "./checkers/lease-rules.ts";
 import { ElectionSafety, LogMatching } from "./checkers/raft-properties.ts";
 import type { Machine } from "./machine.ts";
 import { toEvent } from "./requests.ts";
 
-interface Seen {
+interface MemberProgress {
   readonly replica: MemberReplica;
   revision: number;
   appliedIndex: number;
@@ -24,7 +24,7 @@ export class Observer {
   readonly #matching: LogMatching;
   readonly #leases: LeaseRules;
   readonly #now: () => number;
-  readonly #seen = new Map<Machine, Seen>();
+  readonly #progress = new Map<Machine, MemberProgress>();
   /**
    * The encoded events of each revision. Comparing these avoids decoding the same events for every
    * member.
@@ -59,19 +59,23 @@ export class Observer {
     }
   }
 
-  look(machine: Machine): void {
+  observe(machine: Machine): void {
     const { replica } = machine;
     if (replica === undefined) return;
-    let seen = this.#seen.get(machine);
-    if (seen?.replica !== replica) {
-      seen = { replica, revision: Math.max(1, replica.store.compactRevision - 1), appliedIndex: 0 };
-      this.#seen.set(machine, seen);
+    let progress = this.#progress.get(machine);
+    if (progress?.replica !== replica) {
+      progress = {
+        replica,
+        revision: Math.max(1, replica.store.compactRevision - 1),
+        appliedIndex: 0,
+      };
+      this.#progress.set(machine, progress);
     }
     // Also check while a command is partly applied. The visible state must then equal the state
     // after the previous command.
-    if (replica.appliedIndex === seen.appliedIndex && !replica.store.openTxn) return;
-    seen.appliedIndex = replica.appliedIndex;
-    if (replica.store.currentRevision > seen.revision) this.#readEvents(machine, seen);
+    if (replica.appliedIndex === progress.appliedIndex && !replica.store.openTxn) return;
+    progress.appliedIndex = replica.appliedIndex;
+    if (replica.store.currentRevision > progress.revision) this.#readEvents(machine, progress);
     this.state.noteDigest(replica.appliedIndex, digestOf(replica), machine.name);
     this.#noteLeases(replica);
     if (replica.isLeader) {
@@ -79,9 +83,9 @@ export class Observer {
     }
   }
 
-  #readEvents(machine: Machine, seen: Seen): void {
-    const { store } = seen.replica;
-    let next = Math.max(seen.revision + 1, store.compactRevision + 1);
+  #readEvents(machine: Machine, progress: MemberProgress): void {
+    const { store } = progress.replica;
+    let next = Math.max(progress.revision + 1, store.compactRevision + 1);
     while (next <= store.currentRevision) {
       const chunk = store.eventsSince(next, 64 * 1024);
       if ("error" in chunk) break;
@@ -99,7 +103,7 @@ export class Observer {
       flush();
       next = chunk.nextRevision;
     }
-    seen.revision = store.currentRevision;
+    progress.revision = store.currentRevision;
   }
 
   #noteEvents(
@@ -111,7 +115,7 @@ export class Observer {
     for (const { type, kv } of group) raw += `${type}${Buffer.from(kv).toString("latin1")}|`;
     if (this.#raw.get(revision) === raw) return;
     if (!this.#raw.has(revision)) this.#raw.set(revision, raw);
-    const events: EventSeen[] = group.map(({ type, kv }) => toEvent(type, kv, revision));
+    const events: ObservedEvent[] = group.map(({ type, kv }) => toEvent(type, kv, revision));
     this.state.noteChanges(revision, events, member);
   }
 

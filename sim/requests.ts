@@ -20,8 +20,8 @@ import {
 import type {
   Action,
   Compare,
-  EventSeen,
-  KeyValueSeen,
+  ObservedEvent,
+  ObservedKeyValue,
   Outcome,
   Step,
   StepResult,
@@ -91,7 +91,7 @@ export function readNow(
 }
 
 /** Errors which guarantee that the request had no effect and cannot take effect later. */
-const certain = new Set(
+const definiteErrors = new Set(
   [
     EtcdErrors.noSpace,
     EtcdErrors.tooManyRequests,
@@ -107,7 +107,7 @@ const certain = new Set(
 );
 
 export function outcomeOfError(message: string): Outcome {
-  return certain.has(message)
+  return definiteErrors.has(message)
     ? { kind: "refused", reason: message }
     : { kind: "unknown", reason: message };
 }
@@ -151,7 +151,7 @@ function toResult({ response }: TxnResponse["responses"][number]): StepResult {
   }
 }
 
-function toKeyValue(kv: KeyValue): KeyValueSeen {
+function toKeyValue(kv: KeyValue): ObservedKeyValue {
   const { createRevision, modRevision, version, lease } = kv;
   return {
     key: text(kv.key),
@@ -164,7 +164,7 @@ function toKeyValue(kv: KeyValue): KeyValueSeen {
 }
 
 /** Decodes an event from the store's history, which holds an encoded KeyValue. */
-export function toEvent(type: 0 | 1, encoded: Uint8Array, revision: number): EventSeen {
+export function toEvent(type: 0 | 1, encoded: Uint8Array, revision: number): ObservedEvent {
   const kv = toKeyValue(KeyValue.decode(encoded));
   if (type === 0) return { type: "put", key: kv.key, revision, kv };
   return { type: "delete", key: kv.key, revision, kv: undefined };
@@ -174,7 +174,7 @@ export function toEvent(type: 0 | 1, encoded: Uint8Array, revision: number): Eve
  * Decodes an event from a watch, which delivers it as a WatchResponse field with a tag and a length
  * prefix.
  */
-export function decodeWatchEvent(field: Uint8Array): EventSeen {
+export function decodeWatchEvent(field: Uint8Array): ObservedEvent {
   let at = 1;
   while ((field[at] as number) >= 0x80) at++;
   const event = Event.decode(field.subarray(at + 1));

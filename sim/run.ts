@@ -1,4 +1,4 @@
-// The command line of `npm run sim`. It replays one seed and prints its trace, or runs many seeds
+// The command line of `npm run sim`. It replays one seed and prints its event log, or runs many seeds
 // and lists those that fail. The seed determines the whole run, so a failure reproduces on any
 // machine with the same sources.
 
@@ -7,13 +7,13 @@ import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import type { Violation } from "./checkers/history.ts";
 import { runClusterSeed } from "./cluster.ts";
-import type { Story } from "./event-log.ts";
+import type { EventLog } from "./event-log.ts";
 import { runRaftSeed } from "./raft/raft-world.ts";
 import { runSchedulerSeed } from "./scheduler/scheduler-world.ts";
 
 const usage = `Usage:
-  npm run sim -- --seed N               run one seed and, if it fails, print the end of its trace
-  npm run sim -- --seed N --full        run one seed and print its whole trace, including Raft messages
+  npm run sim -- --seed N               run one seed and, if it fails, print the end of its event log
+  npm run sim -- --seed N --full        run one seed and print its whole event log, including Raft messages
   npm run sim -- --seeds A..B           run seeds A to B
   npm run sim -- --hours H [--from N]   run for H hours, starting at seed N (default: 1)
   npm run sim -- --ci                   run the CI seeds: 3,000 Raft groups, 400 clusters, 600 schedulers
@@ -27,7 +27,7 @@ const usage = `Usage:
 interface SeedResult {
   readonly seed: number;
   readonly violation: Violation | undefined;
-  readonly story: Story;
+  readonly eventLog: EventLog;
   readonly counts: object;
 }
 
@@ -37,7 +37,7 @@ interface Work {
   readonly kind: Kind;
   readonly from: number;
   readonly to: number;
-  readonly lastsMsMax: number;
+  readonly maxDurationMs: number;
 }
 
 /** The share of the work for one child process, which is every `jobs`-th seed. */
@@ -56,20 +56,20 @@ interface SeedReport {
 
 const print = (text: string): void => void process.stdout.write(`${text}\n`);
 
-async function runSeed(kind: Kind, seed: number, isTold: boolean): Promise<SeedResult> {
+async function runSeed(kind: Kind, seed: number, recordsEvents: boolean): Promise<SeedResult> {
   switch (kind) {
     case "raft":
-      return runRaftSeed(seed, { isTold });
+      return runRaftSeed(seed, { recordsEvents });
     case "scheduler":
-      return await runSchedulerSeed(seed, { isTold });
+      return await runSchedulerSeed(seed, { recordsEvents });
     case "cluster":
-      return await runClusterSeed(seed, { isTold });
+      return await runClusterSeed(seed, { recordsEvents });
   }
 }
 
-async function tellSeed(kind: Kind, seed: number, isFull: boolean): Promise<boolean> {
-  const { violation, story, counts } = await runSeed(kind, seed, true);
-  const lines = story.lines(isFull ? undefined : { count: 150, without: ["network"] });
+async function replaySeed(kind: Kind, seed: number, isFull: boolean): Promise<boolean> {
+  const { violation, eventLog, counts } = await runSeed(kind, seed, true);
+  const lines = eventLog.lines(isFull ? undefined : { count: 150, without: ["network"] });
   if (violation || isFull) print(lines.join("\n"));
   print(`${kind} seed ${seed}: ${JSON.stringify(counts)}`);
   if (violation) print(`${violation.property}: ${violation.text}`);
@@ -82,7 +82,7 @@ async function runSeeds(work: Work, jobs: number): Promise<{ passed: number; fai
   const total: Record<string, number> = {};
   const counts = { passed: 0, failed: 0 };
   const startedMs = Date.now();
-  let saidMs = startedMs;
+  let lastProgressMs = startedMs;
   const onReport = ({ seed, failure, counts: seen }: SeedReport): void => {
     for (const [name, count] of Object.entries(seen)) total[name] = (total[name] ?? 0) + count;
     if (failure === undefined) counts.passed++;
@@ -93,12 +93,12 @@ async function runSeeds(work: Work, jobs: number): Promise<{ passed: number; fai
         `seed ${seed} failed. Replay it with: npm run sim -- --seed ${seed}${flag}\n  ${failure}`,
       );
     }
-    if (Date.now() - saidMs < 30_000) return;
-    saidMs = Date.now();
-    const seconds = Math.round((saidMs - startedMs) / 1000);
+    if (Date.now() - lastProgressMs < 30_000) return;
+    lastProgressMs = Date.now();
+    const seconds = Math.round((lastProgressMs - startedMs) / 1000);
     print(`${seconds} s: ${counts.passed} passed, ${counts.failed} failed, up to seed ${seed}`);
   };
-  const endsAtMs = startedMs + work.lastsMsMax;
+  const endsAtMs = startedMs + work.maxDurationMs;
   await Promise.all(
     Array.from({ length: jobs }, (_, job) => runJob({ ...work, job, jobs, endsAtMs }, onReport)),
   );
@@ -173,7 +173,7 @@ async function main(): Promise<number> {
   }
   const kind: Kind = values.raft ? "raft" : values.scheduler ? "scheduler" : "cluster";
   if (values.seed !== undefined)
-    return (await tellSeed(kind, Number(values.seed), values.full)) ? 0 : 1;
+    return (await replaySeed(kind, Number(values.seed), values.full)) ? 0 : 1;
   const parts = plan(kind, values);
   if (parts.length === 0) {
     print(usage);
@@ -197,18 +197,18 @@ function plan(
   const endless = Number.MAX_SAFE_INTEGER;
   if (values.ci || values.long) {
     return [
-      { kind: "raft", from: 1, to: values.long ? 6000 : 3000, lastsMsMax: endless },
-      { kind: "cluster", from: 1, to: values.long ? 2000 : 400, lastsMsMax: endless },
-      { kind: "scheduler", from: 1, to: values.long ? 2000 : 600, lastsMsMax: endless },
+      { kind: "raft", from: 1, to: values.long ? 6000 : 3000, maxDurationMs: endless },
+      { kind: "cluster", from: 1, to: values.long ? 2000 : 400, maxDurationMs: endless },
+      { kind: "scheduler", from: 1, to: values.long ? 2000 : 600, maxDurationMs: endless },
     ];
   }
   const range = /^(\d+)\.\.(\d+)$/.exec(values.seeds ?? "");
   if (range) {
-    return [{ kind, from: Number(range[1]), to: Number(range[2]), lastsMsMax: endless }];
+    return [{ kind, from: Number(range[1]), to: Number(range[2]), maxDurationMs: endless }];
   }
   const hours = Number(values.hours);
   if (!(hours > 0)) return [];
-  return [{ kind, from: Number(values.from), to: endless, lastsMsMax: hours * 3_600_000 }];
+  return [{ kind, from: Number(values.from), to: endless, maxDurationMs: hours * 3_600_000 }];
 }
 
 process.exitCode = await main();

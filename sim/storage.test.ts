@@ -14,13 +14,13 @@ test.each([...diskErrors, "power loss"])(
   "loses no data when %s occurs at any step of a commit or compaction",
   async (fault) => {
     let step = 0;
-    for (let hasCome = true; hasCome; step += byLength({ short: 11, full: 1 })) {
+    for (let didFail = true; didFail; step += byLength({ short: 11, full: 1 })) {
       const world = new StorageWorld(7);
       await world.open();
-      const isOver = fault === "power loss";
-      const tell = world.failAt(step, isOver ? "EIO" : fault, isOver);
+      const isPowerLoss = fault === "power loss";
+      const hasFaultOccurred = world.failAt(step, isPowerLoss ? "EIO" : fault, isPowerLoss);
       await world.work(12);
-      hasCome = tell();
+      didFail = hasFaultOccurred();
       await world.restart(true);
       await world.finish();
     }

@@ -80,10 +80,10 @@ export class StorageWorld {
    * Makes the disk fail after `step` more operations, either once or permanently. Returns a
    * function that reports whether the fault has occurred.
    */
-  failAt(step: number, code: string, isForGood: boolean): () => boolean {
+  failAt(step: number, code: string, isPermanent: boolean): () => boolean {
     let left = step + 1;
     this.disk.fault = (_, file) =>
-      --left === 0 || (isForGood && left < 0) ? systemError(code, file) : undefined;
+      --left === 0 || (isPermanent && left < 0) ? systemError(code, file) : undefined;
     return () => left <= 0;
   }
 

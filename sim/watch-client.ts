@@ -6,7 +6,7 @@ import type { Random } from "../src/base/random.ts";
 import type { MemberReplica } from "../src/store/member/replica.ts";
 import type { EventRun } from "../src/store/mvcc/watch/event-run.ts";
 import type { Watcher, WatchSink } from "../src/store/mvcc/watch/watcher.ts";
-import type { EventSeen, WatchSeen } from "./checkers/history.ts";
+import type { ObservedEvent, ObservedWatch } from "./checkers/history.ts";
 import type { ClientWorld } from "./clients.ts";
 import { bytes, decodeWatchEvent } from "./requests.ts";
 import type { ProcessLife } from "./world/process-life.ts";
@@ -21,7 +21,7 @@ interface Connection {
   watcher: Watcher | undefined;
 }
 
-const lookMs = 100;
+const checkIntervalMs = 100;
 
 export class WatchClient {
   readonly name: string;
@@ -29,7 +29,7 @@ export class WatchClient {
   readonly #random: Random;
   readonly #range: { readonly key: string; readonly rangeEnd: string | undefined };
   readonly #startRevision: number;
-  readonly #events: EventSeen[] = [];
+  readonly #events: ObservedEvent[] = [];
   readonly #gaps: { wanted: number; resumed: number }[] = [];
   #nextRevision: number;
   #connection: Connection | undefined;
@@ -46,10 +46,10 @@ export class WatchClient {
     this.#range = range;
     this.#startRevision = 2;
     this.#nextRevision = 2;
-    this.#look();
+    this.#scheduleCheck();
   }
 
-  seen(completeUpTo: number): WatchSeen {
+  seen(completeUpTo: number): ObservedWatch {
     return {
       name: this.name,
       ...this.#range,
@@ -64,10 +64,10 @@ export class WatchClient {
    * Periodically checks the connection. Connects to a random running member if the current one is
    * gone, and occasionally even if it is not.
    */
-  #look(): void {
+  #scheduleCheck(): void {
     const { queue, machines } = this.#world;
-    queue.schedule(lookMs, () => {
-      this.#look();
+    queue.schedule(checkIntervalMs, () => {
+      this.#scheduleCheck();
       const current = this.#connection;
       const isAlive = machines.some(({ replica }) => replica === current?.replica);
       if (current && isAlive && !this.#random.chance(0.01)) return;
@@ -76,7 +76,7 @@ export class WatchClient {
       const running = machines.filter(({ replica, isPaused }) => replica && !isPaused);
       if (running.length === 0) return;
       const machine = this.#random.pick(running);
-      this.#world.story.note(
+      this.#world.eventLog.note(
         this.name,
         () => `watches on ${machine.name} from revision ${this.#nextRevision}`,
       );
@@ -99,7 +99,7 @@ export class WatchClient {
   #sink(connection: Connection): WatchSink {
     const isCurrent = () => this.#connection === connection && !connection.life.isOver;
     // Like etcd's client, deliver a revision only after all its fragments have arrived.
-    const unfinished: EventSeen[] = [];
+    const unfinished: ObservedEvent[] = [];
     const take = (run: EventRun, from: number, to: number, isComplete: boolean): boolean => {
       if (!isCurrent()) return true;
       if (this.#random.chance(0.03)) {
@@ -123,7 +123,7 @@ export class WatchClient {
       deliverPart: (run, _, isLast) => take(run, 0, run.count, isLast),
       compacted: (compactRevision) => {
         if (!isCurrent()) return true;
-        this.#world.story.note(
+        this.#world.eventLog.note(
           this.name,
           () => `watch is canceled by the compaction at revision ${compactRevision}`,
         );

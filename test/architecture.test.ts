@@ -49,8 +49,8 @@ test("the list of planted bugs is the one that is looked for", () => {
       if (cells[at]) listed[kind].set(cells[at], Number(cells[at + 1]?.replace(",", "")));
     }
   }
-  const planted = (bugs: readonly { name: string; seedsMax: number }[]) =>
-    Object.fromEntries(bugs.map(({ name, seedsMax }) => [name, seedsMax]));
+  const planted = (bugs: readonly { name: string; maxSeeds: number }[]) =>
+    Object.fromEntries(bugs.map(({ name, maxSeeds }) => [name, maxSeeds]));
   expect(Object.fromEntries(listed.cluster)).toEqual(planted(plantedClusterBugs));
   expect(Object.fromEntries(listed.raft)).toEqual(planted(plantedRaftBugs));
 });

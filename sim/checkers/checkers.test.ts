@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { EqualState } from "./equal-state.ts";
-import type { EventSeen, Violation, WatchSeen } from "./history.ts";
+import type { ObservedEvent, ObservedWatch, Violation } from "./history.ts";
 import { LeaseRules } from "./lease-rules.ts";
 import { CommittedLog, ElectionSafety, LogMatching } from "./raft-properties.ts";
 import { checkWatch } from "./watch-order.ts";
@@ -10,7 +10,7 @@ const collect = () => {
   return { found, report: (violation: Violation) => found.push(violation) };
 };
 
-const put = (revision: number, key: string): EventSeen => ({
+const put = (revision: number, key: string): ObservedEvent => ({
   type: "put",
   key,
   revision,
@@ -26,7 +26,7 @@ const put = (revision: number, key: string): EventSeen => ({
 
 describe("checkWatch", () => {
   const changes = new Map([2, 3, 4, 5].map((r) => [r, [put(r, r === 4 ? "x" : "a")]]));
-  const watch = (events: EventSeen[], more: Partial<WatchSeen> = {}): Violation[] => {
+  const watch = (events: ObservedEvent[], more: Partial<ObservedWatch> = {}): Violation[] => {
     const { found, report } = collect();
     const all = { key: "a", rangeEnd: undefined, startRevision: 2, gaps: [], completeUpTo: 5 };
     checkWatch({ name: "w", ...all, events, ...more }, changes, report);
@@ -109,23 +109,23 @@ describe("LeaseRules", () => {
   it("reports a lease that expires early or does not expire", () => {
     const { found, report } = collect();
     const rules = new LeaseRules(report);
-    rules.noteAsked(1n, 2000, 0);
-    rules.noteKept(1n, 2000, 0, 10);
-    rules.noteKept(1n, 2000, 1000, 1010);
+    rules.noteRequested(1n, 2000, 0);
+    rules.noteRenewed(1n, 2000, 0, 10);
+    rules.noteRenewed(1n, 2000, 1000, 1010);
     rules.noteGone(1n, 3100);
-    rules.noteAsked(2n, 2000, 0);
-    rules.noteKept(2n, 2000, 0, 10);
-    rules.noteRevokeAsked(2n);
+    rules.noteRequested(2n, 2000, 0);
+    rules.noteRenewed(2n, 2000, 0, 10);
+    rules.noteRevokeRequested(2n);
     rules.noteGone(2n, 500);
     expect(found).toEqual([]);
-    rules.noteAsked(3n, 2000, 0);
-    rules.noteKept(3n, 2000, 1000, 1010);
+    rules.noteRequested(3n, 2000, 0);
+    rules.noteRenewed(3n, 2000, 1000, 1010);
     rules.noteGone(3n, 2900);
     expect(found.map(({ property }) => property)).toEqual(["no early lease expiry"]);
-    rules.noteAsked(4n, 2000, 0);
-    rules.checkEnded([4n], 4000, 1500, 1000);
+    rules.noteRequested(4n, 2000, 0);
+    rules.checkExpired([4n], 4000, 1500, 1000);
     expect(found).toHaveLength(1);
-    rules.checkEnded([4n], 4501, 1500, 1000);
+    rules.checkExpired([4n], 4501, 1500, 1000);
     expect(found.map(({ property }) => property)).toEqual([
       "no early lease expiry",
       "leases expire",
@@ -135,10 +135,10 @@ describe("LeaseRules", () => {
   it("reports an early expiry when the keepalive is acknowledged after the lease is gone", () => {
     const { found, report } = collect();
     const rules = new LeaseRules(report);
-    rules.noteAsked(1n, 2000, 0);
-    rules.noteKept(1n, 2000, 0, 10);
+    rules.noteRequested(1n, 2000, 0);
+    rules.noteRenewed(1n, 2000, 0, 10);
     rules.noteGone(1n, 2001);
-    rules.noteKept(1n, 2000, 1900, 2100);
+    rules.noteRenewed(1n, 2000, 1900, 2100);
     expect(found.map(({ property }) => property)).toEqual(["no early lease expiry"]);
   });
 });

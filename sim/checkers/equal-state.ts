@@ -2,12 +2,12 @@
 // the same state digest at an applied index, as the first member that reached it. The other
 // checkers use the changes that are recorded here.
 
-import type { EventSeen, Report } from "./history.ts";
+import type { ObservedEvent, Report } from "./history.ts";
 import { changesOf } from "./reference-store.ts";
 
 export class EqualState {
   /** The changes of each revision. */
-  readonly changes = new Map<number, readonly EventSeen[]>();
+  readonly changes = new Map<number, readonly ObservedEvent[]>();
   lastRevision = 1;
   readonly #report: Report;
   readonly #digests = new Map<number, { readonly digest: string; readonly member: string }>();
@@ -20,7 +20,7 @@ export class EqualState {
    * Records or compares the changes that a member has at `revision`. Returns true if the revision
    * is new.
    */
-  noteChanges(revision: number, events: readonly EventSeen[], member: string): boolean {
+  noteChanges(revision: number, events: readonly ObservedEvent[], member: string): boolean {
     const known = this.changes.get(revision);
     if (known === undefined) {
       this.changes.set(revision, events);
@@ -29,7 +29,7 @@ export class EqualState {
     }
     const isSame =
       known.length === events.length &&
-      known.every((event, i) => textOf(event) === textOf(events[i] as EventSeen));
+      known.every((event, i) => textOf(event) === textOf(events[i] as ObservedEvent));
     if (!isSame) {
       this.#report({
         property: "equal state",
@@ -52,6 +52,6 @@ export class EqualState {
   }
 }
 
-function textOf(event: EventSeen): string {
+function textOf(event: ObservedEvent): string {
   return `${event.type} ${event.key} ${changesOf(event)}`;
 }

@@ -34,7 +34,7 @@ export type Action =
   | { readonly kind: "revoke"; readonly lease: bigint }
   | { readonly kind: "keepAlive"; readonly lease: bigint };
 
-export interface KeyValueSeen {
+export interface ObservedKeyValue {
   readonly key: string;
   readonly value: string;
   readonly createRevision: number;
@@ -46,7 +46,7 @@ export interface KeyValueSeen {
 export type StepResult =
   | { readonly kind: "put" }
   | { readonly kind: "delete"; readonly deleted: number }
-  | { readonly kind: "get"; readonly kvs: readonly KeyValueSeen[] };
+  | { readonly kind: "get"; readonly kvs: readonly ObservedKeyValue[] };
 
 export type Outcome =
   /** The call completed. `revision` is the revision in the response header. */
@@ -69,7 +69,7 @@ export interface Call {
   readonly action: Action;
   /**
    * Position in the total order of all invocations and returns. The times in milliseconds are only
-   * for the trace and the lease checker.
+   * for the event log and the lease checker.
    */
   readonly invokedAt: number;
   readonly invokedMs: number;
@@ -79,21 +79,21 @@ export interface Call {
 }
 
 /** A change to one key, which must be identical on every member. */
-export interface EventSeen {
+export interface ObservedEvent {
   readonly type: "put" | "delete";
   readonly key: string;
   readonly revision: number;
   /** The new key-value pair of a put, or undefined for a delete. */
-  readonly kv: KeyValueSeen | undefined;
+  readonly kv: ObservedKeyValue | undefined;
 }
 
 /** The events that one watch received across all its connections. */
-export interface WatchSeen {
+export interface ObservedWatch {
   readonly name: string;
   readonly key: string;
   readonly rangeEnd: string | undefined;
   readonly startRevision: number;
-  readonly events: readonly EventSeen[];
+  readonly events: readonly ObservedEvent[];
   /**
    * Revisions that the watch skipped because they were compacted, from `wanted` up to but excluding
    * `resumed`.

@@ -3,7 +3,7 @@
 
 import type { Report } from "./history.ts";
 
-interface LeaseFacts {
+interface LeaseRecord {
   readonly id: bigint;
   /** The granted TTL, which may be longer than the requested one. */
   ttlMs: number;
@@ -11,40 +11,40 @@ interface LeaseFacts {
    * Invocation time of the latest acknowledged grant or keepalive, or -1 if there is none. The
    * lease must live for its TTL from this time.
    */
-  keptFromMs: number;
+  renewedAtMs: number;
   /** Time of the latest request or response that may have extended the lease. */
-  touchedMs: number;
-  revokeAsked: boolean;
+  lastActivityMs: number;
+  isRevokeRequested: boolean;
   goneAtMs: number | undefined;
 }
 
 export class LeaseRules {
   readonly #report: Report;
-  readonly #leases = new Map<bigint, LeaseFacts>();
+  readonly #leases = new Map<bigint, LeaseRecord>();
 
   constructor(report: Report) {
     this.#report = report;
   }
 
   /** Records that a client invoked a grant or keepalive. */
-  noteAsked(id: bigint, ttlMs: number, atMs: number): void {
+  noteRequested(id: bigint, ttlMs: number, atMs: number): void {
     const lease = this.#lease(id);
     lease.ttlMs = Math.max(lease.ttlMs, ttlMs);
-    lease.touchedMs = Math.max(lease.touchedMs, atMs);
+    lease.lastActivityMs = Math.max(lease.lastActivityMs, atMs);
   }
 
   /** Records that a grant or keepalive was acknowledged with the given TTL. */
-  noteKept(id: bigint, ttlMs: number, askedMs: number, answeredMs: number): void {
+  noteRenewed(id: bigint, ttlMs: number, invokedMs: number, returnedMs: number): void {
     const lease = this.#lease(id);
     lease.ttlMs = ttlMs;
-    lease.touchedMs = Math.max(lease.touchedMs, answeredMs);
-    if (lease.keptFromMs >= askedMs) return;
-    lease.keptFromMs = askedMs;
+    lease.lastActivityMs = Math.max(lease.lastActivityMs, returnedMs);
+    if (lease.renewedAtMs >= invokedMs) return;
+    lease.renewedAtMs = invokedMs;
     if (lease.goneAtMs !== undefined) this.#checkGone(lease, lease.goneAtMs);
   }
 
-  noteRevokeAsked(id: bigint): void {
-    this.#lease(id).revokeAsked = true;
+  noteRevokeRequested(id: bigint): void {
+    this.#lease(id).isRevokeRequested = true;
   }
 
   /** Records the first time at which a member no longer has the lease. */
@@ -56,46 +56,51 @@ export class LeaseRules {
   }
 
   isRevokeAsked(id: bigint): boolean {
-    return this.#leases.get(id)?.revokeAsked === true;
+    return this.#leases.get(id)?.isRevokeRequested === true;
   }
 
   /**
    * Reports each lease in `held` that has not been renewed for its TTL plus `graceMs`. The grace
    * period is needed because a failover extends leases.
    */
-  checkEnded(held: readonly bigint[], nowMs: number, quietSinceMs: number, graceMs: number): void {
+  checkExpired(
+    held: readonly bigint[],
+    nowMs: number,
+    quietSinceMs: number,
+    graceMs: number,
+  ): void {
     for (const id of held) {
       const lease = this.#leases.get(id);
       if (lease === undefined) continue;
-      const dueMs = Math.max(lease.touchedMs, quietSinceMs) + lease.ttlMs + graceMs;
+      const dueMs = Math.max(lease.lastActivityMs, quietSinceMs) + lease.ttlMs + graceMs;
       if (nowMs <= dueMs) continue;
       this.#report({
         property: "leases expire",
-        text: `lease ${id} (TTL ${lease.ttlMs} ms) still exists at ${nowMs} ms, although it was last renewed at ${lease.touchedMs} ms`,
+        text: `lease ${id} (TTL ${lease.ttlMs} ms) still exists at ${nowMs} ms, although it was last renewed at ${lease.lastActivityMs} ms`,
       });
     }
   }
 
-  #checkGone(lease: LeaseFacts, atMs: number): void {
-    if (lease.revokeAsked) return;
-    const safeUntilMs = lease.keptFromMs + lease.ttlMs;
+  #checkGone(lease: LeaseRecord, atMs: number): void {
+    if (lease.isRevokeRequested) return;
+    const safeUntilMs = lease.renewedAtMs + lease.ttlMs;
     // A lease that was never acknowledged has no guaranteed lifetime.
-    if (lease.keptFromMs < 0 || atMs >= safeUntilMs) return;
+    if (lease.renewedAtMs < 0 || atMs >= safeUntilMs) return;
     this.#report({
       property: "no early lease expiry",
-      text: `lease ${lease.id} expired at ${atMs} ms, although it was renewed at ${lease.keptFromMs} ms for ${lease.ttlMs} ms`,
+      text: `lease ${lease.id} expired at ${atMs} ms, although it was renewed at ${lease.renewedAtMs} ms for ${lease.ttlMs} ms`,
     });
   }
 
-  #lease(id: bigint): LeaseFacts {
+  #lease(id: bigint): LeaseRecord {
     let lease = this.#leases.get(id);
     if (lease === undefined) {
       lease = {
         id,
         ttlMs: 0,
-        keptFromMs: -1,
-        touchedMs: 0,
-        revokeAsked: false,
+        renewedAtMs: -1,
+        lastActivityMs: 0,
+        isRevokeRequested: false,
         goneAtMs: undefined,
       };
       this.#leases.set(id, lease);

@@ -44,7 +44,7 @@ interface Mark {
   next: Mark | undefined;
 }
 
-const stepsMaxDefault = 1_000_000;
+const defaultMaxSteps = 1_000_000;
 
 /**
  * Checks one independent part of a history (see `partition`). Gives up after `maxSteps` model
@@ -53,7 +53,7 @@ const stepsMaxDefault = 1_000_000;
 export function checkLinearizable<State, Input, Output>(
   model: SequentialModel<State, Input, Output>,
   calls: readonly TimedCall<Input, Output>[],
-  maxSteps = stepsMaxDefault,
+  maxSteps = defaultMaxSteps,
 ): LinearizabilityResult {
   const head = markList(calls);
   let open = calls.filter((call) => call.returnedAt !== Number.POSITIVE_INFINITY).length;
@@ -74,7 +74,7 @@ export function checkLinearizable<State, Input, Output>(
         if (path.length > longest.length) longest = path.map(({ mark }) => mark.call);
         place(placed, at.call);
         if (call.returnedAt !== Number.POSITIVE_INFINITY) open--;
-        takeOut(at);
+        unlink(at);
         state = after;
         at = head.next;
       } else {
@@ -88,7 +88,7 @@ export function checkLinearizable<State, Input, Output>(
     if (last === undefined) return { verdict: "violated", longest };
     unplace(placed, last.mark.call);
     if (calls[last.mark.call]?.returnedAt !== Number.POSITIVE_INFINITY) open++;
-    putBack(last.mark);
+    relink(last.mark);
     state = last.before;
     at = last.mark.next;
   }
@@ -136,7 +136,7 @@ function newMark(call: number, isReturn: boolean): Mark {
   return { call, isReturn, match: undefined, previous: undefined, next: undefined };
 }
 
-function takeOut(mark: Mark): void {
+function unlink(mark: Mark): void {
   for (const gone of [mark, mark.match]) {
     if (gone?.previous) gone.previous.next = gone.next;
     if (gone?.next) gone.next.previous = gone.previous;
@@ -144,7 +144,7 @@ function takeOut(mark: Mark): void {
 }
 
 /** Reverses `unlink`, restoring the marks in the opposite order. */
-function putBack(mark: Mark): void {
+function relink(mark: Mark): void {
   for (const back of [mark.match, mark]) {
     if (back?.previous) back.previous.next = back;
     if (back?.next) back.next.previous = back;

@@ -32,7 +32,7 @@ export class ElectionSafety {
   }
 }
 
-interface LogPoint {
+interface LogEntryRecord {
   /** The entry's type and data. Entries with equal strings are identical. */
   readonly content: string;
   readonly previousTerm: number;
@@ -44,7 +44,7 @@ interface LogPoint {
  */
 export class LogMatching {
   readonly #report: Report;
-  readonly #points = new Map<number, Map<number, LogPoint>>();
+  readonly #entries = new Map<number, Map<number, LogEntryRecord>>();
 
   constructor(report: Report) {
     this.#report = report;
@@ -58,10 +58,10 @@ export class LogMatching {
     content: string,
     member: string,
   ): void {
-    let terms = this.#points.get(index);
+    let terms = this.#entries.get(index);
     if (terms === undefined) {
       terms = new Map();
-      this.#points.set(index, terms);
+      this.#entries.set(index, terms);
     }
     const known = terms.get(term);
     if (known === undefined) {

@@ -3,9 +3,9 @@
 
 import {
   type Action,
-  type EventSeen,
   isWithin,
-  type KeyValueSeen,
+  type ObservedEvent,
+  type ObservedKeyValue,
   type Step,
   type StepResult,
 } from "./history.ts";
@@ -15,16 +15,16 @@ export type WriteAction = Extract<Action, { kind: "write" }>;
 export interface Executed {
   readonly succeeded: boolean;
   readonly results: readonly StepResult[];
-  readonly changes: readonly EventSeen[];
+  readonly changes: readonly ObservedEvent[];
 }
 
 interface Version {
   readonly revision: number;
   /** The key-value pair, or undefined for a tombstone. */
-  readonly kv: KeyValueSeen | undefined;
+  readonly kv: ObservedKeyValue | undefined;
 }
 
-export class PlainStore {
+export class ReferenceStore {
   revision = 1;
   readonly #keys = new Map<string, Version[]>();
 
@@ -33,20 +33,20 @@ export class PlainStore {
    * store.
    */
   execute(action: WriteAction, revision: number): Executed {
-    const written = new Map<string, KeyValueSeen | undefined>();
+    const written = new Map<string, ObservedKeyValue | undefined>();
     const succeeded = action.compares.every((compare) => {
       const kv = this.at(compare.key, this.revision);
       if (compare.target === "modRevision") return (kv?.modRevision ?? 0) === compare.equals;
       return kv !== undefined && kv.value === compare.equals;
     });
-    const changes: EventSeen[] = [];
+    const changes: ObservedEvent[] = [];
     const results = (succeeded ? action.success : action.failure).map((step) =>
       this.#executeStep(step, revision, written, changes),
     );
     return { succeeded, results, changes };
   }
 
-  apply(revision: number, events: readonly EventSeen[]): void {
+  apply(revision: number, events: readonly ObservedEvent[]): void {
     this.revision = revision;
     for (const { key, kv } of events) {
       const versions = this.#keys.get(key);
@@ -55,7 +55,7 @@ export class PlainStore {
     }
   }
 
-  at(key: string, revision: number): KeyValueSeen | undefined {
+  at(key: string, revision: number): ObservedKeyValue | undefined {
     const versions = this.#keys.get(key) ?? [];
     for (let i = versions.length - 1; i >= 0; i--) {
       const version = versions[i] as Version;
@@ -65,12 +65,12 @@ export class PlainStore {
   }
 
   /** Returns the keys in the range that exist at `revision`, in ascending order. */
-  range(key: string, rangeEnd: string | undefined, revision: number): KeyValueSeen[] {
+  range(key: string, rangeEnd: string | undefined, revision: number): ObservedKeyValue[] {
     if (rangeEnd === undefined) {
       const kv = this.at(key, revision);
       return kv ? [kv] : [];
     }
-    const found: KeyValueSeen[] = [];
+    const found: ObservedKeyValue[] = [];
     for (const name of this.#keys.keys()) {
       if (!isWithin(name, key, rangeEnd)) continue;
       const kv = this.at(name, revision);
@@ -82,13 +82,13 @@ export class PlainStore {
   #executeStep(
     step: Step,
     revision: number,
-    written: Map<string, KeyValueSeen | undefined>,
-    changes: EventSeen[],
+    written: Map<string, ObservedKeyValue | undefined>,
+    changes: ObservedEvent[],
   ): StepResult {
     const { key } = step;
     if (step.kind === "put") {
       const old = written.has(key) ? written.get(key) : this.at(key, this.revision);
-      const kv: KeyValueSeen = {
+      const kv: ObservedKeyValue = {
         key,
         value: step.value,
         createRevision: old?.createRevision ?? revision,
@@ -112,23 +112,28 @@ export class PlainStore {
   #rangeWith(
     key: string,
     rangeEnd: string | undefined,
-    written: ReadonlyMap<string, KeyValueSeen | undefined>,
-  ): KeyValueSeen[] {
+    written: ReadonlyMap<string, ObservedKeyValue | undefined>,
+  ): ObservedKeyValue[] {
     const live = this.range(key, rangeEnd, this.revision).filter((kv) => !written.has(kv.key));
     for (const [name, kv] of written) if (kv && isWithin(name, key, rangeEnd)) live.push(kv);
     return live.sort((a, b) => (a.key < b.key ? -1 : 1));
   }
 }
 
-export function sameKeyValues(a: readonly KeyValueSeen[], b: readonly KeyValueSeen[]): boolean {
-  return a.length === b.length && a.every((kv, i) => textOf(kv) === textOf(b[i] as KeyValueSeen));
+export function sameKeyValues(
+  a: readonly ObservedKeyValue[],
+  b: readonly ObservedKeyValue[],
+): boolean {
+  return (
+    a.length === b.length && a.every((kv, i) => textOf(kv) === textOf(b[i] as ObservedKeyValue))
+  );
 }
 
 /** Returns a string that identifies the key-value pair of an event, for comparisons. */
-export function changesOf(event: EventSeen): string {
+export function changesOf(event: ObservedEvent): string {
   return event.kv === undefined ? "" : textOf(event.kv);
 }
 
-function textOf(kv: KeyValueSeen): string {
+function textOf(kv: ObservedKeyValue): string {
   return `${kv.key}|${kv.value}|${kv.createRevision}|${kv.modRevision}|${kv.version}|${kv.lease}`;
 }

@@ -1,16 +1,16 @@
 import { describe, expect, it } from "vitest";
 import { Random } from "../../src/base/random.ts";
-import type { Action, Call, EventSeen, Outcome, Violation } from "./history.ts";
-import { PlainStore, type WriteAction } from "./reference-store.ts";
+import type { Action, Call, ObservedEvent, Outcome, Violation } from "./history.ts";
+import { ReferenceStore, type WriteAction } from "./reference-store.ts";
 import { checkRevisionOrder } from "./revision-order.ts";
 
 const keys = ["a", "b", "c"];
 
 /** A random history of a correct store, with concurrent calls and some unknown outcomes. */
-class Recorded {
-  readonly changes = new Map<number, readonly EventSeen[]>();
+class RandomHistory {
+  readonly changes = new Map<number, readonly ObservedEvent[]>();
   readonly calls: Call[] = [];
-  readonly store = new PlainStore();
+  readonly store = new ReferenceStore();
   readonly #random: Random;
   #at = 0;
 
@@ -86,13 +86,13 @@ class Recorded {
 describe("checkRevisionOrder", () => {
   it("accepts the histories of a correct store", () => {
     for (let seed = 0; seed < 200; seed++)
-      expect(new Recorded(seed).check(), `${seed}`).toEqual([]);
+      expect(new RandomHistory(seed).check(), `${seed}`).toEqual([]);
   });
 
   it("reports a response with the wrong revision", () => {
     let found = 0;
     for (let seed = 0; seed < 100; seed++) {
-      const history = new Recorded(seed);
+      const history = new RandomHistory(seed);
       const at = history.calls.findIndex(({ outcome }) => outcome.kind === "ok");
       const call = history.calls[at] as Call;
       const outcome = {
@@ -107,7 +107,7 @@ describe("checkRevisionOrder", () => {
   });
 
   it("reports a stale read, a lost write, a duplicated write and a write that no call made", () => {
-    const history = new Recorded(1);
+    const history = new RandomHistory(1);
     const { calls, changes, store } = history;
     const lastWrite = calls.findLastIndex(
       ({ action, outcome }) =>
@@ -137,7 +137,7 @@ describe("checkRevisionOrder", () => {
 
     violations.length = 0;
     const twice = new Map(changes);
-    const last = changes.get(lastRevision) as EventSeen[];
+    const last = changes.get(lastRevision) as ObservedEvent[];
     twice.set(lastRevision + 1, last);
     checkRevisionOrder({ changes: twice, lastRevision: lastRevision + 1, calls }, report);
     expect(properties(violations)).toContain("unexplained revision");

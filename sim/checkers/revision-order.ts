@@ -13,19 +13,19 @@ import {
   type Call,
   describeAction,
   describeOutcome,
-  type EventSeen,
+  type ObservedEvent,
   type Outcome,
   type Report,
 } from "./history.ts";
-import { changesOf, PlainStore, sameKeyValues, type WriteAction } from "./reference-store.ts";
+import { changesOf, ReferenceStore, sameKeyValues, type WriteAction } from "./reference-store.ts";
 
 export interface RevisionHistory {
   /** The changes of each revision, starting at 2. An empty store is at revision 1. */
-  readonly changes: ReadonlyMap<number, readonly EventSeen[]>;
+  readonly changes: ReadonlyMap<number, readonly ObservedEvent[]>;
   readonly lastRevision: number;
   readonly calls: readonly Call[];
   /** Returns true if a lease's expiry or revocation can explain the events of a revision. */
-  readonly isLeaseEnd?: (events: readonly EventSeen[]) => boolean;
+  readonly isLeaseEnd?: (events: readonly ObservedEvent[]) => boolean;
 }
 
 type OkOutcome = Extract<Outcome, { kind: "ok" }>;
@@ -37,7 +37,7 @@ export function checkRevisionOrder(history: RevisionHistory, report: Report): vo
 class RevisionOrder {
   readonly #history: RevisionHistory;
   readonly #report: Report;
-  readonly #store = new PlainStore();
+  readonly #store = new ReferenceStore();
   /**
    * Acknowledged calls by revision. A writer created the revision, and readers only observed it.
    */
@@ -53,7 +53,7 @@ class RevisionOrder {
   }
 
   check(): void {
-    for (const call of this.#history.calls) this.#sort(call);
+    for (const call of this.#history.calls) this.#index(call);
     this.#checkReaders(1);
     for (let revision = 2; revision <= this.#history.lastRevision; revision++) {
       const events = this.#history.changes.get(revision);
@@ -66,11 +66,11 @@ class RevisionOrder {
       this.#checkReaders(revision);
     }
     this.#checkEnd();
-    this.#checkTime();
+    this.#checkRealTimeOrder();
   }
 
   /** Indexes a call by the revision in its response, or records that its outcome is unknown. */
-  #sort(call: Call): void {
+  #index(call: Call): void {
     const { action, outcome } = call;
     if (action.kind !== "write" && action.kind !== "read") return;
     if (outcome.kind === "unknown") this.#unknown.push(call);
@@ -86,7 +86,7 @@ class RevisionOrder {
     else this.#readers.set(outcome.revision, [call]);
   }
 
-  #checkWrite(revision: number, events: readonly EventSeen[]): void {
+  #checkWrite(revision: number, events: readonly ObservedEvent[]): void {
     const writer = this.#writers.get(revision);
     if (writer) {
       const outcome = this.#store.execute(writer.action as WriteAction, revision);
@@ -102,7 +102,7 @@ class RevisionOrder {
     const seen = events.map(describeEvent).join(", ");
     this.#fail(
       "unexplained revision",
-      `no call explains revision ${revision}: ${seen}${this.#whoWrote(events)}`,
+      `no call explains revision ${revision}: ${seen}${this.#describeWriters(events)}`,
     );
   }
 
@@ -110,7 +110,7 @@ class RevisionOrder {
    * Attributes the revision to a call with an unknown outcome that would have made exactly these
    * changes. Returns false if there is no such call.
    */
-  #claimUnknown(revision: number, events: readonly EventSeen[]): boolean {
+  #claimUnknown(revision: number, events: readonly ObservedEvent[]): boolean {
     for (const [i, call] of this.#unknown.entries()) {
       if (call.action.kind !== "write") continue;
       const { changes } = this.#store.execute(call.action, revision);
@@ -190,10 +190,10 @@ class RevisionOrder {
   }
 
   /** Checks that the revision order is consistent with the real-time order of the calls. */
-  #checkTime(): void {
+  #checkRealTimeOrder(): void {
     const marks: { at: number; call: Call; isReturn: boolean }[] = [];
     for (const call of this.#history.calls) {
-      if (this.#placeOf(call) === undefined) continue;
+      if (this.#revisionOf(call) === undefined) continue;
       marks.push({ at: call.invokedAt, call, isReturn: false });
       if (call.outcome.kind === "ok") marks.push({ at: call.returnedAt, call, isReturn: true });
     }
@@ -226,20 +226,20 @@ class RevisionOrder {
     }
   }
 
-  #placeOf(call: Call): number | undefined {
+  #revisionOf(call: Call): number | undefined {
     if (call.action.kind !== "write" && call.action.kind !== "read") return undefined;
     return call.outcome.kind === "ok" ? call.outcome.revision : this.#found.get(call);
   }
 
   #at(call: Call): number {
-    return this.#placeOf(call) ?? 0;
+    return this.#revisionOf(call) ?? 0;
   }
 
   /**
    * Describes the calls that tried to write these values and their outcomes, for a violation's
    * message.
    */
-  #whoWrote(events: readonly EventSeen[]): string {
+  #describeWriters(events: readonly ObservedEvent[]): string {
     const values = new Set(events.flatMap((event) => (event.kv ? [event.kv.value] : [])));
     const authors = this.#history.calls.filter(
       ({ action }) =>
@@ -262,16 +262,16 @@ function hasEffect(action: WriteAction, outcome: OkOutcome): boolean {
   });
 }
 
-function sameChanges(expected: readonly EventSeen[], seen: readonly EventSeen[]): boolean {
+function sameChanges(expected: readonly ObservedEvent[], seen: readonly ObservedEvent[]): boolean {
   if (expected.length !== seen.length) return false;
   return expected.every((event, i) => {
-    const other = seen[i] as EventSeen;
+    const other = seen[i] as ObservedEvent;
     if (event.type !== other.type || event.key !== other.key) return false;
     return changesOf(event) === changesOf(other);
   });
 }
 
-function describeEvent(event: EventSeen): string {
+function describeEvent(event: ObservedEvent): string {
   return event.type === "put" ? `put ${event.key}=${event.kv?.value}` : `delete ${event.key}`;
 }
 

@@ -1,18 +1,18 @@
 // Checks that a watch receives every change in its range exactly once, in order and unaltered, by
 // comparing its events with the changes of each revision.
 
-import { type EventSeen, isWithin, type Report, type WatchSeen } from "./history.ts";
+import { isWithin, type ObservedEvent, type ObservedWatch, type Report } from "./history.ts";
 import { changesOf } from "./reference-store.ts";
 
 export function checkWatch(
-  watch: WatchSeen,
-  changes: ReadonlyMap<number, readonly EventSeen[]>,
+  watch: ObservedWatch,
+  changes: ReadonlyMap<number, readonly ObservedEvent[]>,
   report: Report,
 ): void {
   const expected = expectedEvents(watch, changes);
   const fail = (text: string) => report({ property: "watch", text: `${watch.name}: ${text}` });
   for (let i = 0; i < watch.events.length; i++) {
-    const seen = watch.events[i] as EventSeen;
+    const seen = watch.events[i] as ObservedEvent;
     const wanted = expected[i];
     if (wanted === undefined) {
       fail(`received the extra event ${describe(seen)}, expected only ${expected.length} events`);
@@ -32,11 +32,11 @@ export function checkWatch(
 }
 
 function expectedEvents(
-  watch: WatchSeen,
-  changes: ReadonlyMap<number, readonly EventSeen[]>,
-): EventSeen[] {
+  watch: ObservedWatch,
+  changes: ReadonlyMap<number, readonly ObservedEvent[]>,
+): ObservedEvent[] {
   const last = Math.max(watch.completeUpTo, watch.events[watch.events.length - 1]?.revision ?? 0);
-  const expected: EventSeen[] = [];
+  const expected: ObservedEvent[] = [];
   for (let revision = watch.startRevision; revision <= last; revision++) {
     // The watch cannot receive revisions that were compacted before it read them.
     const gap = watch.gaps.find((g) => revision >= g.wanted && revision < g.resumed);
@@ -48,7 +48,7 @@ function expectedEvents(
   return expected;
 }
 
-function same(a: EventSeen, b: EventSeen): boolean {
+function same(a: ObservedEvent, b: ObservedEvent): boolean {
   return (
     a.type === b.type &&
     a.key === b.key &&
@@ -57,7 +57,7 @@ function same(a: EventSeen, b: EventSeen): boolean {
   );
 }
 
-function describe(event: EventSeen): string {
+function describe(event: ObservedEvent): string {
   const what = event.type === "put" ? `put ${event.key}=${event.kv?.value}` : `delete ${event.key}`;
   return `${what} at ${event.revision}`;
 }

@@ -18,23 +18,23 @@ function isFound(seed: number, bug: PlantedClusterBug): Promise<boolean> {
   );
 }
 
-async function seedsNeeded(bug: PlantedClusterBug): Promise<number | undefined> {
-  const uproot = bug.plant?.();
+async function findFailingSeed(bug: PlantedClusterBug): Promise<number | undefined> {
+  const removeBug = bug.plant?.();
   try {
     return await findSeed(bug, (seed) => isFound(seed, bug));
   } finally {
-    uproot?.();
+    removeBug?.();
   }
 }
 
 describe("finds each bug planted in a cluster", () => {
   for (const bug of plantedClusterBugs) {
     it.skipIf(isShort)(bug.name, async () => {
-      const needed = await seedsNeeded(bug);
-      expect(needed, `not found within ${bug.seedsMax} seeds`).toBeDefined();
+      const failingSeed = await findFailingSeed(bug);
+      expect(failingSeed, `not found within ${bug.maxSeeds} seeds`).toBeDefined();
       const { faults, hasReaders } = bug.options ?? {};
       expect(
-        (await runClusterSeed(needed as number, { faults, hasReaders })).violation,
+        (await runClusterSeed(failingSeed as number, { faults, hasReaders })).violation,
       ).toBeUndefined();
     });
   }

@@ -18,10 +18,10 @@ import { RawNode } from "../../src/store/raft/raw-node.ts";
 import { WriteBatch } from "../../src/store/storage/backend.ts";
 import { Wal } from "../../src/store/wal/wal.ts";
 import type { ClusterSeedOptions } from "../cluster.ts";
-import type { Hiding } from "./find-seed.ts";
+import type { SeedSearch } from "./find-seed.ts";
 import { replaceMethod } from "./patch.ts";
 
-export interface PlantedClusterBug extends Hiding {
+export interface PlantedClusterBug extends SeedSearch {
   readonly name: string;
   readonly options?: ClusterSeedOptions;
   /** Plants the bug and returns a function that removes it. */
@@ -71,10 +71,10 @@ function voteForEverybody(message: Message): Message {
 }
 
 export const plantedClusterBugs: readonly PlantedClusterBug[] = [
-  { name: "the log is not synced", seedsMax: 50, options: { plant: withoutSync } },
+  { name: "the log is not synced", maxSeeds: 50, options: { plant: withoutSync } },
   {
     name: "the log acknowledges what it has not written",
-    seedsMax: 50,
+    maxSeeds: 50,
     plant: () =>
       replaceMethod(
         Wal,
@@ -88,13 +88,13 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
   },
   {
     name: "entries are applied again after a restart",
-    seedsMax: 50,
+    maxSeeds: 50,
     options: { plant: forgettingIndex },
   },
-  { name: "members vote for everybody", seedsMax: 50, options: { filter: voteForEverybody } },
+  { name: "members vote for everybody", maxSeeds: 50, options: { filter: voteForEverybody } },
   {
     name: "followers answer reads without asking the leader",
-    seedsMax: 50,
+    maxSeeds: 50,
     plant: () =>
       replaceMethod(
         MemberReplica,
@@ -108,7 +108,7 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
   },
   {
     name: "a leader answers reads without asking a quorum",
-    seedsMax: 200,
+    maxSeeds: 200,
     options: { hasReaders: true, faults: ["cutOff", "pause", "openNetwork"] },
     plant: () =>
       replaceMethod(
@@ -123,7 +123,7 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
   },
   {
     name: "reads do not wait until their index is applied",
-    seedsMax: 50,
+    maxSeeds: 50,
     plant: () =>
       replaceMethod(
         ReadRounds,
@@ -136,7 +136,7 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
   },
   {
     name: "reads pass a long command that another member has applied",
-    seedsMax: 50,
+    maxSeeds: 50,
     options: { hasReaders: true },
     plant: () =>
       replaceMethod(
@@ -150,7 +150,7 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
   },
   {
     name: "leases go on from their grant when the leader changes",
-    seedsMax: 50,
+    maxSeeds: 50,
     plant: () =>
       replaceMethod(
         Lessor,
@@ -164,7 +164,7 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
   },
   {
     name: "readers see a command that is half applied",
-    seedsMax: 50,
+    maxSeeds: 50,
     plant: () =>
       replaceMethod(
         WriteTxn,
@@ -178,38 +178,38 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
   },
   {
     name: "a leader that was replaced ends leases through its successor",
-    seedsMax: 1000,
+    maxSeeds: 1000,
     likelySeed: 37,
     options: { faults: ["pause"] },
     plant: () => replaceMethod(Proposals, "dropLeaderProposals", () => () => {}),
   },
   {
     name: "leases that ended are not revoked",
-    seedsMax: 50,
+    maxSeeds: 50,
     plant: () => replaceMethod(Lessor, "expired", () => () => []),
   },
   {
     name: "watches skip what a snapshot brings",
-    seedsMax: 50,
+    maxSeeds: 50,
     plant: () => replaceMethod(WatchHub, "adopt", () => () => {}),
   },
   {
     name: "a snapshot carries the index of the entry after it",
-    seedsMax: 50,
+    maxSeeds: 50,
     plant: () =>
       replaceMethod(
         MemberSnapshots,
         "write",
         (original) =>
           async function (this: MemberSnapshots, path, signal) {
-            const facts = await original.call(this, path, signal);
-            return { ...facts, index: facts.index + 1 };
+            const metadata = await original.call(this, path, signal);
+            return { ...metadata, index: metadata.index + 1 };
           },
       ),
   },
   {
     name: "a removed member stays a voter",
-    seedsMax: 50,
+    maxSeeds: 50,
     plant: () =>
       replaceMethod(
         RawNode,
@@ -224,12 +224,12 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
   },
   {
     name: "what users may do is not looked at again when it changes",
-    seedsMax: 50,
+    maxSeeds: 50,
     plant: () => replaceMethod(AuthStore, "changed", () => () => {}),
   },
   {
     name: "a snapshot brings no users",
-    seedsMax: 50,
+    maxSeeds: 50,
     plant: () => replaceMethod(AuthStore, "adopt", () => () => {}),
   },
 ];

@@ -9,25 +9,25 @@ import { type PlantedRaftBug, plantedRaftBugs } from "./raft-bugs.ts";
 
 const maxQuickSeeds = 100;
 
-async function seedsNeeded(bug: PlantedRaftBug): Promise<number | undefined> {
+async function findFailingSeed(bug: PlantedRaftBug): Promise<number | undefined> {
   const { plant, memberClass } = bug;
-  const uproot = plant?.();
+  const removeBug = plant?.();
   try {
     return await findSeed(
       bug,
       (seed) => runRaftSeed(seed, memberClass ? { memberClass } : {}).violation !== undefined,
     );
   } finally {
-    uproot?.();
+    removeBug?.();
   }
 }
 
 describe("finds each bug planted in a Raft group", () => {
   for (const bug of plantedRaftBugs) {
-    it.skipIf(bug.seedsMax > maxQuickSeeds && isShort)(bug.name, async () => {
-      const needed = await seedsNeeded(bug);
-      expect(needed, `not found within ${bug.seedsMax} seeds`).toBeDefined();
-      expect(runRaftSeed(needed as number).violation).toBeUndefined();
+    it.skipIf(bug.maxSeeds > maxQuickSeeds && isShort)(bug.name, async () => {
+      const failingSeed = await findFailingSeed(bug);
+      expect(failingSeed, `not found within ${bug.maxSeeds} seeds`).toBeDefined();
+      expect(runRaftSeed(failingSeed as number).violation).toBeUndefined();
     });
   }
 });

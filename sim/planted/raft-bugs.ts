@@ -8,12 +8,12 @@ import { RaftLog } from "../../src/store/raft/raft-log.ts";
 import { ReadOnly } from "../../src/store/raft/read-only.ts";
 import { Tracker } from "../../src/store/raft/tracker/tracker.ts";
 import type { Entry } from "../../src/store/raft/types.ts";
-import { type Durable, RaftMember } from "../raft/raft-member.ts";
+import { type DurableState, RaftMember } from "../raft/raft-member.ts";
 import type { RaftMemberClass } from "../raft/raft-world.ts";
-import type { Hiding } from "./find-seed.ts";
+import type { SeedSearch } from "./find-seed.ts";
 import { replaceGetter, replaceMethod } from "./patch.ts";
 
-export interface PlantedRaftBug extends Hiding {
+export interface PlantedRaftBug extends SeedSearch {
   readonly name: string;
   readonly memberClass?: RaftMemberClass;
   /** Plants the bug and returns a function that removes it. */
@@ -21,7 +21,7 @@ export interface PlantedRaftBug extends Hiding {
 }
 
 class ForgetsItsVote extends RaftMember {
-  protected override recover(): Durable {
+  protected override recover(): DurableState {
     const durable = super.recover();
     return { ...durable, hardState: { ...durable.hardState, vote: 0n } };
   }
@@ -47,13 +47,13 @@ class VotesBeforeItIsDurable extends RaftMember {
 
 /** Loses its last two entries in a crash, although it reported them as durable. */
 class SkipsTheSync extends RaftMember {
-  protected override recover(): Durable {
+  protected override recover(): DurableState {
     const durable = super.recover();
     return { ...durable, entries: durable.entries.slice(0, -2), hardState: clamp(durable) };
   }
 }
 
-function clamp({ hardState, entries, snapshot }: Durable): Durable["hardState"] {
+function clamp({ hardState, entries, snapshot }: DurableState): DurableState["hardState"] {
   const last = entries[entries.length - 3]?.index ?? snapshot.metadata.index;
   return { ...hardState, commit: Math.min(hardState.commit, last) };
 }
@@ -74,7 +74,7 @@ class SnapshotsNameTheNextEntry extends RaftMember {
 }
 
 class AppliesTwiceAfterRestart extends RaftMember {
-  protected override recover(): Durable {
+  protected override recover(): DurableState {
     const durable = super.recover();
     const { metadata, data } = durable.snapshot;
     if (metadata.index < this.storage.firstIndex()) return durable;
@@ -95,44 +95,44 @@ class HeartbeatsCommitTooMuch extends RaftMember {
 export const plantedRaftBugs: readonly PlantedRaftBug[] = [
   {
     name: "a vote is forgotten at a restart",
-    seedsMax: 600,
+    maxSeeds: 600,
     likelySeed: 108,
     memberClass: ForgetsItsVote,
   },
   {
     name: "entries are acknowledged before they are durable",
-    seedsMax: 10,
+    maxSeeds: 10,
     memberClass: AnswersBeforeItIsDurable,
   },
   {
     name: "votes are sent before they are durable",
-    seedsMax: 10,
+    maxSeeds: 10,
     memberClass: VotesBeforeItIsDurable,
   },
-  { name: "the log's sync is skipped", seedsMax: 30, memberClass: SkipsTheSync },
+  { name: "the log's sync is skipped", maxSeeds: 30, memberClass: SkipsTheSync },
   {
     name: "a member loses changes of the configuration",
-    seedsMax: 50,
+    maxSeeds: 50,
     memberClass: LosesMembershipChanges,
   },
   {
     name: "a snapshot carries the wrong index",
-    seedsMax: 30,
+    maxSeeds: 30,
     memberClass: SnapshotsNameTheNextEntry,
   },
   {
     name: "the last entry is applied again after a restart",
-    seedsMax: 30,
+    maxSeeds: 30,
     memberClass: AppliesTwiceAfterRestart,
   },
   {
     name: "heartbeats carry the leader's commit index",
-    seedsMax: 30,
+    maxSeeds: 30,
     memberClass: HeartbeatsCommitTooMuch,
   },
   {
     name: "entries of earlier terms are committed by counting",
-    seedsMax: 4000,
+    maxSeeds: 4000,
     likelySeed: 1997,
     plant: () =>
       replaceMethod(
@@ -148,7 +148,7 @@ export const plantedRaftBugs: readonly PlantedRaftBug[] = [
   },
   {
     name: "an append without conflict cuts the log",
-    seedsMax: 100,
+    maxSeeds: 100,
     plant: () =>
       replaceMethod(
         RaftLog,
@@ -165,12 +165,12 @@ export const plantedRaftBugs: readonly PlantedRaftBug[] = [
   },
   {
     name: "a leader answers reads without asking anybody",
-    seedsMax: 100,
+    maxSeeds: 100,
     plant: () => replaceGetter(Tracker, "isSingleton", () => true),
   },
   {
     name: "all rounds of reads share one context",
-    seedsMax: 1500,
+    maxSeeds: 1500,
     likelySeed: 127,
     plant: () =>
       replaceMethod(
@@ -184,7 +184,7 @@ export const plantedRaftBugs: readonly PlantedRaftBug[] = [
   },
   {
     name: "a quorum is one member too small",
-    seedsMax: 50,
+    maxSeeds: 50,
     plant: () =>
       replaceMethod(
         Tracker,
@@ -201,7 +201,7 @@ export const plantedRaftBugs: readonly PlantedRaftBug[] = [
   },
   {
     name: "a candidate with an older log gets votes",
-    seedsMax: 30,
+    maxSeeds: 30,
     plant: () => replaceMethod(RaftLog, "isUpToDate", () => () => true),
   },
 ];

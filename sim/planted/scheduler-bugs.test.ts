@@ -7,24 +7,24 @@ import { runSchedulerSeed } from "../scheduler/scheduler-world.ts";
 import { findSeed } from "./find-seed.ts";
 import { type PlantedSchedulerBug, plantedSchedulerBugs } from "./scheduler-bugs.ts";
 
-async function seedsNeeded(bug: PlantedSchedulerBug): Promise<number | undefined> {
-  const uproot = bug.plant();
+async function findFailingSeed(bug: PlantedSchedulerBug): Promise<number | undefined> {
+  const removeBug = bug.plant();
   try {
     return await findSeed(
       bug,
       async (seed) => (await runSchedulerSeed(seed)).violation !== undefined,
     );
   } finally {
-    uproot();
+    removeBug();
   }
 }
 
 describe("finds each bug planted in the scheduler", () => {
   for (const bug of plantedSchedulerBugs) {
     it.skipIf(isShort)(bug.name, async () => {
-      const needed = await seedsNeeded(bug);
-      expect(needed, `not found within ${bug.seedsMax} seeds`).toBeDefined();
-      expect((await runSchedulerSeed(needed as number)).violation).toBeUndefined();
+      const failingSeed = await findFailingSeed(bug);
+      expect(failingSeed, `not found within ${bug.maxSeeds} seeds`).toBeDefined();
+      expect((await runSchedulerSeed(failingSeed as number)).violation).toBeUndefined();
     });
   }
 });

@@ -6,10 +6,10 @@ import { PlanBuilder } from "../../src/scheduler/planner/plan-builder.ts";
 import type { Condition } from "../../src/scheduler/store/store.ts";
 import { MemoryClient } from "../../src/scheduler/store/testing/memory-client.ts";
 import { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
-import type { Hiding } from "./find-seed.ts";
+import type { SeedSearch } from "./find-seed.ts";
 import { replaceMethod } from "./patch.ts";
 
-export interface PlantedSchedulerBug extends Hiding {
+export interface PlantedSchedulerBug extends SeedSearch {
   readonly name: string;
   /** Plants the bug and returns a function that removes it. */
   readonly plant: () => () => void;
@@ -36,7 +36,7 @@ export const plantedSchedulerBugs: readonly PlantedSchedulerBug[] = [
     // Drop all three kinds of condition, because any one of them usually compensates for the
     // others.
     name: "the planner commits plans that are based on stale state",
-    seedsMax: 20,
+    maxSeeds: 20,
     plant: () =>
       withoutConditions((one) =>
         ["claims", "agents", "planner"].some((kind) => keyOf(one).startsWith(`scheduler/${kind}/`)),
@@ -44,7 +44,7 @@ export const plantedSchedulerBugs: readonly PlantedSchedulerBug[] = [
   },
   {
     name: "leases expire early",
-    seedsMax: 20,
+    maxSeeds: 20,
     plant: () =>
       replaceMethod(
         MemoryStore,
@@ -58,7 +58,7 @@ export const plantedSchedulerBugs: readonly PlantedSchedulerBug[] = [
   },
   {
     name: "an agent that resumes its lease assumes that it never expires",
-    seedsMax: 20,
+    maxSeeds: 20,
     plant: () =>
       replaceMethod(
         MemoryClient,
@@ -75,7 +75,7 @@ export const plantedSchedulerBugs: readonly PlantedSchedulerBug[] = [
   },
   {
     name: "the planner never stops an instance",
-    seedsMax: 10,
+    maxSeeds: 10,
     plant: () => replaceMethod(PlanBuilder, "stop", () => () => {}),
   },
 ];

@@ -1,4 +1,4 @@
-// Formats a Raft message as one line of the trace.
+// Formats a Raft message as one line of the event log.
 
 import { type Message, MessageType } from "../../src/store/raft/message.ts";
 

@@ -35,7 +35,7 @@ export interface RaftMemberOptions {
 }
 
 /** The state of a member that survives a crash. */
-export interface Durable {
+export interface DurableState {
   hardState: HardState;
   /** The snapshot that recovery starts from. */
   snapshot: Snapshot;
@@ -86,13 +86,17 @@ export class RaftMember {
   #applyFreeMs = 0;
   /** Index of the latest snapshot that the core has accepted, which may not be on disk yet. */
   #arrivingIndex = 0;
-  readonly #founders: readonly bigint[];
+  readonly #initialVoters: readonly bigint[];
 
   /** `initialVoters` is empty for a member that joins an existing group. */
-  constructor(options: RaftMemberOptions, world: RaftMemberWorld, founders: readonly bigint[]) {
+  constructor(
+    options: RaftMemberOptions,
+    world: RaftMemberWorld,
+    initialVoters: readonly bigint[],
+  ) {
     this.options = options;
     this.world = world;
-    this.#founders = founders;
+    this.#initialVoters = initialVoters;
     this.node = this.createNode();
     this.#bootstrap();
     this.#scheduleTick(this.life);
@@ -153,8 +157,8 @@ export class RaftMember {
    * bootstrap entries.
    */
   #bootstrap(): void {
-    if (this.#founders.length === 0 || this.storage.lastIndex() > 0) return;
-    this.node.bootstrap(this.#founders.map((id) => ({ id, context: nothing })));
+    if (this.#initialVoters.length === 0 || this.storage.lastIndex() > 0) return;
+    this.node.bootstrap(this.#initialVoters.map((id) => ({ id, context: nothing })));
   }
 
   /**
@@ -176,7 +180,7 @@ export class RaftMember {
    * Returns the state that a restart finds on disk. Subclasses override this to simulate a faulty
    * disk.
    */
-  protected recover(): Durable {
+  protected recover(): DurableState {
     const { storage } = this;
     const entries = storage.entries(storage.firstIndex(), storage.lastIndex() + 1, Infinity) ?? [];
     const { term, vote, commit } = storage.initialState().hardState;

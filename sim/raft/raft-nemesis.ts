@@ -7,15 +7,15 @@
 import type { Random } from "../../src/base/random.ts";
 import { type Message, MessageType } from "../../src/store/raft/message.ts";
 import type { Violation } from "../checkers/history.ts";
-import type { Story } from "../event-log.ts";
+import type { EventLog } from "../event-log.ts";
 import type { EventQueue } from "../world/event-queue.ts";
 import type { Network, NetworkConditions } from "../world/network.ts";
 import type { RaftMember } from "./raft-member.ts";
 
-export interface RaftFaultsWorld {
+export interface RaftNemesisWorld {
   readonly queue: EventQueue;
   readonly random: Random;
-  readonly story: Story;
+  readonly eventLog: EventLog;
   readonly network: Network<bigint, Message>;
   readonly members: ReadonlyMap<bigint, RaftMember>;
   readonly counts: { crashes: number };
@@ -24,14 +24,14 @@ export interface RaftFaultsWorld {
   leader(): RaftMember | undefined;
 }
 
-export class RaftFaults {
+export class RaftNemesis {
   readonly isStormy: boolean;
   /** Current maximum latency of a disk write. */
-  diskMaxMs = 5;
-  readonly #world: RaftFaultsWorld;
+  maxDiskMs = 5;
+  readonly #world: RaftNemesisWorld;
   #isHealed = false;
 
-  constructor(world: RaftFaultsWorld, isStormy: boolean) {
+  constructor(world: RaftNemesisWorld, isStormy: boolean) {
     this.#world = world;
     this.isStormy = isStormy;
     if (isStormy) world.network.conditions = this.#drawConditions();
@@ -42,9 +42,9 @@ export class RaftFaults {
    */
   heal(): void {
     this.#isHealed = true;
-    this.#world.story.note("world", () => "all faults are healed");
+    this.#world.eventLog.note("world", () => "all faults are healed");
     this.#world.network.heal();
-    this.diskMaxMs = 2;
+    this.maxDiskMs = 2;
     for (const member of this.#world.members.values()) {
       if (!member.isRunning) this.#restart(member);
       else if (member.life.isPaused) member.life.resume();
@@ -55,19 +55,19 @@ export class RaftFaults {
    * In storm mode, sometimes crashes or isolates a message's sender at a critical point: right
    * after it grants a vote, or while an entry is only partly replicated.
    */
-  strikeSender(message: Message): void {
+  maybeFaultSender(message: Message): void {
     if (!this.isStormy || this.#isHealed) return;
     const sender = this.#world.members.get(message.from);
     const isVote = message.type === MessageType.voteResp && !message.reject;
-    const isNews = message.type === MessageType.app && message.entries.length > 0;
-    if (sender === undefined || !this.#world.random.chance(isVote ? 0.15 : isNews ? 0.04 : 0))
+    const hasEntries = message.type === MessageType.app && message.entries.length > 0;
+    if (sender === undefined || !this.#world.random.chance(isVote ? 0.15 : hasEntries ? 0.04 : 0))
       return;
     this.#world.queue.schedule(0, () => {
       if (this.#isHealed) return;
       if (isVote || this.#world.random.chance(0.5))
         this.#crash(sender, this.#world.random.float() * 60);
       else {
-        this.#cutOff(sender, "out");
+        this.#isolate(sender, "out");
         this.#world.queue.schedule(this.#world.random.float() * 1000, () =>
           this.#world.network.open(),
         );
@@ -81,21 +81,21 @@ export class RaftFaults {
       : 50 + this.#world.random.float() * 800;
     this.#world.queue.schedule(delayMs, () => {
       if (this.#isHealed) return;
-      if (this.isStormy && this.#world.random.chance(0.8)) this.#strikeLeader();
+      if (this.isStormy && this.#world.random.chance(0.8)) this.#faultLeader();
       else this.#fault();
       this.schedule();
     });
   }
 
   /** Briefly crashes or isolates the leader, so that its term ends with work in flight. */
-  #strikeLeader(): void {
+  #faultLeader(): void {
     const leader = this.#world.leader();
     if (leader === undefined) return;
     if (this.#world.random.chance(0.5)) {
       this.#crash(leader);
       return;
     }
-    this.#cutOff(leader, this.#world.random.pick(["both", "out"]));
+    this.#isolate(leader, this.#world.random.pick(["both", "out"]));
     this.#world.queue.schedule(this.#world.random.float() * 800, () => this.#world.network.open());
   }
 
@@ -112,22 +112,22 @@ export class RaftFaults {
       case 2:
         return this.#pause(member);
       case 3:
-        return this.#cutOff(member, random.pick(["both", "in", "out"]));
+        return this.#isolate(member, random.pick(["both", "in", "out"]));
       case 4:
         for (const id of random.shuffle([...ids]).slice(0, ids.length >> 1)) {
-          this.#cutOff(this.#world.members.get(id) as RaftMember, "both");
+          this.#isolate(this.#world.members.get(id) as RaftMember, "both");
         }
         return;
       case 5:
-        this.#world.story.note("world", () => "the network is healed");
+        this.#world.eventLog.note("world", () => "the network is healed");
         this.#world.network.heal();
         return;
       case 6:
-        this.diskMaxMs = random.pick([1, 5, 50, 300]);
+        this.maxDiskMs = random.pick([1, 5, 50, 300]);
         return;
       default:
         this.#world.network.conditions = this.#drawConditions();
-        this.#world.story.note(
+        this.#world.eventLog.note(
           "world",
           () => `network: ${JSON.stringify(this.#world.network.conditions)}`,
         );
@@ -137,7 +137,7 @@ export class RaftFaults {
   #crash(member: RaftMember, downMs = this.#drawDownMs()): void {
     if (!member.isRunning) return;
     this.#world.counts.crashes++;
-    this.#world.story.note(member.name, () => "crashes");
+    this.#world.eventLog.note(member.name, () => "crashes");
     member.crash();
     this.#world.queue.schedule(downMs, () => this.#restart(member));
   }
@@ -145,8 +145,8 @@ export class RaftFaults {
   #drawConditions(): NetworkConditions {
     const { random } = this.#world;
     return {
-      delayMinMs: 0.2,
-      delayMaxMs: random.pick([2, 20, 150]),
+      minDelayMs: 0.2,
+      maxDelayMs: random.pick([2, 20, 150]),
       loss: random.pick([0, 0.05, 0.3]),
       duplicate: random.pick([0, 0.1, 0.3]),
       straggle: random.pick([0, 0.1, 0.4]),
@@ -159,28 +159,31 @@ export class RaftFaults {
 
   #restart(member: RaftMember): void {
     if (member.isRunning || this.#world.violation) return;
-    this.#world.story.note(member.name, () => "restarts");
+    this.#world.eventLog.note(member.name, () => "restarts");
     member.restart();
   }
 
   #pause(member: RaftMember): void {
     if (!member.isRunning || member.life.isPaused) return;
     const { life } = member;
-    this.#world.story.note(member.name, () => "is paused");
+    this.#world.eventLog.note(member.name, () => "is paused");
     life.pause();
     this.#world.queue.schedule(this.#world.random.float() * 2500, () => {
       if (life.isOver || !life.isPaused) return;
-      this.#world.story.note(member.name, () => "is resumed");
+      this.#world.eventLog.note(member.name, () => "is resumed");
       life.resume();
     });
   }
 
-  #cutOff(member: RaftMember, which: "both" | "in" | "out"): void {
-    this.#world.story.note("world", () => `${member.name} is isolated (direction: ${which})`);
+  #isolate(member: RaftMember, direction: "both" | "in" | "out"): void {
+    this.#world.eventLog.note(
+      "world",
+      () => `${member.name} is isolated (direction: ${direction})`,
+    );
     for (const other of this.#world.members.keys()) {
       if (other === member.id) continue;
-      if (which !== "in") this.#world.network.cut(member.id, other);
-      if (which !== "out") this.#world.network.cut(other, member.id);
+      if (direction !== "in") this.#world.network.cut(member.id, other);
+      if (direction !== "out") this.#world.network.cut(other, member.id);
     }
   }
 }

@@ -9,7 +9,7 @@ import { type Entry, EntryType } from "../../src/store/raft/types.ts";
 import { ConfChange, ConfChangeTransition, ConfChangeV2 } from "../../src/wire/generated/raft.ts";
 import type { Violation } from "../checkers/history.ts";
 import { CommittedLog, ElectionSafety, LogMatching } from "../checkers/raft-properties.ts";
-import { Story } from "../event-log.ts";
+import { EventLog } from "../event-log.ts";
 import { EventQueue } from "../world/event-queue.ts";
 import { Network } from "../world/network.ts";
 import { describeMessage } from "./describe-message.ts";
@@ -20,14 +20,14 @@ import {
   type RaftMemberOptions,
   type RaftMemberWorld,
 } from "./raft-member.ts";
-import { RaftFaults } from "./raft-nemesis.ts";
+import { RaftNemesis } from "./raft-nemesis.ts";
 
 export type RaftMemberClass = new (
   ...values: ConstructorParameters<typeof RaftMember>
 ) => RaftMember;
 
 export interface RaftSeedOptions {
-  readonly isTold?: boolean;
+  readonly recordsEvents?: boolean;
   /** A RaftMember subclass with a planted bug. */
   readonly memberClass?: RaftMemberClass;
 }
@@ -35,7 +35,7 @@ export interface RaftSeedOptions {
 export interface RaftSeedResult {
   readonly seed: number;
   readonly violation: Violation | undefined;
-  readonly story: Story;
+  readonly eventLog: EventLog;
   readonly counts: RaftCounts;
 }
 
@@ -56,21 +56,21 @@ export const livenessMs = 15_000;
 interface PendingRead {
   readonly member: RaftMember;
   /** The highest index that any member had applied when the read was requested. */
-  readonly atLeast: number;
+  readonly minIndex: number;
 }
 
 /** Runs one seed to completion, or until the first invariant violation. */
 export function runRaftSeed(seed: number, options: RaftSeedOptions = {}): RaftSeedResult {
   const world = new RaftWorld(seed, options);
   world.run();
-  const { violation, story, counts } = world;
-  return { seed, violation, story, counts };
+  const { violation, eventLog, counts } = world;
+  return { seed, violation, eventLog, counts };
 }
 
 class RaftWorld implements RaftMemberWorld {
   readonly queue = new EventQueue();
   readonly random: Random;
-  readonly story: Story;
+  readonly eventLog: EventLog;
   readonly counts: RaftCounts = {
     leaders: 0,
     committed: 0,
@@ -98,15 +98,15 @@ class RaftWorld implements RaftMemberWorld {
    * Whether a leader may remove itself. Doing so is safe, but it can break liveness if the
    * remaining members still need its vote.
    */
-  readonly #leadersMayGo: boolean;
-  readonly #faults: RaftFaults;
+  readonly #canRemoveLeader: boolean;
+  readonly #nemesis: RaftNemesis;
   #proposals = 0;
   #isHealed = false;
 
-  constructor(seed: number, { isTold = false, memberClass = RaftMember }: RaftSeedOptions) {
+  constructor(seed: number, { recordsEvents = false, memberClass = RaftMember }: RaftSeedOptions) {
     this.random = new Random(seed);
     const { random } = this;
-    this.story = new Story(isTold, () => this.queue.nowMs);
+    this.eventLog = new EventLog(recordsEvents, () => this.queue.nowMs);
     this.#memberClass = memberClass;
     this.network = new Network(this.queue, random.fork());
     const modern = random.chance(0.7);
@@ -123,41 +123,41 @@ class RaftWorld implements RaftMemberWorld {
       snapshotEntries: random.pick([4, 20, 10_000]),
       stepDownOnRemoval: random.chance(0.5),
     };
-    this.#leadersMayGo = random.chance(0.3);
+    this.#canRemoveLeader = random.chance(0.3);
     const isStormy = random.chance(0.35);
     const sizes = isStormy ? [3, 5, 5] : [1, 2, 3, 3, 3, 5];
-    const founders = Array.from({ length: random.pick(sizes) }, (_, i) => BigInt(i + 1));
-    for (const id of founders) this.#addMember(id, founders);
-    this.#faults = new RaftFaults(this, isStormy);
+    const initialVoters = Array.from({ length: random.pick(sizes) }, (_, i) => BigInt(i + 1));
+    for (const id of initialVoters) this.#addMember(id, initialVoters);
+    this.#nemesis = new RaftNemesis(this, isStormy);
   }
 
   run(): void {
     for (const member of this.members.values()) member.drain();
     this.#scheduleWork();
-    this.#faults.schedule();
+    this.#nemesis.schedule();
     if (!this.#runUntil(safetyMs)) return;
     this.#isHealed = true;
-    this.#faults.heal();
+    this.#nemesis.heal();
     const { checkQuorum, preVote } = this.#common;
     // Liveness needs CheckQuorum or PreVote. Without both of them, a stale leader may never learn
     // of a higher term.
-    if ((checkQuorum || preVote) && !this.#leadersMayGo) this.#checkLiveness();
+    if ((checkQuorum || preVote) && !this.#canRemoveLeader) this.#checkLiveness();
     else this.#runUntil(safetyMs + 2000);
   }
 
   diskMs(): number {
-    return 0.1 + this.random.float() * this.#faults.diskMaxMs;
+    return 0.1 + this.random.float() * this.#nemesis.maxDiskMs;
   }
 
   transmit(message: Message): void {
     this.#noteMessage(message);
     const sent = this.network.send(message.from, message.to, message);
-    this.story.note(`m${message.from}`, () => describeMessage(message, sent));
+    this.eventLog.note(`m${message.from}`, () => describeMessage(message, sent));
     if (sent === "cut" && this.random.chance(0.3)) {
       this.members.get(message.from)?.input((node) => node.reportUnreachable(message.to));
     }
     if (message.type === MessageType.snap) this.#reportSnapshot(message, sent === "sent");
-    this.#faults.strikeSender(message);
+    this.#nemesis.maybeFaultSender(message);
   }
 
   onApplied(member: RaftMember, entry: Entry): void {
@@ -167,7 +167,7 @@ class RaftWorld implements RaftMemberWorld {
     }
     const { name, node } = member;
     this.#committed.noteApplied(entry.index, entry.term, contentOf(entry), name, node.term);
-    this.story.note(
+    this.eventLog.note(
       member.name,
       () => `applies ${entry.index} of term ${entry.term}: ${textOf(entry)}`,
     );
@@ -175,7 +175,7 @@ class RaftWorld implements RaftMemberWorld {
 
   onSnapshotApplied(member: RaftMember, { metadata }: Snapshot): void {
     this.counts.snapshots++;
-    this.story.note(member.name, () => `restores snapshot ${metadata.index}`);
+    this.eventLog.note(member.name, () => `restores snapshot ${metadata.index}`);
   }
 
   onReadState(member: RaftMember, context: string, index: number): void {
@@ -183,10 +183,10 @@ class RaftWorld implements RaftMemberWorld {
     if (read === undefined || read.member !== member) return;
     this.#reads.delete(context);
     this.counts.reads++;
-    if (index >= read.atLeast) return;
+    if (index >= read.minIndex) return;
     this.#report({
       property: "stale read",
-      text: `${member.name} got read index ${index}, although entry ${read.atLeast} was applied before the request`,
+      text: `${member.name} got read index ${index}, although entry ${read.minIndex} was applied before the request`,
     });
   }
 
@@ -202,7 +202,7 @@ class RaftWorld implements RaftMemberWorld {
     if (node.role === "leader" && this.#ledTerms.get(member.id) !== node.term) {
       this.#ledTerms.set(member.id, node.term);
       this.counts.leaders++;
-      this.story.note(member.name, () => `becomes leader in term ${node.term}`);
+      this.eventLog.note(member.name, () => `becomes leader in term ${node.term}`);
       this.#elections.noteLeader(node.term, member.name);
       this.#checkLeader(member);
     }
@@ -231,11 +231,12 @@ class RaftWorld implements RaftMemberWorld {
     return this.violation === undefined;
   }
 
-  #addMember(id: bigint, founders: readonly bigint[]): RaftMember {
-    const member = new this.#memberClass({ ...this.#common, id }, this, founders);
+  #addMember(id: bigint, initialVoters: readonly bigint[]): RaftMember {
+    const member = new this.#memberClass({ ...this.#common, id }, this, initialVoters);
     this.members.set(id, member);
     this.network.attach(id, (message) => {
-      if (member.isRunning) this.story.note(member.name, () => describeMessage(message, "arrived"));
+      if (member.isRunning)
+        this.eventLog.note(member.name, () => describeMessage(message, "arrived"));
       member.receive(message);
     });
     return member;
@@ -273,14 +274,14 @@ class RaftWorld implements RaftMemberWorld {
     // Prefer members that consider themselves the leader, including stale leaders.
     const leaders = all.filter(({ isRunning, node }) => isRunning && node.role === "leader");
     const member = random.pick(leaders.length > 0 && random.chance(0.4) ? leaders : all);
-    const dice = random.float();
-    if (dice < 0.6) this.#propose(member);
-    else if (dice < 0.9) this.#read(member);
-    else if (dice < 0.96) this.#changeMembers();
+    const roll = random.float();
+    if (roll < 0.6) this.#propose(member);
+    else if (roll < 0.9) this.#read(member);
+    else if (roll < 0.96) this.#changeMembers();
     else {
       const to = random.pick([...this.members.keys()]);
       this.counts.transfers++;
-      this.story.note("world", () => `asks ${member.name} to transfer leadership to m${to}`);
+      this.eventLog.note("world", () => `asks ${member.name} to transfer leadership to m${to}`);
       member.input((node) => node.transferLeader(to));
     }
   }
@@ -292,7 +293,7 @@ class RaftWorld implements RaftMemberWorld {
       data: Buffer.from(`p${this.#proposals++}`),
     }));
     member.input((node) => {
-      this.story.note(member.name, () => `proposes ${proposals.map(({ data }) => data).join()}`);
+      this.eventLog.note(member.name, () => `proposes ${proposals.map(({ data }) => data).join()}`);
       node.propose(proposals);
     });
   }
@@ -300,8 +301,8 @@ class RaftWorld implements RaftMemberWorld {
   #read(member: RaftMember): void {
     const context = `r${this.#reads.size}-${this.queue.nowMs}-${member.id}`;
     member.input((node) => {
-      this.#reads.set(context, { member, atLeast: this.#committed.lastIndex });
-      this.story.note(
+      this.#reads.set(context, { member, minIndex: this.#committed.lastIndex });
+      this.eventLog.note(
         member.name,
         () => `requests a read index, which must be at least ${this.#committed.lastIndex}`,
       );
@@ -324,15 +325,15 @@ class RaftWorld implements RaftMemberWorld {
       ...(learners.includes(id) ? [0, 1] : []),
       ...(voters.includes(id) && voters.length > 1 ? [1, 3] : []),
     ];
-    if (kinds.length === 0 || (id === leader.id && !this.#leadersMayGo)) return;
+    if (kinds.length === 0 || (id === leader.id && !this.#canRemoveLeader)) return;
     const type = random.pick(kinds);
     if (!this.members.has(id)) this.#addMember(id, []);
-    this.story.note(
+    this.eventLog.note(
       "world",
       () => `asks ${leader.name} to propose a configuration change of type ${type} for m${id}`,
     );
     const others = voters.filter(
-      (voter) => voter !== id && (voter !== leader.id || this.#leadersMayGo),
+      (voter) => voter !== id && (voter !== leader.id || this.#canRemoveLeader),
     );
     const isJoint = random.chance(0.3) && others.length > 1;
     leader.input((node) => {
@@ -361,16 +362,17 @@ class RaftWorld implements RaftMemberWorld {
       const leader = this.leader();
       if (leader === undefined) continue;
       const { voters, learners } = leader.confState;
-      const isLevel = [...voters, ...learners].every(
+      const isCaughtUp = [...voters, ...learners].every(
         (id) => (this.members.get(id)?.appliedIndex ?? 0) >= leader.appliedIndex,
       );
-      const hasSaidSo = this.#committed.lastIndex > 0 && leader.appliedTerm === leader.node.term;
-      if (isLevel && hasSaidSo && leader.node.commit === leader.node.lastIndex) return;
+      const hasCommittedInTerm =
+        this.#committed.lastIndex > 0 && leader.appliedTerm === leader.node.term;
+      if (isCaughtUp && hasCommittedInTerm && leader.node.commit === leader.node.lastIndex) return;
       leader.input((node) => node.propose([{ type: EntryType.normal, data: Buffer.from(text) }]));
       // Give this round's proposal time to commit.
       if (!this.#runUntil(this.queue.nowMs + 300)) return;
     }
-    if (this.#isHeldByWhoLeft()) return;
+    if (this.#isBlockedByRemovedLeader()) return;
     this.#report({
       property: "progress",
       text: `the group has not recovered ${livenessMs} ms after all faults were healed: ${this.#describeMembers()}`,
@@ -382,7 +384,7 @@ class RaftWorld implements RaftMemberWorld {
    * learn that the change is committed. They still need its vote, but it rejects them because its
    * log is longer. etcd's Raft also stalls in this case, without violating safety.
    */
-  #isHeldByWhoLeft(): boolean {
+  #isBlockedByRemovedLeader(): boolean {
     const members = [...this.members.values()];
     return members.some(({ id, node, confState }) => {
       const { voters, votersOutgoing } = confState;

@@ -11,7 +11,7 @@ import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store
 import type { SimMachine } from "./sim-machine.ts";
 
 /** Describes the first difference from the desired state, or returns undefined if there is none. */
-export function whatIsMissing(
+export function findDivergence(
   store: MemoryStore,
   machines: readonly SimMachine[],
 ): string | undefined {
@@ -34,11 +34,11 @@ export function whatIsMissing(
   for (const [id, { agent }] of claims) {
     if (!orders.has(`${agent}/${id}`)) return `the claim ${id} of ${agent} has no order`;
     if (id.startsWith("clockwork/")) continue; // This cron job starts and exits constantly.
-    const isLiving = living.some(
+    const isRunning = living.some(
       ({ name, worker, slot }) => name === agent && id === `${worker}/${slot}`,
     );
     const state = JSON.stringify(states.get(`${agent}/${id}`) ?? "nothing");
-    if (!isLiving)
+    if (!isRunning)
       return `${id} is claimed by ${agent} but is not running there (reported state: ${state})`;
   }
   for (const { name, worker, slot } of living) {

@@ -9,21 +9,22 @@ import type { MemoryStore } from "../../src/scheduler/store/testing/memory-store
 export class LatePlans {
   /** The recorded transactions, each with the election key that it is conditional on. */
   readonly #sent: {
-    readonly mandate: string;
+    readonly leaderKey: string;
     readonly transaction: Parameters<MemoryStore["commit"]>;
   }[] = [];
 
   readonly note = (conditions: readonly Condition[], changes: readonly Change[]): void => {
-    const mandate = conditions
+    const leaderKey = conditions
       .flatMap((one) => ("key" in one ? one.key : []))
       .find((key) => key.startsWith(plannerElection));
     const isPlacement = changes.some((one) => "put" in one && one.put.startsWith(prefixes.claims));
-    if (mandate && isPlacement) this.#sent.push({ mandate, transaction: [conditions, changes] });
+    if (leaderKey && isPlacement)
+      this.#sent.push({ leaderKey, transaction: [conditions, changes] });
   };
 
   deliver(store: MemoryStore): void {
-    for (const { mandate, transaction } of this.#sent.splice(0)) {
-      if (store.read([mandate]).entries.length === 0) store.commit(...transaction);
+    for (const { leaderKey, transaction } of this.#sent.splice(0)) {
+      if (store.read([leaderKey]).entries.length === 0) store.commit(...transaction);
     }
   }
 }

@@ -10,24 +10,24 @@ import type { InstanceOptions } from "../../src/scheduler/instance/types.ts";
 import { keys, prefixes } from "../../src/scheduler/model/keys.ts";
 import { MemoryStore } from "../../src/scheduler/store/testing/memory-store.ts";
 import type { Violation } from "../checkers/history.ts";
-import { Story } from "../event-log.ts";
+import { EventLog } from "../event-log.ts";
 import { EventQueue } from "../world/event-queue.ts";
 import { MemberClock } from "../world/member-clock.ts";
 import { ProcessLife } from "../world/process-life.ts";
 import { Turns } from "../world/turns.ts";
-import { whatIsMissing } from "./convergence.ts";
+import { findDivergence } from "./convergence.ts";
 import { LatePlans } from "./late-plans.ts";
 import { SimMachine } from "./sim-machine.ts";
-import { Demands } from "./workload.ts";
+import { Workload } from "./workload.ts";
 
 export interface SchedulerSeedOptions {
-  readonly isTold?: boolean;
+  readonly recordsEvents?: boolean;
 }
 
 export interface SchedulerSeedResult {
   readonly seed: number;
   readonly violation: Violation | undefined;
-  readonly story: Story;
+  readonly eventLog: EventLog;
   readonly counts: SchedulerCounts;
 }
 
@@ -45,13 +45,13 @@ const faultKinds = [
   ...(["cut", "cut", "pause", "slow", "slow", "kill", "kill"] as const),
   ...(["power", "wall", "forget", "drain", "users"] as const),
 ];
-const troubleMs = 150_000;
+const safetyMs = 150_000;
 /**
  * Time limit for convergence after healing. It allows for two lease TTLs, elections, rolling
  * updates and restart backoff.
  */
 export const recoveryMs = 150_000;
-const lookMs = 1_000;
+const checkIntervalMs = 1_000;
 
 /** Runs one seed to completion, or until the first invariant violation. */
 export async function runSchedulerSeed(
@@ -63,8 +63,8 @@ export async function runSchedulerSeed(
   try {
     const world = new SchedulerWorld(seed, options, turns);
     await world.run();
-    const { violation, story, counts } = world;
-    return { seed, violation, story, counts };
+    const { violation, eventLog, counts } = world;
+    return { seed, violation, eventLog, counts };
   } finally {
     turns.restore();
   }
@@ -72,7 +72,7 @@ export async function runSchedulerSeed(
 
 class SchedulerWorld {
   readonly queue = new EventQueue();
-  readonly story: Story;
+  readonly eventLog: EventLog;
   readonly counts: SchedulerCounts = {
     processes: 0,
     faults: 0,
@@ -87,20 +87,20 @@ class SchedulerWorld {
   readonly #turns: Turns;
   readonly #store: MemoryStore;
   readonly #machines: SimMachine[];
-  readonly #demands: Demands;
+  readonly #workload: Workload;
   readonly #latePlans = new LatePlans();
   #leader: string | undefined;
   #isHealed = false;
 
-  constructor(seed: number, { isTold = false }: SchedulerSeedOptions, turns: Turns) {
+  constructor(seed: number, { recordsEvents = false }: SchedulerSeedOptions, turns: Turns) {
     const random = new Random(seed);
     this.#random = random;
     this.#turns = turns;
-    this.story = new Story(isTold, () => this.queue.nowMs);
+    this.eventLog = new EventLog(recordsEvents, () => this.queue.nowMs);
     const clock = new MemberClock(this.queue, new ProcessLife(), { offsetMs: 0, wallOffsetMs: 0 });
     const leaseDelayMs = () => (random.chance(0.2) ? random.between(0, 3_000) : 0);
     this.#store = new MemoryStore(clock, { leaseDelayMs });
-    this.#demands = new Demands(this.#store, random.fork());
+    this.#workload = new Workload(this.#store, random.fork());
     const leaseTtlMs = random.pick([6_000, 10_000, 20_000]);
     const machineWorld = {
       queue: this.queue,
@@ -120,21 +120,21 @@ class SchedulerWorld {
 
   async run(): Promise<void> {
     for (const machine of this.#machines) await machine.start();
-    this.#scheduleTrouble();
+    this.#scheduleDisruption();
     this.#scheduleExits();
-    await this.#runUntil(troubleMs);
+    await this.#runUntil(safetyMs);
     this.#heal();
-    const endMs = troubleMs + recoveryMs;
-    let missing: string | undefined = "";
+    const endMs = safetyMs + recoveryMs;
+    let divergence: string | undefined = "";
     while (this.violation === undefined && this.queue.nowMs < endMs) {
-      await this.#runUntil(this.queue.nowMs + lookMs);
-      missing = whatIsMissing(this.#store, this.#machines);
-      if (missing === undefined) break;
+      await this.#runUntil(this.queue.nowMs + checkIntervalMs);
+      divergence = findDivergence(this.#store, this.#machines);
+      if (divergence === undefined) break;
     }
-    if (missing !== undefined) {
+    if (divergence !== undefined) {
       this.#report({
         property: "recovery",
-        text: `not converged after ${recoveryMs / 1000} s: ${missing}`,
+        text: `not converged after ${recoveryMs / 1000} s: ${divergence}`,
       });
     }
     this.counts.revisions = this.#store.revision;
@@ -148,7 +148,7 @@ class SchedulerWorld {
       if (now === undefined || now === this.#leader) continue;
       this.#leader = now;
       this.counts.planners++;
-      this.story.note(now, () => "becomes the planner");
+      this.eventLog.note(now, () => "becomes the planner");
     }
   }
 
@@ -159,7 +159,7 @@ class SchedulerWorld {
   #onBegin(machine: string, { worker, slot, spec, generation }: InstanceOptions): void {
     this.counts.processes++;
     const id = `${worker}/${slot}`;
-    this.story.note(machine, () => `${id} starts, generation ${generation}`);
+    this.eventLog.note(machine, () => `${id} starts, generation ${generation}`);
     const result = keys.result(worker, slot, generation);
     if (this.#store.read([result]).entries.length > 0) {
       const text = `${id} started on ${machine} although it already has a result, so the job would run twice`;
@@ -175,33 +175,35 @@ class SchedulerWorld {
 
   #report(violation: Violation): void {
     this.violation ??= violation;
-    this.story.note("checker", () => `${violation.property}: ${violation.text}`);
+    this.eventLog.note("checker", () => `${violation.property}: ${violation.text}`);
   }
 
-  #scheduleTrouble(): void {
+  #scheduleDisruption(): void {
     this.queue.schedule(this.#random.between(500, 8_000), () => {
       if (this.#isHealed) return;
       if (this.#random.chance(0.3)) {
         this.counts.changes++;
-        const text = this.#demands.change();
-        this.story.note("user", () => text);
+        const text = this.#workload.change();
+        this.eventLog.note("user", () => text);
       } else {
         this.counts.faults++;
         this.#fault(this.#random.pick(this.#machines));
       }
-      this.#scheduleTrouble();
+      this.#scheduleDisruption();
     });
   }
 
   #fault(machine: SimMachine): void {
     const random = this.#random;
-    const lastsMs = random.chance(0.5) ? random.between(100, 5_000) : random.between(5_000, 45_000);
+    const durationMs = random.chance(0.5)
+      ? random.between(100, 5_000)
+      : random.between(5_000, 45_000);
     const kind = random.pick(faultKinds);
-    this.story.note(machine.name, () => `${kind}, for ${lastsMs} ms`);
+    this.eventLog.note(machine.name, () => `${kind}, for ${durationMs} ms`);
     const later = (end: () => void) =>
-      this.queue.schedule(lastsMs, () => {
+      this.queue.schedule(durationMs, () => {
         if (this.#isHealed) return;
-        this.story.note(machine.name, () => `end of ${kind}`);
+        this.eventLog.note(machine.name, () => `end of ${kind}`);
         end();
       });
     switch (kind) {
@@ -258,7 +260,7 @@ class SchedulerWorld {
             this.counts.runs++;
             processes.exit(worker, slot, this.#random.chance(0.9) ? 0 : 1);
           } else if (!this.#isHealed && !isJob && this.#random.chance(0.002)) {
-            this.story.note("worker", () => `${worker}/${slot} fails permanently`);
+            this.eventLog.note("worker", () => `${worker}/${slot} fails permanently`);
             processes.exit(worker, slot, 1);
           }
         }
@@ -270,9 +272,9 @@ class SchedulerWorld {
   #heal(): void {
     this.#isHealed = true;
     this.#store.users = undefined;
-    this.story.note("world", () => "all faults are healed");
+    this.eventLog.note("world", () => "all faults are healed");
     this.#latePlans.deliver(this.#store);
-    this.#demands.startAll(this.#machines.length);
+    this.#workload.startAll(this.#machines.length);
     const drains = this.#store.read([prefixes.drains]).entries.map(({ key }) => ({ delete: key }));
     this.#store.commit([], drains);
     for (const machine of this.#machines) {

@@ -8,10 +8,10 @@ import { runSchedulerSeed } from "./scheduler-world.ts";
 const maxSeeds = byLength({ short: 4, full: 12 });
 
 it("produces the same run for the same seed", async () => {
-  const first = await runSchedulerSeed(3, { isTold: true });
-  const again = await runSchedulerSeed(3, { isTold: true });
+  const first = await runSchedulerSeed(3, { recordsEvents: true });
+  const again = await runSchedulerSeed(3, { recordsEvents: true });
   expect(again.counts).toEqual(first.counts);
-  expect(again.story.lines()).toEqual(first.story.lines());
+  expect(again.eventLog.lines()).toEqual(first.eventLog.lines());
 });
 
 it("never runs a slot twice under fault injection, and converges after healing", async () => {

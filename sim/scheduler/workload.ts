@@ -11,7 +11,7 @@ const run = { command: ["run"] };
 const update = { healthyMs: 1_000, maxParallel: 2 };
 
 /** Returns the initial workers, which cover the scheduler's main features. */
-function firstWorkers(random: Random): WorkerSpecInput[] {
+function initialWorkers(random: Random): WorkerSpecInput[] {
   const count = () => random.between(1, 3);
   return [
     { name: "web", run, count: count(), update },
@@ -34,18 +34,18 @@ function firstWorkers(random: Random): WorkerSpecInput[] {
   ];
 }
 
-export class Demands {
+export class Workload {
   readonly #store: MemoryStore;
   readonly #random: Random;
 
   constructor(store: MemoryStore, random: Random) {
     this.#store = store;
     this.#random = random;
-    for (const input of firstWorkers(random))
+    for (const input of initialWorkers(random))
       this.#write(input.name, workerSpecSchema.parse(input));
   }
 
-  /** Makes one random change to a worker and returns its description for the trace. */
+  /** Makes one random change to a worker and returns its description for the event log. */
   change(): string {
     const random = this.#random;
     const records = this.records;

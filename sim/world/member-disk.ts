@@ -21,8 +21,8 @@ export interface MemberDiskDependencies {
   readonly random: Random;
 }
 
-export function memberDisk(parts: MemberDiskDependencies): Disk {
-  const { disk, queue, life, speed, random } = parts;
+export function memberDisk(dependencies: MemberDiskDependencies): Disk {
+  const { disk, queue, life, speed, random } = dependencies;
   const never = new Promise<never>(() => {});
   /** Resolves after a random disk latency. */
   const delay = (): Promise<void> =>

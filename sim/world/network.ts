@@ -7,8 +7,8 @@ import type { EventQueue } from "./event-queue.ts";
 
 /** The current quality of all links. */
 export interface NetworkConditions {
-  readonly delayMinMs: number;
-  readonly delayMaxMs: number;
+  readonly minDelayMs: number;
+  readonly maxDelayMs: number;
   /** Probability that a packet is dropped. `duplicate` is the probability that it arrives twice. */
   readonly loss: number;
   readonly duplicate: number;
@@ -16,9 +16,9 @@ export interface NetworkConditions {
   readonly straggle: number;
 }
 
-export const calmNetwork: NetworkConditions = {
-  delayMinMs: 0.2,
-  delayMaxMs: 2,
+export const healthyNetwork: NetworkConditions = {
+  minDelayMs: 0.2,
+  maxDelayMs: 2,
   loss: 0,
   duplicate: 0,
   straggle: 0,
@@ -28,11 +28,11 @@ export type Sent = "sent" | "lost" | "cut";
 
 const straggleMs = 1500;
 
-export class Network<Id, Parcel> {
-  conditions: NetworkConditions = calmNetwork;
+export class Network<Id, Packet> {
+  conditions: NetworkConditions = healthyNetwork;
   readonly #queue: EventQueue;
   readonly #random: Random;
-  readonly #receivers = new Map<Id, (parcel: Parcel) => void>();
+  readonly #receivers = new Map<Id, (packet: Packet) => void>();
   readonly #cuts = new Map<Id, Set<Id>>();
   /**
    * Arrival time of the last packet on each link. Packets arrive in order, except for stragglers.
@@ -44,7 +44,7 @@ export class Network<Id, Parcel> {
     this.#random = random;
   }
 
-  attach(id: Id, receive: (parcel: Parcel) => void): void {
+  attach(id: Id, receive: (packet: Packet) => void): void {
     this.#receivers.set(id, receive);
   }
 
@@ -78,27 +78,27 @@ export class Network<Id, Parcel> {
   /** Restores all cut links and resets the loss and delay settings. */
   heal(): void {
     this.open();
-    this.conditions = calmNetwork;
+    this.conditions = healthyNetwork;
   }
 
   /** Sends a packet. It is dropped if no receiver is attached when it arrives. */
-  send(from: Id, to: Id, parcel: Parcel, isRepeatable = true): Sent {
+  send(from: Id, to: Id, packet: Packet, isRepeatable = true): Sent {
     if (this.isCut(from, to)) return "cut";
     const random = this.#random;
     const { loss, duplicate } = this.conditions;
     if (loss > 0 && random.chance(loss)) return "lost";
-    this.#deliver(from, to, parcel);
-    if (isRepeatable && duplicate > 0 && random.chance(duplicate)) this.#deliver(from, to, parcel);
+    this.#deliver(from, to, packet);
+    if (isRepeatable && duplicate > 0 && random.chance(duplicate)) this.#deliver(from, to, packet);
     return "sent";
   }
 
   /** Returns a random one-way latency. */
   delayMs(): number {
-    const { delayMinMs, delayMaxMs } = this.conditions;
-    return delayMinMs + this.#random.float() * (delayMaxMs - delayMinMs);
+    const { minDelayMs, maxDelayMs } = this.conditions;
+    return minDelayMs + this.#random.float() * (maxDelayMs - minDelayMs);
   }
 
-  #deliver(from: Id, to: Id, parcel: Parcel): void {
+  #deliver(from: Id, to: Id, packet: Packet): void {
     const { straggle } = this.conditions;
     let delayMs = this.delayMs();
     if (straggle > 0 && this.#random.chance(straggle)) {
@@ -107,7 +107,7 @@ export class Network<Id, Parcel> {
       delayMs = this.#inOrder(from, to, delayMs);
     }
     // A packet that is already in flight when its link is cut still arrives.
-    this.#queue.schedule(delayMs, () => this.#receivers.get(to)?.(parcel));
+    this.#queue.schedule(delayMs, () => this.#receivers.get(to)?.(packet));
   }
 
   #inOrder(from: Id, to: Id, delayMs: number): number {

@@ -27,7 +27,7 @@ export interface NetworkedMachine {
   readonly replica: MemberReplica | undefined;
 }
 
-type Parcel = (to: NetworkedMachine) => void;
+type Packet = (to: NetworkedMachine) => void;
 
 /** Observes every Raft message that is sent. */
 export type MessageTap = (message: Message, fate: string) => void;
@@ -36,7 +36,7 @@ const snapshotTimeoutMs = 3000;
 /** Clients write during a slow transfer, so the leader must read the follower's backlog from its WAL afterwards. */
 const snapshotTransferMs = [0, 400, 1000];
 const dialMs = 500;
-const noticeMs = 20;
+const exitCheckMs = 20;
 /**
  * Probability of wrongly reporting a live peer as gone, per peer and per check. In a three-member
  * cluster, this happens about once every three seconds.
@@ -44,7 +44,7 @@ const noticeMs = 20;
 const falseAlarmChance = 0.001;
 
 export class PeerNetwork {
-  readonly network: Network<string, Parcel>;
+  readonly network: Network<string, Packet>;
   readonly queue: EventQueue;
   readonly random: Random;
   onMessage: MessageTap = () => {};
@@ -61,7 +61,7 @@ export class PeerNetwork {
 
   attach(machine: NetworkedMachine): void {
     this.#machines.set(machine.name, machine);
-    this.network.attach(machine.name, (parcel) => parcel(machine));
+    this.network.attach(machine.name, (packet) => packet(machine));
   }
 
   transport(machine: NetworkedMachine, memberId: bigint): Transport {
@@ -79,8 +79,8 @@ export class PeerNetwork {
     const call = <Answer>(
       url: string,
       timeoutMs: number,
-      ask: (replica: MemberReplica) => Answer | Promise<Answer>,
-    ): Promise<Answer> => this.#call(machine, machine.life, url, timeoutMs, ask);
+      handle: (replica: MemberReplica) => Answer | Promise<Answer>,
+    ): Promise<Answer> => this.#call(machine, machine.life, url, timeoutMs, handle);
     return {
       members: (url, timeoutMs) =>
         call(url, timeoutMs, (replica) => ({
@@ -111,8 +111,8 @@ export class PeerNetwork {
   }
 
   /** Sends a packet, which is a callback that runs in the receiver's process. */
-  send(from: string, to: string, parcel: Parcel, isRepeatable = true) {
-    const deliver: Parcel = (machine) => machine.life.deliver(() => parcel(machine));
+  send(from: string, to: string, packet: Packet, isRepeatable = true) {
+    const deliver: Packet = (machine) => machine.life.deliver(() => packet(machine));
     return this.network.send(from, to, deliver, isRepeatable);
   }
 
@@ -120,7 +120,7 @@ export class PeerNetwork {
    * Returns the process of machine `name` if it has exited and `from` would see its connections
    * refused. Returns undefined otherwise.
    */
-  endedLife(from: string, name: string): ProcessLife | undefined {
+  exitedProcess(from: string, name: string): ProcessLife | undefined {
     const life = this.#machines.get(name)?.life;
     return life?.isOver === true && !this.network.isCut(from, name) ? life : undefined;
   }
@@ -138,7 +138,7 @@ export class PeerNetwork {
     life: ProcessLife,
     url: string,
     timeoutMs: number,
-    ask: (replica: MemberReplica) => Answer | Promise<Answer>,
+    handle: (replica: MemberReplica) => Answer | Promise<Answer>,
   ): Promise<Answer> {
     const target = this.machineOf([url]);
     return new Promise((resolve, reject) => {
@@ -156,7 +156,7 @@ export class PeerNetwork {
         const answer = (action: () => void) =>
           this.network.send(target.name, machine.name, () => end(action));
         Promise.resolve()
-          .then(() => ask(replica))
+          .then(() => handle(replica))
           .then(
             (value) => answer(() => resolve(value)),
             (error: unknown) => answer(() => reject(error)),
@@ -174,9 +174,9 @@ export class SimulatedTransport implements Transport {
   readonly #peers = new Map<bigint, string>();
   readonly #activeSinceMs = new Map<bigint, number>();
   /** The last process exit that was reported for each peer. */
-  readonly #ended = new Map<bigint, ProcessLife>();
+  readonly #reportedExits = new Map<bigint, ProcessLife>();
   /** A separate generator, so that false alarms do not shift the other random draws. */
-  readonly #chance: Random;
+  readonly #falseAlarmRandom: Random;
   #handler: TransportHandler | undefined;
 
   constructor(world: PeerNetwork, machine: NetworkedMachine, memberId: bigint) {
@@ -184,28 +184,28 @@ export class SimulatedTransport implements Transport {
     this.#machine = machine;
     this.#life = machine.life;
     this.memberId = memberId;
-    this.#chance = new Random(memberId);
+    this.#falseAlarmRandom = new Random(memberId);
   }
 
   start(handler: TransportHandler): void {
     this.#handler = handler;
     this.#dial();
-    this.#noticeEnds();
+    this.#detectExits();
   }
 
   /**
    * Periodically reports peers whose process has exited and therefore refuses connections.
    * Occasionally reports a live peer as well.
    */
-  #noticeEnds(): void {
-    this.#world.queue.schedule(noticeMs, () => {
+  #detectExits(): void {
+    this.#world.queue.schedule(exitCheckMs, () => {
       if (this.#life.isOver) return;
-      this.#noticeEnds();
+      this.#detectExits();
       for (const [id, name] of this.#peers) {
-        const ended = this.#world.endedLife(this.#machine.name, name);
-        const isNew = ended !== undefined && this.#ended.get(id) !== ended;
-        if (ended !== undefined) this.#ended.set(id, ended);
-        if (!isNew && !this.#chance.chance(falseAlarmChance)) continue;
+        const ended = this.#world.exitedProcess(this.#machine.name, name);
+        const isNew = ended !== undefined && this.#reportedExits.get(id) !== ended;
+        if (ended !== undefined) this.#reportedExits.set(id, ended);
+        if (!isNew && !this.#falseAlarmRandom.chance(falseAlarmChance)) continue;
         this.#life.deliver(() => this.#handler?.onGone(id));
       }
     });
@@ -222,16 +222,16 @@ export class SimulatedTransport implements Transport {
       if (this.#life.isPaused) return;
       for (const peer of this.#peers.values()) {
         this.#world.send(this.#machine.name, peer, (to) => {
-          this.#world.transportOf(to.name)?.dialled(this.memberId, this.#machine.name);
+          this.#world.transportOf(to.name)?.onDialed(this.memberId, this.#machine.name);
         });
       }
     });
   }
 
-  dialled(by: bigint, from: string): void {
+  onDialed(by: bigint, from: string): void {
     if (this.#life.isOver || this.#handler?.isRemoved(by) !== true) return;
     this.#world.send(this.#machine.name, from, (to) => {
-      this.#world.transportOf(to.name)?.gone(by);
+      this.#world.transportOf(to.name)?.onRemoved(by);
     });
   }
 
@@ -262,7 +262,7 @@ export class SimulatedTransport implements Transport {
     if (first === undefined) return;
     if (handler.isRemoved(first.from)) {
       this.#world.send(this.#machine.name, from, (to) => {
-        this.#world.transportOf(to.name)?.gone(first.from);
+        this.#world.transportOf(to.name)?.onRemoved(first.from);
       });
       return;
     }
@@ -275,7 +275,7 @@ export class SimulatedTransport implements Transport {
   }
 
   /** Handles a peer's report that this member has been removed from the cluster. */
-  gone(memberId: bigint): void {
+  onRemoved(memberId: bigint): void {
     if (memberId === this.memberId && !this.#life.isOver) this.#handler?.onRemovedFromCluster();
   }
 

@@ -1,6 +1,6 @@
 // Type declarations for recorded-load.mjs.
 
-import type { Call, EventSeen } from "../../sim/checkers/history.ts";
+import type { Call, ObservedEvent } from "../../sim/checkers/history.ts";
 import type { RegisterInput, RegisterOutput } from "../../sim/checkers/register-model.ts";
 import type { Member } from "./cluster.mjs";
 import type { Seeded } from "./seeded.mjs";
@@ -35,4 +35,4 @@ export function registerCalls(calls: readonly Call[]): RegisterCall[];
 export function readChanges(
   member: Member,
   startRevision?: number,
-): Promise<{ changes: Map<number, EventSeen[]>; lastRevision: number }>;
+): Promise<{ changes: Map<number, ObservedEvent[]>; lastRevision: number }>;
