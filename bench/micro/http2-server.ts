@@ -1,7 +1,8 @@
 // A minimal gRPC server that sends the same small response to every call. It isolates the cost of
 // Portal's HTTP/2 implementation. Prints the port that it listens on.
 //
-//     node http2-server.js [PORT] [REPLY_BYTES] [KEY CERT]
+//     npx tsc -p bench/micro
+//     node bench/.cache/build/bench/micro/http2-server.js [PORT] [REPLY_BYTES] [KEY CERT]
 
 import { readFileSync } from "node:fs";
 import { listen } from "../../src/rpc/http2/listener.ts";

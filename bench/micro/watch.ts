@@ -1,7 +1,7 @@
 // Measures how many events per second the watch hub encodes and frames for 1,000 watchers. A
 // counter replaces the network. Run `npm run build` first.
 //
-//     node dist/bench/micro/watch.js
+//     npx tsc -p bench/micro && node bench/.cache/build/bench/micro/watch.js
 
 import { systemClock } from "../../src/io/time/clock.ts";
 import type { RawStreamCall } from "../../src/rpc/grpc/types.ts";
