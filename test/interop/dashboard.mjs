@@ -7,6 +7,9 @@ import { ensurePackages } from "./packages.mjs";
 import { startEtcd } from "./support/etcd-process.mjs";
 import { finish, runTests } from "./support/vitest-run.mjs";
 
+/** Matches the titles of the sign-in tests in the two files below. */
+const signInTitles = "signs in with the store's users|signs users in and out";
+
 ensurePackages(["dashboard"]);
 const etcd = await startCluster({ kinds: ["etcd", "etcd", "etcd"], etcdBinary: binary("etcd") });
 const counts = [];
@@ -30,7 +33,7 @@ finish(counts);
 async function runSignIn(path) {
   const server = await startEtcd();
   try {
-    return await runTests("etcd with users", [path, "-t", "people sign in"], {
+    return await runTests("etcd with users", [path, "-t", signInTitles], {
       PORTAL_TEST_ENDPOINTS: server.endpoint,
       PORTAL_TEST_ALONE: "1",
     });

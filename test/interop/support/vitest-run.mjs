@@ -7,8 +7,8 @@ import { ensureBuilt } from "../../../tools/build.mjs";
 import { root, run } from "../../../tools/support.mjs";
 
 /**
- * Runs vitest with its output visible, and resolves to the counts. A non-zero exit status without a
- * failed test counts as one failure.
+ * Runs vitest with its output visible, and resolves to the counts. A run without a failed test
+ * counts as one failure if its exit status is not 0 or if it selected no tests.
  */
 export async function runTests(name, paths, env) {
   ensureBuilt();
@@ -22,7 +22,7 @@ export async function runTests(name, paths, env) {
     const args = [vitest, "run", "--mode=compiled", "--maxWorkers=1", ...reporters, ...paths];
     const { status } = await run(process.execPath, args, { env: { ...process.env, ...env } });
     const { numPassedTests: passed, numFailedTests } = JSON.parse(readFileSync(file, "utf8"));
-    const failed = numFailedTests || (status === 0 ? 0 : 1);
+    const failed = numFailedTests || (status === 0 && passed > 0 ? 0 : 1);
     console.log(`${name}: ${passed} passed, ${failed} failed`);
     return { passed, failed };
   } finally {
