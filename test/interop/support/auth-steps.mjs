@@ -12,7 +12,7 @@ const bytes = (text) => Buffer.from(text);
 
 export class AuthSteps {
   #random;
-  /** The password that was last set for each user, as a one-element list. */
+  /** The password that was last set for each user. */
   #passwords = new Map();
 
   constructor(random) {
@@ -28,7 +28,7 @@ export class AuthSteps {
       "roleGrantPermission",
       { name, perm: { permType, key: bytes(key), rangeEnd: bytes(rangeEnd) } },
     ];
-    this.#passwords.set("root", ["p"]).set("ada", ["p"]).set("bob", ["p"]);
+    this.#passwords.set("root", "p").set("ada", "p").set("bob", "p");
     return [
       ...["root", "ada", "bob"].map((name) => ["userAdd", { name, password: "p" }]),
       ...["root", "r1", "r2"].map((name) => ["roleAdd", { name }]),
@@ -44,7 +44,7 @@ export class AuthSteps {
   }
 
   passwordOf(name) {
-    return this.#passwords.get(name)?.at(-1) ?? "p";
+    return this.#passwords.get(name) ?? "p";
   }
 
   /** Returns the next call as [method name, request]. */
@@ -76,14 +76,14 @@ export class AuthSteps {
     const role = random.pick(roles);
     switch (random.between(0, 6)) {
       case 0:
-        this.#passwords.set(name, [password]);
+        this.#passwords.set(name, password);
         return ["userAdd", { name, password }];
       case 1:
         return ["userAdd", { name, password: "", options: { noPassword: true } }];
       case 2:
         return ["userDelete", { name }];
       case 3:
-        this.#passwords.set(name, [password]);
+        this.#passwords.set(name, password);
         return ["userChangePassword", { name, password }];
       case 4:
         return ["userRevokeRole", { name, role }];
@@ -203,7 +203,7 @@ export class AuthSteps {
       ...this.#range(),
       target: 0,
       result: random.between(0, 2),
-      targetUnion: { $case: "version", version: BigInt(random.between(0, 1)) },
+      targetUnion: { $case: "version", value: BigInt(random.between(0, 1)) },
     });
     const operation = () => ({ request: this.#txnOperation(depth) });
     return {
