@@ -37,7 +37,7 @@ export function prepareNative() {
   const built = spawnSync("cc", ["-O2", "-o", program, join(here, "kv-load.c")], {
     encoding: "utf8",
   });
-  if (built.status !== 0) throw new Error(`kv-load.c could not be built: ${built.stderr}`);
+  if (built.status !== 0) throw new Error(`cannot build kv-load.c: ${built.stderr}`);
 }
 
 /**

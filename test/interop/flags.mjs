@@ -25,7 +25,7 @@ const equivalentDefaults = {
   "data-dir": ["${name}.etcd", ""],
   "initial-cluster": ["default=http://localhost:2380", ""],
   "max-concurrent-streams": ["math.MaxUint32", "4294967295"],
-  // For these flags, 0 selects the built-in default.
+  // A value of 0 selects the built-in default of the flags below.
   "watch-progress-notify-interval": ["10m", "0s"],
   "compaction-batch-limit": ["1000", "0"],
   "backend-batch-interval": ["", "0s"],
@@ -53,9 +53,10 @@ for (const { name, text } of etcdFlags) {
     if (flag === undefined) throw new Error("Portal does not define this flag");
     const expected = equivalentDefaults[name] ?? [text, undefined];
     const ours = expected[1] ?? flag.defaultText;
-    if (ours !== flag.defaultText) throw new Error(`the default is ${flag.defaultText}`);
+    if (ours !== flag.defaultText)
+      throw new Error(`Portal's default is ${flag.defaultText}, expected ${ours}`);
     const hasSameDefault = expected[1] !== undefined || same(flag, text, ours);
-    if (!hasSameDefault) throw new Error(`etcd: ${text}, Portal: ${ours}`);
+    if (!hasSameDefault) throw new Error(`the default is ${text} in etcd but ${ours} in Portal`);
     await checkAccepted(name, flag);
   });
 }

@@ -113,7 +113,7 @@ async function checkAlteredTokens(clients, token) {
   for (const one of changed) {
     for (const client of clients) {
       const answer = await put(client, one).then(
-        () => "taken",
+        () => "accepted",
         (error) => error.message,
       );
       if (!/invalid auth token/.test(answer))

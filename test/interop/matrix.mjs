@@ -6,11 +6,11 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { buildProgram } from "./programs/build.mjs";
 import { Score } from "./programs/harness.mjs";
-import { connectNode, grpcJs, ours } from "./programs/matrix-peers.mjs";
+import { connectNode, grpcJs, portal } from "./programs/matrix-peers.mjs";
 
 const program = buildProgram("grpc-test-server");
 const build = join(program, "../../../..");
-const peers = { ours: await ours(build), "grpc-js": grpcJs(), "connect-node": connectNode() };
+const peers = { portal: await portal(build), "grpc-js": grpcJs(), "connect-node": connectNode() };
 
 const payload = (size) => ({ body: new Uint8Array(size) });
 const sizes = [31_415, 9, 2_653, 58_979];

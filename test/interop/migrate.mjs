@@ -308,8 +308,8 @@ function withUsers() {
     const b = new Client({ endpoints: [pair.destination.endpoint], auth });
     try {
       await a.put("later", "1");
-      await a.auth.roleAdd("makes tokens old");
-      await b.auth.roleAdd("there, too");
+      await a.auth.roleAdd("advances the auth revision");
+      await b.auth.roleAdd("advances the auth revision");
       await a.put("later", "2");
       migration.cutOver();
       await done(migration, { a, b });
@@ -359,7 +359,7 @@ function differing() {
     await fill(pair.a, 100);
     const migration = migrate(pair);
     await migration.waitForOutput(/caught up with the source/);
-    await pair.b.put("base/000001", "by somebody else");
+    await pair.b.put("base/000001", "from another client");
     migration.cutOver();
     assert.equal(await migration.ended, 1);
     assert.match(migration.err(), /the two sides differ: .*different: "base\/000001"/);

@@ -128,13 +128,16 @@ async function probes({ members, scripted }) {
 }
 
 async function proposes({ members, scripted, get }) {
-  const put = { key: Buffer.from("proposed"), value: Buffer.from("by us"), lease: 0n };
+  const put = { key: Buffer.from("proposed"), value: Buffer.from("by Portal"), lease: 0n };
   const data = InternalRaftRequest.encode(
     InternalRaftRequest.fromPartial({ header: { ID: 77n }, put }),
   ).finish();
   const entries = [{ term: 0, index: 0, type: 0, data }];
   scripted.send({ type: MessageType.prop, to: scripted.leader, term: 0, entries });
-  await eventually("the proposed key", async () => (await get(members[0], "proposed")) === "by us");
+  await eventually(
+    "the proposed key",
+    async () => (await get(members[0], "proposed")) === "by Portal",
+  );
 }
 
 async function readsIndex({ scripted }) {

@@ -76,7 +76,7 @@ async function restoreEverywhere(from, source) {
     }
     for (const [to, { restore, start }] of Object.entries(sides)) {
       const file = saved.etcd ?? saved.portal;
-      if (file === undefined) return checks.skip(`${to} restores`, "nothing was saved");
+      if (file === undefined) return checks.skip(`${to} restores`, "no snapshot was saved");
       await checks.check(`${to} serves a restored snapshot of ${from}`, async () => {
         const dataDir = newPath("data");
         await restore(file, `--data-dir=${dataDir}`);

@@ -49,7 +49,8 @@ for (const kind of ["etcd", "portal"]) {
       check("unknown bytes", span.unknown, 0);
       if (!(span.nanos > 0 && span.nanos < 10e9))
         throw new Error(`implausible span duration: ${span.nanos} ns`);
-      if (Math.abs(span.start / 1e6 - Date.now()) > 60_000) throw new Error(`at ${span.start}`);
+      if (Math.abs(span.start / 1e6 - Date.now()) > 60_000)
+        throw new Error(`implausible span start time: ${span.start} ns`);
     }
   });
 }

@@ -30,7 +30,7 @@ const sizeOf = (message) => message.payload?.body.length ?? 0;
 
 // ---- Portal ----
 
-export async function ours(build) {
+export async function portal(build) {
   const load = (file) => import(join(build, file));
   const { GrpcServer } = await load("src/rpc/grpc/server/server.js");
   const { Channel } = await load("src/rpc/grpc/client/channel.js");
