@@ -39,7 +39,7 @@ function searchEachKey(calls: readonly Call[], report: (violation: Violation) =>
     if (verdict !== "violated") continue;
     report({
       property: "linearizable",
-      text: `no order explains the ${group.length} calls on ${key}`,
+      text: `the ${group.length} calls on ${key} have no valid linearization`,
     });
   }
   return gaveUp;

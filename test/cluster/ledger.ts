@@ -107,7 +107,7 @@ export class Ledger {
     });
     if (response.header.revision < this.#highestRevision) {
       problems.push(
-        `revision ${response.header.revision} after ${this.#highestRevision} was acknowledged`,
+        `the store is at revision ${response.header.revision}, but revision ${this.#highestRevision} was acknowledged`,
       );
     }
     const found = new Map<string, string>();
@@ -115,7 +115,7 @@ export class Ledger {
       found.set(Buffer.from(key).toString(), Buffer.from(value).toString());
     }
     for (const lane of this.#lanes) problems.push(...settle(lane, found));
-    for (const key of found.keys()) problems.push(`a key that nobody wrote: ${key}`);
+    for (const key of found.keys()) problems.push(`found a key that was never written: ${key}`);
     return problems;
   }
 }

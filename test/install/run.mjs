@@ -52,11 +52,12 @@ for (const [manager, source, node] of values.all ? all : usual) {
     await checkMainJob(shell, managers[manager]);
   });
 }
-await check("TypeScript 5 in every resolution, and Jest", (folder) =>
-  checkCompilers(new Shell(folder), sources.tarball),
+await check(
+  "the package works with TypeScript 5 in every module resolution mode, and with Jest",
+  (folder) => checkCompilers(new Shell(folder), sources.tarball),
 );
 for (const node of values.all ? Object.keys(nodes) : ["Node 20"]) {
-  await check(`the executable with ${node} in it`, async (folder) => {
+  await check(`the executable built with ${node} runs standalone`, async (folder) => {
     await checkExecutable(await Shell.withTools(folder, [nodes[node]]));
   });
 }

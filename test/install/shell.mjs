@@ -55,7 +55,7 @@ export class Shell {
   async run(line) {
     const job = this.start(line);
     const status = await job.ended;
-    if (status !== 0) throw new Error(`\`${line}\` ended with ${status}:\n${job.output()}`);
+    if (status !== 0) throw new Error(`\`${line}\` exited with status ${status}:\n${job.output()}`);
     return job.output();
   }
 
@@ -78,7 +78,7 @@ export class Shell {
       async prints(pattern) {
         while (!pattern.test(output)) {
           if (!groups.has(child.pid))
-            throw new Error(`\`${line}\` never said ${pattern}:\n${output}`);
+            throw new Error(`\`${line}\` exited without printing ${pattern}:\n${output}`);
           await new Promise((resolve) => setTimeout(resolve, 20));
         }
         return pattern.exec(output);
