@@ -21,11 +21,11 @@ import type { GreeterDefinition } from "./definition.js";
 declare const client: Client<typeof GreeterDefinition>;
 export async function check(): Promise<void> {
   const text: string = (await client.hello({ name: "x" })).text;
-  // @ts-expect-error: a text is no number
+  // @ts-expect-error: a string is not a number
   const number: number = (await client.hello({ name: "x" })).text;
   // @ts-expect-error: there is no such field
   await client.hello({ nam: "x" });
-  // @ts-expect-error: a stream of replies has no promise
+  // @ts-expect-error: a response stream is not a promise
   client.helloAgain({ name: "x" }).then;
   for await (const reply of client.chat()) reply.text satisfies string;
   await client.helloAll().write({ times: text.length + number });

@@ -153,7 +153,7 @@ test(
     const result = await client.txn().when(compare.missing("a")).do(op.put("a", "1")).commit();
     const isDone: boolean = result.succeeded;
     for await (const { kv } of client.watch(prefix("a"))) console.log(kv.keyText, text, isDone);
-    // @ts-expect-error: the types are there, and not any
+    // @ts-expect-error: the arguments are typed, not any
     await client.put(1, 2);
   `;
     write("use.ts", `${imports.join("\n")}\n${program}`);

@@ -93,7 +93,7 @@ test("threads become ready together, restart individually and stop gracefully", 
   await vi.waitFor(() => expect(instance.facts.ready).toBe(true), patience);
   // A thread's output and its ready message travel separately, so wait for the output too.
   await vi.waitFor(() => expect(log().match(/main of \d true\n/g)).toHaveLength(3), patience);
-  expect(log()).toContain("Error: as it was told to");
+  expect(log()).toContain("Error: deliberate failure");
   expect(log().match(/thread 1 of 3\n/g)).toHaveLength(2);
   expect(log()).toMatch(/thread 1 exited with code 1; restarting in \d+ ms/);
   expect(messages.filter(({ type }) => type === "ready")).toHaveLength(1);

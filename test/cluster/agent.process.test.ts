@@ -64,7 +64,7 @@ test("workers survive when their agent is killed, and the next agent adopts them
 
 test.each([
   ["is killed", "SIGKILL"],
-  ["stands still", "SIGSTOP"],
+  ["is paused", "SIGSTOP"],
 ] as const)(
   "an agent that %s leaves no worker running when its lease expires",
   async (_, signal) => {

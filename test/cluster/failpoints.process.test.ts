@@ -124,7 +124,7 @@ async function endAt(name: FailpointName, member: Member) {
 
 /** Waits until the member has crashed at the failpoint, and restarts it. */
 async function returnAfterEnd(member: Member, name: FailpointName) {
-  const message = `${member.name} should have ended at ${name}`;
+  const message = `${member.name} should have crashed at ${name}`;
   await expect.poll(() => member.isRunning, { message }).toBe(false);
   await member.start();
 }

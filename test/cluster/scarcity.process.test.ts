@@ -18,7 +18,7 @@ const maxDescriptors = 256;
 describe.skipIf(process.platform !== "linux")("with a low file descriptor limit", () => {
   test.each([
     ["on a full disk", ">/dev/full 2>&1"],
-    ["that nobody reads", ""],
+    ["on a closed pipe", ""],
   ])("all server programs keep serving with their output %s", async (_, redirection) => {
     const folder = mkdtempSync(join(tmpdir(), "portal-scarcity-"));
     onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
@@ -63,7 +63,7 @@ function start(words: readonly string[], redirection: string, cwd: string) {
   const child = spawn("sh", ["-c", script, "sh", process.execPath, main, ...words], { cwd });
   child.stdout.destroy();
   child.stderr.destroy();
-  const ended = once(child, "exit").then(([status]) => `${words[0]} ended with ${status}`);
+  const ended = once(child, "exit").then(([status]) => `${words[0]} exited with ${status}`);
   onTestFinished(async () => {
     child.kill("SIGINT");
     await ended;

@@ -107,7 +107,7 @@ describe("JSON", () => {
   });
 
   it("rejects values that would be encoded as null or as empty, and names the field", () => {
-    // biome-ignore lint/suspicious/noThenProperty: the query of a database library has one
+    // biome-ignore lint/suspicious/noThenProperty: query builders of database libraries are thenable
     const query = { table: "users", then() {} };
 
     for (const total of [Number.NaN, [1 / 0], new Date("x"), query, { toJSON: async () => 1 }]) {

@@ -44,7 +44,7 @@ interface World {
 const log = silentLogger;
 
 const worlds: Readonly<Record<string, () => World>> = {
-  "within the process": () => {
+  "in process": () => {
     const services = new LocalServices();
     const broker = new MemoryBroker();
     return {
@@ -158,7 +158,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
     expect(reply).toEqual({ text: "Hello Ann" });
     expect(await hello({ name: "Ann", polite: true })).toEqual({ text: "Good day, Ann" });
     expect(await ping()).toBeUndefined();
-    // @ts-expect-error a name is a string
+    // @ts-expect-error the name must be a string
     await expect(hello({ name: 5 })).rejects.toMatchObject({ code: Status.INVALID_ARGUMENT });
   });
 

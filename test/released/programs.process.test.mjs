@@ -21,7 +21,7 @@ beforeAll(async () => {
 }, patienceMs);
 
 test("TypeScript programs of all releases compile against the current types", () => {
-  expect(complaints, "mend the types, not the programs: users have such ones").toBe("");
+  expect(complaints, "fix the types, not the programs, which stand for users' code").toBe("");
 });
 
 test.each(recorded)(

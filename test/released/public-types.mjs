@@ -39,14 +39,14 @@ function faultsOf({ program, checker }) {
       if (fault) found.add(`${entry} ${symbol.name}.${node.name.text}: ${fault}`);
       if (hidesWhatIsRequired(node, checker))
         found.add(
-          `${entry} ${symbol.name}: what is required stands behind options that may be empty`,
+          `${entry} ${symbol.name}: a required parameter follows an options object with only optional fields`,
         );
       const name = typeNameIn(node);
       if (name === undefined) continue;
       const named = checker.getSymbolAtLocation(name);
       const used = named && resolve(named);
       if (!used?.declarations.length)
-        found.add(`${entry} ${symbol.name}: names ${name.text}, which is not declared`);
+        found.add(`${entry} ${symbol.name}: refers to ${name.text}, which is not declared`);
       else if (
         !offered.has(used.id) &&
         !(used.flags & SymbolFlags.TypeParameter) &&
@@ -54,7 +54,9 @@ function faultsOf({ program, checker }) {
       ) {
         offered.set(used.id, { entry, symbol: used });
         const file = used.declarations[0].path.replace(/.*\/dist\/|\.d(?=\.ts$)/g, "");
-        found.add(`${entry} ${symbol.name}: names ${used.name} of ${file}, which no entry exports`);
+        found.add(
+          `${entry} ${symbol.name}: refers to ${used.name} from ${file}, which no entry point exports`,
+        );
       }
     }
   }
@@ -98,9 +100,9 @@ function typeNameIn(node) {
 function faultOfMember(node) {
   const name = node.name?.text;
   if (name === undefined) return undefined;
-  if (commentOf(node).includes("@deprecated")) return "say what has taken its place";
+  if (commentOf(node).includes("@deprecated")) return "the @deprecated tag must name a replacement";
   if (node.kind === SyntaxKind.PropertySignature && node.postfixToken && name.endsWith("Seconds")) {
-    return "durations are given in milliseconds";
+    return "durations must be in milliseconds";
   }
   if (node.kind !== SyntaxKind.MethodDeclaration) return undefined;
   // An onX or noteX method that takes no listener is an internal notification hook.

@@ -54,7 +54,7 @@ async function recordPrograms() {
   }
   const together = [...writeGuidePrograms(programs), ...clients];
   const lines = [
-    "// Runs what needs a server and nothing else, in one process: loading the package takes longer than running them.",
+    "// Runs the programs that need only a server. They share one process because loading the package takes longer than running them.",
     ...together.map((name) => `await import("./${name}");`),
   ];
   writeFileSync(join(programs, "together.mjs"), `${lines.join("\n")}\n`);

@@ -22,7 +22,7 @@ const differencesShown = 20;
 export function differences(recorded, now) {
   const [then, today] = [new Set(recorded), new Set(now)];
   const all = [
-    ...recorded.filter((line) => !today.has(line)).map((line) => `gone: ${line}`),
+    ...recorded.filter((line) => !today.has(line)).map((line) => `missing: ${line}`),
     ...now.filter((line) => !then.has(line)).map((line) => `new:  ${line}`),
   ];
   const more = all.length - differencesShown;

@@ -10,11 +10,11 @@ import { patienceMs, releases } from "./releases.mjs";
 /** Explains what a removal would break, keyed by the first word of the line. */
 const victims = {
   export: "programs import or call it",
-  type: "programs in TypeScript name it",
-  command: "people and scripts type it",
+  type: "TypeScript programs refer to it",
+  command: "users and scripts run it",
   route: "programs call it over HTTP",
   schema: "programs send or read it over HTTP",
-  message: "clients, other members and files on disk have it",
+  message: "clients, other members and files on disk depend on it",
   call: "clients and other members call it",
 };
 
@@ -31,6 +31,6 @@ test("the public surface of every release still exists", { timeout: patienceMs }
       .map((line) => `release ${number} had "${line}": ${victims[line.split(" ")[0]]}`),
   );
   const advice =
-    "What was released keeps working. Bring back what is gone, beside what has taken its place";
+    "Released APIs must keep working. Restore the missing items alongside their replacements";
   expect(broken, advice).toEqual([]);
 });

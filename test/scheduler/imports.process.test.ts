@@ -120,7 +120,7 @@ test("a deploy whose release job fails exits with 1, and the old version keeps r
   await deploy(1, "true", "--no-wait");
   const { instances } = await scheduler.running("deploy-web");
   await expect(deploy(2, "false", "--wait")).rejects.toThrow(
-    /ended with 1:.*deploy-web is blocked: it depends on deploy-release, which has failed/s,
+    /exited with status 1:.*deploy-web is blocked: it depends on deploy-release, which has failed/s,
   );
   await scheduler.until<WorkerView>(
     "/manage/workers/deploy-web",

@@ -171,7 +171,7 @@ test("a flooding client's excess calls are rejected while other clients are serv
     for (const { status, message } of endings) {
       if (status === "0") counts.served += 1;
       else if (message.endsWith("calls in flight (see --limit-client-calls)")) counts.refused += 1;
-      else throw new Error(`an answer of another kind: ${status} ${message}`);
+      else throw new Error(`unexpected response: ${status} ${message}`);
     }
   }
   await bystander.stop();

@@ -140,7 +140,7 @@ function readOptions() {
     const { minutes = "60", rate = "5", seed = "1" } = values;
     const numbers = { minutes: Number(minutes), rate: Number(rate), seed: Number(seed) };
     const wrong = Object.keys(numbers).find((name) => !(numbers[name] > 0));
-    if (wrong) throw new Error(`--${wrong} is a number above 0`);
+    if (wrong) throw new Error(`--${wrong} must be a number greater than 0`);
     return { ...values, ...numbers };
   } catch (error) {
     return fail(`${error.message}\nnpm run soak -- --minutes 60 [--rate 5] [--plot soak.svg]`);

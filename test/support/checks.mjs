@@ -41,7 +41,10 @@ export function createChecks(suite, { verbose = process.argv.includes("--verbose
 async function withTimeout(body, timeoutMs) {
   let timer;
   const timeout = new Promise((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`no result after ${timeoutMs} ms`)), timeoutMs);
+    timer = setTimeout(
+      () => reject(new Error(`the check timed out after ${timeoutMs} ms`)),
+      timeoutMs,
+    );
   });
   try {
     await Promise.race([body(), timeout]);

@@ -98,7 +98,9 @@ export class Cluster {
       }
       await sleep(pollMs);
     }
-    throw new Error(`no leader after ${timeoutMs} ms: ${this.members.map(describeMember)}`);
+    throw new Error(
+      `no leader was elected within ${timeoutMs} ms: ${this.members.map(describeMember)}`,
+    );
   }
 
   async follower() {
@@ -343,7 +345,7 @@ function commandOf(kind, options) {
 }
 
 function describeMember(member) {
-  return `${member.name} ${member.isRunning ? "runs" : "is down"} ${member.output.slice(-400)}`;
+  return `${member.name} ${member.isRunning ? "is running" : "is down"} ${member.output.slice(-400)}`;
 }
 
 /**

@@ -183,7 +183,9 @@ export async function sufferDisasters(cluster, names, random, { lastsMs = 1_500,
       await cluster.waitUntilHealthy();
       await sleep(calmMs ?? 300);
     } catch (error) {
-      throw new Error(`after ${story.join(", ")}: ${error.stack}`, { cause: error });
+      throw new Error(`failed after the disasters ${story.join(", ")}: ${error.stack}`, {
+        cause: error,
+      });
     }
   }
 }

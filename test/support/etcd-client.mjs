@@ -151,7 +151,7 @@ class Duplex {
       };
       const timer = setTimeout(() => {
         this.#waiting = this.#waiting.filter((other) => other !== waiter);
-        reject(new Error(`no message after ${timeoutMs} ms`));
+        reject(new Error(`no message arrived within ${timeoutMs} ms`));
       }, timeoutMs);
       this.#waiting.push(waiter);
     });

@@ -41,7 +41,9 @@ async function reserveBlock() {
     guard.unref();
     return Array.from({ length: portsOfBlock - 1 }, (_, index) => block + index + 1);
   }
-  throw new Error(`other processes have all ports from ${firstPort} on`);
+  throw new Error(
+    `Cannot reserve ports: other processes hold all blocks from port ${firstPort} upwards`,
+  );
 }
 
 /** Resolves to a server, or to undefined when the port is taken. */

@@ -208,9 +208,11 @@ export async function readChanges(member, startRevision = 2) {
     watch.send({ requestUnion: { $case: "createRequest", value: everything } });
     for (let seen = startRevision - 1; seen < last; ) {
       const { events, canceled, cancelReason } = await watch.next().catch((error) => {
-        throw new Error(`${member.name} told of ${seen} of ${last} revisions: ${error.message}`);
+        throw new Error(
+          `${member.name} delivered only ${seen} of ${last} revisions: ${error.message}`,
+        );
       });
-      if (canceled) throw new Error(`${member.name} ended the watch: ${cancelReason}`);
+      if (canceled) throw new Error(`${member.name} canceled the watch: ${cancelReason}`);
       for (const event of events) {
         const kv = keyValueOf(event.kv);
         const isPut = event.type === 0;

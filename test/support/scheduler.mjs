@@ -117,7 +117,8 @@ class Scheduler {
         last = await this.call("GET", path).catch((error) => error);
         return !(last instanceof Error) && isDone(last);
       },
-      () => `${path} did not come to be as wanted: ${last?.stack ?? JSON.stringify(last, null, 1)}`,
+      () =>
+        `${path} did not reach the expected state: ${last?.stack ?? JSON.stringify(last, null, 1)}`,
       timeoutMs,
     );
     return last;
@@ -145,7 +146,7 @@ class Scheduler {
     ];
     const { status, output } = await run(process.execPath, args, { capture: true, cwd: root });
     if (status === 0) return output;
-    throw new Error(`portal ${words.join(" ")} ended with ${status}:\n${output}`);
+    throw new Error(`portal ${words.join(" ")} exited with status ${status}:\n${output}`);
   }
 
   /** Resolves to the agent or Transfer that is the current planner. */
@@ -159,7 +160,7 @@ class Scheduler {
         );
         return found !== undefined;
       },
-      () => "nobody plans",
+      () => "no planner was elected",
     );
     return found;
   }
@@ -230,7 +231,8 @@ class Part {
 export async function waitFor(isDone, explain, timeoutMs = patienceMs) {
   const deadline = performance.now() + timeoutMs;
   while (!(await isDone())) {
-    if (performance.now() > deadline) throw new Error(`after ${timeoutMs} ms: ${explain()}`);
+    if (performance.now() > deadline)
+      throw new Error(`timed out after ${timeoutMs} ms: ${explain()}`);
     await sleep(pollMs);
   }
 }

@@ -194,7 +194,7 @@ export class ServerStartError extends Error {
   name = "ServerStartError";
 
   constructor(server, { status, signal }, output) {
-    super(`${server} ended before it was ready (${signal ?? `status ${status}`}):\n${output}`);
+    super(`${server} exited before it was ready (${signal ?? `status ${status}`}):\n${output}`);
     this.status = status;
     this.signal = signal;
     this.output = output;

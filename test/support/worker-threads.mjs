@@ -11,7 +11,7 @@ worker.progress(index / count);
 worker.onStopping(() => console.log(`thread ${index} says good bye`));
 if (String(index) === failing && !existsSync(mark)) {
   writeFileSync(mark, "");
-  throw new Error("as it was told to");
+  throw new Error("deliberate failure");
 }
 
 export default function main(given) {
