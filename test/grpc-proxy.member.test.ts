@@ -14,14 +14,14 @@ import { type WatchCreateRequest, WatchRequest, WatchResponse } from "../src/wir
 import { connect } from "./support/etcd-client.mjs";
 import { freePorts } from "./support/free-ports.mjs";
 
-const closing: (() => unknown)[] = [];
+const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
-  for (const close of closing.splice(0).reverse()) await close();
+  for (const close of cleanups.splice(0).reverse()) await close();
 });
 
 async function start(options: Partial<GrpcProxyOptions> = {}) {
   const portal = await Portal.start({ memory: true });
-  closing.push(() => portal.close());
+  cleanups.push(() => portal.close());
   const proxy = new GrpcProxy(
     {
       listen: { host: "127.0.0.1", port: 0 },
@@ -45,12 +45,12 @@ async function start(options: Partial<GrpcProxyOptions> = {}) {
     silentLogger,
   );
   await proxy.open();
-  closing.push(() => proxy.close());
+  cleanups.push(() => proxy.close());
   const url = `http://127.0.0.1:${proxy.port}`;
   const clientOf = (name?: string) => {
     const auth = name === undefined ? {} : { auth: { name, password: name } };
     const client = new Client({ endpoints: [url], ...auth });
-    closing.push(() => client.close());
+    cleanups.push(() => client.close());
     return client;
   };
   const metric = async (name: string) => {
@@ -185,11 +185,11 @@ test("forwards the cause that a member attaches to a failure", async () => {
     member.addRawUnary(`/etcdserverpb.${method}`, (call) => call.fail(code, message));
   }
   const { port } = await member.listen({ host: "127.0.0.1", port: 0 });
-  closing.push(() => member.close());
+  cleanups.push(() => member.close());
   const client = (await start({ endpoints: [`127.0.0.1:${port}`] })).clientOf();
-  const told = { reason: "noSpace", message: `${message} (the disk is full)` };
-  await expect(client.put("k", "v")).rejects.toMatchObject(told);
-  await expect(client.lease({ ttlMs: 9_000 })).rejects.toMatchObject(told);
+  const expected = { reason: "noSpace", message: `${message} (the disk is full)` };
+  await expect(client.put("k", "v")).rejects.toMatchObject(expected);
+  await expect(client.lease({ ttlMs: 9_000 })).rejects.toMatchObject(expected);
 });
 
 test("lists all proxies that are registered under the resolver prefix", async () => {
@@ -220,7 +220,7 @@ test("serves gzipped metrics, from the next member if the first is down", async 
 test("keeps a half-closed watch stream open while it has watches", async () => {
   const { portal, url } = await start();
   const client = connect(new URL(url).host);
-  closing.push(() => client.close());
+  cleanups.push(() => client.close());
   const [watching, done] = [client.open("watch"), client.open("watch")];
   for (const stream of [watching, done]) {
     stream.send({ requestUnion: { $case: "createRequest", value: { key: Buffer.from("w") } } });
@@ -239,9 +239,9 @@ test("keeps a half-closed watch stream open while it has watches", async () => {
 /** Opens a plain gRPC Watch stream and creates a watch of the prefix `k/` for each of `watches`. */
 async function openWatches(url: string, ...watches: Partial<WatchCreateRequest>[]) {
   const client = connect(new URL(url).host);
-  closing.push(() => client.close());
+  cleanups.push(() => client.close());
   const stream = client.open("watch");
-  closing.push(() => stream.cancel());
+  cleanups.push(() => stream.cancel());
   for (const watch of watches) {
     const value = { key: Buffer.from("k/"), rangeEnd: Buffer.from("k0"), prevKv: true, ...watch };
     stream.send({ requestUnion: { $case: "createRequest", value } });
@@ -295,7 +295,7 @@ test("a response over the proxy's limit cancels only the watch that does not all
 test("a client that stops reading blocks no other client, and misses no events when it resumes", async () => {
   const { portal, url, metric } = await start();
   const channel = new Channel([new URL(url).host]);
-  closing.push(() => channel.close());
+  cleanups.push(() => channel.close());
   const versions: unknown[] = [];
   const slow = channel.rawStream("/etcdserverpb.Watch/Watch", {
     onHeaders() {},
@@ -306,7 +306,7 @@ test("a client that stops reading blocks no other client, and misses no events w
     onDrain() {},
     onEnd: (_, text) => versions.push(text),
   });
-  closing.push(() => slow.cancel());
+  cleanups.push(() => slow.cancel());
   const value = { key: Buffer.from("k") };
   const create = WatchRequest.encode(
     WatchRequest.fromPartial({ requestUnion: { $case: "createRequest", value } }),

@@ -66,16 +66,16 @@ async function underSystemd(command: string[], prefix: string, launch: Launch = 
     systemd.kill();
     rmSync(folder, { recursive: true });
   });
-  let heard = "";
+  let notifications = "";
   systemd.stdout.on("data", (chunk) => {
-    heard += chunk;
+    notifications += chunk;
   });
-  await expect.poll(() => heard).toContain("bound");
+  await expect.poll(() => notifications).toContain("bound");
   const { pid } = await launch(command, { NOTIFY_SOCKET, WATCHDOG_USEC: "300000" }, folder);
-  await expect.poll(() => heard).toMatch(/READY=1.*WATCHDOG=1.*WATCHDOG=1/s);
+  await expect.poll(() => notifications).toMatch(/READY=1.*WATCHDOG=1.*WATCHDOG=1/s);
   process.kill(pid, "SIGTERM");
-  await expect.poll(() => heard).toContain("STOPPING=1");
-  return { pid, heard };
+  await expect.poll(() => notifications).toContain("STOPPING=1");
+  return { pid, notifications };
 }
 
 test.runIf(has("python3") && has("perl")).each([
@@ -84,8 +84,8 @@ test.runIf(has("python3") && has("perl")).each([
 ])(
   "bin/etcd sends READY, WATCHDOG and STOPPING from its own pid to a systemd socket at %s",
   async (_, prefix) => {
-    const { pid, heard } = await underSystemd([etcd], prefix);
-    expect(heard).toMatch(new RegExp(`^bound\n(${pid} (READY|WATCHDOG|STOPPING)=1\n?)+$`));
+    const { pid, notifications } = await underSystemd([etcd], prefix);
+    expect(notifications).toMatch(new RegExp(`^bound\n(${pid} (READY|WATCHDOG|STOPPING)=1\n?)+$`));
   },
 );
 
@@ -97,15 +97,15 @@ test
     "agent --data-dir=agent",
     "transfer --listen=127.0.0.1:0",
   ])("portal %s sends READY, WATCHDOG and STOPPING from its own pid", async (command) => {
-  const { pid, heard } = await underSystemd(command.split(" "), "", besideMember);
-  expect(heard).toMatch(new RegExp(`^bound\n(${pid} (READY|WATCHDOG|STOPPING)=1\n?)+$`));
+  const { pid, notifications } = await underSystemd(command.split(" "), "", besideMember);
+  expect(notifications).toMatch(new RegExp(`^bound\n(${pid} (READY|WATCHDOG|STOPPING)=1\n?)+$`));
 });
 
 test.runIf(has("python3") && has("systemd-notify"))(
   "a member started without a launcher notifies systemd through systemd-notify",
   async () => {
-    const { heard } = await underSystemd([process.execPath, mainScript, "server"], "");
-    expect(heard.match(/READY=1/g)).toHaveLength(1);
+    const { notifications } = await underSystemd([process.execPath, mainScript, "server"], "");
+    expect(notifications.match(/READY=1/g)).toHaveLength(1);
   },
 );
 

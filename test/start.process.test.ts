@@ -78,9 +78,13 @@ test("npm start runs workers, serves the dashboard and stops everything on SIGIN
     body: JSON.stringify({ taskName: "demo", count: 3, run }),
   });
   expect(created.status).toBe(201);
-  const look = async () => (await (await fetch(`${url}/manage/workers/demo`)).json()) as WorkerView;
-  await vi.waitFor(async () => expect(await look()).toMatchObject({ status: "running" }), patience);
-  const pids = (await look()).instances.map(({ pid }) => pid ?? 0);
+  const getWorker = async () =>
+    (await (await fetch(`${url}/manage/workers/demo`)).json()) as WorkerView;
+  await vi.waitFor(
+    async () => expect(await getWorker()).toMatchObject({ status: "running" }),
+    patience,
+  );
+  const pids = (await getWorker()).instances.map(({ pid }) => pid ?? 0);
   expect(pids).toHaveLength(3);
 
   started.kill("SIGINT");

@@ -25,18 +25,18 @@ const root = fileURLToPath(new URL("..", import.meta.url));
 const hello = join(root, "examples/worker/hello.mjs");
 const folder = mkdtempSync(join(tmpdir(), "portal-worker-"));
 const processes = systemProcesses();
-const world = { clock: systemClock, disk: systemDisk, network: systemNetwork, processes };
+const dependencies = { clock: systemClock, disk: systemDisk, network: systemNetwork, processes };
 const runner = join(root, "dist/src/scheduler/worker/run-threads.js");
 const createInstance = createInstances(
   { environment: { PATH: process.env.PATH }, threadRunner: [process.execPath, runner] },
-  world,
+  dependencies,
 );
-const openChannel = channelsIn({ folder, secret: "secret" }, world);
+const openChannel = channelsIn({ folder, secret: "secret" }, dependencies);
 const readyByMessage = { ready: { probe: { message: "ready" as const } } };
-const ends: (() => Promise<unknown>)[] = [];
+const cleanups: (() => Promise<unknown>)[] = [];
 
 afterAll(async () => {
-  await Promise.all(ends.map((end) => end()));
+  await Promise.all(cleanups.map((end) => end()));
   rmSync(folder, { recursive: true, force: true });
 });
 
@@ -65,7 +65,7 @@ async function start(spec: Omit<WorkerSpecInput, "name">) {
       send: (message) => channel.send(message),
     },
   );
-  ends.push(async () => {
+  cleanups.push(async () => {
     await instance.stop(0);
     await channel.close();
   });
@@ -171,7 +171,7 @@ test("a process that its agent has not released exits with the agent", async () 
 
 test("the examples in docs/scheduler/writing-workers.md print the documented output", async () => {
   const portal = await Portal.start({ memory: true });
-  ends.push(() => portal.close());
+  cleanups.push(() => portal.close());
   const page = readFileSync(join(root, "docs/scheduler/writing-workers.md"), "utf8");
   const blocks = [...page.matchAll(/^```js\n(.*?)^```$/gms)];
   expect(blocks.length).toBeGreaterThan(3);
@@ -189,7 +189,7 @@ async function runBlock(code: string, endpoints: string): Promise<string[]> {
   const lines: string[] = [];
   const log = (...args: unknown[]) => lines.push(formatWithOptions({ colors: false }, ...args));
   const listeners: ((message: AgentMessage) => void)[] = [];
-  const tell = (message: AgentMessage) => {
+  const deliver = (message: AgentMessage) => {
     for (const listener of listeners) listener(message);
   };
   const environment = {
@@ -216,9 +216,9 @@ async function runBlock(code: string, endpoints: string): Promise<string[]> {
   const AsyncFunction = (async () => {}).constructor as FunctionConstructor;
   const run = new AsyncFunction(...Object.keys(scope), code) as (...values: unknown[]) => unknown;
   await run(...Object.values(scope));
-  tell({ type: "configuration", values: { GREETING: "good evening" } });
+  deliver({ type: "configuration", values: { GREETING: "good evening" } });
   worker.onStopping(() => undefined);
-  tell({ type: "stopping", graceMs: 10_000 });
+  deliver({ type: "stopping", graceMs: 10_000 });
   await ended;
   return lines;
 }

@@ -43,10 +43,10 @@ afterAll(async () => {
 test("workers survive when their agent is killed, and the next agent adopts them", async () => {
   const folder = newFolder();
   const first = startAgent(folder, 60_000);
-  await order("demo", "0");
-  await order("demo", "1");
+  await assign("demo", "0");
+  await assign("demo", "1");
   const pids = [await pidOf("demo", "0"), await pidOf("demo", "1")];
-  await end(first, "SIGKILL");
+  await signalAndWait(first, "SIGKILL");
   const second = startAgent(folder, 60_000);
   await vi.waitFor(() => expect(second.text()).toContain("found demo/1 running"), patience);
   expect(await areAlive(pids)).toEqual([true, true]);
@@ -57,7 +57,7 @@ test("workers survive when their agent is killed, and the next agent adopts them
     patience,
   );
   expect(await areAlive(pids)).toEqual([false, true]);
-  await end(second, "SIGINT");
+  await signalAndWait(second, "SIGINT");
   expect(await areAlive(pids)).toEqual([false, false]);
   expect(await client.get(keys.agent("one"))).toBeUndefined();
 });
@@ -69,7 +69,7 @@ test.each([
   "an agent that %s leaves no worker running when its lease expires",
   async (_, signal) => {
     const { child } = startAgent(newFolder());
-    await order("demo", "0", stubborn);
+    await assign("demo", "0", ignoresSigterm);
     const pid = await pidOf("demo", "0");
     const key = keys.agent("one");
     const { revision } = await client.getAll(key);
@@ -83,7 +83,7 @@ test.each([
 
 test("an agent that cannot reach its cluster stops its workers before its lease expires, and restarts them later", async () => {
   const agent = startAgent(newFolder());
-  await order("demo", "0", stubborn);
+  await assign("demo", "0", ignoresSigterm);
   const pid = await pidOf("demo", "0");
   server.signal("SIGSTOP");
   const stoppedAtMs = performance.now();
@@ -96,7 +96,7 @@ test("an agent that cannot reach its cluster stops its workers before its lease 
 });
 
 /** A shell script that ignores SIGTERM and has a child process. */
-const stubborn = "trap '' TERM; sleep 1000 & while true; do sleep 1; done";
+const ignoresSigterm = "trap '' TERM; sleep 1000 & while true; do sleep 1; done";
 
 interface Agent {
   readonly child: ChildProcess;
@@ -138,7 +138,7 @@ function startAgent(folder: string, ttlMs = leaseTtlMs): Agent {
   return { child, text: () => text };
 }
 
-async function end({ child }: Agent, signal: NodeJS.Signals): Promise<void> {
+async function signalAndWait({ child }: Agent, signal: NodeJS.Signals): Promise<void> {
   const closed = new Promise((resolve) => child.on("exit", resolve));
   child.kill(signal);
   await closed;
@@ -150,7 +150,7 @@ function demo(slot: string, shell = "sleep 1000") {
 }
 
 /** Assigns a slot to the agent by writing a claim and an order, as the planner does. */
-async function order(worker: string, slot: string, shell?: string): Promise<void> {
+async function assign(worker: string, slot: string, shell?: string): Promise<void> {
   const claim = keys.claim(worker, slot);
   const result = await client
     .txn()

@@ -57,7 +57,7 @@ async function damage(victim: Member, options: Parameters<Member["start"]>[0] = 
   await victim.start(options);
 }
 
-async function alarmsSoon(member: Member): Promise<Alarms["alarms"]> {
+async function waitForAlarms(member: Member): Promise<Alarms["alarms"]> {
   for (let waitedMs = 0; waitedMs < patienceMs; waitedMs += 100) {
     const { alarms } = await member.client.call<Alarms>("alarm", {});
     if (alarms.length > 0) return alarms;
@@ -71,7 +71,7 @@ test("the periodic hash check finds the corrupt member, and the cluster rejects 
   // Do not wait for the member: if the check finds it first, it never becomes healthy.
   await damage(victim, { wait: false });
   const other = cluster.members[1] as Member;
-  expect(await alarmsSoon(other)).toEqual([{ memberID: victim.id, alarm: corrupt }]);
+  expect(await waitForAlarms(other)).toEqual([{ memberID: victim.id, alarm: corrupt }]);
   await expect(put(other, "more", "no")).rejects.toThrow("corrupt cluster");
 });
 
@@ -80,7 +80,7 @@ test("the compaction hash check finds the corrupt member without being enabled e
   await damage(victim);
   const other = cluster.members[1] as Member;
   await other.client.call("compact", { revision: 9, physical: true });
-  expect(await alarmsSoon(other)).toEqual([{ memberID: victim.id, alarm: corrupt }]);
+  expect(await waitForAlarms(other)).toEqual([{ memberID: victim.id, alarm: corrupt }]);
 });
 
 test("a corrupt member with InitialCorruptCheck does not start", async () => {

@@ -56,10 +56,10 @@ test("a flipped byte in the middle of the WAL prevents startup, and the error na
   await fill(dataDir, 20, valueBytes);
   const [segment] = segmentsOf(dataDir);
   const bytes = readFileSync(segment!);
-  const place = Math.floor(endOfRecords(bytes) / 2);
-  bytes[place]! ^= 0x40;
+  const offset = Math.floor(endOfRecords(bytes) / 2);
+  bytes[offset]! ^= 0x40;
   writeFileSync(segment!, bytes);
-  await expectRefusal(dataDir, segment!);
+  await expectStartFailure(dataDir, segment!);
 });
 
 test("a truncated earlier segment prevents startup, and the error names the file and offset", async () => {
@@ -70,7 +70,7 @@ test("a truncated earlier segment prevents startup, and the error names the file
   expect(segments.length).toBeGreaterThan(1);
   const [first] = segments;
   truncateSync(first!, 40_000_000);
-  await expectRefusal(dataDir, first!);
+  await expectStartFailure(dataDir, first!);
 });
 
 /** Writes `count` keys one after another and kills the member at once, so that the last ones are only in the log. */
@@ -103,7 +103,7 @@ function endOfRecords(bytes: Buffer): number {
   return end;
 }
 
-async function expectRefusal(dataDir: string, segment: string) {
+async function expectStartFailure(dataDir: string, segment: string) {
   const failure = await startPortal({ dataDir }).then(
     async (server) => {
       await server.kill();

@@ -6,28 +6,28 @@
 // binary to validate the test itself against etcd.
 import { expect, test } from "vitest";
 import { type Cluster, startCluster } from "../support/cluster.mjs";
-import { type DisasterName, disasters, sufferDisasters } from "../support/disasters.mjs";
+import { type DisasterName, disasters, injectDisasters } from "../support/disasters.mjs";
 import { byLength, isShort } from "../support/length.ts";
 import { RecordedLoad } from "../support/recorded-load.mjs";
 import { Seeded } from "../support/seeded.mjs";
-import { judgeHistory } from "./judge-history.ts";
+import { checkHistory } from "./judge-history.ts";
 
 const seed = Number(process.env.PORTAL_TEST_SEED ?? 20_261_121);
 const etcdBinary = process.env.PORTAL_TEST_ETCD;
-const chiefDisasters: readonly DisasterName[] = [
+const mainDisasters: readonly DisasterName[] = [
   "killLeader",
-  "partLeader",
+  "partitionLeader",
   "oneWayAtLeader",
   "pauseLeader",
   "slowDiskOfLeader",
-  "endAtFailpoint",
+  "crashAtFailpoint",
   "replaceMember",
   "killAll",
 ];
 
 test("three members stay linearizable through kills, pauses and partitions", async () => {
-  await suffer(3, isShort ? chiefDisasters.slice(0, 4) : chiefDisasters, {
-    lastsMs: 1_200,
+  await runScenario(3, isShort ? mainDisasters.slice(0, 4) : mainDisasters, {
+    durationMs: 1_200,
     clients: 8,
   });
 });
@@ -39,7 +39,11 @@ test.skipIf(isShort)(
     const random = new Seeded(seed + 1);
     const all = Object.keys(disasters) as DisasterName[];
     for (let round = 0; round < byLength({ short: 0, full: 1, long: 3 }); round += 1) {
-      await suffer(3, random.shuffled(all), { lastsMs: 1_500, clients: 12, seed: seed + round });
+      await runScenario(3, random.shuffled(all), {
+        durationMs: 1_500,
+        clients: 12,
+        seed: seed + round,
+      });
     }
   },
 );
@@ -49,17 +53,17 @@ test.skipIf(isShort)(
   { timeout: 3_600_000 },
   async () => {
     const all = new Seeded(seed + 2).shuffled(Object.keys(disasters) as DisasterName[]);
-    await suffer(5, all, { lastsMs: 2_000, clients: 12 });
+    await runScenario(5, all, { durationMs: 2_000, clients: 12 });
   },
 );
 
-interface Suffering {
-  readonly lastsMs: number;
+interface ScenarioOptions {
+  readonly durationMs: number;
   readonly clients: number;
   readonly seed?: number;
 }
 
-async function suffer(size: number, names: readonly DisasterName[], options: Suffering) {
+async function runScenario(size: number, names: readonly DisasterName[], options: ScenarioOptions) {
   const random = new Seeded(options.seed ?? seed);
   const kind = etcdBinary ? "etcd" : "portal";
   const cluster = await startCluster({
@@ -69,27 +73,27 @@ async function suffer(size: number, names: readonly DisasterName[], options: Suf
     args: ["--snapshot-count=500", "--snapshot-catchup-entries=200"],
   });
   try {
-    await sufferUnderLoad(cluster, names, random, options);
+    await injectUnderLoad(cluster, names, random, options);
   } finally {
     await cluster.stop();
   }
 }
 
-async function sufferUnderLoad(
+async function injectUnderLoad(
   cluster: Cluster,
   names: readonly DisasterName[],
   random: Seeded,
-  { lastsMs, clients }: Suffering,
+  { durationMs, clients }: ScenarioOptions,
 ) {
   const load = new RecordedLoad({ members: () => cluster.members, random, clients, pauseMs: 4 });
   try {
-    await sufferDisasters(cluster, names, random, { lastsMs });
+    await injectDisasters(cluster, names, random, { durationMs });
     // The history proves nothing unless enough writes succeeded.
     await expect.poll(() => load.acknowledgedWrites).toBeGreaterThan(names.length * 20);
   } finally {
     await load.stop();
   }
-  const { problems, gaveUp } = await judgeHistory(cluster, load.calls);
+  const { problems, gaveUp } = await checkHistory(cluster, load.calls);
   expect(problems, `seed ${seed}`).toEqual([]);
   // The result proves nothing if the linearizability search gave up on many keys.
   expect(gaveUp.length).toBeLessThan(4);

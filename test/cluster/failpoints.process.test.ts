@@ -8,41 +8,46 @@ import { isShort } from "../support/length.ts";
 import { RecordedLoad } from "../support/recorded-load.mjs";
 import { Seeded } from "../support/seeded.mjs";
 import { electionFlags } from "../support/stretch.ts";
-import { judgeHistory } from "./judge-history.ts";
+import { checkHistory } from "./judge-history.ts";
 
 /** More entries than the leader retains, so that a returning member needs a snapshot. */
 const entriesAway = 900;
 const maxAttempts = 20;
 const args = ["--snapshot-count=200", "--snapshot-catchup-entries=100"];
 
-const everywhere: readonly FailpointName[] = [
+const whileWriting: readonly FailpointName[] = [
   ...(["raftBeforeSave", "raftAfterSave", "walBeforeSync", "walAfterSync"] as const),
   ...(["beforeStartDBTxn", "afterStartDBTxn", "beforeCommit", "afterCommit"] as const),
   ...(["commitBeforePreCommitHook", "commitAfterPreCommitHook"] as const),
   ...(["beforeWritebackBuf", "afterWritebackBuf"] as const),
 ];
-const whileTakingSnapshot: readonly FailpointName[] = [
+const whileInstallingSnapshot: readonly FailpointName[] = [
   ...(["applyBeforeOpenSnapshot", "applyAfterOpenSnapshot", "raftBeforeSaveSnap"] as const),
   ...(["raftAfterSaveSnap", "raftBeforeApplySnap", "raftAfterApplySnap"] as const),
   "raftAfterWALRelease",
 ];
 const whileCompacting = failpointNames.filter((name) => name.startsWith("compact"));
-const few = (names: readonly FailpointName[], ...chosen: FailpointName[]) =>
+const forThisRun = (names: readonly FailpointName[], ...chosen: FailpointName[]) =>
   isShort ? chosen : names;
 
 test("a member that crashes while writing, sending or flushing loses nothing", async () => {
   await withCluster(async (cluster, random) => {
     const load = new RecordedLoad({ members: () => cluster.members, random, pauseMs: 3 });
     try {
-      for (const name of few(everywhere, "raftBeforeSave", "walAfterSync", "beforeCommit")) {
-        await endAt(name, random.pick(cluster.members));
+      for (const name of forThisRun(
+        whileWriting,
+        "raftBeforeSave",
+        "walAfterSync",
+        "beforeCommit",
+      )) {
+        await crashAt(name, random.pick(cluster.members));
       }
-      await endAt("raftBeforeLeaderSend", await cluster.leader());
-      await endAt("raftBeforeFollowerSend", await cluster.follower());
+      await crashAt("raftBeforeLeaderSend", await cluster.leader());
+      await crashAt("raftBeforeFollowerSend", await cluster.follower());
     } finally {
       await load.stop();
     }
-    const { problems } = await judgeHistory(cluster, load.calls);
+    const { problems } = await checkHistory(cluster, load.calls);
     expect(problems).toEqual([]);
     await expectEqualHashes(cluster);
   });
@@ -50,7 +55,11 @@ test("a member that crashes while writing, sending or flushing loses nothing", a
 
 test("a member that crashes while installing a snapshot catches up after a restart", async () => {
   await withCluster(async (cluster) => {
-    for (const name of few(whileTakingSnapshot, "raftBeforeSaveSnap", "raftBeforeApplySnap")) {
+    for (const name of forThisRun(
+      whileInstallingSnapshot,
+      "raftBeforeSaveSnap",
+      "raftBeforeApplySnap",
+    )) {
       const follower = await cluster.follower();
       // A leader that still retains its log for the previous round's catch-up sends entries instead of a snapshot.
       // The follower then serves without reaching the failpoint, and the round is repeated.
@@ -61,7 +70,7 @@ test("a member that crashes while installing a snapshot catches up after a resta
           if (follower.isRunning) throw error;
         });
       }
-      await returnAfterEnd(follower, name);
+      await restartAfterCrash(follower, name);
     }
     await expectEqualHashes(cluster);
   });
@@ -69,7 +78,7 @@ test("a member that crashes while installing a snapshot catches up after a resta
 
 test("a member that crashes during a compaction finishes it after a restart", async () => {
   await withCluster(async (cluster, random) => {
-    for (const name of few(whileCompacting, "compactBeforeSetFinishedCompact")) {
+    for (const name of forThisRun(whileCompacting, "compactBeforeSetFinishedCompact")) {
       const leader = await cluster.leader();
       await write(leader, 300);
       const { header } = await leader.client.call<{ header: { revision: number } }>("range", {
@@ -79,7 +88,7 @@ test("a member that crashes during a compaction finishes it after a restart", as
       await member.setFailpoint(name, "panic");
       const other = cluster.members.find((each) => each !== member) as Member;
       await other.client.call("compact", { revision: Number(header.revision) - 2 }).catch(() => {});
-      await returnAfterEnd(member, name);
+      await restartAfterCrash(member, name);
     }
     await expectEqualHashes(cluster);
   });
@@ -93,13 +102,13 @@ test("a member that crashes during a defragmentation under load loses nothing", 
         const member = random.pick(cluster.members);
         await member.setFailpoint(name, "panic");
         member.client.call("defragment", {}).catch(() => {});
-        await returnAfterEnd(member, name);
+        await restartAfterCrash(member, name);
         await member.client.call("defragment", {});
       }
     } finally {
       await load.stop();
     }
-    const { problems } = await judgeHistory(cluster, load.calls);
+    const { problems } = await checkHistory(cluster, load.calls);
     expect(problems).toEqual([]);
     await expectEqualHashes(cluster);
   });
@@ -117,13 +126,13 @@ async function withCluster(body: (cluster: Cluster, random: Seeded) => Promise<v
   }
 }
 
-async function endAt(name: FailpointName, member: Member) {
+async function crashAt(name: FailpointName, member: Member) {
   await member.setFailpoint(name, "panic");
-  await returnAfterEnd(member, name);
+  await restartAfterCrash(member, name);
 }
 
 /** Waits until the member has crashed at the failpoint, and restarts it. */
-async function returnAfterEnd(member: Member, name: FailpointName) {
+async function restartAfterCrash(member: Member, name: FailpointName) {
   const message = `${member.name} should have crashed at ${name}`;
   await expect.poll(() => member.isRunning, { message }).toBe(false);
   await member.start();

@@ -38,8 +38,8 @@ test.skipIf(!canMount)(
 
     const { acknowledged, refusal } = await putUntilRefused(client);
     // If the member crashed, report its output, which explains more than a connection error.
-    const death = await Promise.race([server.exited, new Promise((done) => setTimeout(done, 200))]);
-    expect(death, server.output).toBeUndefined();
+    const exit = await Promise.race([server.exited, new Promise((done) => setTimeout(done, 200))]);
+    expect(exit, server.output).toBeUndefined();
     expect(refusal).toMatchObject({
       code: resourceExhausted,
       details: "etcdserver: mvcc: database space exceeded",
@@ -47,11 +47,11 @@ test.skipIf(!canMount)(
     expect(await missing(client, acknowledged)).toEqual([]);
 
     await expect.poll(() => server.output).toContain("the disk is full");
-    const told = spawnSync(portalScript, ["put", "more", "--endpoints", server.endpoint], {
+    const cliResult = spawnSync(portalScript, ["put", "more", "--endpoints", server.endpoint], {
       input: Buffer.alloc(2 * valueBytes, 1),
       env: { ...process.env, PORTAL_COMMAND_TIMEOUT: "50s" },
     });
-    expect(String(told.stderr)).toContain("Hint: the disk is full");
+    expect(String(cliResult.stderr)).toContain("Hint: the disk is full");
 
     unlinkSync(filler);
     await recover(client);

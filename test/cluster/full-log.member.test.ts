@@ -29,14 +29,17 @@ test("a member reports its full disk, does not block the others, and clears the 
   );
   const { client, url, dataDir, address } = members[at]!;
   const other = members[(at + 1) % 3]!.client;
-  const ask = async (path: string, init?: RequestInit) => (await fetch(url + path, init)).json();
+  const fetchJson = async (path: string, init?: RequestInit) =>
+    (await fetch(url + path, init)).json();
 
   disk.fullFolder = dataDir;
   await expect.poll(() => other.put("large", "x".repeat(400_000))).toBeDefined();
   await expect
-    .poll(() => ask("/health?serializable=true"))
+    .poll(() => fetchJson("/health?serializable=true"))
     .toEqual({ health: "false", reason: `ALARM NOSPACE: ${cause}` });
-  expect(await ask("/health?serializable=true&exclude=NOSPACE")).toMatchObject({ health: "true" });
+  expect(await fetchJson("/health?serializable=true&exclude=NOSPACE")).toMatchObject({
+    health: "true",
+  });
   await expect.poll(() => other.put("goes", "on")).toBeDefined();
   const memberId = statuses[at]!.header.memberId;
   expect((await client.maintenance.alarms()).alarms).toEqual([{ memberId, alarm: "nospace" }]);
@@ -44,7 +47,7 @@ test("a member reports its full disk, does not block the others, and clears the 
     .poll(() => client.put("k", "v").catch((error: unknown) => error))
     .toMatchObject({ reason: "noSpace", message: `${message} (${cause})`, cause: { message } });
   await expect
-    .poll(() => ask("/v3/kv/put", { method: "POST", body: '{"key":"aw=="}' }))
+    .poll(() => fetchJson("/v3/kv/put", { method: "POST", body: '{"key":"aw=="}' }))
     .toEqual({ code: 8, message, cause });
   await using native = await NativeClient.connect({ address });
   for (const write of [() => native.set("k", "v"), () => native.grantLease({ ttlMs: 9_000 })]) {
@@ -54,7 +57,7 @@ test("a member reports its full disk, does not block the others, and clears the 
   }
 
   disk.fullFolder = undefined;
-  await expect.poll(() => ask("/health")).toMatchObject({ health: "true" });
+  await expect.poll(() => fetchJson("/health")).toMatchObject({ health: "true" });
   await expect.poll(() => client.maintenance.alarms()).toMatchObject({ alarms: [] });
 });
 

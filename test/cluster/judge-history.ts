@@ -16,7 +16,7 @@ import { readChanges, registerCalls } from "../support/recorded-load.mjs";
  * Returns one line in `problems` for each violation. `gaveUp` lists the keys for which the
  * linearizability search exceeded its budget.
  */
-export async function judgeHistory(cluster: Cluster, calls: readonly Call[]) {
+export async function checkHistory(cluster: Cluster, calls: readonly Call[]) {
   const violations: Violation[] = [];
   const report = (violation: Violation) => violations.push(violation);
   const equalState = new EqualState(report);

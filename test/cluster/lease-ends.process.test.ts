@@ -11,7 +11,7 @@ test.each([1, 3])(
   async (length) => {
     const kinds = Array.from({ length }, () => "portal" as const);
     const cluster = await startCluster({ kinds, hasProxies: false, args: electionFlags() });
-    const leftOf = (ID: bigint) =>
+    const remainingTtl = (ID: bigint) =>
       retry(
         async () =>
           (await (await cluster.leader()).client.call<{ TTL: number }>("leaseTimeToLive", { ID }))
@@ -20,7 +20,7 @@ test.each([1, 3])(
     try {
       const { client } = await cluster.leader();
       for (const ID of [1n, 2n]) await client.call("leaseGrant", { ID, TTL });
-      await expect.poll(() => leftOf(1n)).toBeLessThan(TTL - 2);
+      await expect.poll(() => remainingTtl(1n)).toBeLessThan(TTL - 2);
       const renewedMs = performance.now();
       const renewals = client.open("leaseKeepAlive");
       renewals.send({ ID: 2n });
@@ -30,8 +30,8 @@ test.each([1, 3])(
         const leader = await cluster.leader();
         await leader.kill();
         await leader.start();
-        expect(await leftOf(1n)).toBeLessThan(TTL - 1);
-        const left = await leftOf(2n);
+        expect(await remainingTtl(1n)).toBeLessThan(TTL - 1);
+        const left = await remainingTtl(2n);
         expect(left + 1).toBeGreaterThan(TTL - (performance.now() - renewedMs) / 1000);
       }
     } finally {

@@ -42,10 +42,10 @@ export class Ledger {
    * Writes on all lanes concurrently until `isOver` returns true or the server stops responding.
    */
   async load(client: EtcdClient, random: Random, isOver: () => boolean): Promise<void> {
-    await Promise.all(this.#lanes.map((lane) => this.#drive(lane, client, random, isOver)));
+    await Promise.all(this.#lanes.map((lane) => this.#runLane(lane, client, random, isOver)));
   }
 
-  async #drive(
+  async #runLane(
     lane: Lane,
     client: EtcdClient,
     random: Random,
@@ -114,14 +114,14 @@ export class Ledger {
     for (const { key, value } of response.kvs) {
       found.set(Buffer.from(key).toString(), Buffer.from(value).toString());
     }
-    for (const lane of this.#lanes) problems.push(...settle(lane, found));
+    for (const lane of this.#lanes) problems.push(...verifyLane(lane, found));
     for (const key of found.keys()) problems.push(`found a key that was never written: ${key}`);
     return problems;
   }
 }
 
 /** Checks one lane and removes its keys from `found`. */
-function settle(lane: Lane, found: Map<string, string>): string[] {
+function verifyLane(lane: Lane, found: Map<string, string>): string[] {
   const problems: string[] = [];
   const states = [lane.acknowledged];
   if (lane.inDoubt) states.push(new Map([...lane.acknowledged, ...lane.inDoubt]));

@@ -28,7 +28,7 @@ describe.skipIf(process.platform !== "linux")("with a low file descriptor limit"
     const run = (line: string) => start(line.split(" "), redirection, folder);
     const urls = `--listen-client-urls=http://${own} --listen-peer-urls=http://${peer} --listen-native-urls=tcp://${native}`;
     const member = run(`server --data-dir=data --log-outputs=stdout,stderr,/dev/full ${urls}`);
-    await member.outlives(answers(`${own}/health`));
+    await member.survives(waitUntilServing(`${own}/health`));
 
     const to = `--endpoints=${own}`;
     const web = run(`transfer ${to} --listen=${transfer} --no-dashboard --no-plan`);
@@ -36,10 +36,14 @@ describe.skipIf(process.platform !== "linux")("with a low file descriptor limit"
     onTestFinished(() => client.close());
     const agents = async () => (await fetch(`http://${transfer}/manage/agents`)).text();
     await Promise.all([
-      web.outlives(answers(`${transfer}/`)),
-      run(`gateway start ${to} --listen-addr=${gateway}`).outlives(answers(`${gateway}/health`)),
-      run(`grpc-proxy start ${to} --listen-addr=${proxy}`).outlives(answers(`${proxy}/health`)),
-      run(`agent ${to} --name=speechless --data-dir=agent --no-plan`).outlives(
+      web.survives(waitUntilServing(`${transfer}/`)),
+      run(`gateway start ${to} --listen-addr=${gateway}`).survives(
+        waitUntilServing(`${gateway}/health`),
+      ),
+      run(`grpc-proxy start ${to} --listen-addr=${proxy}`).survives(
+        waitUntilServing(`${proxy}/health`),
+      ),
+      run(`agent ${to} --name=speechless --data-dir=agent --no-plan`).survives(
         expect.poll(agents).toContain("speechless"),
       ),
     ]);
@@ -51,37 +55,37 @@ describe.skipIf(process.platform !== "linux")("with a low file descriptor limit"
       [member, peer],
       [web, transfer],
     ] as const) {
-      await crowd(`${address}`);
+      await floodConnections(`${address}`);
       expect(readdirSync(`/proc/${pid}/fd`).length, address).toBeLessThan(maxDescriptors - 20);
     }
     await expect.poll(() => client.put("after", "1")).toBeDefined();
   });
 });
 
-function start(words: readonly string[], redirection: string, cwd: string) {
+function start(args: readonly string[], redirection: string, cwd: string) {
   const script = `ulimit -n ${maxDescriptors}; exec "$@" ${redirection}`;
-  const child = spawn("sh", ["-c", script, "sh", process.execPath, main, ...words], { cwd });
+  const child = spawn("sh", ["-c", script, "sh", process.execPath, main, ...args], { cwd });
   child.stdout.destroy();
   child.stderr.destroy();
-  const ended = once(child, "exit").then(([status]) => `${words[0]} exited with ${status}`);
+  const ended = once(child, "exit").then(([status]) => `${args[0]} exited with ${status}`);
   onTestFinished(async () => {
     child.kill("SIGINT");
     await ended;
   });
   return {
     pid: child.pid,
-    async outlives(wait: Promise<unknown>) {
+    async survives(wait: Promise<unknown>) {
       expect(await Promise.race([ended, wait.then(() => "serves")])).toBe("serves");
     },
   };
 }
 
-async function answers(page: string): Promise<void> {
+async function waitUntilServing(page: string): Promise<void> {
   await expect.poll(async () => (await fetch(`http://${page}`)).status).toBe(200);
 }
 
 /** Opens too many connections and resolves when the server closes one. The others stay open. */
-function crowd(address: string): Promise<void> {
+function floodConnections(address: string): Promise<void> {
   const port = Number(address.split(":")[1]);
   return new Promise((resolve) => {
     for (let i = 0; i < maxDescriptors; i++) {

@@ -14,7 +14,7 @@ test("a restarted member immediately answers the client that was created before 
       await member.kill();
       let isOver = false;
       // Calls that fail while the member is down increase the client's reconnect backoff.
-      const asking = (async () => {
+      const polling = (async () => {
         while (!isOver) {
           await member.tryStatus();
           await sleep(10); // Leave CPU time for the member that is starting.
@@ -25,7 +25,7 @@ test("a restarted member immediately answers the client that was created before 
       const read = member.client.call("range", { key: Buffer.from("k") });
       isOver = true;
       await expect(read).resolves.toBeDefined();
-      await asking;
+      await polling;
     }
   } finally {
     await cluster.stop();

@@ -11,7 +11,7 @@ import { MemoryAuth } from "../../src/micro/auth/memory-auth.ts";
 import { PortalAuth } from "../../src/micro/auth/portal-auth.ts";
 import { Portal } from "../../src/portal.ts";
 
-interface World {
+interface Fixture {
   /** Opens the same accounts and rules, as another process would. */
   readonly open: () => Auth;
   readonly close: () => Promise<void>;
@@ -19,7 +19,7 @@ interface World {
 
 const key = "a key of at least thirty-two bytes";
 
-function overClient(endpoints: readonly string[], end?: () => Promise<void>): World {
+function clientFixture(endpoints: readonly string[], end?: () => Promise<void>): Fixture {
   const client = new Client({ endpoints });
   const prefix = `/auth-${process.pid}/`;
   const opened: Auth[] = [];
@@ -38,33 +38,33 @@ function overClient(endpoints: readonly string[], end?: () => Promise<void>): Wo
   };
 }
 
-const worlds: Record<string, () => Promise<World>> = {
+const fixtures: Record<string, () => Promise<Fixture>> = {
   memory: async () => {
     const auth = new MemoryAuth({ key });
     return { open: () => auth, close: () => auth.close() };
   },
   portal: async () => {
     const portal = await Portal.start({ memory: true });
-    return overClient(portal.endpoints, () => portal.close());
+    return clientFixture(portal.endpoints, () => portal.close());
   },
 };
 const { PORTAL_TEST_STORE: endpoint } = process.env;
-if (endpoint) worlds[`the store at ${endpoint}`] = async () => overClient([endpoint]);
+if (endpoint) fixtures[`the store at ${endpoint}`] = async () => clientFixture([endpoint]);
 
 const unauthenticated = { code: Status.UNAUTHENTICATED };
 const denied = { code: Status.PERMISSION_DENIED };
 const invalid = { code: Status.INVALID_ARGUMENT };
 
-describe.each(Object.keys(worlds))("auth: %s", (name) => {
-  let world: World;
+describe.each(Object.keys(fixtures))("auth: %s", (name) => {
+  let fixture: Fixture;
   let auth: Auth;
   let other: Auth;
   beforeAll(async () => {
-    world = await (worlds[name] as () => Promise<World>)();
-    auth = world.open();
-    other = world.open();
+    fixture = await (fixtures[name] as () => Promise<Fixture>)();
+    auth = fixture.open();
+    other = fixture.open();
   });
-  afterAll(() => world?.close());
+  afterAll(() => fixture?.close());
 
   it("issues tokens that every process accepts", async () => {
     const ann = await auth.generate("ann@example.com", {

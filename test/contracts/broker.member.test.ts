@@ -14,48 +14,48 @@ import { MemoryTopics } from "../../src/micro/events/memory-topics.ts";
 import { MemoryRegistry, MemoryServices } from "../../src/micro/registry/memory-registry.ts";
 import { Portal } from "../../src/portal.ts";
 
-interface World {
+interface Fixture {
   /** Opens a broker on the same topics, as another process would. */
   readonly open: () => Promise<Broker>;
   readonly close: () => Promise<void>;
   /** Whether a queue retains messages while it has no subscribers. */
-  readonly keeps: boolean;
+  readonly retainsMessages: boolean;
 }
 
-const quick = { retryDelay: { minMs: 1, maxMs: 20 } };
+const fastRetries = { retryDelay: { minMs: 1, maxMs: 20 } };
 
-const worlds: Record<string, () => Promise<World>> = {
+const fixtures: Record<string, () => Promise<Fixture>> = {
   memory: async () => {
     const topics = new MemoryTopics();
     return {
-      keeps: true,
-      open: async () => new MemoryBroker(quick, { topics }),
+      retainsMessages: true,
+      open: async () => new MemoryBroker(fastRetries, { topics }),
       close: async () => {},
     };
   },
   http: async () => {
     const services = new MemoryServices();
     return {
-      keeps: false,
-      open: async () => new HttpBroker(quick, { registry: new MemoryRegistry({ services }) }),
+      retainsMessages: false,
+      open: async () => new HttpBroker(fastRetries, { registry: new MemoryRegistry({ services }) }),
       close: async () => {},
     };
   },
   portal: async () => {
     const portal = await Portal.start({ memory: true });
-    return overClient(portal.endpoints, () => portal.close());
+    return clientFixture(portal.endpoints, () => portal.close());
   },
 };
 
 /** Creates an environment in which each broker has its own client connection. */
-function overClient(endpoints: readonly string[], end?: () => Promise<void>): World {
+function clientFixture(endpoints: readonly string[], end?: () => Promise<void>): Fixture {
   const clients: Client[] = [];
   return {
-    keeps: true,
+    retainsMessages: true,
     open: async () => {
       const client = new Client({ endpoints });
       clients.push(client);
-      return new PortalBroker(quick, { client });
+      return new PortalBroker(fastRetries, { client });
     },
     close: async () => {
       await Promise.all(clients.map((client) => client.close()));
@@ -64,21 +64,21 @@ function overClient(endpoints: readonly string[], end?: () => Promise<void>): Wo
   };
 }
 const { PORTAL_TEST_STORE: endpoint } = process.env;
-if (endpoint) worlds[`the store at ${endpoint}`] = async () => overClient([endpoint]);
+if (endpoint) fixtures[`the store at ${endpoint}`] = async () => clientFixture([endpoint]);
 
 const message = (text: string, headers = {}) => ({ headers, body: Buffer.from(text) });
 const textOf = (event: BrokerEvent) => Buffer.from(event.body).toString();
 
-describe.each(Object.keys(worlds))("broker: %s", (name) => {
-  let world: World;
+describe.each(Object.keys(fixtures))("broker: %s", (name) => {
+  let fixture: Fixture;
   let one: Broker;
   let other: Broker;
   let topic = "";
   let tests = 0;
   beforeAll(async () => {
-    world = await (worlds[name] as () => Promise<World>)();
-    one = await world.open();
-    other = await world.open();
+    fixture = await (fixtures[name] as () => Promise<Fixture>)();
+    one = await fixture.open();
+    other = await fixture.open();
   });
   beforeEach(() => {
     topic = `orders/é ${process.pid}-${tests++}`;
@@ -86,7 +86,7 @@ describe.each(Object.keys(worlds))("broker: %s", (name) => {
   afterAll(async () => {
     await one?.close();
     await other?.close();
-    await world?.close();
+    await fixture?.close();
   });
 
   /** Subscribes to the test's topic and collects the events. */
@@ -228,19 +228,20 @@ describe.each(Object.keys(worlds))("broker: %s", (name) => {
     await subscription.close();
     await other.publish(topic, message("b")).catch(() => {});
     const later = await listen(other, { queue: "q" });
-    if (world.keeps) await vi.waitFor(() => expect(later.texts()).toEqual(["b"]), patience);
+    if (fixture.retainsMessages)
+      await vi.waitFor(() => expect(later.texts()).toEqual(["b"]), patience);
     await later.subscription.close();
     expect(seen).toEqual(["a", "closed"]);
   });
 
   it("runs up to handlersMax handlers concurrently", async () => {
     let running = 0;
-    let most = 0;
+    let maxRunning = 0;
     const waiting: (() => void)[] = [];
     const subscription = await one.subscribe(
       topic,
       async () => {
-        most = Math.max(most, ++running);
+        maxRunning = Math.max(maxRunning, ++running);
         await new Promise<void>((resolve) => waiting.push(resolve));
         running--;
       },
@@ -256,12 +257,12 @@ describe.each(Object.keys(worlds))("broker: %s", (name) => {
     }
     await published;
     await subscription.close();
-    expect(most).toBe(3);
+    expect(maxRunning).toBe(3);
   });
 
   it("rejects invalid arguments, and any use after close", async () => {
     await expect(one.publish("", message("a"))).rejects.toMatchObject({ code: 3 });
-    const broker = await world.open();
+    const broker = await fixture.open();
     await broker.subscribe(topic, () => {});
     await broker.close();
     await expect(broker.publish(topic, message("a"))).rejects.toThrow(/closed/);
@@ -274,7 +275,7 @@ describe.each(Object.keys(worlds))("broker: %s", (name) => {
   });
 
   it("keeps a queue's unacknowledged messages for the next subscriber", async () => {
-    if (!world.keeps) return;
+    if (!fixture.retainsMessages) return;
     const first = await listen(one, { queue: "q", manualAck: true });
     await one.publish(topic, message("a"));
     await one.publish(topic, message("b"));

@@ -26,7 +26,7 @@ interface OpenOptions {
   readonly ageMsMax?: number;
 }
 
-interface World {
+interface Fixture {
   /** Opens the topics as another process would. Their wall clock is ahead by `wall.aheadMs`. */
   readonly open: (options?: OpenOptions) => Topics;
   /** Simulates a crash of the process that uses `topics`, without any cleanup. */
@@ -39,7 +39,7 @@ const wall = { aheadMs: 0 };
 const clock = { ...systemClock, wallNow: () => Date.now() + wall.aheadMs };
 const dayMs = 24 * 60 * 60 * 1_000;
 
-function overClient(endpoints: readonly string[], end?: () => Promise<void>): World {
+function clientFixture(endpoints: readonly string[], end?: () => Promise<void>): Fixture {
   const clients = new Map<Topics, Client>();
   return {
     open: (options) => {
@@ -58,7 +58,7 @@ function overClient(endpoints: readonly string[], end?: () => Promise<void>): Wo
   };
 }
 
-const worlds: Record<string, () => Promise<World>> = {
+const fixtures: Record<string, () => Promise<Fixture>> = {
   memory: async () => {
     const topics = new MemoryTopics({ messagesMax: maxMessages }, { clock });
     const open = (options?: OpenOptions) =>
@@ -67,24 +67,24 @@ const worlds: Record<string, () => Promise<World>> = {
   },
   portal: async () => {
     const portal = await Portal.start({ memory: true });
-    return overClient(portal.endpoints, () => portal.close());
+    return clientFixture(portal.endpoints, () => portal.close());
   },
 };
 const { PORTAL_TEST_STORE: endpoint } = process.env;
-if (endpoint) worlds[`the store at ${endpoint}`] = async () => overClient([endpoint]);
+if (endpoint) fixtures[`the store at ${endpoint}`] = async () => clientFixture([endpoint]);
 
-const quick = { retryDelay: { minMs: 1, maxMs: 10 } };
+const fastRetries = { retryDelay: { minMs: 1, maxMs: 10 } };
 
-describe.each(Object.keys(worlds))("events: %s", (name) => {
-  let world: World;
+describe.each(Object.keys(fixtures))("events: %s", (name) => {
+  let fixture: Fixture;
   let topics: Topics;
   let events: Events;
   let topic = "";
   let tests = 0;
   const streams: EventStream<unknown>[] = [];
   beforeAll(async () => {
-    world = await (worlds[name] as () => Promise<World>)();
-    topics = world.open();
+    fixture = await (fixtures[name] as () => Promise<Fixture>)();
+    topics = fixture.open();
     events = new Events({ topics });
   });
   beforeEach(() => {
@@ -92,11 +92,11 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
   });
   afterAll(async () => {
     await Promise.all(streams.map((stream) => stream.close().catch(() => {})));
-    await world?.close();
+    await fixture?.close();
   });
 
   async function consume(options: ConsumeOptions, from = events): Promise<EventStream<unknown>> {
-    const stream = from.consume(topic, { ...quick, ...options });
+    const stream = from.consume(topic, { ...fastRetries, ...options });
     streams.push(stream);
     await stream.ready;
     return stream;
@@ -147,7 +147,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
     await events.publish(topic, 1);
     await fail();
     const remove = topics.remove.bind(topics);
-    vi.spyOn(topics, "remove").mockImplementationOnce((...given) => remove(...given).then(fail));
+    vi.spyOn(topics, "remove").mockImplementationOnce((...args) => remove(...args).then(fail));
     expect(await events.replayDeadLetters(topic, "g")).toBe(1);
     expect(await events.deadLetters(topic, "g")).toHaveLength(1);
   });
@@ -365,7 +365,7 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
   });
 
   it("deletes expired events, even if the publisher's clock is wrong", async () => {
-    const short = world.open({ ageMsMax: 100 });
+    const short = fixture.open({ ageMsMax: 100 });
     const publisher = new Events({ topics: short });
     for (const aheadMs of [0, 2 * dayMs, -2 * dayMs]) {
       wall.aheadMs = aheadMs;
@@ -390,26 +390,26 @@ describe.each(Object.keys(worlds))("events: %s", (name) => {
   });
 
   it("redelivers the events of a crashed consumer to the rest of its group", async () => {
-    if (!world.kill) return;
-    const mortal = world.open({ ttlSeconds: 2 });
-    const dying = await consume({ group: "g" }, new Events({ topics: mortal }));
+    if (!fixture.kill) return;
+    const crashingTopics = fixture.open({ ttlSeconds: 2 });
+    const dying = await consume({ group: "g" }, new Events({ topics: crashingTopics }));
     await events.publish(topic, "a");
     expect((await next(dying)).value).toBe("a");
     const other = await consume({ group: "g" });
-    await world.kill(mortal);
+    await fixture.kill(crashingTopics);
     const event = await next(other);
     expect(event).toMatchObject({ value: "a", attempt: 2 });
     await event.ack();
   });
 
   it("causes no unhandled rejection when a late acknowledgement is not awaited", async () => {
-    if (!world.kill) return;
-    const mortal = world.open();
-    const consumer = await consume({ group: "g" }, new Events({ topics: mortal }));
+    if (!fixture.kill) return;
+    const crashingTopics = fixture.open();
+    const consumer = await consume({ group: "g" }, new Events({ topics: crashingTopics }));
     await events.publish(topic, "a");
     await events.publish(topic, "b");
     const [first, second] = [await next(consumer), await next(consumer)];
-    await world.kill(mortal);
+    await fixture.kill(crashingTopics);
     // Vitest fails when a rejection is left unhandled.
     first.ack();
     await new Promise((resolve) => setImmediate(resolve));

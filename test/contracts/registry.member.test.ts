@@ -16,13 +16,16 @@ import { ignoreStalls } from "../support/ignore-stalls.ts";
 
 ignoreStalls();
 
-interface World {
+interface Fixture {
   /** Another program's view of the same services. */
   readonly open: () => Registry;
   readonly close: () => Promise<void>;
 }
 
-async function overClient(endpoints: readonly string[], end?: () => Promise<void>): Promise<World> {
+async function clientFixture(
+  endpoints: readonly string[],
+  end?: () => Promise<void>,
+): Promise<Fixture> {
   const clients: Client[] = [];
   return {
     open: () => {
@@ -37,18 +40,18 @@ async function overClient(endpoints: readonly string[], end?: () => Promise<void
   };
 }
 
-const worlds: Record<string, () => Promise<World>> = {
+const fixtures: Record<string, () => Promise<Fixture>> = {
   memory: async () => {
     const services = new MemoryServices();
     return { open: () => new MemoryRegistry({ services }), close: async () => {} };
   },
   "a Portal member": async () => {
     const portal = await Portal.start({ memory: true });
-    return overClient(portal.endpoints, () => portal.close());
+    return clientFixture(portal.endpoints, () => portal.close());
   },
   "a Portal member, cached": async () => {
     const portal = await Portal.start({ memory: true });
-    const { open, close } = await overClient(portal.endpoints, () => portal.close());
+    const { open, close } = await clientFixture(portal.endpoints, () => portal.close());
     return { open: () => new CachedRegistry(open()), close };
   },
   mdns: async () => {
@@ -57,7 +60,7 @@ const worlds: Record<string, () => Promise<World>> = {
   },
 };
 const { PORTAL_TEST_STORE: endpoint } = process.env;
-if (endpoint) worlds[`the store at ${endpoint}`] = () => overClient([endpoint]);
+if (endpoint) fixtures[`the store at ${endpoint}`] = () => clientFixture([endpoint]);
 
 function record(name: string, id: string, more: Partial<ServiceRecord> = {}): ServiceRecord {
   const nodes = [{ id, address: "127.0.0.1:9000", metadata: { transport: "grpc" } }];
@@ -69,23 +72,23 @@ function idsOf(services: readonly ServiceRecord[]): string[] {
   return services.flatMap(({ nodes }) => nodes.map(({ id }) => id)).sort();
 }
 
-describe.each(Object.keys(worlds))("registry: %s", (kind) => {
-  let world: World;
+describe.each(Object.keys(fixtures))("registry: %s", (kind) => {
+  let fixture: Fixture;
   let mine: Registry;
   let other: Registry;
   let name = "";
   let tests = 0;
   beforeAll(async () => {
-    world = await (worlds[kind] as () => Promise<World>)();
-    mine = world.open();
-    other = world.open();
+    fixture = await (fixtures[kind] as () => Promise<Fixture>)();
+    mine = fixture.open();
+    other = fixture.open();
   });
   beforeEach(() => {
     name = `greeter-${process.pid}-${tests++}`;
   });
   afterAll(async () => {
     await Promise.all([mine.close(), other.close()]);
-    await world.close();
+    await fixture.close();
   });
 
   /** Waits until the registry lists exactly these nodes. Changes propagate asynchronously. */
@@ -213,7 +216,7 @@ describe.each(Object.keys(worlds))("registry: %s", (kind) => {
     const aborted = new AbortController();
     aborted.abort();
     for await (const _ of mine.watch({ signal: aborted.signal })) throw new Error("not aborted");
-    const registry = world.open();
+    const registry = fixture.open();
     const left = (async () => {
       for await (const { type } of registry.watch({ service: name })) return type;
       return undefined;
@@ -227,7 +230,7 @@ describe.each(Object.keys(worlds))("registry: %s", (kind) => {
   });
 
   it("deregisters only its own nodes when it closes", async () => {
-    const registry = world.open();
+    const registry = fixture.open();
     await registry.register(record(name, "a"));
     await registry.register(record(name, "taken"));
     await mine.register(record(name, "b"));

@@ -15,14 +15,17 @@ import { ignoreStalls } from "../support/ignore-stalls.ts";
 
 ignoreStalls();
 
-interface World {
+interface Fixture {
   readonly open: () => Store;
   /** Compacts the store's history up to the current revision. */
-  readonly forget: () => Promise<void>;
+  readonly compactHistory: () => Promise<void>;
   readonly close: () => Promise<void>;
 }
 
-async function overClient(endpoints: readonly string[], end?: () => Promise<void>): Promise<World> {
+async function clientFixture(
+  endpoints: readonly string[],
+  end?: () => Promise<void>,
+): Promise<Fixture> {
   const clients: Client[] = [];
   const connect = () => {
     const client = new Client({ endpoints });
@@ -31,7 +34,7 @@ async function overClient(endpoints: readonly string[], end?: () => Promise<void
   };
   return {
     open: () => new ClientStore(connect(), { electionTtlMs: 2_000 }),
-    forget: async () => {
+    compactHistory: async () => {
       const client = connect();
       const { revision } = await client.put("forgotten", "");
       await client.kv.compact(revision);
@@ -43,38 +46,38 @@ async function overClient(endpoints: readonly string[], end?: () => Promise<void
   };
 }
 
-const worlds: Record<string, () => Promise<World>> = {
+const fixtures: Record<string, () => Promise<Fixture>> = {
   "a Portal member": async () => {
     const portal = await Portal.start({ memory: true });
-    return overClient(portal.endpoints, () => portal.close());
+    return clientFixture(portal.endpoints, () => portal.close());
   },
   "the model in memory": async () => {
     const store = new MemoryStore(systemClock);
     return {
       open: () => store.client({ electionTtlMs: 2_000 }),
-      forget: async () => store.forgetHistory(),
+      compactHistory: async () => store.forgetHistory(),
       close: async () => {},
     };
   },
 };
 const { PORTAL_TEST_STORE: endpoint } = process.env;
-if (endpoint) worlds[`the store at ${endpoint}`] = () => overClient([endpoint]);
+if (endpoint) fixtures[`the store at ${endpoint}`] = () => clientFixture([endpoint]);
 
 const text = (entry: Entry | undefined) => entry && Buffer.from(entry.value).toString();
 
-describe.each(Object.keys(worlds))("scheduler store: %s", (name) => {
-  let world: World;
+describe.each(Object.keys(fixtures))("scheduler store: %s", (name) => {
+  let fixture: Fixture;
   let store: Store;
   let at = "";
   let tests = 0;
   beforeAll(async () => {
-    world = await (worlds[name] as () => Promise<World>)();
-    store = world.open();
+    fixture = await (fixtures[name] as () => Promise<Fixture>)();
+    store = fixture.open();
   });
   beforeEach(() => {
     at = `test-${process.pid}-${tests++}/`;
   });
-  afterAll(() => world.close());
+  afterAll(() => fixture.close());
 
   it("reads several prefixes at one revision and returns the values unchanged", async () => {
     const bytes = Uint8Array.of(0, 255, 10);
@@ -161,7 +164,7 @@ describe.each(Object.keys(worlds))("scheduler store: %s", (name) => {
     const { revision } = await store.commit([], [{ put: `${at}x`, value: "0" }]);
     await store.commit([], [{ put: `${at}x`, value: "1" }]);
     await store.commit([], [{ put: `${at}x`, value: "2" }]);
-    await world.forget();
+    await fixture.compactHistory();
     const watching = async () => {
       const { signal } = new AbortController();
       for await (const _ of store.watch(at, revision, signal)) break;
@@ -188,7 +191,7 @@ describe.each(Object.keys(worlds))("scheduler store: %s", (name) => {
     const left = await store.grantLease(3_000);
     await store.commit([], [{ put: `${at}on`, value: "", lease: left.id }]);
     left.release();
-    const again = await world.open().resumeLease(left.id);
+    const again = await fixture.open().resumeLease(left.id);
     expect(again).toMatchObject({ id: left.id, ttlMs: left.ttlMs });
     expect(again?.safeUntilMs).toBeGreaterThan(left.safeUntilMs);
     await again?.revoke();
@@ -198,7 +201,7 @@ describe.each(Object.keys(worlds))("scheduler store: %s", (name) => {
 
   it("notifies the holder when another client revokes its lease", async () => {
     const lease = await store.grantLease(2_000);
-    const other = await world.open().resumeLease(lease.id);
+    const other = await fixture.open().resumeLease(lease.id);
     await other?.revoke();
     await vi.waitFor(() => expect(lease.lost.aborted).toBe(true), patience);
   });
@@ -207,7 +210,7 @@ describe.each(Object.keys(worlds))("scheduler store: %s", (name) => {
     const { signal } = new AbortController();
     const first = await store.campaign(`${at}planner`, "one", signal);
     const isElected = vi.fn();
-    const waiting = world.open().campaign(`${at}planner`, "two", signal);
+    const waiting = fixture.open().campaign(`${at}planner`, "two", signal);
     void waiting.then(isElected);
     expect((await store.commit([first.isOurs], [{ put: `${at}x`, value: "" }])).committed).toBe(
       true,
@@ -251,11 +254,11 @@ describe.each(Object.keys(worlds))("scheduler store: %s", (name) => {
         prefixes: [`${at}a/`, `${at}b/`],
         onChange: (changes) => seen.push(...changes.map(({ type, entry }) => type + entry.key)),
       },
-      { store: world.open() },
+      { store: fixture.open() },
     );
     await view.ready;
     expect(text(view.get(`${at}a/1`))).toBe("1");
-    await world.forget();
+    await fixture.compactHistory();
     const { revision } = await store.commit(
       [],
       [{ put: `${at}a/2`, value: "2" }, { delete: `${at}b/1` }, { put: `${at}c`, value: "" }],

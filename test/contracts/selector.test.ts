@@ -14,7 +14,7 @@ import { type StrategyName, strategies } from "../../src/micro/selector/strategi
 
 const service = "greeter";
 
-class World {
+class Fixture {
   readonly registry = new MemoryRegistry();
   readonly clock = new ManualClock();
   readonly selector: NodeSelector;
@@ -76,114 +76,114 @@ const names = Object.keys(strategies) as StrategyName[];
 const keys = Array.from({ length: 400 }, (_, i) => `user-${i}`);
 
 describe.each(names)("selector: %s", (strategy) => {
-  let world: World;
+  let fixture: Fixture;
   beforeEach(() => {
-    world = new World(strategy);
+    fixture = new Fixture(strategy);
   });
 
   it("returns every node once before repeating one", async () => {
-    await world.start(["a", "b", "c"]);
-    const next = await world.selector.select(service, { key: "k" });
-    const given = [next(), next(), next()].map(({ id }) => id);
-    expect(given.sort()).toEqual(["a", "b", "c"]);
+    await fixture.start(["a", "b", "c"]);
+    const next = await fixture.selector.select(service, { key: "k" });
+    const picked = [next(), next(), next()].map(({ id }) => id);
+    expect(picked.sort()).toEqual(["a", "b", "c"]);
     expect(["a", "b", "c"]).toContain(next().id);
   });
 
   it("uses all registered nodes, adds new ones immediately and drops deregistered ones", async () => {
-    await world.start(["a", "b"]);
+    await fixture.start(["a", "b"]);
     const use = async () => {
       const ids = new Set<string>();
       for (const key of keys) {
-        const node = await world.pick({ key });
-        world.clock.advance(1);
-        world.selector.mark(service, node, { type: "started" });
-        world.end(node, 1);
+        const node = await fixture.pick({ key });
+        fixture.clock.advance(1);
+        fixture.selector.mark(service, node, { type: "started" });
+        fixture.end(node, 1);
         ids.add(node.id);
       }
       return [...ids].sort();
     };
     expect(await use()).toEqual(["a", "b"]);
-    await world.start(["c"]);
+    await fixture.start(["c"]);
     expect(await use()).toEqual(["a", "b", "c"]);
-    await world.stop("a");
+    await fixture.stop("a");
     expect(await use()).toEqual(["b", "c"]);
   });
 
   it("does not retry on a node that has since been deregistered", async () => {
-    await world.start(["a", "b", "c"]);
-    const next = await world.selector.select(service, { key: "k" });
+    await fixture.start(["a", "b", "c"]);
+    const next = await fixture.selector.select(service, { key: "k" });
     const first = next();
     const gone = ["a", "b", "c"].find((id) => id !== first.id) as string;
-    await world.stop(gone);
-    await world.pick();
+    await fixture.stop(gone);
+    await fixture.pick();
     expect(next().id).not.toBe(gone);
   });
 
   it("ejects an unreachable node immediately, and later probes it with a single call", async () => {
-    await world.start(["a", "b"]);
-    const dead = await world.pick({ key: "k" });
-    world.fail(dead, Status.UNAVAILABLE);
-    expect(await world.spread(50, { key: "k" }, () => 1)).not.toHaveProperty(dead.id);
-    world.clock.advance(1_000);
+    await fixture.start(["a", "b"]);
+    const dead = await fixture.pick({ key: "k" });
+    fixture.fail(dead, Status.UNAVAILABLE);
+    expect(await fixture.spread(50, { key: "k" }, () => 1)).not.toHaveProperty(dead.id);
+    fixture.clock.advance(1_000);
     const tries = async () => {
-      const ids = await Promise.all(keys.map(async (key) => (await world.pick({ key })).id));
+      const ids = await Promise.all(keys.map(async (key) => (await fixture.pick({ key })).id));
       return ids.filter((id) => id === dead.id).length;
     };
     expect(await tries()).toBe(1);
-    world.fail(dead, Status.UNAVAILABLE);
-    world.clock.advance(1_500); // The ejection time has doubled.
+    fixture.fail(dead, Status.UNAVAILABLE);
+    fixture.clock.advance(1_500); // The ejection time has doubled.
     expect(await tries()).toBe(0);
-    world.clock.advance(500);
+    fixture.clock.advance(500);
     expect(await tries()).toBe(1);
-    world.end(dead, 1); // The node has recovered and takes over when the other one fails.
+    fixture.end(dead, 1); // The node has recovered and takes over when the other one fails.
     const other = dead.id === "a" ? "b" : "a";
-    world.fail({ id: other, address: `${other}:80`, metadata: {} }, Status.UNAVAILABLE);
+    fixture.fail({ id: other, address: `${other}:80`, metadata: {} }, Status.UNAVAILABLE);
     expect(await tries()).toBe(keys.length);
   });
 
   it("ejects a node after consecutive server errors, but not after caller errors", async () => {
-    await world.start(["a", "b"]);
-    const bad = await world.pick({ key: "k" });
+    await fixture.start(["a", "b"]);
+    const bad = await fixture.pick({ key: "k" });
     const isUsed = async (pauseMs: number) => {
       for (const key of keys) {
-        const node = await world.pick({ key });
+        const node = await fixture.pick({ key });
         if (node.id === bad.id) return true;
-        world.selector.mark(service, node, { type: "started" });
-        world.end(node, 100);
-        world.clock.advance(pauseMs);
+        fixture.selector.mark(service, node, { type: "started" });
+        fixture.end(node, 100);
+        fixture.clock.advance(pauseMs);
       }
       return false;
     };
-    for (let i = 0; i < 20; i++) world.fail(bad, Status.INVALID_ARGUMENT);
-    for (let i = 0; i < 4; i++) world.fail(bad, Status.INTERNAL);
-    world.end(bad, 1);
-    for (let i = 0; i < 4; i++) world.fail(bad, Status.INTERNAL);
+    for (let i = 0; i < 20; i++) fixture.fail(bad, Status.INVALID_ARGUMENT);
+    for (let i = 0; i < 4; i++) fixture.fail(bad, Status.INTERNAL);
+    fixture.end(bad, 1);
+    for (let i = 0; i < 4; i++) fixture.fail(bad, Status.INTERNAL);
     expect(await isUsed(1_000)).toBe(true);
-    world.fail(bad, Status.INTERNAL);
+    fixture.fail(bad, Status.INTERNAL);
     expect(await isUsed(1)).toBe(false);
-    world.selector.reset(service);
+    fixture.selector.reset(service);
     expect(await isUsed(1)).toBe(true);
   });
 
   it("falls back to ejected nodes when no others remain", async () => {
-    await world.start(["a", "b"]);
+    await fixture.start(["a", "b"]);
     for (const id of ["a", "b"]) {
-      world.fail({ id, address: `${id}:80`, metadata: {} }, Status.UNAVAILABLE);
+      fixture.fail({ id, address: `${id}:80`, metadata: {} }, Status.UNAVAILABLE);
     }
-    const next = await world.selector.select(service);
+    const next = await fixture.selector.select(service);
     expect([next().id, next().id].sort()).toEqual(["a", "b"]);
   });
 
   it("returns only nodes that pass all filters", async () => {
-    await world.start(["a", "b"], "1", "eu");
-    await world.start(["c"], "1", "us");
-    await world.start(["d"], "2", "eu");
+    await fixture.start(["a", "b"], "1", "eu");
+    await fixture.start(["c"], "1", "us");
+    await fixture.start(["d"], "2", "eu");
     const ids = async (...filters: NonNullable<SelectOptions["filters"]>) =>
-      Object.keys(await world.spread(60, { filters })).sort();
+      Object.keys(await fixture.spread(60, { filters })).sort();
     expect(await ids(byVersion("2"))).toEqual(["d"]);
     expect(await ids(byEndpoint("hello2"))).toEqual(["d"]);
     expect(await ids(byLabel("zone", "us"))).toEqual(["c"]);
-    const none = world.selector.select(service, { filters: [byVersion("2"), byLabel("a", "b")] });
+    const none = fixture.selector.select(service, { filters: [byVersion("2"), byLabel("a", "b")] });
     await expect(none).rejects.toMatchObject({
       code: Status.NOT_FOUND,
       message: expect.stringContaining("3 of version 1, 1 of version 2"),
@@ -191,8 +191,8 @@ describe.each(names)("selector: %s", (strategy) => {
   });
 
   it("names the registry and its services when a service is not found", async () => {
-    await world.start(["a"]);
-    await expect(world.selector.select("greter")).rejects.toMatchObject({
+    await fixture.start(["a"]);
+    await expect(fixture.selector.select("greter")).rejects.toMatchObject({
       code: Status.NOT_FOUND,
       message: expect.stringMatching(/"greter" in the memory registry: it lists greeter\. /),
     });
@@ -201,28 +201,28 @@ describe.each(names)("selector: %s", (strategy) => {
 
 describe("selector strategies", () => {
   it("round robin keeps its position across calls and membership changes", async () => {
-    const world = new World("roundRobin");
-    await world.start(["a", "b", "c"]);
+    const fixture = new Fixture("roundRobin");
+    await fixture.start(["a", "b", "c"]);
     const ids = async (count: number) => {
-      const given = [];
-      for (let i = 0; i < count; i++) given.push((await world.pick()).id);
-      return given.join("");
+      const picked = [];
+      for (let i = 0; i < count; i++) picked.push((await fixture.pick()).id);
+      return picked.join("");
     };
     expect(await ids(4)).toBe("abca");
-    await world.start(["d"]);
+    await fixture.start(["d"]);
     expect(await ids(5)).toBe("dbcad");
-    await world.stop("b");
+    await fixture.stop("b");
     expect(await ids(4)).toBe("cadc");
   });
 
   it("leastLoaded avoids busy nodes, and latency avoids slow nodes but probes them again later", async () => {
-    const loaded = new World("leastLoaded");
+    const loaded = new Fixture("leastLoaded");
     await loaded.start(["a", "b"]);
     const busy = await loaded.pick();
     loaded.selector.mark(service, busy, { type: "started" });
     expect(await loaded.spread(20)).not.toHaveProperty(busy.id);
 
-    const timed = new World("latency");
+    const timed = new Fixture("latency");
     await timed.start(["slow", "fast"]);
     const latencyMs = (id: string) => (id === "slow" ? 200 : 5);
     const { slow = 0, fast = 0 } = await timed.spread(500, {}, latencyMs);
@@ -235,27 +235,27 @@ describe("selector strategies", () => {
   });
 
   it("hash maps a key to a stable node, and moves few keys when the nodes change", async () => {
-    const world = new World("hash");
+    const fixture = new Fixture("hash");
     const ids = Array.from({ length: 10 }, (_, i) => `node-${i}`);
-    await world.start(ids);
-    const places = async () => {
+    await fixture.start(ids);
+    const assignments = async () => {
       const found = new Map<string, string>();
-      for (const key of keys) found.set(key, (await world.pick({ key })).id);
+      for (const key of keys) found.set(key, (await fixture.pick({ key })).id);
       return found;
     };
-    const before = await places();
-    expect(await places()).toEqual(before);
+    const before = await assignments();
+    expect(await assignments()).toEqual(before);
     for (const id of ids) {
       const share = [...before.values()].filter((at) => at === id).length;
       expect(share).toBeGreaterThan(15);
       expect(share).toBeLessThan(70);
     }
-    await world.stop("node-3");
-    const without = await places();
+    await fixture.stop("node-3");
+    const without = await assignments();
     for (const key of keys) {
       if (before.get(key) !== "node-3") expect(without.get(key)).toBe(before.get(key));
     }
-    await world.start(["node-3"]);
-    expect(await places()).toEqual(before);
+    await fixture.start(["node-3"]);
+    expect(await assignments()).toEqual(before);
   });
 });

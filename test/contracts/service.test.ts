@@ -34,7 +34,7 @@ import { ignoreStalls } from "../support/ignore-stalls.ts";
 ignoreStalls();
 
 /** An environment in which servers and clients can discover each other. */
-interface World {
+interface Fixture {
   server(options?: ServerOptions): Server;
   client(options?: OutgoingOptions): Client;
   close(): Promise<void>;
@@ -43,7 +43,7 @@ interface World {
 /** Handlers fail on purpose here. Without a logger, each failure would emit a process warning. */
 const log = silentLogger;
 
-const worlds: Readonly<Record<string, () => World>> = {
+const fixtures: Readonly<Record<string, () => Fixture>> = {
   "in process": () => {
     const services = new LocalServices();
     const broker = new MemoryBroker();
@@ -53,13 +53,13 @@ const worlds: Readonly<Record<string, () => World>> = {
       close: () => broker.close(),
     };
   },
-  "over memory": () => networkWorld(new MemoryTransport()),
-  "over http": () => networkWorld(new HttpTransport()),
-  "over grpc": () => networkWorld(new GrpcTransport()),
-  "over tcp": () => networkWorld(new TcpTransport()),
+  "over memory": () => networkFixture(new MemoryTransport()),
+  "over http": () => networkFixture(new HttpTransport()),
+  "over grpc": () => networkFixture(new GrpcTransport()),
+  "over tcp": () => networkFixture(new TcpTransport()),
 };
 
-function networkWorld(transport: Transport): World {
+function networkFixture(transport: Transport): Fixture {
   const registry = new MemoryRegistry();
   const broker = new MemoryBroker();
   const shared = { registry, broker };
@@ -124,34 +124,34 @@ async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
   return list;
 }
 
-describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
-  const endings: (() => Promise<void>)[] = [];
+describe.each(Object.entries(fixtures))("%s", (_name, createFixture) => {
+  const cleanups: (() => Promise<void>)[] = [];
   afterEach(async () => {
-    for (const end of endings.splice(0).reverse()) await end();
+    for (const end of cleanups.splice(0).reverse()) await end();
   });
 
-  function enter() {
-    const world = createWorld();
-    endings.push(() => world.close());
+  function setUp() {
+    const fixture = createFixture();
+    cleanups.push(() => fixture.close());
     return {
       async serve(options?: ServerOptions, more: (server: Server) => void = () => {}) {
-        const server = world.server(options);
+        const server = fixture.server(options);
         server.handle(greeter, handlers);
         more(server);
         await server.start();
-        endings.push(() => server.stop());
+        cleanups.push(() => server.stop());
         return server;
       },
       client(options?: OutgoingOptions) {
-        const client = world.client(options);
-        endings.push(() => client.close());
+        const client = fixture.client(options);
+        cleanups.push(() => client.close());
         return client;
       },
     };
   }
 
   test("calls use the contract's types and defaults", async () => {
-    const { serve, client } = enter();
+    const { serve, client } = setUp();
     await serve();
     const { hello, ping } = createClient(greeter, client());
     const reply: { text: string } = await hello({ name: "Ann" });
@@ -163,7 +163,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
   });
 
   test("supports server, client and bidirectional streams", async () => {
-    const { serve, client } = enter();
+    const { serve, client } = setUp();
     await serve();
     const { count, sum, shout } = createClient(greeter, client());
     expect(await all(count({ to: 5 }))).toEqual([1, 2, 3, 4, 5]);
@@ -173,7 +173,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
   });
 
   test("the error for an invalid request names the invalid fields", async () => {
-    const { serve, client } = enter();
+    const { serve, client } = setUp();
     await serve();
     const { hello, sum } = createClient(greeter, client());
     await expect(hello({ name: "", polite: 1 as never })).rejects.toMatchObject({
@@ -186,7 +186,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
   });
 
   test("status errors keep their code, and other errors reveal no details to the client", async () => {
-    const { serve, client } = enter();
+    const { serve, client } = setUp();
     await serve();
     const { fail } = createClient(greeter, client());
     await expect(fail({ how: "status" })).rejects.toMatchObject({
@@ -206,7 +206,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
   });
 
   test("a reply that cannot be encoded fails with INTERNAL and is logged", async () => {
-    const { serve, client } = enter();
+    const { serve, client } = setUp();
     const order: Record<string, unknown> = { id: 1 };
     order.items = [{ order }];
     const shop = defineService("shop", {
@@ -232,7 +232,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
   });
 
   test("replies omit fields that the contract does not declare", async () => {
-    const { serve, client } = enter();
+    const { serve, client } = setUp();
     const users = defineService("users", { get: { response: text }, set: {} });
     await serve({ checkReplies: true }, (server) =>
       server.handle(users, {
@@ -246,7 +246,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
   });
 
   test("a call to an unknown service fails with NOT_FOUND and names the service", async () => {
-    const { serve, client } = enter();
+    const { serve, client } = setUp();
     await serve();
     const { buy } = createClient(defineService("shop", { buy: {} }), client());
     await expect(buy()).rejects.toMatchObject({
@@ -256,7 +256,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
   });
 
   test("a call fails when it times out or its caller cancels it", async () => {
-    const { serve, client } = enter();
+    const { serve, client } = setUp();
     await serve();
     const { wait } = createClient(greeter, client({ timeoutMs: 30 }));
     const late = { code: Status.DEADLINE_EXCEEDED };
@@ -270,7 +270,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
   });
 
   test("nested calls inherit the deadline, the cancellation and the forwarded headers", async () => {
-    const { serve, client } = enter();
+    const { serve, client } = setUp();
     const outer = defineService("outer", { ask: { response: z.string() }, leave: {} });
     const seen: Call[] = [];
     let ended = 0;
@@ -309,7 +309,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
   });
 
   test("middleware wraps the handler, sees the call and can answer it directly", async () => {
-    const { serve, client } = enter();
+    const { serve, client } = setUp();
     const steps: string[] = [];
     await serve({
       middleware: [
@@ -355,7 +355,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
   });
 
   test("an async context that middleware enters reaches that call's handler and no other", async () => {
-    const { serve, client } = enter();
+    const { serve, client } = setUp();
     const user = new AsyncLocalStorage<string>();
     const userNow = () => user.getStore() ?? "nobody";
     const asUser: Middleware = async (call, next) => {
@@ -392,7 +392,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
   });
 
   test("client middleware and request streams run in the caller's async context without changing it", async () => {
-    const { serve, client } = enter();
+    const { serve, client } = setUp();
     const user = new AsyncLocalStorage<string>();
     await serve();
     const seen: unknown[] = [];
@@ -420,7 +420,7 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
   });
 
   test("rejects calls beyond callsMax, and counts open streams", async () => {
-    const { serve, client } = enter();
+    const { serve, client } = setUp();
     await serve({ callsMax: 1 });
     const { count, ping } = createClient(greeter, client({}));
     for await (const number of count({ to: 1e9 })) {
@@ -434,20 +434,20 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
   });
 
   test("subscribers receive decoded messages", async () => {
-    const { serve, client } = enter();
+    const { serve, client } = setUp();
     const created = defineTopic("user.created", z.object({ id: z.string() }));
-    const heard: unknown[] = [];
+    const received: unknown[] = [];
     await serve({}, (server) =>
       server.subscribe(created, ({ id }, call) => {
-        heard.push([id, call.side, call.headers["x-from"]]);
+        received.push([id, call.side, call.headers["x-from"]]);
       }),
     );
     await client().publish(created, { id: "7" }, { headers: { "x-from": "test" } });
-    await vi.waitFor(() => expect(heard).toEqual([["7", "subscriber", "test"]]), patience);
+    await vi.waitFor(() => expect(received).toEqual([["7", "subscriber", "test"]]), patience);
   });
 
   test("a protobuf service definition works as a contract", async () => {
-    const { serve, client } = enter();
+    const { serve, client } = setUp();
     const kv = defineService(KVDefinition);
     const none = () => {
       throw new StatusError(Status.UNIMPLEMENTED, "not here");
@@ -467,11 +467,11 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
   });
 
   test("a service runs its lifecycle hooks in order, even if one fails", async () => {
-    const world = createWorld();
-    endings.push(() => world.close());
+    const fixture = createFixture();
+    cleanups.push(() => fixture.close());
     const steps: string[] = [];
     const service = new Service(greeter, handlers).init({
-      server: world.server(),
+      server: fixture.server(),
       beforeStart: () => void steps.push("before start"),
       afterStart: () => void steps.push("after start"),
       beforeStop: () => {
@@ -484,8 +484,8 @@ describe.each(Object.entries(worlds))("%s", (_name, createWorld) => {
     const { signal } = caller;
     const running = service.run({ signal });
     await vi.waitFor(() => expect(steps.length).toBe(2), patience);
-    const theirs = world.client();
-    endings.push(() => theirs.close());
+    const theirs = fixture.client();
+    cleanups.push(() => theirs.close());
     expect(await createClient(greeter, theirs).hello({ name: "Ann" })).toEqual({
       text: "Hello Ann",
     });

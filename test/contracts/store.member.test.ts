@@ -13,13 +13,13 @@ import { PortalStore } from "../../src/micro/store/portal-store.ts";
 import type { Store } from "../../src/micro/store/store.ts";
 import { Portal } from "../../src/portal.ts";
 
-interface World {
+interface Fixture {
   /** Opens the store as another process of the same service would. */
   readonly open: () => Store;
   readonly close: () => Promise<void>;
 }
 
-function overClient(endpoints: readonly string[], end?: () => Promise<void>): World {
+function clientFixture(endpoints: readonly string[], end?: () => Promise<void>): Fixture {
   const client = new Client({ endpoints });
   const service = `test ${process.pid}`;
   return {
@@ -31,7 +31,7 @@ function overClient(endpoints: readonly string[], end?: () => Promise<void>): Wo
   };
 }
 
-const worlds: Record<string, () => Promise<World>> = {
+const fixtures: Record<string, () => Promise<Fixture>> = {
   memory: async () => {
     const store = new MemoryStore();
     return { open: () => store, close: async () => {} };
@@ -45,23 +45,23 @@ const worlds: Record<string, () => Promise<World>> = {
   },
   portal: async () => {
     const portal = await Portal.start({ memory: true });
-    return overClient(portal.endpoints, () => portal.close());
+    return clientFixture(portal.endpoints, () => portal.close());
   },
 };
 const { PORTAL_TEST_STORE: endpoint } = process.env;
-if (endpoint) worlds[`the store at ${endpoint}`] = async () => overClient([endpoint]);
+if (endpoint) fixtures[`the store at ${endpoint}`] = async () => clientFixture([endpoint]);
 
-describe.each(Object.keys(worlds))("store: %s", (name) => {
-  let world: World;
+describe.each(Object.keys(fixtures))("store: %s", (name) => {
+  let fixture: Fixture;
   let store: Store;
   let tests = 0;
   beforeAll(async () => {
-    world = await (worlds[name] as () => Promise<World>)();
+    fixture = await (fixtures[name] as () => Promise<Fixture>)();
   });
   beforeEach(() => {
-    store = world.open().table(`table/${tests++}`);
+    store = fixture.open().table(`table/${tests++}`);
   });
-  afterAll(() => world?.close());
+  afterAll(() => fixture?.close());
 
   it("returns a written value unchanged until it is deleted", async () => {
     expect(await store.read("a")).toBeUndefined();
@@ -138,7 +138,7 @@ describe.each(Object.keys(worlds))("store: %s", (name) => {
     await store.write("a", "1");
     await store.table("other").write("a", "2");
     expect((await store.read("a"))?.text).toBe("1");
-    expect((await world.open().table("other").read("a"))?.text).toBe("2");
+    expect((await fixture.open().table("other").read("a"))?.text).toBe("2");
     expect(await store.table("other").list()).toEqual(["a"]);
   });
 

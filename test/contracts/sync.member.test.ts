@@ -12,18 +12,18 @@ import { ignoreStalls } from "../support/ignore-stalls.ts";
 
 ignoreStalls();
 
-interface World {
+interface Fixture {
   readonly open: () => Sync;
   /** Revokes all locks and leaderships without their holders' involvement. */
-  readonly rob: () => Promise<void>;
+  readonly revokeAll: () => Promise<void>;
   readonly close: () => Promise<void>;
 }
 
-function overClient(endpoints: readonly string[], end?: () => Promise<void>): World {
+function clientFixture(endpoints: readonly string[], end?: () => Promise<void>): Fixture {
   const client = new Client({ endpoints });
   return {
     open: () => new PortalSync({ prefix: `/sync-${process.pid}/` }, { client }),
-    rob: async () => {
+    revokeAll: async () => {
       const { kvs } = await client.getAll({ prefix: `/sync-${process.pid}/` });
       for (const { lease } of kvs) await client.leases.revoke(lease);
     },
@@ -34,34 +34,34 @@ function overClient(endpoints: readonly string[], end?: () => Promise<void>): Wo
   };
 }
 
-const worlds: Record<string, () => Promise<World>> = {
+const fixtures: Record<string, () => Promise<Fixture>> = {
   memory: async () => {
     const sync = new MemorySync();
-    return { open: () => sync, rob: () => sync.close(), close: async () => {} };
+    return { open: () => sync, revokeAll: () => sync.close(), close: async () => {} };
   },
   portal: async () => {
     const portal = await Portal.start({ memory: true });
-    return overClient(portal.endpoints, () => portal.close());
+    return clientFixture(portal.endpoints, () => portal.close());
   },
 };
 const { PORTAL_TEST_STORE: endpoint } = process.env;
-if (endpoint) worlds[`the store at ${endpoint}`] = async () => overClient([endpoint]);
+if (endpoint) fixtures[`the store at ${endpoint}`] = async () => clientFixture([endpoint]);
 
-describe.each(Object.keys(worlds))("sync: %s", (name) => {
-  let world: World;
+describe.each(Object.keys(fixtures))("sync: %s", (name) => {
+  let fixture: Fixture;
   let one: Sync;
   let other: Sync;
   let task = "";
   let tests = 0;
   beforeAll(async () => {
-    world = await (worlds[name] as () => Promise<World>)();
-    one = world.open();
-    other = world.open();
+    fixture = await (fixtures[name] as () => Promise<Fixture>)();
+    one = fixture.open();
+    other = fixture.open();
   });
   beforeEach(() => {
     task = `reports/${tests++}`;
   });
-  afterAll(() => world?.close());
+  afterAll(() => fixture?.close());
 
   it("grants a lock to one holder at a time, in request order", async () => {
     const first = await one.lock(task);
@@ -113,7 +113,7 @@ describe.each(Object.keys(worlds))("sync: %s", (name) => {
   it("aborts the holder's signal when a lock or a leadership is lost", async () => {
     const lock = await one.lock(task, { ttlSeconds: 2 });
     const leadership = await one.lead(task, "one", { ttlSeconds: 2 });
-    await world.rob();
+    await fixture.revokeAll();
     await vi.waitFor(() => {
       expect(lock.signal.aborted).toBe(true);
       expect(leadership.signal.aborted).toBe(true);

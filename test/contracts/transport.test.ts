@@ -35,7 +35,7 @@ ignoreStalls();
  * A network that erases the HTTP/2 offer from a server's greeting, so that clients behave like
  * those of version 0.1.
  */
-const deafToOffers: Network = {
+const withoutHttp2Offer: Network = {
   ...systemNetwork,
   async connect(options) {
     const connection = await systemNetwork.connect(options);
@@ -52,7 +52,7 @@ const deafToOffers: Network = {
 const transports: Readonly<Record<string, () => Transport>> = {
   memory: () => new MemoryTransport(),
   tcp: () => new TcpTransport(),
-  "portal-micro/1": () => new TcpTransport(deafToOffers),
+  "portal-micro/1": () => new TcpTransport(withoutHttp2Offer),
   grpc: () => new GrpcTransport(),
   http: () => new HttpTransport(),
 };

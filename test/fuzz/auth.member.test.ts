@@ -8,27 +8,27 @@ import { AuthDefinition, KVDefinition, TxnRequest } from "../../src/wire/generat
 import { callWithBytes, framed } from "../security/raw-client.ts";
 import { fuzzing, fuzzTimeoutMs } from "./runs.ts";
 
-let world: AuthFixture;
+let fixture: AuthFixture;
 let root: Caller;
 let alice: Caller;
 let aliceToken: string;
 beforeAll(async () => {
-  world = await AuthFixture.start();
-  root = await world.enable();
+  fixture = await AuthFixture.start();
+  root = await fixture.enable();
   await addUser(root, "alice", "a");
-  aliceToken = await world.caller().logIn("alice", "a");
-  alice = world.caller({ token: aliceToken });
+  aliceToken = await fixture.caller().logIn("alice", "a");
+  alice = fixture.caller({ token: aliceToken });
 });
-afterAll(() => world.close());
+afterAll(() => fixture.close());
 
 const services = [AuthDefinition, KVDefinition];
 /** As in etcd, this method needs no token. Clients use it to learn whether they must log in. */
-const openToAll = "/etcdserverpb.Auth/AuthStatus";
+const publicMethod = "/etcdserverpb.Auth/AuthStatus";
 const paths = services
   .flatMap(({ fullName, methods }) =>
     Object.values(methods).map(({ name }) => `/${fullName}/${name}`),
   )
-  .filter((path) => path !== openToAll);
+  .filter((path) => path !== publicMethod);
 
 test("no request succeeds without a valid token", {
   timeout: fuzzTimeoutMs,
@@ -54,7 +54,7 @@ test("no request succeeds without a valid token", {
         .oneof(
           fc.constantFrom("", "root", "alice.1", "Bearer x", "a.b.c", "eyJhbGciOiJub25lIn0.e30."),
           fc.base64String({ maxLength: 60 }),
-          fc.nat(30).map((at) => cut(aliceToken, at)),
+          fc.nat(30).map((at) => truncate(aliceToken, at)),
         )
         .map((token) => ({ [name]: token })),
     ),
@@ -62,7 +62,7 @@ test("no request succeeds without a valid token", {
   const statuses = new Set<string>();
   await fc.assert(
     fc.asyncProperty(fc.constantFrom(...paths), message, headers, async (path, bytes, metadata) => {
-      const answer = await callWithBytes(world.url, path, framed(bytes), metadata);
+      const answer = await callWithBytes(fixture.url, path, framed(bytes), metadata);
       statuses.add(answer.status);
       const isFine =
         (path.endsWith("/Txn") && isEmptyTxn(bytes)) ||
@@ -77,7 +77,7 @@ test("no request succeeds without a valid token", {
   );
   // The statuses are INVALID_ARGUMENT and UNAUTHENTICATED.
   expect([...statuses]).toEqual(expect.arrayContaining(["3", "16"]));
-  expect(world.lines.filter((line) => /"level":"(error|fatal|panic)"/.test(line))).toEqual([]);
+  expect(fixture.lines.filter((line) => /"level":"(error|fatal|panic)"/.test(line))).toEqual([]);
   expect(await root.put("still here")).toBe("ok");
 });
 
@@ -140,7 +140,7 @@ test("a user has exactly the union of the permissions of its roles", {
           await auth.roleAdd({ name }, options);
           await auth.userGrantRole({ user: "alice", role: name }, options);
         }
-        const given = { read: [] as Range[], write: [] as Range[] };
+        const access = { read: [] as Range[], write: [] as Range[] };
         const kept = new Map<string, readonly [type: number, granted: Range]>();
         for (const [i, [type, granted]] of permissions.entries()) {
           // etcd rejects a permission whose range end is not greater than its key.
@@ -156,13 +156,13 @@ test("a user has exactly the union of the permissions of its roles", {
           kept.set(`${name} ${granted.join(" ")}`, [type, granted]);
         }
         for (const [type, granted] of kept.values()) {
-          if (type !== 1) given.read.push(granted);
-          if (type !== 0) given.write.push(granted);
+          if (type !== 1) access.read.push(granted);
+          if (type !== 0) access.write.push(granted);
         }
         try {
           for (const [kind, wanted] of actions) {
             if (wanted[1] !== "" && wanted[1] !== "\0" && endOf(wanted) <= wanted[0]) continue;
-            const allowed = mayDo(given, kind, wanted);
+            const allowed = isAllowed(access, kind, wanted);
             seen.add(`${kind} ${allowed}`);
             expect(await perform(kind, wanted), `${kind} ${JSON.stringify(wanted)}`).toBe(
               allowed ? "ok" : "permission denied",
@@ -179,7 +179,11 @@ test("a user has exactly the union of the permissions of its roles", {
   expect(seen.size).toBe(8);
 });
 
-function mayDo({ read, write }: { read: Range[]; write: Range[] }, kind: string, wanted: Range) {
+function isAllowed(
+  { read, write }: { read: Range[]; write: Range[] },
+  kind: string,
+  wanted: Range,
+) {
   if (kind === "put") return covers(write, [wanted[0], ""]);
   if (kind === "get") return covers(read, wanted);
   if (kind === "delete") return covers(write, wanted);
@@ -198,6 +202,6 @@ function lengthOf(length: number): Buffer {
     : Buffer.of((length % 128) | 128, Math.floor(length / 128));
 }
 
-function cut(token: string, at: number): string {
+function truncate(token: string, at: number): string {
   return token.slice(0, Math.min(at, token.length - 1));
 }

@@ -21,9 +21,9 @@ afterAll(() => portal.close());
 /**
  * Excludes the routes that change the membership or the leader, and those that block indefinitely.
  */
-const isLeftOut = (path: string) =>
+const isExcluded = (path: string) =>
   /member\/(add|remove|update)|transfer-leadership|watch|observe|campaign|\/lock\/lock/.test(path);
-const paths = [...routes.keys()].filter((path) => !isLeftOut(path));
+const paths = [...routes.keys()].filter((path) => !isExcluded(path));
 
 const fields = [
   "key",
@@ -102,7 +102,7 @@ const { tree } = fc.letrec((tie) => ({
       const entries = pairs.map(
         ([name, value]) => `${JSON.stringify(name)}:${JSON.stringify(value)}`,
       );
-      return new Written(`{${entries.join(",")}}`);
+      return new RawJson(`{${entries.join(",")}}`);
     }),
 }));
 
@@ -110,7 +110,7 @@ const { tree } = fc.letrec((tie) => ({
  * An object that is already serialized, so that it can contain duplicate keys and keys such as
  * `__proto__`.
  */
-class Written {
+class RawJson {
   readonly #text: string;
 
   constructor(text: string) {

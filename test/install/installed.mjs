@@ -53,19 +53,19 @@ export async function checkCompilers(shell, tarball) {
     tarball,
   );
   await shell.run("cp typed.ts typed.mts");
-  for (const [module, resolution, endings, more] of [
+  for (const [module, resolution, prefixes, more] of [
     ["commonjs", "node", [""], "--skipLibCheck"],
     ["node16", "node16", ["", "m"], ""],
     ["nodenext", "nodenext", ["", "m"], "--skipLibCheck"],
     ["esnext", "bundler", ["m"], "--skipLibCheck"],
   ]) {
     const options = `--module ${module} --moduleResolution ${resolution} --outDir ${resolution} ${more}`;
-    const files = endings.map((ending) => `typed.${ending}ts`).join(" ");
+    const files = prefixes.map((prefix) => `typed.${prefix}ts`).join(" ");
     await shell.run(
       `node_modules/.bin/tsc --strict --target es2022 --types node ${options} ${files}`,
     );
-    for (const ending of endings) {
-      assert.equal(await shell.run(`node ${resolution}/typed.${ending}js`), jobDone);
+    for (const prefix of prefixes) {
+      assert.equal(await shell.run(`node ${resolution}/typed.${prefix}js`), jobDone);
     }
   }
   assert.match(await shell.run("node_modules/.bin/jest --no-cache --no-color"), /Tests: +1 passed/);

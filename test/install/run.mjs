@@ -17,12 +17,12 @@ import { checkExecutable } from "./executable.mjs";
 import { checkCompilers, checkMainJob, install } from "./installed.mjs";
 import { managers, nodes, Shell } from "./shell.mjs";
 
-const patienceMs = 15 * 60_000;
+const checkTimeoutMs = 15 * 60_000;
 const { values, positionals: words } = parseArgs({
   allowPositionals: true,
   options: { all: { type: "boolean" } },
 });
-const usual = [
+const defaultMatrix = [
   ["npm 10", "tarball", "Node 22"],
   ["npm 11", "git", "Node 24"],
   ["pnpm", "tarball", "Node 26"],
@@ -45,7 +45,7 @@ const packed = await new Shell(root).run(
 const commit = await new Shell(root).run("git rev-parse HEAD");
 const sources = { tarball: join(work, packed.trim()), git: `git+file://${root}#${commit.trim()}` };
 
-for (const [manager, source, node] of values.all ? all : usual) {
+for (const [manager, source, node] of values.all ? all : defaultMatrix) {
   await check(`${manager} installs from ${source} on ${node}`, async (folder) => {
     const shell = await Shell.withTools(folder, [nodes[node], managers[manager].tool]);
     await install(shell, managers[manager], sources[source]);
@@ -67,6 +67,6 @@ process.exit();
 async function check(name, body) {
   if (!words.every((word) => name.includes(word))) return;
   const folder = mkdtempSync(join(work, "project-"));
-  await checks.check(name, () => body(folder), patienceMs);
+  await checks.check(name, () => body(folder), checkTimeoutMs);
   rmSync(folder, { recursive: true, force: true });
 }

@@ -106,8 +106,8 @@ async function fetchTool(name) {
 }
 
 function plainEnvironment() {
-  const isOfOurRun = (name) => /^(npm_(?!config_registry)|INIT_CWD$|PORTAL_|NODE$)/.test(name);
-  const kept = Object.entries(process.env).filter(([name]) => !isOfOurRun(name));
+  const isFromNpmRun = (name) => /^(npm_(?!config_registry)|INIT_CWD$|PORTAL_|NODE$)/.test(name);
+  const kept = Object.entries(process.env).filter(([name]) => !isFromNpmRun(name));
   const path = process.env.PATH.split(":").filter((folder) => !folder.includes("node_modules"));
   // Silence npx's warnings about the local configuration, which would mix with Portal's output.
   const quiet = { npm_config_update_notifier: "false", npm_config_loglevel: "error" };

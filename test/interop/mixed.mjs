@@ -8,7 +8,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { createChecks } from "../support/checks.mjs";
 import { retry, startCluster } from "../support/cluster.mjs";
-import { disasters, sufferDisasters } from "../support/disasters.mjs";
+import { disasters, injectDisasters } from "../support/disasters.mjs";
 import { RecordedLoad, readChanges } from "../support/recorded-load.mjs";
 import { Seeded } from "../support/seeded.mjs";
 import { binary } from "./binaries.mjs";
@@ -260,7 +260,7 @@ async function disastersTogether(cluster) {
   const load = new RecordedLoad({ members: () => cluster.members, random, clients: 8, pauseMs: 8 });
   const names = random.shuffled(Object.keys(disasters).filter((name) => name !== "replaceMember"));
   try {
-    await sufferDisasters(cluster, names, random, { lastsMs: 1_000 });
+    await injectDisasters(cluster, names, random, { durationMs: 1_000 });
   } finally {
     await load.stop();
   }

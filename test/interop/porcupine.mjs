@@ -7,7 +7,7 @@
 import { spawnSync } from "node:child_process";
 import { createChecks } from "../support/checks.mjs";
 import { startCluster } from "../support/cluster.mjs";
-import { disasters, sufferDisasters } from "../support/disasters.mjs";
+import { disasters, injectDisasters } from "../support/disasters.mjs";
 import { RecordedLoad, registerCalls } from "../support/recorded-load.mjs";
 import { Seeded } from "../support/seeded.mjs";
 import { binary } from "./binaries.mjs";
@@ -57,8 +57,8 @@ async function recordHistory(size, random) {
     const members = () => cluster.members;
     const load = new RecordedLoad({ members, random, clients: 10, keys: 16, pauseMs: 6 });
     try {
-      await sufferDisasters(cluster, random.shuffled(Object.keys(disasters)), random, {
-        lastsMs: 1_200,
+      await injectDisasters(cluster, random.shuffled(Object.keys(disasters)), random, {
+        durationMs: 1_200,
       });
     } finally {
       await load.stop();

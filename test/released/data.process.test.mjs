@@ -16,13 +16,13 @@ const portalScript = fileURLToPath(new URL("../../bin/portal", import.meta.url))
 const folder = mkdtempSync(join(tmpdir(), "portal-released-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-const kept = releases().flatMap(({ number: release, folder: released }) =>
+const dataDirectories = releases().flatMap(({ number: release, folder: released }) =>
   readdirSync(join(released, "data"), { withFileTypes: true })
     .filter((entry) => entry.isDirectory())
     .map(({ name }) => ({ release, name, packed: join(released, "data", name) })),
 );
 
-test.each(kept)(
+test.each(dataDirectories)(
   "a data directory of release $release opens intact: $name",
   { timeout: patienceMs },
   async ({ release, name, packed }) => {
@@ -30,22 +30,22 @@ test.each(kept)(
     unpackFolder(packed, dataDir);
     const stored = readPacked(`${packed}.txt`).toString().split("\n");
     // An interrupted first start must not damage the data.
-    if (name === "killed") await dieStarting(dataDir);
+    if (name === "killed") await interruptStart(dataDir);
 
-    const isGuarded = stored.includes(hasAuthentication);
-    await withMember(dataDir, isGuarded, async (client, { endpoints }) => {
+    const hasAuth = stored.includes(hasAuthentication);
+    await withMember(dataDir, hasAuth, async (client, { endpoints }) => {
       expect(differences(stored, await contentOf(client))).toEqual([]);
-      if (isGuarded) await checkRefusals(endpoints);
+      if (hasAuth) await checkAuthIsEnforced(endpoints);
       await client.put("written by this version", name);
     });
-    await withMember(dataDir, isGuarded, async (client) => {
+    await withMember(dataDir, hasAuth, async (client) => {
       const now = await contentOf(client);
       const written = now.filter((line) => line.includes("written by this version"));
       expect(written).toHaveLength(2); // One line for the key and one for its put event.
       // The hash covers the whole history, so the new write has changed it.
-      const lasting = (lines) =>
+      const unchanged = (lines) =>
         lines.filter((line) => !line.startsWith("hash ") && !written.includes(line));
-      expect(differences(lasting(stored), lasting(now))).toEqual([]);
+      expect(differences(unchanged(stored), unchanged(now))).toEqual([]);
       await checkWorkers(client);
     });
   },
@@ -77,19 +77,19 @@ test.each(backups)(
   },
 );
 
-function runPortal(...words) {
-  return promisify(execFile)(process.execPath, [portalScript, ...words]);
+function runPortal(...args) {
+  return promisify(execFile)(process.execPath, [portalScript, ...args]);
 }
 
-async function checkRefusals(endpoints) {
-  const wrongs = [
+async function checkAuthIsEnforced(endpoints) {
+  const cases = [
     [{}, "user name is empty"],
     [{ auth: { name: "root", password: "guess" } }, "authentication failed"],
   ];
-  for (const [options, message] of wrongs) {
-    const stranger = new Client({ endpoints, timeoutMs: patienceMs, ...options });
-    await expect(stranger.get("app/00002")).rejects.toThrow(message);
-    await stranger.close();
+  for (const [options, message] of cases) {
+    const unauthorized = new Client({ endpoints, timeoutMs: patienceMs, ...options });
+    await expect(unauthorized.get("app/00002")).rejects.toThrow(message);
+    await unauthorized.close();
   }
 }
 
@@ -97,15 +97,15 @@ async function checkRefusals(endpoints) {
 async function checkWorkers(client) {
   for (const stored of (await client.getAll(prefix("scheduler/workers/"))).kvs) {
     const { spec } = stored.json();
-    const words = [`--endpoints=${client.endpoints}`, "worker", "show", spec.name, "-w", "json"];
-    const { stdout } = await runPortal(...words);
+    const args = [`--endpoints=${client.endpoints}`, "worker", "show", spec.name, "-w", "json"];
+    const { stdout } = await runPortal(...args);
     expect(JSON.parse(stdout).spec).toMatchObject(spec);
   }
 }
 
-async function withMember(dataDir, isGuarded, use) {
+async function withMember(dataDir, hasAuth, use) {
   const portal = await Portal.start({ dataDir });
-  const auth = isGuarded && { auth: { name: "root", password: "secret" } };
+  const auth = hasAuth && { auth: { name: "root", password: "secret" } };
   const client = new Client({ endpoints: portal.endpoints, timeoutMs: patienceMs, ...auth });
   try {
     await use(client, portal);
@@ -115,10 +115,10 @@ async function withMember(dataDir, isGuarded, use) {
   }
 }
 
-async function dieStarting(dataDir) {
+async function interruptStart(dataDir) {
   const signal = await new Promise((resolve) => {
-    const words = ["--no-warnings", interruptedStart, dataDir];
-    execFile(process.execPath, words, (error) => resolve(error?.signal));
+    const args = ["--no-warnings", interruptedStart, dataDir];
+    execFile(process.execPath, args, (error) => resolve(error?.signal));
   });
   expect(signal).toBe("SIGKILL");
 }

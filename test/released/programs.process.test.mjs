@@ -15,13 +15,13 @@ const recorded = releases().flatMap(({ number: release, folder }) =>
   })),
 );
 
-let complaints;
+let compilerErrors;
 beforeAll(async () => {
-  complaints = await compilePrograms();
+  compilerErrors = await compilePrograms();
 }, patienceMs);
 
 test("TypeScript programs of all releases compile against the current types", () => {
-  expect(complaints, "fix the types, not the programs, which stand for users' code").toBe("");
+  expect(compilerErrors, "fix the types, not the programs, which stand for users' code").toBe("");
 });
 
 test.each(recorded)(

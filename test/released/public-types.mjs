@@ -7,37 +7,38 @@ import { SymbolFlags } from "typescript/unstable/sync";
 import { entries, withProject } from "./exports.mjs";
 
 /** The grpc-js entry points copy another package's API, so the rules do not apply to them. */
-const isImitation = ({ name }) => name.includes("/grpc-js");
+const isGrpcJs = ({ name }) => name.includes("/grpc-js");
 const isOurs = ({ path }) => path.includes("/dist/src/");
-const isWritten = (declaration) => isOurs(declaration) && !declaration.path.includes("/generated/");
+const isHandwritten = (declaration) =>
+  isOurs(declaration) && !declaration.path.includes("/generated/");
 
-const own = entries.filter((entry) => !isImitation(entry));
-const faults = withProject(
+const own = entries.filter((entry) => !isGrpcJs(entry));
+const violations = withProject(
   own.map(({ types }) => types),
-  faultsOf,
+  findViolations,
 );
-for (const fault of faults) console.log(fault);
+for (const violation of violations) console.log(violation);
 
-function faultsOf({ program, checker }) {
+function findViolations({ program, checker }) {
   const resolve = (symbol) =>
     symbol.flags & SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol;
-  const offered = new Map();
+  const exported = new Map();
   for (const { name, types } of own) {
     const module = checker.getSymbolAtLocation(program.getSourceFile(types));
     for (const symbol of checker.getExportsOfModule(module).map(resolve)) {
-      if (!offered.has(symbol.id)) offered.set(symbol.id, { entry: name, symbol });
+      if (!exported.has(symbol.id)) exported.set(symbol.id, { entry: name, symbol });
       if (!(symbol.flags & SymbolFlags.Module)) continue;
       for (const inner of checker.getExportsOfModule(symbol))
-        offered.set(inner.id, { entry: name, symbol: inner });
+        exported.set(inner.id, { entry: name, symbol: inner });
     }
   }
   const found = new Set();
   // An unexported type is added to the map, so that this loop also checks the types it refers to.
-  for (const { entry, symbol } of offered.values()) {
+  for (const { entry, symbol } of exported.values()) {
     for (const node of nodesOf(symbol)) {
-      const fault = faultOfMember(node);
-      if (fault) found.add(`${entry} ${symbol.name}.${node.name.text}: ${fault}`);
-      if (hidesWhatIsRequired(node, checker))
+      const violation = checkMember(node);
+      if (violation) found.add(`${entry} ${symbol.name}.${node.name.text}: ${violation}`);
+      if (hasRequiredAfterOptions(node, checker))
         found.add(
           `${entry} ${symbol.name}: a required parameter follows an options object with only optional fields`,
         );
@@ -48,11 +49,11 @@ function faultsOf({ program, checker }) {
       if (!used?.declarations.length)
         found.add(`${entry} ${symbol.name}: refers to ${name.text}, which is not declared`);
       else if (
-        !offered.has(used.id) &&
+        !exported.has(used.id) &&
         !(used.flags & SymbolFlags.TypeParameter) &&
         used.declarations.some(isOurs)
       ) {
-        offered.set(used.id, { entry, symbol: used });
+        exported.set(used.id, { entry, symbol: used });
         const file = used.declarations[0].path.replace(/.*\/dist\/|\.d(?=\.ts$)/g, "");
         found.add(
           `${entry} ${symbol.name}: refers to ${used.name} from ${file}, which no entry point exports`,
@@ -71,7 +72,7 @@ function nodesOf(symbol) {
     nodes.push(node);
     node.forEachChild(visit);
   };
-  for (const declaration of symbol.declarations.filter(isWritten)) visit(declaration.resolve());
+  for (const declaration of symbol.declarations.filter(isHandwritten)) visit(declaration.resolve());
   return nodes;
 }
 
@@ -79,7 +80,7 @@ function commentOf(node) {
   return /^\s*\/\*\*.*?\*\//s.exec(node.getSourceFile().text.slice(node.pos, node.end))?.[0] ?? "";
 }
 
-function hidesWhatIsRequired(node, checker) {
+function hasRequiredAfterOptions(node, checker) {
   const kinds = [
     SyntaxKind.Constructor,
     SyntaxKind.FunctionDeclaration,
@@ -97,7 +98,7 @@ function typeNameIn(node) {
   return node.kind === SyntaxKind.ImportType ? node.qualifier : undefined;
 }
 
-function faultOfMember(node) {
+function checkMember(node) {
   const name = node.name?.text;
   if (name === undefined) return undefined;
   if (commentOf(node).includes("@deprecated")) return "the @deprecated tag must name a replacement";

@@ -72,13 +72,13 @@ async function recordPrograms() {
 /** Records a data directory and the contents that clients see, which later versions must match. */
 async function recordData(name, finish) {
   const server = await startPortal();
-  const asNobody = new Client({ endpoints: server.endpoint });
-  await fillStore(asNobody);
-  await finish(asNobody);
+  const anonymous = new Client({ endpoints: server.endpoint });
+  await fillStore(anonymous);
+  await finish(anonymous);
   const client = new Client({ endpoints: server.endpoint, auth: rootAccount });
   const packed = join(folder, "data", name);
   writePacked(`${packed}.txt`, Buffer.from((await contentOf(client)).join("\n")));
-  await Promise.all([client.close(), asNobody.close()]);
+  await Promise.all([client.close(), anonymous.close()]);
   await (name === "killed" ? server.kill() : server.terminate());
   packFolder(server.dataDir, packed);
   await server.stop();

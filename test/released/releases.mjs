@@ -16,7 +16,7 @@ export function releases() {
     .sort((a, b) => a.number - b.number);
 }
 
-const differencesShown = 20;
+const maxDifferences = 20;
 
 /** Returns the first few lines that are in only one of `recorded` and `now`. */
 export function differences(recorded, now) {
@@ -25,6 +25,6 @@ export function differences(recorded, now) {
     ...recorded.filter((line) => !today.has(line)).map((line) => `missing: ${line}`),
     ...now.filter((line) => !then.has(line)).map((line) => `new:  ${line}`),
   ];
-  const more = all.length - differencesShown;
-  return more > 0 ? [...all.slice(0, differencesShown), `and ${more} more`] : all;
+  const more = all.length - maxDifferences;
+  return more > 0 ? [...all.slice(0, maxDifferences), `and ${more} more`] : all;
 }

@@ -31,9 +31,9 @@ export async function compilePrograms() {
  * once it has printed something.
  */
 export async function runPrograms(folder, commands) {
-  const places = { DATA: mkdtempSync(join(tmpdir(), "portal-program-")) };
+  const placeholders = { DATA: mkdtempSync(join(tmpdir(), "portal-program-")) };
   const portal = await Portal.start({ memory: true });
-  places.ENDPOINT = new URL(portal.endpoints[0]).host;
+  placeholders.ENDPOINT = new URL(portal.endpoints[0]).host;
   const started = [];
   try {
     for (const command of commands) {
@@ -41,16 +41,16 @@ export async function runPrograms(folder, commands) {
       const program = startProgram(
         folder,
         name,
-        words.map((word) => places[word] ?? word),
+        words.map((word) => placeholders[word] ?? word),
       );
       started.push(program);
-      await (command.endsWith(" &") ? program.speaks : program.exited);
+      await (command.endsWith(" &") ? program.firstOutput : program.exited);
     }
   } finally {
     for (const { child } of started) child.kill("SIGTERM");
     await Promise.all(started.map(({ exited }) => exited));
     await portal.close();
-    rmSync(places.DATA, { recursive: true });
+    rmSync(placeholders.DATA, { recursive: true });
   }
   return (await Promise.all(started.map(({ exited }) => exited))).flat();
 }
@@ -68,16 +68,16 @@ function startProgram(folder, name, words) {
     });
   }
   const exited = once(child, "close").then(([code, signal]) => [
-    ...told(text),
+    ...normalizeOutput(text),
     `${name} ended with ${signal ?? code}`,
   ]);
-  return { child, exited, speaks: Promise.race([once(child.stdout, "data"), exited]) };
+  return { child, exited, firstOutput: Promise.race([once(child.stdout, "data"), exited]) };
 }
 
 /**
  * Masks addresses and versions, and sorts the lines because concurrent output has no fixed order.
  */
-function told(text) {
+function normalizeOutput(text) {
   return text
     .replace(/127\.0\.0\.1:\d+/g, "ADDRESS")
     .replace(/\b\d+\.\d+\.\d+\b/g, "VERSION")

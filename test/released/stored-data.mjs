@@ -8,7 +8,7 @@ import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";
 const suffix = ".br";
 /** Git does not store empty directories, so this file stands in each one. */
 const emptyDirectoryMarker = ".empty";
-const bytesShown = 200;
+const maxShownBytes = 200;
 
 /** The line that `contentOf` adds when authentication is enabled. */
 export const hasAuthentication = "authentication is on";
@@ -55,21 +55,21 @@ export async function contentOf(client) {
   return [
     `compacted at ${compactRevision}`,
     `hash ${hash} at revision ${revision}`,
-    ...kvs.map((kv) => `key ${factsOf(kv)}`),
+    ...kvs.map((kv) => `key ${describeKeyValue(kv)}`),
     ...(await changesOf(client, compactRevision + 1, revision)),
     ...(await leasesOf(client)),
     ...(await accountsOf(client)),
   ];
 }
 
-function factsOf({ key, value, createRevision, modRevision, version, lease }) {
+function describeKeyValue({ key, value, createRevision, modRevision, version, lease }) {
   const place = `created ${createRevision}, changed ${modRevision}, version ${version}`;
   return `${textOf(key)} = ${textOf(value)}: ${place}, lease ${lease}`;
 }
 
 /** Formats bytes as a latin1 string, or as their length and hash if they are long. */
 function textOf(bytes) {
-  if (bytes.length <= bytesShown) return JSON.stringify(Buffer.from(bytes).toString("latin1"));
+  if (bytes.length <= maxShownBytes) return JSON.stringify(Buffer.from(bytes).toString("latin1"));
   return `${bytes.length} bytes with SHA-256 ${createHash("sha256").update(bytes).digest("hex")}`;
 }
 
@@ -77,7 +77,7 @@ async function changesOf(client, startRevision, endRevision) {
   const changes = [];
   if (startRevision > endRevision) return changes;
   for await (const batch of client.watch({ all: true }, { startRevision }).batches()) {
-    for (const { type, kv } of batch.events) changes.push(`${type} ${factsOf(kv)}`);
+    for (const { type, kv } of batch.events) changes.push(`${type} ${describeKeyValue(kv)}`);
     if (batch.revision >= endRevision) break;
   }
   return changes;

@@ -25,23 +25,23 @@ async function commandLines() {
   const silent = { write: () => true };
   const io = { env: {}, environment: {}, stdin: [], stdout: silent, stderr: silent };
   const program = await mainCommand(new Cli(io, []));
-  const everywhere = flagsOf(program);
+  const globalFlags = flagsOf(program);
   const described = (command, path) => {
     const flags = flagsOf(command);
     // Most commands accept all global flags. Print one line for that instead of twenty.
-    const takesAll = command !== program && everywhere.every((flag) => flags.includes(flag));
+    const takesAll = command !== program && globalFlags.every((flag) => flags.includes(flag));
     return [
       `command ${path}`,
       ...(takesAll ? [`command ${path} (flags of portal)`] : []),
       ...flags
-        .filter((flag) => !takesAll || !everywhere.includes(flag))
+        .filter((flag) => !takesAll || !globalFlags.includes(flag))
         .map((flag) => `command ${path} ${flag}`),
       ...command.commands.flatMap((child) =>
         [child.name(), ...child.aliases()].flatMap((name) => described(child, `${path} ${name}`)),
       ),
     ];
   };
-  return [...described(program, "portal"), ...(await servingLines(io))];
+  return [...described(program, "portal"), ...(await serverFlagLines(io))];
 }
 
 /** Returns a command's flags in the form "--prefix" or "-w VALUE". */
@@ -54,7 +54,7 @@ function flagsOf(command) {
 }
 
 /** Lists the flags of the server commands, which are only available from their help text. */
-async function servingLines(io) {
+async function serverFlagLines(io) {
   const helpOf = async (run) => {
     let text = "";
     const write = (part) => {
@@ -65,9 +65,11 @@ async function servingLines(io) {
     return text;
   };
   const texts = {
-    server: await helpOf((world) => runServer("portal", ["--help"], undefined, world)),
-    gateway: await helpOf((world) => runGateway(["start", "--help"], world)),
-    "grpc-proxy": await helpOf((world) => runGrpcProxy(["start", "--help"], world)),
+    server: await helpOf((dependencies) =>
+      runServer("portal", ["--help"], undefined, dependencies),
+    ),
+    gateway: await helpOf((dependencies) => runGateway(["start", "--help"], dependencies)),
+    "grpc-proxy": await helpOf((dependencies) => runGrpcProxy(["start", "--help"], dependencies)),
   };
   return Object.entries(texts).flatMap(([name, text]) =>
     [...text.matchAll(/^ +(--[\w-]+)/gm)].map(([, flag]) => `command portal ${name} ${flag}`),

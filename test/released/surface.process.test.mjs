@@ -8,7 +8,7 @@ import { expect, test } from "vitest";
 import { patienceMs, releases } from "./releases.mjs";
 
 /** Explains what a removal would break, keyed by the first word of the line. */
-const victims = {
+const impacts = {
   export: "programs import or call it",
   type: "TypeScript programs refer to it",
   command: "users and scripts run it",
@@ -28,7 +28,7 @@ test("the public surface of every release still exists", { timeout: patienceMs }
     readFileSync(join(folder, "surface.txt"), "utf8")
       .split("\n")
       .filter((line) => !now.has(line))
-      .map((line) => `release ${number} had "${line}": ${victims[line.split(" ")[0]]}`),
+      .map((line) => `release ${number} had "${line}": ${impacts[line.split(" ")[0]]}`),
   );
   const advice =
     "Released APIs must keep working. Restore the missing items alongside their replacements";

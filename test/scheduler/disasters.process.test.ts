@@ -9,7 +9,12 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { patienceMs } from "../../src/base/testing/patience.ts";
 import type { AgentView, HistoryView, WorkerView } from "../../src/scheduler/transfer/api.ts";
-import { type Part, type Scheduler, startScheduler, waitFor } from "../support/scheduler.mjs";
+import {
+  type Scheduler,
+  type SchedulerProcess,
+  startScheduler,
+  waitFor,
+} from "../support/scheduler.mjs";
 import { electionFlags, measureStretch } from "../support/stretch.ts";
 
 const etcdBinary = process.env.PORTAL_TEST_ETCD;
@@ -41,7 +46,7 @@ afterEach(async () => {
 afterAll(() => scheduler?.stop(), 60_000);
 
 /** A lightweight worker script that takes its slot's lock, records the result and sleeps. */
-const locked = [
+const lockingScript = [
   'exec 9>>"$MARKS.$PORTAL_WORKER.$PORTAL_SLOT"',
   'flock -n 9 || { echo "second $PORTAL_WORKER $PORTAL_SLOT" >>"$MARKS"; exit 7; }',
   'echo "begun $PORTAL_WORKER $PORTAL_SLOT $PORTAL_FENCING_TOKEN" >>"$MARKS"',
@@ -49,7 +54,7 @@ const locked = [
 ].join("\n");
 
 async function create(taskName: string, count: number, more: object = {}): Promise<WorkerView> {
-  const spec = { run: { shell: locked }, environment: { MARKS: marks }, ...more };
+  const spec = { run: { shell: lockingScript }, environment: { MARKS: marks }, ...more };
   await scheduler.call("POST", "/manage/create", { taskName, count, ...spec });
   return scheduler.running(taskName);
 }
@@ -66,8 +71,8 @@ function readMarks(): string[][] {
 const pidsOf = ({ instances }: WorkerView) => instances.map(({ pid }) => pid as number).sort();
 const agentsOf = ({ instances }: WorkerView) => instances.map(({ agent }) => agent as string);
 
-function agentCalled(name: string | undefined): Part {
-  return scheduler.agents.find((agent) => agent.name === name) as Part;
+function agentNamed(name: string | undefined): SchedulerProcess {
+  return scheduler.agents.find((agent) => agent.name === name) as SchedulerProcess;
 }
 
 test("one command or one REST call starts three instances, one on each agent", async () => {
@@ -98,7 +103,7 @@ test("a killed worker restarts on the same agent", async () => {
 
 test("an agent that is killed and restarted adopts its workers without restarting them", async () => {
   const before = await create("kept", 3);
-  const agent = agentCalled(agentsOf(before)[0]);
+  const agent = agentNamed(agentsOf(before)[0]);
   await agent.kill();
   agent.start();
   await waitFor(
@@ -110,7 +115,7 @@ test("an agent that is killed and restarted adopts its workers without restartin
 
 test("the worker of a dead agent moves to another agent and never runs twice at once", async () => {
   const before = await create("single", 1);
-  const agent = agentCalled(agentsOf(before)[0]);
+  const agent = agentNamed(agentsOf(before)[0]);
   await agent.kill();
   const after = await scheduler.running(
     "single",
@@ -144,7 +149,7 @@ test("another Transfer serves requests when one is killed", async () => {
   await scheduler.call("POST", `${path}/scale`, { count: 3 });
   await scheduler.running("served", ({ wanted }) => wanted === 3);
   first.start();
-  await scheduler.answers(first);
+  await scheduler.waitUntilServing(first);
 });
 
 type Transfer = Scheduler["transfers"][number];

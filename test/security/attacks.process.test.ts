@@ -7,7 +7,7 @@ import { patienceMs } from "../../src/base/testing/patience.ts";
 import { connect } from "../support/etcd-client.mjs";
 import { isShort } from "../support/length.ts";
 import { type Server, startPortal } from "../support/servers.mjs";
-import { Bystander, memoryOf } from "./bystander.ts";
+import { Bystander, residentMegabytes } from "./bystander.ts";
 import { bytesField, callWithBytes, framed, openSocket, varint } from "./raw-client.ts";
 
 /** Longest time that a legitimate client may have to wait for the server. */
@@ -25,15 +25,15 @@ afterAll(() => server.stop());
  * Runs the attack beside a legitimate client, checks that client's latency and the server's memory,
  * and resolves to the attack's result.
  */
-async function whileOthersWork<Result>(attack: () => Promise<Result>): Promise<Result> {
+async function withBystander<Result>(attack: () => Promise<Result>): Promise<Result> {
   const bystander = new Bystander(server);
-  const memoryBefore = memoryOf(server.pid);
+  const memoryBefore = residentMegabytes(server.pid);
   const result = await attack();
   await sleep(50);
   await bystander.stop();
   expect(bystander.calls).toBeGreaterThan(0);
   expect(bystander.slowestMs).toBeLessThan(maxWaitMs);
-  expect(memoryOf(server.pid) - memoryBefore).toBeLessThan(maxGrowthMegabytes);
+  expect(residentMegabytes(server.pid) - memoryBefore).toBeLessThan(maxGrowthMegabytes);
   return result;
 }
 
@@ -55,7 +55,7 @@ async function postJson(path: string, body: string | Buffer<ArrayBuffer>) {
 }
 
 test("slow HTTP/1.1 headers, slow bodies and idle connections do not block other clients", async () => {
-  await whileOthersWork(async () => {
+  await withBystander(async () => {
     const begun = [
       "GET /health HTTP/1.1\r\nhost: a\r\nx-a: ",
       "POST /v3/kv/range HTTP/1.1\r\nhost: a\r\ncontent-length: 4000000\r\n\r\n{",
@@ -86,7 +86,7 @@ test.skipIf(isShort)("connections that never finish a request are eventually clo
 });
 
 test("oversized headers are rejected", async () => {
-  await whileOthersWork(async () => {
+  await withBystander(async () => {
     const long = openSocket(server.port);
     long.socket.write(`GET /health HTTP/1.1\r\nhost: a\r\nx-a: ${"a".repeat(2_000_000)}\r\n\r\n`);
     await long.closed;
@@ -104,7 +104,7 @@ test("oversized headers are rejected", async () => {
 
 test("a gzip bomb is rejected", async () => {
   const bomb = gzipSync(Buffer.alloc(256 * 1024 * 1024));
-  await whileOthersWork(async () => {
+  await withBystander(async () => {
     const answers = await Promise.all(
       Array.from({ length: 16 }, () =>
         callWithBytes(`http://${server.endpoint}`, "/etcdserverpb.KV/Put", framed(bomb, true), {
@@ -117,7 +117,7 @@ test("a gzip bomb is rejected", async () => {
 });
 
 test("a message that declares a length of 4 GiB is rejected without waiting for its body", async () => {
-  await whileOthersWork(async () => {
+  await withBystander(async () => {
     const prefix = Buffer.of(0, 0xff, 0xff, 0xff, 0xff, 1, 2, 3);
     const answers = await Promise.all(
       Array.from({ length: 50 }, () =>
@@ -144,7 +144,7 @@ function nested(depth: number): Buffer {
 }
 
 test("excessively nested transactions fail with an error at any depth", async () => {
-  await whileOthersWork(async () => {
+  await withBystander(async () => {
     for (const depth of [100, 127, 129, 1_000, 3_000, 5_000, 20_000, 150_000]) {
       const body = framed(nested(depth));
       const { status } = await callWithBytes(
@@ -161,13 +161,13 @@ test("validating a transaction with very many nested operations does not block o
   // A long chain with wide subtrees at its end, so that every level has to check all nested writes.
   const put = (key: number) => bytesField(2, bytesField(1, Buffer.from(`k${key}`)));
   let keys = 0;
-  const bush = (width: number): Buffer =>
+  const subtree = (width: number): Buffer =>
     width < 2
       ? Buffer.of()
       : Buffer.concat(
           Array.from({ length: Math.floor(width / 2) }, () => [
             bytesField(2, put(keys++)),
-            bytesField(2, bytesField(3, bush(0))),
+            bytesField(2, bytesField(3, subtree(0))),
           ])
             .flat()
             .slice(0, width),
@@ -176,8 +176,8 @@ test("validating a transaction with very many nested operations does not block o
     depth === 0 ? end() : bytesField(2, bytesField(3, chain(depth - 1, end)));
   const wide = (count: number, each: () => Buffer) =>
     Buffer.concat(Array.from({ length: count }, () => bytesField(2, bytesField(3, each()))));
-  const body = chain(40, () => wide(40, () => wide(24, () => bush(24))));
-  await whileOthersWork(async () => {
+  const body = chain(40, () => wide(40, () => wide(24, () => subtree(24))));
+  await withBystander(async () => {
     for (let i = 0; i < 5; i++) {
       await callWithBytes(`http://${server.endpoint}`, "/etcdserverpb.KV/Txn", framed(body));
     }
@@ -186,7 +186,7 @@ test("validating a transaction with very many nested operations does not block o
 
 test("a range with a very long range end does not block other clients", async () => {
   const client = connect(server.endpoint);
-  await whileOthersWork(async () => {
+  await withBystander(async () => {
     const end = Buffer.alloc(1_400_000, 0xff);
     for (let i = 0; i < 20; i++) {
       await client.call("range", { key: Buffer.of(0), rangeEnd: end, limit: 1 });
@@ -196,7 +196,7 @@ test("a range with a very long range end does not block other clients", async ()
 });
 
 test("the gateway survives bodies that are too deep, too large or not JSON", async () => {
-  await whileOthersWork(async () => {
+  await withBystander(async () => {
     const deep = 400_000;
     const bodies = [
       "[".repeat(deep),
@@ -226,7 +226,7 @@ test("the gateway survives bodies that are too deep, too large or not JSON", asy
 });
 
 test("many large unfinished bodies use a bounded amount of memory", async () => {
-  await whileOthersWork(async () => {
+  await withBystander(async () => {
     const head = "POST /v3/kv/range HTTP/1.1\r\nhost: a\r\ncontent-length: 2000000\r\n\r\n";
     const most = Buffer.alloc(1_900_000, " ");
     const sockets = Array.from({ length: 250 }, () => openSocket(server.port));
@@ -244,7 +244,7 @@ test("many large unfinished bodies use a bounded amount of memory", async () => 
 
 test("a flood of watches does not block other clients", async () => {
   const client = connect(server.endpoint);
-  await whileOthersWork(async () => {
+  await withBystander(async () => {
     const streams = Array.from({ length: 10 }, () => client.open("watch"));
     for (let i = 0; i < 5_000; i++) {
       const key = Buffer.from(`flood/${i}`);
@@ -260,7 +260,7 @@ test("a flood of watches does not block other clients", async () => {
 
 test("a flood of lease grants does not block other clients", async () => {
   const client = connect(server.endpoint);
-  await whileOthersWork(async () => {
+  await withBystander(async () => {
     for (let round = 0; round < 5; round++) {
       const grants = Array.from({ length: 1_000 }, () =>
         client.call("leaseGrant", { TTL: 60 }).catch(() => undefined),

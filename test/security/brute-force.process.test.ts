@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { patienceMs } from "../../src/base/testing/patience.ts";
 import { connect } from "../support/etcd-client.mjs";
 import { type Server, startPortal } from "../support/servers.mjs";
-import { memoryOf, unqueuedNow } from "./bystander.ts";
+import { residentMegabytes, unqueuedNow } from "./bystander.ts";
 
 const maxWaitMs = 5_000;
 const attackMs = 2_000;
@@ -36,7 +36,7 @@ async function put(value: number): Promise<number> {
 }
 
 test("a flood of wrong passwords does not block authenticated clients or a valid login", async () => {
-  const memoryBefore = memoryOf(server.pid);
+  const memoryBefore = residentMegabytes(server.pid);
   const attackers = Array.from({ length: 5 }, () => connect(server.endpoint));
   const answers = new Map<string, number>();
   let isOver = false;
@@ -70,5 +70,5 @@ test("a flood of wrong passwords does not block authenticated clients or a valid
   honest.close();
   expect(answers.get("in")).toBeUndefined();
   expect(slowestMs).toBeLessThan(maxWaitMs);
-  expect(memoryOf(server.pid) - memoryBefore).toBeLessThan(200);
+  expect(residentMegabytes(server.pid) - memoryBefore).toBeLessThan(200);
 });

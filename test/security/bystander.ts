@@ -20,7 +20,7 @@ export class Bystander {
   constructor({ endpoint, pid }: Pick<Server, "endpoint" | "pid">) {
     this.#client = connect(endpoint);
     this.#pid = pid;
-    this.#done = this.#live();
+    this.#done = this.#run();
     // stop() reports the error.
     this.#done.catch(() => {});
   }
@@ -32,7 +32,7 @@ export class Bystander {
     this.#client.close();
   }
 
-  async #live(): Promise<void> {
+  async #run(): Promise<void> {
     while (!this.#isOver) {
       const key = Buffer.from("bystander");
       const startedMs = unqueuedNow(this.#pid);
@@ -55,7 +55,7 @@ export function unqueuedNow(pid: number): number {
 }
 
 /** Returns the resident memory of a process, in MiB. */
-export function memoryOf(pid: number): number {
+export function residentMegabytes(pid: number): number {
   const status = readFileSync(`/proc/${pid}/status`, "utf8");
   return Number(/^VmRSS:\s+(\d+) kB/m.exec(status)?.[1]) / 1024;
 }

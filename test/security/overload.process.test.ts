@@ -6,7 +6,7 @@ import net from "node:net";
 import { afterEach, expect, test } from "vitest";
 import { connect, type EtcdClient } from "../support/etcd-client.mjs";
 import { type Server, startPortal } from "../support/servers.mjs";
-import { Bystander, memoryOf } from "./bystander.ts";
+import { Bystander, residentMegabytes } from "./bystander.ts";
 import { bytesField, framed } from "./raw-client.ts";
 
 /** Longest time that a legitimate client may have to wait for the server. */
@@ -22,7 +22,7 @@ afterEach(async () => {
 });
 
 /** Opens a session from a different loopback address, so that the server sees a separate client. */
-function stranger(host = "127.0.0.2"): http2.ClientHttp2Session {
+function connectFrom(host = "127.0.0.2"): http2.ClientHttp2Session {
   const [address = "", port] = (server as Server).endpoint.split(":");
   const session = http2.connect(`http://${(server as Server).endpoint}`, {
     createConnection: () => net.connect({ host: address, port: Number(port), localAddress: host }),
@@ -42,14 +42,14 @@ function call(session: http2.ClientHttp2Session, path: string, message: Uint8Arr
   return stream;
 }
 
-interface Ending {
+interface CallResult {
   readonly status: string;
   readonly message: string;
   readonly bytes: number;
 }
 
 /** Reads a stream to its end, and resolves to its status and the number of bytes received. */
-function ending(stream: http2.ClientHttp2Stream): Promise<Ending> {
+function readToEnd(stream: http2.ClientHttp2Stream): Promise<CallResult> {
   let bytes = 0;
   let [status, message] = ["", ""];
   const note = (fields: Record<string, unknown>): void => {
@@ -84,9 +84,9 @@ test("a thousand unread large ranges use bounded memory and do not block other r
   server = await startPortal({ args: ["--limit-range-bytes=67108864"] });
   const client = connect(server.endpoint);
   await fill(client);
-  const before = memoryOf(server.pid);
+  const before = residentMegabytes(server.pid);
   const bystander = new Bystander(server);
-  const unread = stranger();
+  const unread = connectFrom();
   // The responses would total 3 GB.
   const held = Array.from({ length: 1000 }, () =>
     call(unread, "/etcdserverpb.KV/Range", bigRange).end(),
@@ -94,31 +94,33 @@ test("a thousand unread large ranges use bounded memory and do not block other r
   const refused = held.slice(-1)[0] as http2.ClientHttp2Stream;
   await new Promise((resolve) => refused.once("response", resolve));
   const { pid } = server;
-  let most = 0;
+  let peak = 0;
   const watch = setInterval(() => {
-    most = Math.max(most, memoryOf(pid));
+    peak = Math.max(peak, residentMegabytes(pid));
   }, 20);
-  const reader = stranger("127.0.0.3");
-  const endings = await Promise.all(
+  const reader = connectFrom("127.0.0.3");
+  const results = await Promise.all(
     Array.from({ length: 10 }, () =>
-      ending(call(reader, "/etcdserverpb.KV/Range", bigRange).end()),
+      readToEnd(call(reader, "/etcdserverpb.KV/Range", bigRange).end()),
     ),
   );
-  for (const { status, bytes } of endings) {
+  for (const { status, bytes } of results) {
     expect(status).toBe("0");
     expect(bytes).toBeGreaterThan(rangeReplyMegabytes * 1024 * 1024);
   }
   // A further range from the same client is rejected.
-  const more = await ending(call(unread, "/etcdserverpb.KV/Range", bigRange).end());
+  const more = await readToEnd(call(unread, "/etcdserverpb.KV/Range", bigRange).end());
   expect(more.status).toBe("8");
   expect(more.message).toMatch(/long ranges in flight \(see --limit-client-ranges\)/);
   clearInterval(watch);
   await bystander.stop();
   expect(bystander.slowestMs).toBeLessThan(maxWaitMs);
-  expect(most - before).toBeLessThan(500);
+  expect(peak - before).toBeLessThan(500);
   unread.destroy();
   await expect
-    .poll(async () => (await ending(call(reader, "/etcdserverpb.KV/Range", bigRange).end())).status)
+    .poll(
+      async () => (await readToEnd(call(reader, "/etcdserverpb.KV/Range", bigRange).end())).status,
+    )
     .toBe("0");
   client.close();
 });
@@ -126,9 +128,9 @@ test("a thousand unread large ranges use bounded memory and do not block other r
 test("a client can have ten thousand watchers, and the next one is rejected", async () => {
   server = await startPortal({ args: ["--limit-client-watchers=10000"] });
   const client = connect(server.endpoint);
-  const before = memoryOf(server.pid);
+  const before = residentMegabytes(server.pid);
   const bystander = new Bystander(server);
-  const stream = call(stranger(), "/etcdserverpb.Watch/Watch", watchKey(0));
+  const stream = call(connectFrom(), "/etcdserverpb.Watch/Watch", watchKey(0));
   let text = "";
   stream.on("data", (chunk: Buffer) => {
     text = (text + chunk.toString("latin1")).slice(-100_000);
@@ -142,7 +144,7 @@ test("a client can have ten thousand watchers, and the next one is rejected", as
   await expect.poll(() => text).toContain("an event");
   await bystander.stop();
   expect(bystander.slowestMs).toBeLessThan(maxWaitMs);
-  expect(memoryOf(server.pid) - before).toBeLessThan(250);
+  expect(residentMegabytes(server.pid) - before).toBeLessThan(250);
   client.close();
 });
 
@@ -152,23 +154,23 @@ function watchKey(number: number): Buffer {
 
 test("a flooding client's excess calls are rejected while other clients are served", async () => {
   server = await startPortal({ args: ["--limit-client-calls=500"] });
-  const before = memoryOf(server.pid);
+  const before = residentMegabytes(server.pid);
   const bystander = new Bystander(server);
   const put = Buffer.concat([
     bytesField(1, Buffer.from("flood")),
     bytesField(2, Buffer.alloc(1000, 1)),
   ]);
-  const flooders = [stranger(), stranger(), stranger()];
+  const flooders = [connectFrom(), connectFrom(), connectFrom()];
   const counts = { served: 0, refused: 0 };
   for (let round = 0; round < 5; round += 1) {
-    const endings = await Promise.all(
+    const results = await Promise.all(
       flooders.flatMap((session) =>
         Array.from({ length: 1000 }, () =>
-          ending(call(session, "/etcdserverpb.KV/Put", put).end()),
+          readToEnd(call(session, "/etcdserverpb.KV/Put", put).end()),
         ),
       ),
     );
-    for (const { status, message } of endings) {
+    for (const { status, message } of results) {
       if (status === "0") counts.served += 1;
       else if (message.endsWith("calls in flight (see --limit-client-calls)")) counts.refused += 1;
       else throw new Error(`unexpected response: ${status} ${message}`);
@@ -178,5 +180,5 @@ test("a flooding client's excess calls are rejected while other clients are serv
   expect(counts.served).toBeGreaterThan(500);
   expect(counts.refused).toBeGreaterThan(100);
   expect(bystander.slowestMs).toBeLessThan(maxWaitMs);
-  expect(memoryOf(server.pid) - before).toBeLessThan(250);
+  expect(residentMegabytes(server.pid) - before).toBeLessThan(250);
 });

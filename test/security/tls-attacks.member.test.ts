@@ -8,30 +8,33 @@ import { unqueuedNow } from "./bystander.ts";
 import { openSocket } from "./raw-client.ts";
 
 /** The start of a ClientHello whose record header declares 512 bytes. */
-const helloBegun = Buffer.from([0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc, 0x03, 0x03]);
+const partialClientHello = Buffer.from([
+  0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc, 0x03, 0x03,
+]);
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
-let world: AuthFixture;
+let fixture: AuthFixture;
 let caller: Caller;
 let port: number;
 beforeAll(async () => {
   const url = "https://127.0.0.1:0";
-  world = await AuthFixture.start({
+  fixture = await AuthFixture.start({
     "listen-client-urls": url,
     "advertise-client-urls": url,
     "auto-tls": "true",
   });
-  port = Number(new URL(world.url).port);
-  caller = world.caller({}, { tls: { rejectUnauthorized: false } });
+  port = Number(new URL(fixture.url).port);
+  caller = fixture.caller({}, { tls: { rejectUnauthorized: false } });
 });
-afterAll(() => world.close());
+afterAll(() => fixture.close());
 
 test("abandoned handshakes do not block other clients", async () => {
   const sockets = Array.from({ length: 400 }, () => openSocket(port));
-  for (const [i, { socket }] of sockets.entries()) if (i % 2 === 0) socket.write(helloBegun);
+  for (const [i, { socket }] of sockets.entries())
+    if (i % 2 === 0) socket.write(partialClientHello);
   await Promise.all(sockets.map(({ connected }) => connected));
   expect(await caller.put("a")).toBe("ok");
-  const another = world.caller({}, { tls: { rejectUnauthorized: false } });
+  const another = fixture.caller({}, { tls: { rejectUnauthorized: false } });
   expect(await another.get("a")).toBe("ok");
   for (const { socket } of sockets) socket.destroy();
 });
@@ -39,7 +42,7 @@ test("abandoned handshakes do not block other clients", async () => {
 test.skipIf(isShort)("abandoned handshakes are closed after ten seconds", async () => {
   const startedMs = unqueuedNow(process.pid);
   const sockets = [openSocket(port), openSocket(port)];
-  sockets[0]?.socket.write(helloBegun);
+  sockets[0]?.socket.write(partialClientHello);
   await Promise.all(sockets.map(({ closed }) => closed));
   expect(unqueuedNow(process.pid) - startedMs).toBeLessThan(25_000);
 });
@@ -57,18 +60,18 @@ test("a client cannot renegotiate TLS repeatedly", async () => {
   const socket = tls.connect({ ...options, maxVersion: "TLSv1.2", ALPNProtocols: ["http/1.1"] });
   socket.on("error", () => {});
   await new Promise<void>((resolve) => socket.once("secureConnect", () => resolve()));
-  let renewed = 0;
+  let renegotiations = 0;
   for (let i = 0; i < 20 && !socket.destroyed; i++) {
     const done = new Promise<boolean>((resolve) => {
       socket.once("close", () => resolve(false));
-      const isBegun = socket.renegotiate({}, (error) => resolve(error === null));
-      if (!isBegun) resolve(false);
+      const hasStarted = socket.renegotiate({}, (error) => resolve(error === null));
+      if (!hasStarted) resolve(false);
     });
-    const given = await Promise.race([done, sleep(500).then(() => false)]);
-    if (given) renewed++;
+    const succeeded = await Promise.race([done, sleep(500).then(() => false)]);
+    if (succeeded) renegotiations++;
     else break;
   }
-  expect(renewed).toBeLessThanOrEqual(3);
+  expect(renegotiations).toBeLessThanOrEqual(3);
   socket.destroy();
   expect(await caller.put("b")).toBe("ok");
 });

@@ -19,7 +19,7 @@ test("unauthenticated callers do not act as the user in Transfer's certificate",
     writeFileSync(join(folder, name), text);
     return join(folder, name);
   };
-  const world = await AuthFixture.start({
+  const fixture = await AuthFixture.start({
     "listen-client-urls": "https://127.0.0.1:0",
     "trusted-ca-file": write("ca.pem", authority.cert),
     "cert-file": write("cert.pem", member.cert),
@@ -27,8 +27,8 @@ test("unauthenticated callers do not act as the user in Transfer's certificate",
     "client-cert-auth": "true",
   });
   const tls = { ca: authority.cert, cert: transfer.cert, key: transfer.key };
-  const client = new Client({ endpoints: world.server.clientUrls, tls });
-  const nobody = client.as("");
+  const client = new Client({ endpoints: fixture.server.clientUrls, tls });
+  const anonymous = client.as("");
   const server = fastify({ forceCloseConnections: true });
   try {
     await client.auth.userAdd("root", { password: "secret" });
@@ -36,7 +36,7 @@ test("unauthenticated callers do not act as the user in Transfer's certificate",
     await client.auth.enable();
     await client.put("a", "Transfer itself may");
 
-    await server.register(transferRoutes, { store: new ClientStore(nobody), client });
+    await server.register(transferRoutes, { store: new ClientStore(anonymous), client });
     const create = async (name: string, headers: Record<string, string>) => {
       const payload = { name, run: { command: ["true"] } };
       const request = { method: "POST", url: "/manage/create", payload } as const;
@@ -52,9 +52,9 @@ test("unauthenticated callers do not act as the user in Transfer's certificate",
     expect(await create("c", { authorization: `Basic ${basic}` })).toBe(201);
   } finally {
     await server.close();
-    await nobody.close();
+    await anonymous.close();
     await client.close();
-    await world.close();
+    await fixture.close();
     rmSync(folder, { recursive: true });
   }
 });

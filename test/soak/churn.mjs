@@ -9,11 +9,11 @@ const programs = [
   { shell: "sleep 2; echo it ends badly >&2; exit 3" },
 ];
 const workersTotal = 10;
-const instancesMax = 4;
+const maxInstances = 4;
 /** Maximum number of concurrent requests of each kind. */
 const lanes = 6;
 /** A key request that takes longer counts as a failure. */
-const requestLimitMs = 30_000;
+const requestTimeoutMs = 30_000;
 
 export class Churn {
   /** Number of completed operations of each kind. */
@@ -46,17 +46,17 @@ export class Churn {
   async run(changesPerSecond) {
     const pauseMs = 1000 / changesPerSecond;
     await Promise.all([
-      this.#sideBySide("change", pauseMs, () => this.#changeWorker()),
-      this.#sideBySide("crash", pauseMs * 2, () => this.#crashInstance()),
-      this.#sideBySide("page", pauseMs, () => this.#readPage()),
-      this.#sideBySide("stream", pauseMs * 4, () => this.#followStream()),
-      this.#sideBySide("key", pauseMs / 10, () => this.#useKey()),
+      this.#repeatConcurrently("change", pauseMs, () => this.#changeWorker()),
+      this.#repeatConcurrently("crash", pauseMs * 2, () => this.#crashInstance()),
+      this.#repeatConcurrently("page", pauseMs, () => this.#readPage()),
+      this.#repeatConcurrently("stream", pauseMs * 4, () => this.#followStream()),
+      this.#repeatConcurrently("key", pauseMs / 10, () => this.#useKey()),
       this.#repeat("compaction", 15_000, () => this.#compact()),
     ]);
   }
 
   /** Runs `action` about every `pauseMs`, on several lanes so that slow actions can overlap. */
-  async #sideBySide(what, pauseMs, action) {
+  async #repeatConcurrently(what, pauseMs, action) {
     await Promise.all(
       Array.from({ length: lanes }, () => this.#repeat(what, pauseMs * lanes, action)),
     );
@@ -68,7 +68,7 @@ export class Churn {
         await action();
         this.done.set(what, (this.done.get(what) ?? 0) + 1);
       } catch (error) {
-        if (!this.#signal.aborted) this.#note(what, error);
+        if (!this.#signal.aborted) this.#recordFailure(what, error);
       }
       await sleep(pauseMs * (0.5 + this.#seeded.next()), undefined, { signal: this.#signal }).catch(
         () => undefined,
@@ -76,7 +76,7 @@ export class Churn {
     }
   }
 
-  #note(what, error) {
+  #recordFailure(what, error) {
     // These statuses are expected when a worker is changed or deleted concurrently.
     if (/: (404|409) /.test(error.message)) return;
     const text = `${what}: ${String(error.message).slice(0, 200)}`;
@@ -91,7 +91,7 @@ export class Churn {
   async #changeWorker() {
     const name = `churn-${this.#seeded.between(0, workersTotal - 1)}`;
     const path = `/manage/workers/${name}`;
-    const count = this.#seeded.between(0, instancesMax);
+    const count = this.#seeded.between(0, maxInstances);
     const spec = {
       run: this.#seeded.pick(programs),
       count,
@@ -164,7 +164,7 @@ export class Churn {
 
   async #useKey() {
     const key = `soak/${this.#seeded.between(0, 999)}`;
-    const options = { timeoutMs: requestLimitMs };
+    const options = { timeoutMs: requestTimeoutMs };
     if (this.#seeded.next() < 0.5) await this.#client.get(key, options);
     else await this.#client.put(key, "x".repeat(100 + this.#seeded.next() * 1_000), options);
   }

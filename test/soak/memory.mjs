@@ -11,9 +11,9 @@ const MiB = 1024 * 1024;
  * includes memory that the allocator retains and moves in steps, so its limit is higher.
  */
 export const quantities = {
-  live: { name: "live heap", atLeast: 6 * MiB, part: 0.1 },
-  resident: { name: "resident", atLeast: 64 * MiB, part: 0.25 },
-  files: { name: "open files", atLeast: 12, part: 0.1 },
+  live: { name: "live heap", minRise: 6 * MiB, fraction: 0.1 },
+  resident: { name: "resident", minRise: 64 * MiB, fraction: 0.25 },
+  files: { name: "open files", minRise: 12, fraction: 0.1 },
 };
 
 export class MemoryRecord {
@@ -43,11 +43,11 @@ export class MemoryRecord {
   }
 
   /** Returns the trend and the verdict for each process and quantity. */
-  judge(warmUpMs) {
+  evaluate(warmUpMs) {
     // A short run ends before the caches are full, so it can only detect fast leaks.
     const leniency = warmUpMs < 5 * 60_000 ? 3 : 1;
     return [...this.series].flatMap(([name, samples]) =>
-      Object.entries(quantities).flatMap(([quantity, { atLeast, part }]) => {
+      Object.entries(quantities).flatMap(([quantity, { minRise, fraction }]) => {
         const points = samples
           .filter((sample) => sample.atMs >= warmUpMs && sample[quantity] !== undefined)
           .map((sample) => [sample.atMs, sample[quantity]]);
@@ -55,7 +55,7 @@ export class MemoryRecord {
         const level = median(points.map(([, value]) => value));
         const slope = slopeOf(points);
         const rise = slope * (points.at(-1)[0] - points[0][0]);
-        const allowed = Math.max(atLeast * leniency, part * level);
+        const allowed = Math.max(minRise * leniency, fraction * level);
         return { name, quantity, level, rise, perHour: slope * 3_600_000, isFlat: rise <= allowed };
       }),
     );

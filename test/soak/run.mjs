@@ -67,12 +67,12 @@ async function soak() {
 
 async function measure({ scheduler, record, churn, signal }) {
   const startedMs = performance.now();
-  let toldMinutes = 0;
+  let reportedMinutes = 0;
   while (!signal.aborted) {
     const atMs = performance.now() - startedMs;
     record.sample(processesOf(scheduler), atMs);
     if (atMs >= runMs) return;
-    if (atMs / 60_000 >= toldMinutes) tell(toldMinutes++, record, churn);
+    if (atMs / 60_000 >= reportedMinutes) printProgress(reportedMinutes++, record, churn);
     await sleep(sampleMs, undefined, { signal }).catch(() => undefined);
   }
 }
@@ -90,7 +90,7 @@ function processesOf({ cluster, parts, agents, folder: parent }) {
   return [...members, ...parts.map(({ name, pid }) => ({ name, pid })), ...guards];
 }
 
-function tell(minute, record, churn) {
+function printProgress(minute, record, churn) {
   const width = 24;
   const filled = Math.round((minute / options.minutes) * width);
   const bar = "#".repeat(filled).padEnd(width, ".");
@@ -108,7 +108,7 @@ function tell(minute, record, churn) {
 }
 
 function report(record, churn) {
-  const rows = record.judge(warmUpMs);
+  const rows = record.evaluate(warmUpMs);
   const growing = rows.filter(({ isFlat }) => !isFlat);
   console.log("");
   for (const { name, quantity, level, rise, perHour, isFlat } of rows) {

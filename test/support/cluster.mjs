@@ -189,19 +189,19 @@ export class Cluster {
 
 class Member {
   id = 0n;
-  #facts;
+  #config;
   #server;
   #client;
   #isPaused = false;
 
-  constructor(facts) {
-    this.#facts = facts;
-    this.name = facts.name;
-    this.kind = facts.kind;
-    this.port = facts.port;
-    this.peerUrl = facts.peerUrl;
-    this.dataDir = facts.dataDir;
-    this.endpoint = `127.0.0.1:${facts.port}`;
+  constructor(config) {
+    this.#config = config;
+    this.name = config.name;
+    this.kind = config.kind;
+    this.port = config.port;
+    this.peerUrl = config.peerUrl;
+    this.dataDir = config.dataDir;
+    this.endpoint = `127.0.0.1:${config.port}`;
   }
 
   get isRunning() {
@@ -230,7 +230,7 @@ class Member {
 
   /** Starts the process; resolves when it is healthy, unless `wait` is false. */
   async start({ state = "new", args = [], env: more, wait = true, isLearner = false } = {}) {
-    const { name, port, peerPort, peerUrl, dataDir, kind, options } = this.#facts;
+    const { name, port, peerPort, peerUrl, dataDir, kind, options } = this.#config;
     const clientUrl = `http://127.0.0.1:${port}`;
     const words = [
       ...commandOf(kind, options),
@@ -240,15 +240,15 @@ class Member {
       `--advertise-client-urls=${clientUrl}`,
       `--listen-peer-urls=http://127.0.0.1:${peerPort}`,
       `--initial-advertise-peer-urls=${peerUrl}`,
-      `--initial-cluster=${this.#facts.initialCluster()}`,
+      `--initial-cluster=${this.#config.initialCluster()}`,
       `--initial-cluster-state=${state}`,
-      `--initial-cluster-token=${this.#facts.token}`,
+      `--initial-cluster-token=${this.#config.token}`,
       `--log-level=${process.env.PORTAL_TEST_LOGS ? "info" : "warn"}`,
       ...options.args,
       ...args,
     ];
     const failpoints = this.hasFailpoints
-      ? { GOFAIL_HTTP: `127.0.0.1:${this.#facts.failpointPort}` }
+      ? { GOFAIL_HTTP: `127.0.0.1:${this.#config.failpointPort}` }
       : {};
     const env = { ...failpoints, ...options.env, ...more };
     const server = spawnServer({ name, command: words, env, port, dataDir });
@@ -303,7 +303,7 @@ class Member {
 
   /** Sets a failpoint to a gofail term, such as `sleep("30ms")`, `panic` or `off`. */
   async setFailpoint(name, term) {
-    const url = `http://127.0.0.1:${this.#facts.failpointPort}/${name}`;
+    const url = `http://127.0.0.1:${this.#config.failpointPort}/${name}`;
     const response = await fetch(url, { method: "PUT", body: term });
     if (response.status !== 204) throw new Error(`${name}: ${await response.text()}`);
   }

@@ -14,10 +14,10 @@ export type DisasterName =
   | "pauseAll"
   | "slowDiskOfLeader"
   | "slowDiskOfFollower"
-  | "endAtFailpoint"
+  | "crashAtFailpoint"
   | "stallLeader"
-  | "partLeader"
-  | "partMinority"
+  | "partitionLeader"
+  | "partitionMinority"
   | "oneWayAtLeader"
   | "ring"
   | "slowNetwork"
@@ -25,15 +25,15 @@ export type DisasterName =
   | "replaceMember";
 
 export const disasters: Readonly<
-  Record<DisasterName, (cluster: Cluster, random: Seeded, lastsMs: number) => Promise<void>>
+  Record<DisasterName, (cluster: Cluster, random: Seeded, durationMs: number) => Promise<void>>
 >;
 
-export function sufferDisasters(
+export function injectDisasters(
   cluster: Cluster,
   names: readonly DisasterName[],
   random: Seeded,
   options: {
-    readonly lastsMs?: number;
+    readonly durationMs?: number;
     readonly calmMs?: number;
     readonly onStep?: (name: string) => void;
   },

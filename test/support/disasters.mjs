@@ -3,7 +3,7 @@
 // target the leader first wait for one to be elected.
 import { setTimeout as sleep } from "node:timers/promises";
 
-const endings = [
+const crashFailpoints = [
   "raftBeforeSave",
   "raftAfterSave",
   "walBeforeSync",
@@ -20,15 +20,15 @@ const endings = [
 ];
 
 export const disasters = {
-  async killLeader(cluster, _random, lastsMs) {
-    await killFor([await cluster.leader()], lastsMs);
+  async killLeader(cluster, _random, durationMs) {
+    await killFor([await cluster.leader()], durationMs);
   },
-  async killFollower(cluster, _random, lastsMs) {
-    await killFor([await cluster.follower()], lastsMs);
+  async killFollower(cluster, _random, durationMs) {
+    await killFor([await cluster.follower()], durationMs);
   },
-  async killMajority(cluster, random, lastsMs) {
+  async killMajority(cluster, random, durationMs) {
     const count = Math.floor(cluster.members.length / 2) + 1;
-    await killFor(random.shuffled(cluster.members).slice(0, count), lastsMs);
+    await killFor(random.shuffled(cluster.members).slice(0, count), durationMs);
   },
   async killAll(cluster) {
     await killFor(cluster.members, 0);
@@ -38,46 +38,46 @@ export const disasters = {
     await leader.terminate();
     await leader.start();
   },
-  async pauseLeader(cluster, _random, lastsMs) {
-    await pauseFor([await cluster.leader()], lastsMs);
+  async pauseLeader(cluster, _random, durationMs) {
+    await pauseFor([await cluster.leader()], durationMs);
   },
-  async pauseFollower(cluster, _random, lastsMs) {
-    await pauseFor([await cluster.follower()], lastsMs);
+  async pauseFollower(cluster, _random, durationMs) {
+    await pauseFor([await cluster.follower()], durationMs);
   },
-  async pauseAll(cluster, _random, lastsMs) {
-    await pauseFor(cluster.members, lastsMs);
+  async pauseAll(cluster, _random, durationMs) {
+    await pauseFor(cluster.members, durationMs);
   },
   /**
    * Delays every WAL sync by 20 to 120 ms. An etcd leader has no failpoints and is stalled instead.
    */
-  async slowDiskOfLeader(cluster, random, lastsMs) {
+  async slowDiskOfLeader(cluster, random, durationMs) {
     const leader = await cluster.leader();
-    if (!leader.hasFailpoints) return disasters.stallLeader(cluster, random, lastsMs);
+    if (!leader.hasFailpoints) return disasters.stallLeader(cluster, random, durationMs);
     await leader.setFailpoint("walBeforeSync", `sleep("${random.between(20, 120)}ms")`);
-    await sleep(lastsMs);
+    await sleep(durationMs);
     await leader.setFailpoint("walBeforeSync", "off");
   },
-  async slowDiskOfFollower(cluster, random, lastsMs) {
+  async slowDiskOfFollower(cluster, random, durationMs) {
     const follower = await cluster.follower();
-    if (!follower.hasFailpoints) return pauseFor([follower], lastsMs);
+    if (!follower.hasFailpoints) return pauseFor([follower], durationMs);
     await follower.setFailpoint("walAfterSync", `sleep("${random.between(50, 400)}ms")`);
-    await sleep(lastsMs);
+    await sleep(durationMs);
     await follower.setFailpoint("walAfterSync", "off");
   },
   /** Crashes a random member at a random failpoint in its write, send or flush path. */
-  async endAtFailpoint(cluster, random, lastsMs) {
+  async crashAtFailpoint(cluster, random, durationMs) {
     const member = random.pick(cluster.members);
-    if (!member.hasFailpoints) return killFor([member], lastsMs);
-    await member.setFailpoint(random.pick(endings), "panic");
-    const end = performance.now() + lastsMs * 2;
+    if (!member.hasFailpoints) return killFor([member], durationMs);
+    await member.setFailpoint(random.pick(crashFailpoints), "panic");
+    const end = performance.now() + durationMs * 2;
     while (member.isRunning && performance.now() < end) await sleep(10);
     // The member may not have reached the failpoint in time, so kill it in any case.
     await killFor([member], 0);
   },
   /** Pauses the leader repeatedly, for 20 to 150 ms each time. */
-  async stallLeader(cluster, random, lastsMs) {
+  async stallLeader(cluster, random, durationMs) {
     const leader = await cluster.leader();
-    const end = performance.now() + lastsMs;
+    const end = performance.now() + durationMs;
     while (performance.now() < end) {
       leader.pause();
       await sleep(random.between(20, 150));
@@ -85,33 +85,33 @@ export const disasters = {
       await sleep(random.between(5, 60));
     }
   },
-  async partLeader(cluster, random, lastsMs) {
+  async partitionLeader(cluster, random, durationMs) {
     const leader = await cluster.leader();
     const others = cluster.names.filter((name) => name !== leader.name);
     cluster.network.partition([[leader.name], others], random.pick(["hold", "drop", "cut"]));
-    await healAfter(cluster, lastsMs);
+    await healAfter(cluster, durationMs);
   },
-  async partMinority(cluster, random, lastsMs) {
+  async partitionMinority(cluster, random, durationMs) {
     const names = random.shuffled(cluster.names);
     const size = Math.floor((names.length - 1) / 2);
     const mode = random.pick(["hold", "drop", "cut"]);
     cluster.network.partition([names.slice(0, size), names.slice(size)], mode);
-    await healAfter(cluster, lastsMs);
+    await healAfter(cluster, durationMs);
   },
   /** Blocks either all messages to the leader or all messages from it. */
-  async oneWayAtLeader(cluster, random, lastsMs) {
+  async oneWayAtLeader(cluster, random, durationMs) {
     const leader = await cluster.leader();
-    const isDeaf = random.chance(0.5);
+    const blocksInbound = random.chance(0.5);
     const mode = random.pick(["hold", "drop"]);
     for (const name of cluster.names) {
       if (name === leader.name) continue;
-      if (isDeaf) cluster.network.setRule(name, leader.name, { mode });
+      if (blocksInbound) cluster.network.setRule(name, leader.name, { mode });
       else cluster.network.setRule(leader.name, name, { mode });
     }
-    await healAfter(cluster, lastsMs);
+    await healAfter(cluster, durationMs);
   },
   /** Arranges the members in a ring, in which each can reach only its neighbours. */
-  async ring(cluster, random, lastsMs) {
+  async ring(cluster, random, durationMs) {
     const names = random.shuffled(cluster.names);
     for (const [index, a] of names.entries()) {
       for (const [other, b] of names.entries()) {
@@ -122,9 +122,9 @@ export const disasters = {
         if (isCut) cluster.network.setRule(a, b, { mode: "cut" });
       }
     }
-    await healAfter(cluster, lastsMs);
+    await healAfter(cluster, durationMs);
   },
-  async slowNetwork(cluster, random, lastsMs) {
+  async slowNetwork(cluster, random, durationMs) {
     for (const a of cluster.names) {
       for (const b of cluster.names) {
         if (a === b) continue;
@@ -134,7 +134,7 @@ export const disasters = {
         cluster.network.setRule(a, b, rule);
       }
     }
-    await healAfter(cluster, lastsMs);
+    await healAfter(cluster, durationMs);
   },
   async moveLeader(cluster) {
     const leader = await cluster.leader();
@@ -151,21 +151,21 @@ export const disasters = {
   },
 };
 
-async function killFor(members, lastsMs) {
+async function killFor(members, durationMs) {
   await Promise.all(members.map((member) => member.kill()));
-  await sleep(lastsMs);
+  await sleep(durationMs);
   await Promise.all(members.map((member) => member.start({ wait: false })));
   await Promise.all(members.map((member) => member.waitUntilHealthy()));
 }
 
-async function pauseFor(members, lastsMs) {
+async function pauseFor(members, durationMs) {
   for (const member of members) member.pause();
-  await sleep(lastsMs);
+  await sleep(durationMs);
   for (const member of members) member.resume();
 }
 
-async function healAfter(cluster, lastsMs) {
-  await sleep(lastsMs);
+async function healAfter(cluster, durationMs) {
+  await sleep(durationMs);
   cluster.network.heal();
 }
 
@@ -173,17 +173,22 @@ async function healAfter(cluster, lastsMs) {
  * Runs the disasters in order, with a pause after each, and calls `onStep(name)` before each. An
  * error lists the disasters that have run so far.
  */
-export async function sufferDisasters(cluster, names, random, { lastsMs = 1_500, calmMs, onStep }) {
-  const story = [];
+export async function injectDisasters(
+  cluster,
+  names,
+  random,
+  { durationMs = 1_500, calmMs, onStep },
+) {
+  const completed = [];
   for (const name of names) {
-    story.push(name);
+    completed.push(name);
     onStep?.(name);
     try {
-      await disasters[name](cluster, random, lastsMs);
+      await disasters[name](cluster, random, durationMs);
       await cluster.waitUntilHealthy();
       await sleep(calmMs ?? 300);
     } catch (error) {
-      throw new Error(`failed after the disasters ${story.join(", ")}: ${error.stack}`, {
+      throw new Error(`failed after the disasters ${completed.join(", ")}: ${error.stack}`, {
         cause: error,
       });
     }

@@ -7,24 +7,24 @@ const blocksTotal = 110;
 /** Size of a block of ports. A process reserves a block by listening on its first port. */
 const portsOfBlock = 100;
 /** The ports of the current block that have not been handed out yet. */
-let left = [];
-let lastWork = Promise.resolve();
+let available = [];
+let lastAllocation = Promise.resolve();
 
 /**
  * Resolves to unused loopback ports, each of which is handed out only once. Other test processes do
  * not get them while this process runs, even when no server is listening on them.
  */
 export function freePorts(count) {
-  const ports = lastWork.then(() => takePorts(count));
-  lastWork = ports.catch(() => undefined);
+  const ports = lastAllocation.then(() => takePorts(count));
+  lastAllocation = ports.catch(() => undefined);
   return ports;
 }
 
 async function takePorts(count) {
   const ports = [];
   while (ports.length < count) {
-    if (left.length === 0) left = await reserveBlock();
-    const port = left.shift();
+    if (available.length === 0) available = await reserveBlock();
+    const port = available.shift();
     const server = await listen(port);
     if (server === undefined) continue;
     await new Promise((resolve) => server.close(resolve));

@@ -35,12 +35,12 @@ function withoutStalls(real: Clock) {
   };
   const setTimer: Clock["setTimer"] = (delayMs, callback, options) => {
     const dueMs = now() + delayMs;
-    const look = () => {
+    const check = () => {
       const leftMs = dueMs - systemClock.now();
-      if (leftMs > 0) timer = real.setTimer(leftMs, look, options);
+      if (leftMs > 0) timer = real.setTimer(leftMs, check, options);
       else callback();
     };
-    let timer = real.setTimer(delayMs, look, options);
+    let timer = real.setTimer(delayMs, check, options);
     return { cancel: () => timer.cancel() };
   };
   return { clock: { now, setTimer }, turn };

@@ -12,8 +12,8 @@
 import { createServer, connect as dial } from "node:net";
 
 const open = { mode: "open" };
-const headLimitBytes = 16 * 1024;
-const heldBytesMax = 1 << 20;
+const maxHeadBytes = 16 * 1024;
+const maxHeldBytes = 1 << 20;
 export const unknownDialer = "?";
 
 export class PeerNetwork {
@@ -130,7 +130,7 @@ class ProxiedConnection {
     this.#headBytes += chunk.length;
     const head = Buffer.concat(this.#head);
     const isTls = head[0] === 0x16;
-    if (!isTls && head.indexOf("\r\n\r\n") < 0 && this.#headBytes < headLimitBytes) return;
+    if (!isTls && head.indexOf("\r\n\r\n") < 0 && this.#headBytes < maxHeadBytes) return;
     const from = /^x-server-from: *([0-9a-f]+)/im.exec(head.toString("latin1"));
     if (from) this.#dialerId = from[1].toLowerCase();
     this.#client.removeAllListeners("data");
@@ -146,23 +146,23 @@ class ProxiedConnection {
     upstream.on("error", () => this.destroy());
     upstream.on("close", () => this.destroy());
     const close = () => this.destroy();
-    const there = new Pipe(this.#client, upstream, () => this.#ruleThere(), close);
-    const back = new Pipe(upstream, this.#client, () => this.#ruleBack(), close);
-    this.#pipes = [there, back];
-    there.take(head);
+    const requests = new Pipe(this.#client, upstream, () => this.#requestRule(), close);
+    const responses = new Pipe(upstream, this.#client, () => this.#responseRule(), close);
+    this.#pipes = [requests, responses];
+    requests.take(head);
   }
 
   // Members dial each other before their ids are registered, so look up the name each time.
-  #ruleThere() {
+  #requestRule() {
     return this.#network.rule(this.#network.nameOf(this.#dialerId), this.#target);
   }
 
-  #ruleBack() {
+  #responseRule() {
     return this.#network.rule(this.#target, this.#network.nameOf(this.#dialerId));
   }
 
   #isCut() {
-    return this.#ruleThere().mode === "cut" || this.#ruleBack().mode === "cut";
+    return this.#requestRule().mode === "cut" || this.#responseRule().mode === "cut";
   }
 
   onRulesChanged() {
@@ -218,7 +218,7 @@ class Pipe {
     this.#lastDueMs = Math.max(this.#lastDueMs, dueMs);
     this.#queue.push({ chunk, dueMs: this.#lastDueMs });
     this.#queuedBytes += chunk.length;
-    if (this.#queuedBytes > heldBytesMax) this.#source.pause();
+    if (this.#queuedBytes > maxHeldBytes) this.#source.pause();
     this.#flush();
   }
 
@@ -248,7 +248,7 @@ class Pipe {
       this.#queuedBytes -= chunk.length;
       this.#sink.write(chunk);
     }
-    if (this.#queuedBytes <= heldBytesMax / 2) this.#source.resume();
+    if (this.#queuedBytes <= maxHeldBytes / 2) this.#source.resume();
     if (this.#hasEnded && this.#queue.length === 0) this.#sink.end();
   }
 }

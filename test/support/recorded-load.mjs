@@ -16,7 +16,7 @@ export class RecordedLoad {
   #members;
   #random;
   #keys;
-  #place = 0;
+  #sequence = 0;
   #startedMs = performance.now();
   #isOver = false;
   #lanes = [];
@@ -27,7 +27,7 @@ export class RecordedLoad {
     this.#random = random;
     this.#keys = Array.from({ length: keys }, (_, index) => `k${String(index).padStart(3, "0")}`);
     for (let index = 0; index < clients; index += 1)
-      this.#lanes.push(this.#drive(`c${index}`, pauseMs));
+      this.#lanes.push(this.#runClient(`c${index}`, pauseMs));
   }
 
   get acknowledgedWrites() {
@@ -43,11 +43,11 @@ export class RecordedLoad {
     return this.calls;
   }
 
-  async #drive(client, pauseMs) {
+  async #runClient(client, pauseMs) {
     for (let number = 0; !this.#isOver; number += 1) {
       const member = this.#random.pick(this.#members());
       const action = this.#nextAction(`${client}.${number}`);
-      const invokedAt = this.#place++;
+      const invokedAt = this.#sequence++;
       const invokedMs = performance.now() - this.#startedMs;
       const outcome = await perform(member.client, action);
       const isOpen = outcome.kind === "unknown";
@@ -58,7 +58,7 @@ export class RecordedLoad {
         action,
         invokedAt,
         invokedMs,
-        returnedAt: isOpen ? Number.POSITIVE_INFINITY : this.#place++,
+        returnedAt: isOpen ? Number.POSITIVE_INFINITY : this.#sequence++,
         returnedMs: performance.now() - this.#startedMs,
         outcome,
       });
@@ -75,7 +75,7 @@ export class RecordedLoad {
     const get = { kind: "get", key, rangeEnd: undefined };
     if (dice < 35) return write([], put);
     if (dice < 55) {
-      const compares = [this.#compareWithWhatWasSeen(key)];
+      const compares = [this.#compareWithLastValue(key)];
       return write(compares, put, [get]);
     }
     if (dice < 60) {
@@ -93,7 +93,7 @@ export class RecordedLoad {
   }
 
   /** Builds a comparison with the key's most recently observed value, so that it often succeeds. */
-  #compareWithWhatWasSeen(key) {
+  #compareWithLastValue(key) {
     for (let index = this.calls.length - 1; index >= Math.max(0, this.calls.length - 40); index--) {
       const { action, outcome } = this.calls[index];
       if (outcome.kind !== "ok") continue;

@@ -19,7 +19,7 @@ export interface SchedulerOptions {
   readonly leaseTtlMs?: number;
 }
 
-export interface Part {
+export interface SchedulerProcess {
   readonly name: string;
   readonly pid: number | undefined;
   readonly isRunning: boolean;
@@ -29,30 +29,30 @@ export interface Part {
   end(): Promise<void>;
 }
 
-export interface TransferPart extends Part {
+export interface TransferProcess extends SchedulerProcess {
   readonly port: number;
   readonly url: string;
 }
 
 export interface Scheduler {
   readonly cluster: Cluster;
-  readonly agents: readonly Part[];
-  readonly transfers: readonly TransferPart[];
-  readonly parts: readonly Part[];
+  readonly agents: readonly SchedulerProcess[];
+  readonly transfers: readonly TransferProcess[];
+  readonly parts: readonly SchedulerProcess[];
   /** A temporary directory that tests may write to. `stop()` deletes it. */
   readonly folder: string;
-  answers(transfer: TransferPart): Promise<void>;
+  waitUntilServing(transfer: TransferProcess): Promise<void>;
   call<Reply = WorkerView>(
     method: string,
     path: string,
     body?: unknown,
-    options?: { readonly transfer?: TransferPart },
+    options?: { readonly transfer?: TransferProcess },
   ): Promise<Reply>;
   until(path: "/manage/agents", isDone: (view: AgentList) => boolean): Promise<AgentList>;
   until<View>(path: string, isDone: (view: View) => boolean, timeoutMs?: number): Promise<View>;
   running(name: string, isDone?: (worker: WorkerView) => boolean): Promise<WorkerView>;
   portal(...words: string[]): Promise<string>;
-  planner(): Promise<Part>;
+  planner(): Promise<SchedulerProcess>;
   stop(): Promise<void>;
 }
 

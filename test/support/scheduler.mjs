@@ -51,11 +51,16 @@ class Scheduler {
       const name = `agent-${at}`;
       const words = ["agent", "--name", name, "--data-dir", join(this.folder, name)];
       const more = ["--lease-ttl", `${leaseTtlMs}ms`, "--stop-workers"];
-      this.agents.push(new Part(name, [...command, ...words, ...more, ...endpoints]));
+      this.agents.push(new SchedulerProcess(name, [...command, ...words, ...more, ...endpoints]));
     }
     for (const port of await freePorts(transfers)) {
       const listen = ["--listen", `127.0.0.1:${port}`];
-      const part = new Part(`transfer-${port}`, [...command, "transfer", ...listen, ...endpoints]);
+      const part = new SchedulerProcess(`transfer-${port}`, [
+        ...command,
+        "transfer",
+        ...listen,
+        ...endpoints,
+      ]);
       this.transfers.push(Object.assign(part, { port, url: `http://127.0.0.1:${port}` }));
     }
     // Start the agents first, so that they precede the Transfers in the planner election.
@@ -65,7 +70,7 @@ class Scheduler {
       () => this.agents.map(({ output }) => output).join("\n"),
     );
     for (const transfer of this.transfers) transfer.start();
-    await Promise.all(this.transfers.map((transfer) => this.answers(transfer)));
+    await Promise.all(this.transfers.map((transfer) => this.waitUntilServing(transfer)));
     await this.until("/manage/agents", (view) => view.agents.length === agents);
   }
 
@@ -74,7 +79,7 @@ class Scheduler {
   }
 
   /** Resolves when the Transfer answers requests, and rejects if it has exited. */
-  async answers(transfer) {
+  async waitUntilServing(transfer) {
     const isThere = () => fetch(`${transfer.url}/manage/workers`).then(({ ok }) => ok);
     const explain = () => `${transfer.name} does not answer: ${transfer.output}`;
     await waitFor(async () => {
@@ -186,7 +191,7 @@ class Scheduler {
 }
 
 /** An agent or Transfer process that can be killed and restarted. */
-class Part {
+class SchedulerProcess {
   #command;
   #server;
 

@@ -76,12 +76,12 @@ async function startServer(name, command, options) {
 }
 
 /** Spawns `command` and returns a `Server` without waiting for it to be ready. */
-export function spawnServer({ command, env, ...facts }) {
+export function spawnServer({ command, env, ...properties }) {
   const child = spawn(command[0], command.slice(1), {
     stdio: ["ignore", "pipe", "pipe"],
     env: { ...process.env, ...env },
   });
-  return new Server({ child, ...facts });
+  return new Server({ child, ...properties });
 }
 
 async function resolvePorts(options) {

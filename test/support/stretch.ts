@@ -4,7 +4,7 @@
 
 const sampleMs = 50;
 /** The default timeouts tolerate a machine that is this many times slower. */
-const slownessBorne = 4;
+const toleratedSlowdown = 4;
 const maxStretch = 10;
 
 /**
@@ -17,8 +17,8 @@ export function measureStretch(): number {
     const { user, system } = process.cpuUsage(before);
     usedMs = (user + system) / 1_000;
   }
-  const slowness = (performance.now() - startedMs) / sampleMs;
-  return Math.max(1, Math.min(maxStretch, Math.floor(slowness / slownessBorne)));
+  const slowdown = (performance.now() - startedMs) / sampleMs;
+  return Math.max(1, Math.min(maxStretch, Math.floor(slowdown / toleratedSlowdown)));
 }
 
 /** Returns Raft timing flags that keep a leader in office when it has to wait for a CPU. */

@@ -14,8 +14,8 @@ if (String(index) === failing && !existsSync(mark)) {
   throw new Error("deliberate failure");
 }
 
-export default function main(given) {
-  console.log(`main of ${index} ${given === worker}`);
+export default function main(argument) {
+  console.log(`main of ${index} ${argument === worker}`);
   worker.ready();
   setInterval(() => undefined, 1_000);
 }
