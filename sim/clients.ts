@@ -48,6 +48,8 @@ export class History {
 
 const timeoutMs = 4000;
 const hopMs = 0.5;
+/** The reason of a call that was refused because its member is down. */
+const notRunning = "not running";
 
 /** Sends a client's calls to one member at a time and records them in the history. */
 export class Caller {
@@ -113,7 +115,7 @@ export class Caller {
     };
     queue.schedule(hopMs, () => {
       if (life.isOver || machine.replica === undefined) {
-        answer({ kind: "refused", reason: "not running" });
+        answer({ kind: "refused", reason: notRunning });
         return;
       }
       life.deliver(() => {
@@ -375,7 +377,7 @@ export class LeaseClient {
       if (times > 0) {
         this.#caller.call({ kind: "keepAlive", lease }, (outcome) => {
           if (outcome.kind !== "ok") this.#caller.switchMachine();
-          if (outcome.kind === "refused" && outcome.reason !== "not running") this.#grant();
+          if (outcome.kind === "refused" && outcome.reason !== notRunning) this.#grant();
           else this.#keepAlive(lease, ttlMs, times - 1);
         });
       } else if (random.chance(0.3)) {

@@ -41,7 +41,6 @@ const kinds = [
 export type FaultKind = (typeof kinds)[number];
 
 export class Nemesis {
-  readonly counts = new Map<FaultKind, number>();
   readonly #world: NemesisWorld;
   readonly #random: Random;
   readonly #kinds: FaultKind[];
@@ -83,7 +82,6 @@ export class Nemesis {
     this.#world.queue.schedule(this.#random.float() * 2 * this.#intervalMs, () => {
       if (this.#isHealed) return;
       const kind = this.#random.pick(this.#kinds);
-      this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
       this.#inject(kind);
       this.#next();
     });

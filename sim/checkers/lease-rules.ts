@@ -55,10 +55,6 @@ export class LeaseRules {
     this.#checkGone(lease, atMs);
   }
 
-  isRevokeAsked(id: bigint): boolean {
-    return this.#leases.get(id)?.isRevokeRequested === true;
-  }
-
   /**
    * Reports each lease in `held` that has not been renewed for its TTL plus `graceMs`. The grace
    * period is needed because a failover extends leases.

@@ -96,14 +96,6 @@ export class SimMachine {
     };
   }
 
-  get isRunning(): boolean {
-    return this.#running !== undefined;
-  }
-
-  get isPaused(): boolean {
-    return this.#running?.life.isPaused ?? false;
-  }
-
   get isLeading(): boolean {
     return this.#running?.planner.isLeading ?? false;
   }

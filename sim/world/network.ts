@@ -48,14 +48,6 @@ export class Network<Id, Packet> {
     this.#receivers.set(id, receive);
   }
 
-  detach(id: Id): void {
-    this.#receivers.delete(id);
-  }
-
-  isAttached(id: Id): boolean {
-    return this.#receivers.has(id);
-  }
-
   /** Cuts the link in one direction. The reverse direction is unaffected. */
   cut(from: Id, to: Id): void {
     let cuts = this.#cuts.get(from);
