@@ -86,7 +86,7 @@ test("a worker reports readiness, receives configuration changes and stops grace
 });
 
 test("threads become ready together, restart individually and stop gracefully", async () => {
-  const module = "test/support/worker-threads.mjs";
+  const module = "test/support/programs/worker-threads.mjs";
   const run = { module, threadCount: 3, arguments: ["1", join(folder, "failed")] };
   const restart = { minDelayMs: 10 };
   const { instance, messages, log } = await start({ run, restart, checks: readyByMessage });
@@ -116,7 +116,7 @@ test.each([1, 3])(
 );
 
 test("a thread that only reads its configuration exits immediately on stop", async () => {
-  const run = { module: "test/support/worker-listener.mjs" };
+  const run = { module: "test/support/programs/worker-listener.mjs" };
   const { instance, log } = await start({ run, checks: readyByMessage });
   await vi.waitFor(() => expect(instance.facts.ready).toBe(true), patience);
   await vi.waitFor(() => expect(log()).toBe("hello\n"), patience);
@@ -125,7 +125,7 @@ test("a thread that only reads its configuration exits immediately on stop", asy
 });
 
 test("a thread that only waits for its signal stays alive until the signal aborts", async () => {
-  const run = { module: "test/support/worker-waiter.mjs" };
+  const run = { module: "test/support/programs/worker-waiter.mjs" };
   const { instance, log } = await start({ run, checks: readyByMessage });
   await vi.waitFor(() => expect(instance.facts.ready).toBe(true), patience);
   await instance.stop();

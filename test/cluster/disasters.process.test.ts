@@ -10,7 +10,7 @@ import { type DisasterName, disasters, injectDisasters } from "../support/disast
 import { byLength, isShort } from "../support/length.ts";
 import { RecordedLoad } from "../support/recorded-load.mjs";
 import { Seeded } from "../support/seeded.mjs";
-import { checkHistory } from "./judge-history.ts";
+import { checkHistory } from "./check-history.ts";
 
 const seed = Number(process.env.PORTAL_TEST_SEED ?? 20_261_121);
 const etcdBinary = process.env.PORTAL_TEST_ETCD;

@@ -8,7 +8,7 @@ import { isShort } from "../support/length.ts";
 import { RecordedLoad } from "../support/recorded-load.mjs";
 import { Seeded } from "../support/seeded.mjs";
 import { electionFlags } from "../support/stretch.ts";
-import { checkHistory } from "./judge-history.ts";
+import { checkHistory } from "./check-history.ts";
 
 /** More entries than the leader retains, so that a returning member needs a snapshot. */
 const entriesAway = 900;

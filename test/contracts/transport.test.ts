@@ -27,7 +27,7 @@ import {
   headOf,
   storage,
   textOf,
-} from "./transport-testing.ts";
+} from "./echo-service.ts";
 
 ignoreStalls();
 

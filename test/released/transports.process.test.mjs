@@ -11,14 +11,7 @@ import { fileURLToPath } from "node:url";
 import { buildSync } from "esbuild";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { TestAuthority } from "../../src/store/config/testing/test-authority.ts";
-import {
-  allOf,
-  bytesOf,
-  EchoService,
-  errorOf,
-  headOf,
-  textOf,
-} from "../contracts/transport-testing.ts";
+import { allOf, bytesOf, EchoService, errorOf, headOf, textOf } from "../contracts/echo-service.ts";
 import { patienceMs } from "./releases.mjs";
 
 const commit = "fa5beee7460fc10a7d88db5ed185678a7be70d01";

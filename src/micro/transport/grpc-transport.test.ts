@@ -20,7 +20,7 @@ import {
   errorOf,
   headOf,
   textOf,
-} from "../../../test/contracts/transport-testing.ts";
+} from "../../../test/contracts/echo-service.ts";
 import { Status } from "../../base/status.ts";
 import { patienceMs } from "../../base/testing/patience.ts";
 import { GrpcTransport } from "./grpc-transport.ts";

@@ -11,7 +11,7 @@ import {
 import { Code, ConnectError, createClient } from "@connectrpc/connect";
 import { createConnectTransport } from "@connectrpc/connect-node";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { EchoService, errorOf, headOf } from "../../../test/contracts/transport-testing.ts";
+import { EchoService, errorOf, headOf } from "../../../test/contracts/echo-service.ts";
 import { patience } from "../../base/testing/patience.ts";
 import { applicationHeaders } from "./http/http-head.ts";
 import { HttpTransport } from "./http-transport.ts";

@@ -1,12 +1,7 @@
 // Tests the fault injection of the memory transport.
 
 import { expect, test, vi } from "vitest";
-import {
-  bytesOf,
-  EchoService,
-  errorOf,
-  headOf,
-} from "../../../test/contracts/transport-testing.ts";
+import { bytesOf, EchoService, errorOf, headOf } from "../../../test/contracts/echo-service.ts";
 import { Status } from "../../base/status.ts";
 import { patience } from "../../base/testing/patience.ts";
 import { MemoryTransport } from "./memory-transport.ts";

@@ -19,7 +19,7 @@ import {
   errorOf,
   headOf,
   textOf,
-} from "../../../../test/contracts/transport-testing.ts";
+} from "../../../../test/contracts/echo-service.ts";
 import { ignoreStalls } from "../../../../test/support/ignore-stalls.ts";
 import { Status } from "../../../base/status.ts";
 import { patience } from "../../../base/testing/patience.ts";
