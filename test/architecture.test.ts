@@ -1,5 +1,5 @@
-// What the pages say about the code holds: the import table of ARCHITECTURE.md is the one that tidy
-// enforces, its map names every folder, and every source file that a page mentions is there.
+// Checks that the documentation matches the code: the import table and the folders in
+// ARCHITECTURE.md, the simulator's planted bugs, and every source file that a page mentions.
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -15,11 +15,11 @@ const pages = ["README.md", "ARCHITECTURE.md", "STYLE.md", "SECURITY.md", "CONTR
     .map((name) => `docs/${name}`),
 );
 
-test("the import table is the one that is enforced", async () => {
+test("the import table matches the one that tidy enforces", async () => {
   const layersFile = "../tools/tidy/layers.mjs";
   const { layers } = (await import(layersFile)) as { layers: Record<string, string | string[]> };
   const written: Record<string, string | string[]> = {};
-  const [, table] = /may import what.*?^```\n(.*?)^```/ms.exec(read("ARCHITECTURE.md")) ?? [];
+  const [, table] = /^## Import rules.*?^```\n(.*?)^```/ms.exec(read("ARCHITECTURE.md")) ?? [];
   for (const line of (table as string).trim().split("\n")) {
     const [left, right] = line.split(" → ") as [string, string];
     const targets =
@@ -32,7 +32,7 @@ test("the import table is the one that is enforced", async () => {
   expect(written).toEqual(Object.fromEntries(enforced));
 });
 
-test("the map names every folder", () => {
+test("ARCHITECTURE.md lists every top-level source folder", () => {
   const page = read("ARCHITECTURE.md");
   const folders = readdirSync(join(root, "src"), { withFileTypes: true })
     .filter((entry) => entry.isDirectory())
@@ -40,22 +40,22 @@ test("the map names every folder", () => {
   for (const folder of folders) expect(page).toContain(`\`${folder}`);
 });
 
-test("the list of planted bugs is the one that is looked for", () => {
-  const listed = { cluster: new Map<string, number>(), raft: new Map<string, number>() };
-  const rows = /^\| In a cluster .*?\n\n/ms.exec(read("docs/internals/simulator.md"))?.[0] ?? "";
-  for (const line of rows.split("\n").slice(2)) {
-    const cells = line.split("|").map((cell) => cell.trim());
-    for (const [kind, at] of [["cluster", 1] as const, ["raft", 3] as const]) {
-      if (cells[at]) listed[kind].set(cells[at], Number(cells[at + 1]?.replace(",", "")));
-    }
-  }
+test("the simulator's page lists every planted bug with its number of seeds", () => {
+  const tables = read("docs/internals/simulator.md").split("\n\n");
+  const listed = (heading: string) => {
+    const table = tables.find((text) => text.startsWith(`| ${heading} |`)) ?? "";
+    const rows = [...table.matchAll(/^\| (.+) \| ([\d,]+) \|$/gm)];
+    return Object.fromEntries(
+      rows.map(([, name, seeds]) => [name, Number(seeds?.replace(",", ""))]),
+    );
+  };
   const planted = (bugs: readonly { name: string; maxSeeds: number }[]) =>
     Object.fromEntries(bugs.map(({ name, maxSeeds }) => [name, maxSeeds]));
-  expect(Object.fromEntries(listed.cluster)).toEqual(planted(plantedClusterBugs));
-  expect(Object.fromEntries(listed.raft)).toEqual(planted(plantedRaftBugs));
+  expect(listed("Bug in a cluster")).toEqual(planted(plantedClusterBugs));
+  expect(listed("Bug in a Raft group")).toEqual(planted(plantedRaftBugs));
 });
 
-test("every file and link of the pages is there", () => {
+test("every file that a page mentions or links to exists", () => {
   for (const page of pages) {
     const text = read(page);
     const files = [...text.matchAll(/`((?:src|sim|test|tools|examples|bench)\/[\w./-]+\.\w+)`/g)];
