@@ -21,7 +21,7 @@ import type { ServerExit, ServerIo } from "./server-command.ts";
 const maxConnections = 100_000;
 const fallbackRetryDelayMs = 5 * 60_000;
 
-const flags = {
+export const gatewayFlags = {
   ...commonProxyFlags,
   trustedCaFile: text(
     "trusted-ca-file",
@@ -43,7 +43,7 @@ export function runGateway(argv: readonly string[], io: ServerIo): Promise<Serve
     {
       name: "gateway",
       summary: "Forwards TCP connections to the members of a cluster.",
-      flags,
+      flags: gatewayFlags,
       isDebugging: () => false,
       async start(values, log) {
         const listen = parseListenAddress(values.listenAddr, "listen-addr");

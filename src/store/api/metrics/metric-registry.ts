@@ -62,6 +62,11 @@ export class MetricRegistry {
     this.#add({ name, help, type: "histogram", read });
   }
 
+  /** Returns all metric families, including those that have no samples yet. */
+  families(): Family[] {
+    return [...this.#families.values()];
+  }
+
   /** Returns the text of all metric families, or of those in `only`, sorted by name. */
   expose(only?: readonly string[]): string {
     const names = [...this.#families.keys()].filter((name) => only?.includes(name) ?? true).sort();

@@ -22,7 +22,8 @@ export interface LegacyFlag extends FlagSyntax {
 const anyBoolean = boolean("", false, "");
 const anyText = text("", "", "");
 
-const legacyFlags: Readonly<Record<string, LegacyFlag>> = {
+/** The legacy flags by name, except for current flags with the prefix "experimental-". */
+export const legacyFlags: Readonly<Record<string, LegacyFlag>> = {
   "experimental-initial-corrupt-check": gate("InitialCorruptCheck"),
   "experimental-compact-hash-check-enabled": gate("CompactHashCheck"),
   "experimental-enable-lease-checkpoint": gate("LeaseCheckpoint"),

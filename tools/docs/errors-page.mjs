@@ -1,0 +1,50 @@
+// Generates docs/reference/errors.md from etcd's statuses and the client's error classes.
+import { Status } from "../../dist/src/base/status.js";
+import { ClosedError, LeaseLostError, PortalError } from "../../dist/src/client/errors.js";
+import { EtcdErrors } from "../../dist/src/wire/errors.js";
+import { code, table } from "./markdown.mjs";
+
+const introduction = `A failed call has a gRPC status code and a message. [The Node client](../clients/node.md) rejects with a \`PortalError\`, which adds a
+stable \`reason\`. Branch on the reason instead of the message. [Troubleshooting](../operate/troubleshooting.md) has remedies, and
+[Durability](../concepts/durability.md) explains whether a failed write may have been applied.`;
+
+const clientErrors = [
+  [new LeaseLostError(0n, ""), "The lease expired, was revoked or could not be renewed in time."],
+  [new ClosedError(""), "The client, watcher or lease was closed before or during the call."],
+];
+
+export function blocks() {
+  const statuses = Object.entries(Status).filter(([name]) => name !== "OK");
+  const nameOf = (status) => statuses.find(([, value]) => value === status)[0];
+  const etcdRows = Object.values(EtcdErrors)
+    .map((error) => new PortalError(error.code, error.message))
+    .sort((a, b) => a.code - b.code)
+    .map((error) => [code(error.message), nameOf(error.code), code(error.reason)]);
+  return [
+    "# Errors",
+    introduction,
+    "## etcd's errors",
+    "These messages and codes are identical to etcd's, because etcd's clients compare them.",
+    table(["Message", "Status", "Reason"], etcdRows),
+    "## Errors that the client raises",
+    table(
+      ["Class", "Status", "Reason", "Cause"],
+      clientErrors.map(([error, cause]) => [
+        code(error.name),
+        nameOf(error.code),
+        code(error.reason),
+        cause,
+      ]),
+    ),
+    "## All other errors",
+    "Every other error takes its reason from its status. This includes the errors of Portal's own [limits](limits.md).",
+    table(
+      ["Status", "Code", "Reason"],
+      statuses.map(([name, value]) => [
+        name,
+        String(value),
+        code(new PortalError(value, "").reason),
+      ]),
+    ),
+  ];
+}

@@ -1,0 +1,47 @@
+// Generates docs/reference/flags.md from the server's flag table.
+import { flagGroups } from "../../dist/src/store/config/flags/flag-table.js";
+import { obsoleteFlags } from "../../dist/src/store/config/flags/ignored-flags.js";
+import { legacyFlags } from "../../dist/src/store/config/flags/legacy-flags.js";
+import { defaultDataDirs } from "../../dist/src/store/config/flags/server-flags.js";
+import { environmentName } from "../../dist/src/store/config/sources/arguments.js";
+import { code, prose, table } from "./markdown.mjs";
+
+const introduction = `This page lists the flags of \`portal server\` and \`bin/etcd\`. You can also set each flag with the environment variable
+below its name, or with a key in the YAML file of \`--config-file\` (\`ETCD_CONFIG_FILE\`). If that file is set, all other flags and
+variables are ignored. [Configuration](../operate/configuration.md) explains the syntax, and [Commands](commands.md) has the options of the other commands.`;
+
+export function blocks() {
+  const legacyRows = Object.entries(legacyFlags).map(([name, flag]) => [
+    code(`--${name}`),
+    legacyEffect(flag),
+  ]);
+  return [
+    "# Server flags",
+    introduction,
+    ...Object.values(flagGroups).flatMap((group) => [
+      `## ${group.title}`,
+      table(
+        ["Flag", "Default", group === flagGroups.ignored ? "Meaning in etcd" : "Description"],
+        Object.values(group.flags).map(flagRow),
+      ),
+    ]),
+    "## Legacy flags",
+    "These flags of etcd 3.3 to 3.6 are accepted with a warning. Every current flag is also accepted with the prefix `experimental-`.",
+    table(["Flag", "Effect"], legacyRows),
+    `These flags of etcd 2 take no value and are ignored: ${[...obsoleteFlags].map((name) => code(`--${name}`)).join(", ")}.`,
+  ];
+}
+
+function flagRow({ name, defaultText, help }) {
+  const shownDefault =
+    name === "data-dir"
+      ? `${code(defaultDataDirs.portal())}, or ${code(defaultDataDirs.etcd("NAME"))} for \`bin/etcd\``
+      : code(defaultText);
+  return [`${code(`--${name}`)}<br>${code(environmentName(name))}`, shownDefault, prose(help)];
+}
+
+function legacyEffect({ kind, successor, migrationHint }) {
+  if (successor === undefined) return `Ignored. ${migrationHint?.("on") ?? ""}`.trim();
+  const [name, value] = successor("true");
+  return `Same as ${code(kind === "boolean" ? `--${name}=${value}` : `--${name}`)}.`;
+}

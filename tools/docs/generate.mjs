@@ -1,0 +1,37 @@
+// Generates the pages of docs/reference/ from the built code.
+//
+//     npm run docs               rewrites the pages
+//     npm run docs -- --check    writes nothing, and fails if a page is stale
+//
+// Both forms fail if an exported value has no doc comment.
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { parseArgs } from "node:util";
+import { ensureBuilt } from "../build.mjs";
+import { root } from "../support.mjs";
+
+/** Each page has a module NAME-page.mjs, whose `blocks` function returns its Markdown blocks. */
+const pages = ["flags", "commands", "metrics", "errors", "api"];
+const notice = "<!-- Generated from the code by `npm run docs`. Do not edit. -->";
+
+const { check } = parseArgs({ options: { check: { type: "boolean" } } }).values;
+ensureBuilt();
+for (const name of pages) {
+  // The modules import from dist/, so they can only be loaded after the build.
+  const { blocks } = await import(`./${name}-page.mjs`);
+  const text = `${[notice, ...(await blocks(reportProblem))].join("\n\n")}\n`;
+  const page = `docs/reference/${name}.md`;
+  const file = join(root, page);
+  if (existsSync(file) && readFileSync(file, "utf8") === text) continue;
+  if (check) {
+    reportProblem(`${page} is stale. Run \`npm run docs\` and commit the result.`);
+  } else {
+    writeFileSync(file, text);
+    console.log(`wrote ${page}`);
+  }
+}
+
+function reportProblem(message) {
+  console.error(message);
+  process.exitCode = 1;
+}

@@ -1,0 +1,11 @@
+import { spawnSync } from "node:child_process";
+import { expect, test } from "vitest";
+import { root } from "../support.mjs";
+
+test("the reference pages are current, and every exported value has a doc comment", () => {
+  const { status, stderr } = spawnSync(process.execPath, ["tools/docs/generate.mjs", "--check"], {
+    cwd: root,
+    encoding: "utf8",
+  });
+  expect(status, stderr).toBe(0);
+});

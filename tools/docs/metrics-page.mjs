@@ -1,0 +1,58 @@
+// Generates docs/reference/metrics.md from the metrics that the components register.
+import { code, sentence, table } from "./markdown.mjs";
+import { libraryFamilies, serverFamilies } from "./metric-families.mjs";
+
+/** A member's metric is listed in the first section whose pattern matches its name. */
+const memberSections = [
+  ["Server and Raft", /^etcd_(debugging_)?(server|cluster|auth)_/],
+  ["Keys, watches and leases", /^etcd_(debugging_)?(mvcc|lease)_/],
+  ["Disk and snapshots", /^etcd_(debugging_)?(disk|snap)_/],
+  ["Network and gRPC", /^(etcd_network|grpc)_/],
+  ["Process and runtime", /^(process|os|nodejs|go|promhttp)_/],
+  ["Other", /./],
+];
+
+export async function blocks() {
+  const { member, proxy } = await serverFamilies();
+  const { micro, groupcache } = libraryFamilies();
+  const isPlaceholder = ({ help }) => /^Always (zero|empty)/.test(help);
+  const sectionOf = ({ name }) => memberSections.find(([, pattern]) => pattern.test(name))[0];
+  const live = member.filter((family) => !isPlaceholder(family));
+  const ownOfProxy = proxy.filter(({ name }) => name.startsWith("etcd_grpc_proxy_"));
+  const shared = proxy.filter((family) => !ownOfProxy.includes(family));
+  const sharedPrefixes = new Set(shared.map(({ name }) => code(name.replace(/_.*/, "_*"))));
+  return [
+    "# Metrics",
+    "This page lists every Prometheus metric. [Monitoring](../operate/monitoring.md) explains which ones to alert on.",
+    "## Member",
+    "A member serves these metrics at `/metrics`. A metric with labels appears once it has a sample.",
+    ...memberSections.flatMap(([title]) => {
+      const families = live.filter((family) => sectionOf(family) === title);
+      return families.length === 0 ? [] : [`### ${title}`, familyTable(families)];
+    }),
+    "### Placeholders",
+    "These metrics never change. They exist so that dashboards and alerts written for etcd find their series.",
+    familyTable(member.filter(isPlaceholder)),
+    "## gRPC proxy",
+    `The proxy relays a member's metrics at \`/metrics\` and serves its own at \`/proxy/metrics\`. Those are the metrics below, and the\nproxy's own ${[...sharedPrefixes].join(", ")} counters and gauges.`,
+    familyTable(ownOfProxy),
+    "## Service toolkit",
+    "The `metrics()` middleware of [`portal-kv/micro`](../services/README.md) adds these metrics to a prom-client registry.",
+    familyTable(micro),
+    "## Shared cache",
+    "[`portal-kv/groupcache`](../services/groupcache.md) adds these metrics to a prom-client registry.",
+    familyTable(groupcache),
+  ];
+}
+
+function familyTable(families) {
+  const rows = families
+    .toSorted((a, b) => (a.name < b.name ? -1 : 1))
+    .map(({ name, type, labels, help }) => [
+      code(name),
+      type,
+      labels.map(code).join(", "),
+      sentence(help),
+    ]);
+  return table(["Metric", "Type", "Labels", "Description"], rows);
+}
