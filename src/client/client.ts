@@ -74,6 +74,7 @@ export interface ClientDependencies {
   readonly random?: () => number;
 }
 
+/** The endpoint that a client uses when none is configured. */
 export const DEFAULT_ENDPOINT = "127.0.0.1:2379";
 
 const defaultTimeoutMs = 10_000;

@@ -95,18 +95,22 @@ export class ClosedError extends PortalError {
   }
 }
 
+/** Returns true if a read or watch failed because its revision has been compacted. */
 export function isCompacted(error: unknown): boolean {
   return hasReason(error, "compacted");
 }
 
+/** Returns true if `error` is a `PortalError` with the status UNAVAILABLE. */
 export function isUnavailable(error: unknown): boolean {
   return error instanceof PortalError && error.code === Status.UNAVAILABLE;
 }
 
+/** Returns true if `error` is a `PortalError` with the status DEADLINE_EXCEEDED. */
 export function isDeadlineExceeded(error: unknown): boolean {
   return error instanceof PortalError && error.code === Status.DEADLINE_EXCEEDED;
 }
 
+/** Returns true if `error` is a `PortalError` with this reason. */
 export function hasReason(error: unknown, reason: ErrorReason): boolean {
   return error instanceof PortalError && error.reason === reason;
 }

@@ -27,6 +27,7 @@ export const smokeTests = [
   "test/start.", // `npm start`, with a worker and the dashboard.
   "test/dashboard/first-page.",
   "test/package",
+  "tools/docs/", // The generated reference pages.
 ];
 
 const lengths = ["short", "full", "long"];

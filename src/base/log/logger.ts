@@ -74,6 +74,7 @@ export interface LogOptions {
   readonly now: () => number;
 }
 
+/** Creates a structured logger whose lines have etcd's format. */
 export function createLogger(options: LogOptions, caller = "portal"): Logger {
   return new LineLogger(options, new LogThreshold(options.level), caller, {});
 }

@@ -39,6 +39,7 @@ const compareTargets: Readonly<Record<TargetUnion["$case"], CompareTarget>> = {
   lease: CompareTarget.LEASE,
 };
 
+/** Builds the conditions of a transaction. */
 export const compare = {
   value(selector: KeySelector, relation: Relation, value: Bytes): Comparison {
     return comparison(selector, relation, { $case: "value", value: toBytes(value) });

@@ -34,6 +34,7 @@ export type OperationResults<Operations extends readonly Operation<unknown>[]> =
 /** A call's options without those that apply only to the transaction as a whole. */
 export type StepOptions<Options> = Omit<Options, "signal" | "timeoutMs" | "deadline">;
 
+/** Builds the operations of a transaction. */
 export const op = {
   put(key: Bytes, value: Bytes, options: StepOptions<PutOptions> = {}): Operation<PutResult> {
     putRules.read(options);

@@ -19,6 +19,7 @@ const maxRules = 10_000;
 
 const rules = new ComponentRules<AuthOptions>("a MemoryAuth", { ...authKinds });
 
+/** Keeps accounts and access rules in the memory of one process. */
 export class MemoryAuth extends AccountAuth {
   constructor(options: AuthOptions, { clock }: { readonly clock?: Clock } = {}) {
     super("memory", rules.read(options), new MemoryRecords(), clock);

@@ -49,6 +49,7 @@ const rules = new ComponentRules<PortalAuthOptions & CommonOptions>("a PortalAut
   ...commonKinds,
 });
 
+/** Stores accounts and access rules in Portal or etcd, where all services share them. */
 export class PortalAuth extends AccountAuth {
   constructor(
     client: KeyspaceClient,

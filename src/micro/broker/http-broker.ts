@@ -71,6 +71,7 @@ const rules = new ComponentRules<HttpBrokerOptions & { transport?: Transport } &
   { address: hint("use listen") },
 );
 
+/** A broker that sends messages directly to subscribers and does not store them. */
 export class HttpBroker implements Broker {
   readonly name = "http";
   readonly #options: HttpBrokerOptions;

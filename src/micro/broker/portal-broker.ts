@@ -21,6 +21,7 @@ const rules = new ComponentRules<PortalBrokerOptions & CommonOptions>("a PortalB
   ...commonKinds,
 });
 
+/** A broker that stores messages in Portal or etcd. */
 export class PortalBroker extends TopicBroker {
   readonly #topics: PortalTopics;
 

@@ -87,6 +87,7 @@ const clientRules = new ComponentRules<NetworkClientOptions>(
   { timeout: hint("use timeoutMs"), tls: insteadOf("dial", "use dial: { tls }") },
 );
 
+/** A client that finds instances in a registry and calls them over a transport. */
 export class NetworkClient implements Client {
   readonly #calls: OutgoingCalls;
   readonly #attempts: Attempts;

@@ -7,6 +7,7 @@ import { jsonCodec } from "./json-codec.ts";
 import { createProtoCodec } from "./proto-codec.ts";
 import { textCodec } from "./text-codec.ts";
 
+/** An immutable table of codecs by content type. */
 export class Codecs {
   readonly #byType: ReadonlyMap<string, Codec>;
 

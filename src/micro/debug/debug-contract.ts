@@ -40,6 +40,7 @@ const count = z.int().min(0).max(10_000).default(100);
 export type DebugStats = z.output<typeof stats>;
 export type DebugSpan = z.output<typeof span>;
 
+/** The contract of the debug service, which exposes an instance's statistics, calls and log. */
 export const debugContract = defineService("debug", {
   stats: { response: stats, idempotent: true },
   /** Returns the last `count` calls, oldest first. */

@@ -49,6 +49,7 @@ const rules = new ComponentRules<MemoryTopicsOptions & CommonOptions>("MemoryTop
   ...commonKinds,
 });
 
+/** Keeps the latest messages of each topic in the memory of one process. */
 export class MemoryTopics implements Topics {
   readonly name = "memory";
   readonly #options: Required<MemoryTopicsOptions>;

@@ -29,6 +29,7 @@ export interface LocalClientOptions extends OutgoingOptions {
 
 type Target = ReturnType<LocalServices["find"]>;
 
+/** A client that calls services in the same process. */
 export class LocalClient implements Client {
   readonly #services: LocalServices;
   readonly #broker: Broker | undefined;

@@ -17,6 +17,7 @@ export interface LocalServerOptions extends ServerOptions {
   readonly log?: Logger;
 }
 
+/** A server for `LocalClient`s in the same process. */
 export class LocalServer implements Server {
   readonly address = "local";
   readonly #services: LocalServices;

@@ -59,6 +59,7 @@ const rules = new ComponentRules<MdnsRegistryOptions & CommonOptions>("an MdnsRe
   ...commonKinds,
 });
 
+/** A registry that uses multicast DNS, without a server or authentication. */
 export class MdnsRegistry implements Registry {
   readonly name = "mdns";
   readonly isLocal = true;

@@ -84,6 +84,7 @@ const deregisterTimeoutMs = 2_000;
 /** Extra time for subscribers to finish after their signal aborts. */
 const abortGraceMs = 500;
 
+/** A server that listens on a transport and announces itself in a registry. */
 export class NetworkServer implements Server {
   readonly #options: NetworkServerOptions;
   readonly #transport: Transport;

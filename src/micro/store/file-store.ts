@@ -59,6 +59,7 @@ const rules = new ComponentRules<FileStoreOptions>("a FileStore", {
   ...storeKinds,
 });
 
+/** A store that keeps one file per record, and suits a few thousand records. */
 export class FileStore implements Store {
   readonly name = "file";
   readonly #options: FileStoreOptions;

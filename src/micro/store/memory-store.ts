@@ -44,6 +44,7 @@ const rules = new ComponentRules<MemoryStoreOptions & StoreOptions>("a MemorySto
   ...storeKinds,
 });
 
+/** A size-limited store in the memory of one process. */
 export class MemoryStore implements Store {
   readonly name = "memory";
   readonly #shared: Shared;

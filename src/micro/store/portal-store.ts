@@ -42,6 +42,7 @@ const rules = new ComponentRules<PortalStoreOptions & CommonOptions>(
   { ttlMs: hint("pass it to write") },
 );
 
+/** A store in Portal or etcd that all instances of a service share. */
 export class PortalStore implements Store {
   readonly name = "portal";
   readonly #options: PortalStoreOptions & PortalStoreDependencies;

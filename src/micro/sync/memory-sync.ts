@@ -16,6 +16,7 @@ type WaitQueue = Ticket[];
 
 const maxWaiting = 10_000;
 
+/** Provides locks and leader election within one process. */
 export class MemorySync implements Sync {
   readonly name = "memory";
   readonly #queues = new Map<string, WaitQueue>();

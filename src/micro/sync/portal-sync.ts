@@ -27,6 +27,7 @@ const rules = new ComponentRules<PortalSyncOptions & CommonOptions>(
   { ttlMs: hint("pass it to lock or lead") },
 );
 
+/** Provides locks and leader election through Portal or etcd. */
 export class PortalSync implements Sync {
   readonly name = "portal";
   readonly #client: KeyspaceClient;

@@ -13,6 +13,7 @@ import type {
   TransportListener,
 } from "./transport.ts";
 
+/** A transport that uses standard gRPC, so it works with any gRPC client or server. */
 export class GrpcTransport implements Transport {
   readonly name = "grpc";
 

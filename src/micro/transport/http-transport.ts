@@ -19,6 +19,7 @@ import type {
   TransportListener,
 } from "./transport.ts";
 
+/** A transport that serves each call as an HTTP POST. */
 export class HttpTransport implements Transport {
   readonly name = "http";
   readonly #clock: Clock;

@@ -19,6 +19,7 @@ import type {
   TransportListener,
 } from "./transport.ts";
 
+/** A transport within one process, whose clients and servers must share the same object. */
 export class MemoryTransport implements Transport {
   readonly name: string = "memory";
   readonly #network = new MemoryNetwork();

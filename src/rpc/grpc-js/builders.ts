@@ -17,6 +17,7 @@ class Builder<Built> {
   }
 }
 
+/** Builds a status object. */
 export class StatusBuilder extends Builder<StatusObject> {
   withCode(code: StatusObject["code"]): this {
     return this.with("code", code);
@@ -31,6 +32,7 @@ export class StatusBuilder extends Builder<StatusObject> {
   }
 }
 
+/** Builds a listener, which intercepts a client call's inbound events. */
 export class ListenerBuilder extends Builder<Listener> {
   withOnReceiveMetadata(hook: Listener["onReceiveMetadata"]): this {
     return this.with("onReceiveMetadata", hook);
@@ -45,6 +47,7 @@ export class ListenerBuilder extends Builder<Listener> {
   }
 }
 
+/** Builds a requester, which intercepts a client call's outbound operations. */
 export class RequesterBuilder extends Builder<Requester> {
   withStart(hook: Requester["start"]): this {
     return this.with("start", hook);
@@ -63,6 +66,7 @@ export class RequesterBuilder extends Builder<Requester> {
   }
 }
 
+/** Builds a listener, which intercepts a server call's inbound events. */
 export class ServerListenerBuilder extends Builder<ServerListener> {
   withOnReceiveMetadata(hook: ServerListener["onReceiveMetadata"]): this {
     return this.with("onReceiveMetadata", hook);
@@ -81,6 +85,7 @@ export class ServerListenerBuilder extends Builder<ServerListener> {
   }
 }
 
+/** Builds a responder, which intercepts a server call's outbound operations. */
 export class ResponderBuilder extends Builder<Responder> {
   withStart(hook: Responder["start"]): this {
     return this.with("start", hook);

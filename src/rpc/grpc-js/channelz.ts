@@ -15,10 +15,12 @@ import type { handleUnaryCall, ServiceHost, UntypedServiceImplementation } from 
  */
 export const channelzRegistry = { servers: new Set<GrpcServer>(), channels: new Set<Channel>() };
 
+/** Returns the definition of the channelz service. */
 export function getChannelzServiceDefinition(): ServiceDefinition {
   return definitionOf(ChannelzDefinition);
 }
 
+/** Returns the handlers of the channelz service. */
 export function getChannelzHandlers(): UntypedServiceImplementation {
   const service = new ChannelzService();
   const handlers: Record<string, Untyped> = service.handlers();
@@ -37,6 +39,7 @@ export function getChannelzHandlers(): UntypedServiceImplementation {
   );
 }
 
+/** Adds the channelz service to a server. */
 export function addAdminServicesToServer(server: ServiceHost): void {
   server.addService(getChannelzServiceDefinition(), getChannelzHandlers());
 }

@@ -1,6 +1,7 @@
 // The enums that grpc-js exports.
 // biome-ignore-all lint/style/noEnum: programs look names up by their numbers, and use members as types
 
+/** The gRPC status codes. */
 export enum Status {
   OK,
   CANCELLED,
@@ -21,6 +22,7 @@ export enum Status {
   UNAUTHENTICATED,
 }
 
+/** The connectivity states of a channel. */
 export enum ConnectivityState {
   IDLE,
   CONNECTING,
@@ -29,6 +31,7 @@ export enum ConnectivityState {
   SHUTDOWN,
 }
 
+/** The log levels for `setLogVerbosity`. */
 export enum LogVerbosity {
   DEBUG,
   INFO,
@@ -36,6 +39,7 @@ export enum LogVerbosity {
   NONE,
 }
 
+/** The algorithms that can compress messages. */
 export enum CompressionAlgorithms {
   identity,
   deflate,

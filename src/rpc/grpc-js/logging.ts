@@ -10,10 +10,12 @@ const setting: { logger: Partial<Console>; verbosity: LogVerbosity } = {
   verbosity: LogVerbosity[named.toUpperCase() as keyof typeof LogVerbosity] ?? LogVerbosity.ERROR,
 };
 
+/** Sets the process-wide logger. */
 export function setLogger(logger: Partial<Console>): void {
   setting.logger = logger;
 }
 
+/** Sets the process-wide minimum log level. */
 export function setLogVerbosity(verbosity: LogVerbosity): void {
   setting.verbosity = verbosity;
 }

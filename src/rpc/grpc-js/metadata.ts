@@ -18,6 +18,7 @@ export interface MetadataOptions {
   corked?: boolean;
 }
 
+/** The headers or trailers of a call. */
 export class Metadata {
   /**
    * The entries. The property is visible under grpc-js's name because tests compare metadata by its

@@ -42,6 +42,7 @@ const transportNames: ReadonlySet<string> = new Set([
   "upgrade",
 ]);
 
+/** The application's headers or trailers of a call. */
 export class Metadata {
   /** Alternating names and values. */
   #entries: MetadataValue[] = [];

@@ -9,6 +9,7 @@ import {
 } from "../../base/status.ts";
 import { Metadata, type MetadataLike } from "./metadata.ts";
 
+/** A `StatusError` with metadata, which is sent as the call's trailers. */
 export class RpcError extends StatusError {
   readonly metadata: Metadata;
 

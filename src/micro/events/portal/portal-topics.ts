@@ -73,6 +73,7 @@ const rules = new ComponentRules<PortalTopicsOptions & CommonOptions>("PortalTop
   ...commonKinds,
 });
 
+/** Stores the messages of each topic in Portal or etcd. */
 export class PortalTopics implements Topics {
   readonly name = "portal";
   readonly #dependencies: Required<PortalTopicsDependencies>;

@@ -40,6 +40,7 @@ export type InterceptorProvider = (
   method: ClientMethodDefinition,
 ) => Interceptor | null | undefined;
 
+/** Thrown when both interceptors and interceptor providers are passed in the same options. */
 export class InterceptorConfigurationError extends Error {
   override name = "InterceptorConfigurationError";
 }

@@ -25,6 +25,7 @@ export type OAuth2Client =
       ): void;
     };
 
+/** Generates the authentication metadata for each call. */
 export abstract class CallCredentials {
   static createFromMetadataGenerator(generator: CallMetadataGenerator): CallCredentials {
     return new GeneratorCredentials((options) =>

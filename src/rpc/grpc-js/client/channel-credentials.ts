@@ -12,6 +12,7 @@ export interface VerifyOptions {
   rejectUnauthorized?: boolean;
 }
 
+/** Defines whether and how a channel uses TLS. */
 export class ChannelCredentials {
   readonly tls: ConnectionOptions | undefined;
   readonly callCredentials: CallCredentials | undefined;
@@ -73,6 +74,7 @@ export class ChannelCredentials {
   }
 }
 
+/** Functions that create and combine channel and call credentials. */
 export const credentials = {
   createInsecure: ChannelCredentials.createInsecure,
   createSsl: ChannelCredentials.createSsl,

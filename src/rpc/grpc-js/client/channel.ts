@@ -15,6 +15,7 @@ import { parseChannelTarget } from "./targets.ts";
 /** The channel methods that a client uses. Channel pools also implement this interface. */
 export type ChannelInterface = Pick<Channel, keyof Channel>;
 
+/** A logical connection to a target, which several clients can share. */
 export class Channel {
   readonly #target: string;
   readonly #share: TransportShare;

@@ -38,6 +38,7 @@ const {
 
 const unsafeNames: ReadonlySet<string> = new Set(["__proto__", "prototype", "constructor"]);
 
+/** Creates a client class with one method for each method of the service. */
 export function makeClientConstructor(
   service: ServiceDefinition,
   serviceName: string,
@@ -58,6 +59,7 @@ export function makeClientConstructor(
   return ClientOfService as ServiceClientConstructor;
 }
 
+/** Creates a tree of packages with a client class for each service. */
 export function loadPackageDefinition(definitions: PackageDefinition): GrpcObject {
   const root: GrpcObject = {};
   for (const [fullName, definition] of Object.entries(definitions)) {

@@ -69,6 +69,7 @@ interface ClientDependencies extends InterceptorChoice {
  */
 const stateKey = Symbol("state");
 
+/** The base class of all generated clients. */
 export class Client {
   private readonly [stateKey]: ClientDependencies;
 
@@ -180,10 +181,12 @@ export function closeClient(client: Client): void {
   Client.prototype.close.call(client);
 }
 
+/** Returns a client's channel. */
 export function getClientChannel(client: Client): ChannelInterface {
   return Client.prototype.getChannel.call(client);
 }
 
+/** Invokes the callback once the client is connected, or with an error at the deadline. */
 export function waitForClientReady(
   client: Client,
   deadline: Deadline,

@@ -50,6 +50,7 @@ export interface InterceptingCallInterface {
   getAuthContext(): AuthContext | null;
 }
 
+/** The call that a client interceptor returns, which wraps the next call in the chain. */
 export class InterceptingCall implements InterceptingCallInterface {
   readonly #next: InterceptingCallInterface;
   readonly #requester: Requester;

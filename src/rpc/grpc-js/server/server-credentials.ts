@@ -8,6 +8,7 @@ export interface KeyCertPair {
   cert_chain: Buffer;
 }
 
+/** Defines whether and how one address of a server uses TLS. */
 export class ServerCredentials {
   readonly #tls: TlsOptions | undefined;
 

@@ -66,6 +66,7 @@ export type ServerInterceptor = (
   call: ServerInterceptingCallInterface,
 ) => ServerInterceptingCall;
 
+/** The call that a server interceptor returns, which wraps the next call in the chain. */
 export class ServerInterceptingCall implements ServerInterceptingCallInterface {
   readonly #next: ServerInterceptingCallInterface;
   readonly #responder: Responder;

@@ -14,6 +14,7 @@ import type { ServerWritableStream } from "./surface-calls.ts";
 /** Lower limit on the report interval, which clients choose. */
 const minIntervalMs = 100;
 
+/** Records server-wide load metrics and streams them to load balancers. */
 export class ServerMetricRecorder {
   readonly #report = OrcaLoadReport.create();
 

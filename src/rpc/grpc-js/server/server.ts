@@ -28,6 +28,7 @@ export interface ServerOptions extends ChannelOptions {
   interceptors?: ServerInterceptor[];
 }
 
+/** A gRPC server that starts serving as soon as a port is bound. */
 export class Server {
   readonly #options: ServerOptions;
   readonly #transport: GrpcServer;

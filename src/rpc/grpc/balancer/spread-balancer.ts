@@ -15,6 +15,7 @@ export interface Picker {
   pick(call: PickedCall): Subchannel | undefined;
 }
 
+/** A balancer that connects to every endpoint and lets a picker choose one for each call. */
 export class SpreadBalancer implements Balancer {
   readonly #picker: Picker;
   #subchannels: readonly Subchannel[] = [];

@@ -32,6 +32,7 @@ interface NumberedSubchannel {
   readonly sockets: Sockets;
 }
 
+/** The channelz service, which exposes server and channel statistics to gRPC's debugging tools. */
 export class ChannelzService {
   readonly #ids = new EntityIds();
   /** The servers and channels by id. Both maps iterate in id order. */

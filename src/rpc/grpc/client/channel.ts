@@ -77,6 +77,7 @@ const waitRules = grpcOptionRules<WaitOptions>("waiting for a channel", {
 const bytesKind = { wanted: "a Uint8Array", accepts: ArrayBuffer.isView };
 const stateKind = Kind.oneOf("IDLE", "CONNECTING", "READY", "TRANSIENT_FAILURE", "SHUTDOWN");
 
+/** A logical connection to one or more endpoints, which connects and reconnects automatically. */
 export class Channel {
   readonly #target: string;
   readonly #clock: Clock;

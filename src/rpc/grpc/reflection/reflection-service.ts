@@ -36,6 +36,7 @@ const v1alphaDefinition = {
   fullName: "grpc.reflection.v1alpha.ServerReflection",
 } as const;
 
+/** The reflection service, which describes a server's API to tools such as grpcurl. */
 export class ReflectionService {
   readonly #options: ReflectionOptions;
   /**

@@ -14,6 +14,7 @@ export type ServingStatus = "UNKNOWN" | "SERVING" | "NOT_SERVING" | "SERVICE_UNK
 /** Maximum number of services that `List` returns. With more, it fails. */
 const maxListed = 100;
 
+/** The standard health service, which reports the serving status that the application sets. */
 export class HealthService {
   readonly #statuses = new Map<string, ServingStatus>();
   /** One-shot callbacks for the next status change, keyed by service. */

@@ -72,6 +72,7 @@ import {
 
 export type { GrpcListenOptions, GrpcServerDependencies, GrpcServerOptions };
 
+/** A gRPC server, which dispatches calls to the handlers of its services. */
 export class GrpcServer {
   readonly #methods = new MethodTable();
   readonly #services = new Map<string, ServiceDefinition>();
