@@ -18,7 +18,7 @@ const { values: options, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     rounds: { type: "string", default: "3" },
-    out: { type: "string", default: join(root, "bench/RESULTS.md") },
+    out: { type: "string", default: join(root, "bench/.cache/commit.md") },
   },
 });
 if (positionals.length !== 2)

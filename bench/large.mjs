@@ -31,7 +31,7 @@ const { values: options } = parseArgs({
     server: text("portal"),
     "limit-mb": text(),
     members: text("1"),
-    out: text(join(root, "bench/RESULTS.md")),
+    out: text(join(root, "bench/.cache/large.md")),
   },
 });
 ensureBuilt();

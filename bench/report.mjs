@@ -1,6 +1,7 @@
-// Formats measurements as the tables of RESULTS.md. A measurement is { row, server, value }. Each
+// Formats measurements as Markdown tables. A measurement is { row, server, value }. Each
 // round adds one per row and server, and the tables show the medians.
-import { readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
 
 export function median(numbers) {
   const sorted = numbers.filter((number) => Number.isFinite(number)).sort((a, b) => a - b);
@@ -121,5 +122,6 @@ export function writeTables(file, tables, command = "npm run bench") {
   }
   const from = text.indexOf(begin) + begin.length;
   const after = text.slice(text.indexOf(end, from));
+  mkdirSync(dirname(file), { recursive: true });
   writeFileSync(file, `${text.slice(0, from)}\n\n${tables}\n\n${after}`);
 }

@@ -4,11 +4,10 @@
 // the memory of 10,000 calls in flight.
 //
 //     npm run bench -- rpc [--quick] [--rounds N] [--seconds N] [--out FILE]
-//       --quick      run one round of one second per figure, and write bench/.cache/rpc.md
+//       --quick      run one round of one second per figure
 //       --seconds N  duration per figure, after a warm-up of N/2; raise it on a busy machine
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync } from "node:fs";
 import { loadavg } from "node:os";
 import { dirname, join, relative } from "node:path";
 import { createInterface } from "node:readline";
@@ -198,8 +197,7 @@ function report() {
     tableOf("CPU µs each", rows, "cpuMicros"),
     tableOf(`MiB for ${formatNumber(heldCalls)} calls under way`, memoryRows, "mebibytes"),
   ].join("\n\n");
-  const file = options.out ?? join(here, options.quick ? ".cache/rpc.md" : "RESULTS.md");
-  mkdirSync(dirname(file), { recursive: true });
+  const file = options.out ?? join(here, ".cache/rpc.md");
   writeTables(file, tables, "npm run bench -- rpc");
   console.log(`\n${tables}\n\nbench: written to ${relative(root, file)}`);
 }

@@ -1,7 +1,7 @@
-// Benchmarks Portal and etcd 3.7.3 on this machine, and writes bench/RESULTS.md. Both run in turn
-// with the same flags and load generators, and with fsync enabled. The report shows the medians of
-// three rounds. After a single member, the script measures the throughput, failover and catch-up of
-// a three-member cluster.
+// Benchmarks Portal and etcd 3.7.3 on this machine, and writes bench/.cache/results.md. Both run in
+// turn with the same flags and load generators, and with fsync enabled. The report shows the
+// medians of three rounds. After a single member, the script measures the throughput, failover and
+// catch-up of a three-member cluster.
 //
 //     npm run bench [-- --quick] [--only ROW,ROW] [--server etcd|portal] [--rounds N] [--out FILE]
 //
@@ -10,7 +10,6 @@
 //
 // The subcommands `rpc`, `commit`, `large`, `start` and `store` (as in `npm run bench -- rpc`) are
 // separate benchmarks, in the files of those names.
-import { mkdirSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
@@ -199,8 +198,7 @@ function measureFilled(name) {
 function writeReport() {
   const isWhole = !options.quick && !only && servers.length === 2;
   const fallback = join(here, ".cache/quick.md");
-  const file = options.out ?? (isWhole ? join(here, "RESULTS.md") : fallback);
-  mkdirSync(dirname(file), { recursive: true });
+  const file = options.out ?? (isWhole ? join(here, ".cache/results.md") : fallback);
   const tables = tablesText();
   writeTables(file, tables);
   console.log(`\n${tables}\n`);

@@ -19,7 +19,7 @@ const { values: options } = parseArgs({
   allowPositionals: true,
   options: {
     rounds: { type: "string", default: "9" },
-    out: { type: "string", default: join(root, "bench/RESULTS.md") },
+    out: { type: "string", default: join(root, "bench/.cache/start.md") },
     checkout: { type: "string", default: root },
   },
 });

@@ -36,7 +36,7 @@ const { values: options } = parseArgs({
     "limit-mb": text(),
     server: text(),
     only: text(),
-    out: text(join(root, "bench/RESULTS.md")),
+    out: text(join(root, "bench/.cache/store.md")),
   },
 });
 ensureBuilt();
