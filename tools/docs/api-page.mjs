@@ -1,4 +1,5 @@
 // Generates docs/reference/api.md from the doc comments in the built type declarations.
+import { readFileSync } from "node:fs";
 import { SymbolFlags } from "typescript/unstable/sync";
 import { entries, withProject } from "../../test/released/exports.mjs";
 import { code, prose, table } from "./markdown.mjs";
@@ -64,9 +65,18 @@ function kindOf({ flags }) {
 /** Returns the deprecation notice, or else the first sentence of the doc comment. */
 function summaryOf(symbol, checker) {
   const deprecation = symbol.getJsDocTags(checker).find(({ name }) => name === "deprecated");
-  const comment = deprecation?.text ?? symbol.getDocumentationComment(checker);
+  const comment =
+    deprecation?.text ?? (symbol.getDocumentationComment(checker) || namespaceComment(symbol));
   const paragraph = prose(comment.split(/\n\s*\n|```/)[0]);
   // A period inside a code span does not end the sentence.
   const first = /^(?:`[^`]*`|[^`])*?\.(?= |$)/.exec(paragraph)?.[0] ?? paragraph.replace(/:$/, ".");
   return deprecation ? `Deprecated. ${first}` : first;
+}
+
+/** Reads the doc comment of an `export * as NAME` statement, which the compiler does not report. */
+function namespaceComment({ name, declarations }) {
+  const text = readFileSync(declarations[0].path, "utf8");
+  const [before, after] = text.split(`*/\nexport * as ${name} `);
+  if (after === undefined) return "";
+  return before.slice(before.lastIndexOf("/**") + "/**".length).replace(/^ *\*/gm, "");
 }

@@ -81,6 +81,7 @@ export type {
   ServerMethodDefinition,
   ServiceDefinition,
 } from "./definitions.ts";
+/** The part of grpc-js's experimental API that custom resolvers need. */
 export * as experimental from "./experimental.ts";
 export { setLogger, setLogVerbosity } from "./logging.ts";
 export { Metadata, type MetadataOptions, type MetadataValue } from "./metadata.ts";
