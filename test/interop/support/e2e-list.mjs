@@ -62,7 +62,7 @@ export function pageOf(list) {
   const openSection = `
 ## Open
 
-| Test | Why |
+| Test | Reason |
 |---|---|
 ${rows("open")}
 `;
@@ -77,17 +77,17 @@ CI runs ${ciTests(list).length} of the passing tests, in about ${Math.round(seco
     node test/interop/e2e.mjs --all                # all that apply, about half an hour
     node test/interop/e2e.mjs --run TestCtlV3Auth  # by name; --etcd: on the real etcd, --verbose: all output
 
-[The list](../test/interop/e2e-list.json) has every test. This page is generated from it by \`node test/interop/e2e.mjs --all --record\`.
+[The list](../../test/interop/e2e-list.json) has every test. This page is generated from it by \`node test/interop/e2e.mjs --all --record\`.
 
-## Do not apply
+## Tests that do not apply
 
-| Test | Why |
+| Test | Reason |
 |---|---|
 ${rows("n/a")}
 
-## Skip themselves
+## Tests that skip themselves
 
-| Test | Why |
+| Test | Reason |
 |---|---|
 ${rows("skipped")}
 ${open.length === 0 ? "" : openSection}`;
