@@ -107,6 +107,16 @@ describe.skipIf(!chromium)("the dashboard's page", { timeout: 900_000 }, () => {
     await page.context().close();
   });
 
+  test("centres the dialog that confirms the deletion of a key", async () => {
+    const key = `${root}centred`;
+    await dashboard.client.put(key, "x");
+    const page = await open(`keys?prefix=${root}&key=${key}`);
+    await page.getByRole("button", { name: "Delete", exact: true }).click();
+    const { x = 0, width = 0 } = (await page.getByRole("dialog").boundingBox()) ?? {};
+    expect(x + width / 2).toBe(1280 / 2);
+    await page.context().close();
+  });
+
   test("lists changes under a prefix as they happen", async () => {
     const page = await open(`keys?prefix=${root}live/`);
     await page.getByText("Live", { exact: true }).waitFor();
