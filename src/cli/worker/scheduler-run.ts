@@ -9,7 +9,7 @@ import type { CommandRun } from "../commands/command-run.ts";
 import { badArguments, CommandError, ExitCode } from "../exit-code.ts";
 
 /**
- * Calls `use` with the cluster's store and the name of the user who makes the change. Converts a
+ * Calls `use` with the cluster's store and the name of the acting user. Converts a
  * ControlError to a CommandError.
  */
 export async function withAuthor<Result>(

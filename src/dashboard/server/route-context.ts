@@ -12,6 +12,6 @@ export interface RouteContext {
   readonly tool: string | undefined;
   readonly monitor: ClusterMonitor;
   tokenOf(request: FastifyRequest): Promise<string>;
-  /** Returns a client that acts as the user who sent the request. */
+  /** Returns a client that acts as the request's user. */
   clientOf(request: FastifyRequest): Promise<Client>;
 }

@@ -74,7 +74,7 @@ function matchingNames(pattern: string, folder: string): string[] {
       .filter((name) => like.test(name))
       .sort();
   } catch {
-    // As in a shell, a directory that cannot be listed has no matches.
+    // An unreadable directory has no matches, as in a shell.
     return [];
   }
 }

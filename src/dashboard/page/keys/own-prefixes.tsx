@@ -1,4 +1,4 @@
-// Lists the readable prefixes for a user who cannot read the requested one.
+// Lists the readable prefixes when the user cannot read the requested one.
 
 import { Empty } from "../components/empty.tsx";
 import { Icon } from "../components/icon.tsx";
