@@ -19,7 +19,7 @@ const probeMs = 1000;
  * Matches a connection that the server closed immediately. A Node server rejects a client
  * certificate this way, without a TLS alert.
  */
-const closedImmediately = /closed before the server's settings|ECONNRESET|EPIPE/;
+const closedImmediately = /closed before the server's SETTINGS|ECONNRESET|EPIPE/;
 
 /**
  * Returns the error to show to the user. Anything other than a PortalError is returned unchanged.
