@@ -1,179 +1,210 @@
-// The blocks of docs/operate/README.md that begin with ```console tested are typed into one shell, in order: each command must
-// print what stands below it.
-// Lines of dots stand for any lines. Numbers, ids and times may differ; the ports are other ones, so that nothing on
-// this machine is in the way. PORTAL_DOCS_OUTPUT=FILE writes the page with the output that was really seen.
+// Runs the tested code blocks of the manual (support/manual-page.ts describes their syntax). Each
+// page gets its own shell, directory and servers, so it cannot depend on another page.
+//
+// The pages show only what a person types. This file does the rest: it starts a page's
+// prerequisites, causes the failures that the page describes, repeats a command while the cluster
+// is settling, and copies IDs from one command's output into the next command.
+//
+// To run one page: npm test -- test/operate -t operate/tls.md
 
-import { type ChildProcess, spawn } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { basename, join } from "node:path";
-import { fileURLToPath } from "node:url";
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
-import { freePorts } from "./support/free-ports.mjs";
-import { measureStretch } from "./support/stretch.ts";
+import { generatedValues, isAsDocumented, type Step, stepsOf } from "./support/manual-page.ts";
+import { ManualShell } from "./support/manual-shell.ts";
 
-const root = fileURLToPath(new URL("..", import.meta.url));
-const page = join(root, "docs/operate/README.md");
-const elsewhere: Readonly<Record<string, string>> = {
-  "cluster.md": join(root, "docs/operate/cluster.md"),
-  "cli.md": join(root, "docs/clients/command-line.md"),
+interface Scenario {
+  /** A script that starts the page's prerequisites. The default starts a single member. */
+  readonly setUp?: string;
+  /** Each script runs once, in this order, before the next command that contains the text. */
+  readonly before?: readonly (readonly [text: string, script: string])[];
+  readonly finish?: string;
+}
+
+const docs = join(import.meta.dirname, "..", "docs");
+const retryMs = 180_000;
+const readOnlyCommand =
+  /^portal (get|(cluster|endpoint) \w+|(member|alarm|worker|agents) (list|why|logs))\b|^curl .*\/health$/;
+const transientError =
+  /nothing is listening|unhealthy cluster|in sync with leader|no leader|leader changed|timed out|deadline exceeded/;
+
+/** Shell functions for the scripts in this file. Pages must not use them. */
+const helpers = `
+  retry() { until "$@" > retry.log 2>&1; do sleep 0.2; done; }
+  healthy() { retry portal endpoint health; }
+  start() { portal server --config-file "$@" &
+  }
+  stop() { local pid=$(jobs -p "%?$1"); kill -\${2:-TERM} $pid; wait $pid || true; jobs; }
+  logged() { retry grep -E "$1" background.log; }`;
+
+const member = "portal server &\nhealthy";
+const agent = "portal agent --name node-1 --stop-workers &";
+/** The example cluster, started exactly as its page shows. */
+const cluster = `${scriptsOf("operate/cluster.md", 3)}\nhealthy`;
+const stopCluster = "stop m1.yaml; stop m2.yaml; stop m3.yaml";
+
+const scenarios: Readonly<Record<string, Scenario>> = {
+  "operate/backup.md": {
+    setUp: `${member}; portal put greeting hello`,
+  },
+  "operate/cluster.md": {
+    setUp: "",
+    before: [["portal put greeting", "healthy; stop m3.yaml KILL"]],
+    finish: "start m3.yaml; healthy",
+  },
+  "operate/configuration.md": {
+    setUp: "",
+    before: [["--config-file ansi.yaml", "printf 'data-dir: donn\\351es\\n' > ansi.yaml"]],
+    finish: `test "$(stat -c %a one one/member | uniq)" = 700
+      stop one.yaml; tail -1 background.log | grep 'Portal has stopped'`,
+  },
+  "operate/disk-space.md": {
+    setUp: `${member}; portal put greeting hello`,
+  },
+  "operate/members.md": {
+    setUp: `${cluster}; portal put canary here; stop m3.yaml KILL`,
+    finish: `test "$(portal get canary --consistency=s --endpoints=127.0.0.1:2383 --print-value-only)" = here`,
+  },
+  "operate/rate-limits.md": {
+    setUp: "",
+    before: [["portal put /jobs/1", "healthy"]],
+  },
+  "operate/reset.md": {
+    setUp: `${member}; portal put greeting hello; stop listen-client-urls`,
+    before: [["portal get", member]],
+    finish: `test "$(portal get --prefix '' --count-only)" = 0`,
+  },
+  "operate/restore.md": {
+    setUp: `${cluster}; portal put greeting hello
+      mkdir backups; portal snapshot save backups/yesterday.db --endpoints=127.0.0.1:2381
+      portal put greeting overwritten`,
+    before: [["mv m1", stopCluster]],
+  },
+  "operate/secure-cluster.md": { setUp: "" },
+  "operate/tls.md": {
+    setUp: "",
+    before: [
+      ["portal put greeting", "retry portal endpoint health --cert=ann.pem --key=ann.key"],
+      ["/CN=server -keyout", "cp server.pem old.pem"],
+      [
+        "-revoke bob.pem",
+        `openssl s_client -connect 127.0.0.1:2379 -cert ann.pem -key ann.key < /dev/null > shown.pem
+        test "$(openssl x509 -in shown.pem)" = "$(cat server.pem)"
+        test "$(cat old.pem)" != "$(cat server.pem)"
+        portal get greeting --cert=bob.pem --key=bob.key`,
+      ],
+    ],
+    // The member keeps the old CA while the file is half written.
+    finish: `cp ca.pem whole.pem; head -c 300 whole.pem > ca.pem
+      portal get greeting --cacert=whole.pem --cert=ann.pem --key=ann.key
+      ! portal get greeting --cacert=whole.pem --command-timeout=2s
+      logged 'ca.pem is (cut off|truncated)'
+      logged 'tls: peer did not return a certificate'
+      logged 'serial [0-9a-f]+ revoked'`,
+  },
+  "operate/troubleshooting.md": {
+    setUp: `${cluster}; stop m2.yaml KILL; stop m3.yaml KILL
+      retry sh -c 'curl -s http://127.0.0.1:2381/health | grep "NO LEADER"'`,
+    before: [
+      ["portal put greeting", ""],
+      [
+        // Three versions of one key fit in the quota, and the fourth does not.
+        "portal put greeting",
+        `stop m1.yaml KILL; export PORTAL_ENDPOINTS=127.0.0.1:2379
+        portal server --quota-backend-bytes=3500000 &
+        healthy; for i in 1 2 3 4; do head -c 1000000 /dev/urandom | portal put large || true; done
+        retry sh -c 'portal alarm list | grep NOSPACE'`,
+      ],
+      [
+        "--endpoints=127.0.0.1:2379",
+        `stop quota; ${scriptsOf("operate/tls.md", 4)}
+        retry curl -s --cacert ca.pem --cert ann.pem --key ann.key https://127.0.0.1:2379/health`,
+      ],
+      [
+        "portal worker why",
+        `stop crl.pem; ${member}\n${agent}
+        portal worker create web -- sh -c 'echo DATABASE_URL is not set; exit 1'`,
+      ],
+    ],
+    finish: "stop node-1",
+  },
+  "operate/upgrade.md": {
+    // A client keeps writing during the rolling restart, and every write must succeed.
+    setUp: `${cluster}
+      (for i in $(seq 40); do portal put key $i --command-timeout=20s; done > puts.txt 2>&1) &
+      puts=$!
+      for m in m1 m2 m3; do stop $m.yaml; start $m.yaml; healthy; done`,
+    finish: `wait $puts; cat puts.txt; test "$(grep -cx OK puts.txt)" = 40`,
+  },
+  "reference/limits.md": {
+    setUp: `portal server --listen-client-urls=http://127.0.0.1:2379,http://127.0.0.1:2381 &\nhealthy`,
+  },
+  "start/quickstart.md": {
+    setUp: `${member}; ln -s '${join(docs, "..", "examples")}' .\n${agent}`,
+    finish: "stop node-1",
+  },
 };
-/** What hangs ends here, and no slow machine does. */
-const commandTimeoutMs = 600_000;
 
-interface Step {
-  readonly command: string;
-  readonly expected: readonly string[];
-}
+const pages = readdirSync(docs, { recursive: true, encoding: "utf8" })
+  .filter((page) => page.endsWith(".md") && stepsOf(read(page)).length > 0)
+  .sort();
 
-/** The page, and those that it leads to, in the order of its links. */
-function wholeGuide(): string {
-  const index = readFileSync(page, "utf8");
-  const links = index.matchAll(/\((operate\/[a-z-]+\.md|cluster\.md|cli\.md)/g);
-  const names = new Set(Array.from(links, ([, name = ""]) => name));
-  const pages = [...names].map((name) =>
-    readFileSync(elsewhere[name] ?? join(root, "docs/operate", basename(name)), "utf8"),
-  );
-  return [index, ...pages].join("\n");
-}
-
-/** `$ ` begins a command, which a backslash at its end or a here-document goes on with; the rest is output. */
-function stepsOf(block: string): Step[] {
-  const steps: { command: string; expected: string[] }[] = [];
-  let isOpen = false;
-  for (const line of block.replace(/\n$/, "").split("\n")) {
-    const step = steps[steps.length - 1];
-    if (line.startsWith("$ ")) steps.push({ command: line.slice(2), expected: [] });
-    else if (isOpen && step) step.command += `\n${line}`;
-    else step?.expected.push(line);
-    const { command } = steps[steps.length - 1] ?? { command: "" };
-    const heredoc = /<<'(\w+)'/.exec(command);
-    const isCommand: boolean = line.startsWith("$ ") || isOpen;
-    isOpen = isCommand && (heredoc ? line !== heredoc[1] : line.endsWith("\\"));
-  }
-  return steps;
-}
-
-/** What may differ from run to run becomes the same. */
-function normal(line: string): string {
-  return line
-    .replace(/(?<!\.)\b[0-9a-f]{12,16}\b/g, "N")
-    .replace(/\d+(\.\d+)?/g, "N")
-    .replace(/\bN ?(ns|µs|ms|s|B|kB|MB|GB)\b/g, "N U")
-    .replace(/\b(leader|follower)\b/g, "ROLE")
-    .replace(/ +/g, " ")
-    .replace(/[─┌┐└┘├┤┬┴┼]+/g, "-")
-    .trimEnd();
-}
-
-/** Members come in any order, so that lines may; not where some of them are left out. */
-function isAsExpected(expected: readonly string[], seen: readonly string[]): boolean {
-  if (expected.includes("...")) return matches(expected, seen);
-  const sorted = (lines: readonly string[]) => lines.map(normal).sort().join("\n");
-  return sorted(expected) === sorted(seen);
-}
-
-function matches(expected: readonly string[], seen: readonly string[]): boolean {
-  const [first, ...rest] = expected;
-  if (first === undefined) return seen.length === 0;
-  if (first === "...")
-    return seen.some((_, i) => matches(rest, seen.slice(i))) || matches(rest, []);
-  return (
-    seen.length > 0 && normal(first) === normal(seen[0] as string) && matches(rest, seen.slice(1))
-  );
-}
-
-/** The command with the time limits in it, and those of the cluster that it sets up, as this machine needs them. */
-function stretched(command: string, stretch: number): string {
-  return command
-    .replace(
-      /(?<=--command-timeout=|curl -sN -m )\d+/g,
-      (seconds) => `${Number(seconds) * stretch}`,
-    )
-    .replace(/^name: NAME$/m, `$&\nelection-timeout: ${1_000 * stretch}`);
-}
-
-class Shell {
-  readonly #bash: ChildProcess;
-  #output = "";
-  #wake: () => void = () => {};
-
-  constructor(folder: string, stretch: number) {
-    this.#bash = spawn("bash", ["--norc", "--noprofile"], {
-      cwd: folder,
-      detached: true,
-      stdio: ["pipe", "pipe", "pipe"],
-      env: {
-        ...process.env,
-        PATH: `${join(root, "bin")}:${process.env.PATH}`,
-        HOME: folder,
-        NO_COLOR: "1",
-        PORTAL_DIAL_TIMEOUT: `${2 * stretch}s`,
-        PORTAL_COMMAND_TIMEOUT: `${5 * stretch}s`,
-      },
-    });
-    for (const stream of [this.#bash.stdout, this.#bash.stderr]) {
-      stream?.on("data", (chunk) => {
-        this.#output += chunk;
-        this.#wake();
-      });
-    }
-    this.#bash.stdin?.write("exec 2>&1\n");
-  }
-
-  async run(command: string): Promise<string[]> {
-    const mark = "--- done ---";
-    this.#output = "";
-    this.#bash.stdin?.write(`${command}\nprintf '\\n${mark}\\n'\n`);
-    const deadlineMs = performance.now() + commandTimeoutMs;
-    while (!this.#output.includes(`\n${mark}\n`)) {
-      if (performance.now() > deadlineMs) throw new Error(`${command} goes on:\n${this.#output}`);
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve;
-        setTimeout(resolve, 200);
-      });
-    }
-    const text = this.#output.slice(0, this.#output.indexOf(`\n${mark}\n`)).replace(/\n$/, "");
-    return text === "" ? [] : text.split("\n");
-  }
-
-  end(): void {
-    // With everything that was started in it.
-    if (this.#bash.pid !== undefined) process.kill(-this.#bash.pid, "SIGKILL");
-  }
-}
-
-test("docs/operate/README.md does what it says", { timeout: 3_600_000 }, async () => {
-  const folder = mkdtempSync(join(tmpdir(), "portal-operate-"));
-  const text = wholeGuide();
-  const wanted = [...new Set(text.match(/\b2[34]\d\d\b/g))];
-  const ports = await freePorts(wanted.length);
-  const own = (line: string) =>
-    line.replace(/\b2[34]\d\d\b/g, (port) => String(ports[wanted.indexOf(port)]));
-  const theirs = (line: string) =>
-    line.replace(/\b\d{4,5}\b/g, (port) => wanted[ports.indexOf(Number(port))] ?? port);
-  const stretch = measureStretch();
-  const shell = new Shell(folder, stretch);
-  let seenPage = text;
-  const problems: string[] = [];
-  try {
-    for (const [block, body] of text.matchAll(/^```console tested\n(.*?)^```$/gms)) {
-      const printed: string[] = ["```console tested"];
-      for (const { command, expected } of stepsOf(body as string)) {
-        const seen = (await shell.run(stretched(own(command), stretch))).map(theirs);
-        printed.push(`$ ${command}`, ...seen);
-        if (isAsExpected(expected, seen)) continue;
-        problems.push(
-          `$ ${command}\nshould print\n${expected.join("\n")}\nbut prints\n${seen.join("\n")}`,
-        );
-      }
-      seenPage = seenPage.replace(block, () => [...printed, "```"].join("\n"));
-    }
-  } finally {
-    shell.end();
-    rmSync(folder, { recursive: true, force: true });
-  }
-  const output = process.env.PORTAL_DOCS_OUTPUT;
-  if (output !== undefined) writeFileSync(output, seenPage);
-  expect(problems.join("\n\n")).toBe("");
+test("every scenario belongs to a page with tested blocks", () => {
+  expect(pages).toEqual(expect.arrayContaining(Object.keys(scenarios)));
 });
+
+test.for(pages)("the commands in %s work as documented", { timeout: 3_600_000 }, async (page) => {
+  const { setUp = member, before = [], finish = "" } = scenarios[page] ?? {};
+  const hooks = [...before];
+  const copied = new Map<string, string>();
+  const shell = await ManualShell.start();
+  try {
+    await runScript(shell, `${helpers}\n${setUp}`);
+    for (const step of stepsOf(read(page))) {
+      if (hooks[0] && step.command.includes(hooks[0][0]))
+        await runScript(shell, hooks.shift()?.[1] ?? "");
+      await runStep(shell, step, copied);
+    }
+    expect(hooks, "scripts whose command is not on the page").toEqual([]);
+    await runScript(shell, finish);
+  } finally {
+    shell.close();
+  }
+});
+
+/** `copied` maps the IDs and tokens on the page to those that earlier commands printed. */
+async function runStep(shell: ManualShell, step: Step, copied: Map<string, string>): Promise<void> {
+  const { expected } = step;
+  let { command } = step;
+  for (const [documented, actual] of copied) command = command.replaceAll(documented, actual);
+  if (expected === undefined) return runScript(shell, command);
+  const deadlineMs = performance.now() + retryMs;
+  for (;;) {
+    const { lines } = await shell.run(command);
+    if (isAsDocumented(expected, lines)) {
+      for (const pair of generatedValues(expected, lines)) copied.set(...pair);
+      return;
+    }
+    const output = lines.join("\n");
+    const mayRetry = readOnlyCommand.test(command) || transientError.test(output);
+    if (!mayRetry || performance.now() > deadlineMs)
+      return void expect.soft(output, `$ ${command}`).toBe(expected.join("\n"));
+    await sleep(500);
+  }
+}
+
+async function runScript(shell: ManualShell, script: string): Promise<void> {
+  const { lines, hasFailed } = await shell.run(script);
+  if (hasFailed) throw new Error(`A command failed in:\n${script}\nOutput:\n${lines.join("\n")}`);
+}
+
+/** Returns the first `count` tested steps of a page as one script. */
+function scriptsOf(page: string, count: number): string {
+  const steps = stepsOf(read(page)).slice(0, count);
+  return steps.map(({ command }) => command).join("\n");
+}
+
+function read(page: string): string {
+  return readFileSync(join(docs, page), "utf8");
+}
