@@ -30,7 +30,6 @@ export interface PeerNetwork {
   setRule(from: string, to: string, rule: LinkRule): void;
   separate(a: string, b: string, mode?: LinkRule["mode"]): void;
   partition(groups: readonly (readonly string[])[], mode?: LinkRule["mode"]): void;
-  surround(name: string, others: readonly string[], rule: LinkRule): void;
   heal(): void;
 }
 

@@ -14,7 +14,7 @@ import { createServer, connect as dial } from "node:net";
 const open = { mode: "open" };
 const maxHeadBytes = 16 * 1024;
 const maxHeldBytes = 1 << 20;
-export const unknownDialer = "?";
+const unknownDialer = "?";
 
 export class PeerNetwork {
   #rules = new Map();
@@ -66,15 +66,6 @@ export class PeerNetwork {
   separate(a, b, mode = "hold") {
     this.setRule(a, b, { mode });
     this.setRule(b, a, { mode });
-  }
-
-  /** Applies one rule to all traffic to and from member `name`. */
-  surround(name, others, rule) {
-    for (const other of [...others, unknownDialer]) {
-      if (other === name) continue;
-      this.setRule(name, other, rule);
-      this.setRule(other, name, rule);
-    }
   }
 
   /** Removes all rules. */
