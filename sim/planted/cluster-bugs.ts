@@ -91,7 +91,7 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
     maxSeeds: 50,
     options: { plant: forgettingIndex },
   },
-  { name: "members vote for everybody", maxSeeds: 50, options: { filter: voteForEverybody } },
+  { name: "members grant every vote", maxSeeds: 50, options: { filter: voteForEverybody } },
   {
     name: "followers answer reads without asking the leader",
     maxSeeds: 50,
@@ -135,7 +135,7 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
       ),
   },
   {
-    name: "reads pass a long command that another member has applied",
+    name: "reads miss a long write that another member has applied",
     maxSeeds: 50,
     options: { hasReaders: true },
     plant: () =>
@@ -149,7 +149,7 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
       ),
   },
   {
-    name: "leases go on from their grant when the leader changes",
+    name: "lease renewals are not logged",
     maxSeeds: 50,
     plant: () =>
       replaceMethod(
@@ -163,7 +163,7 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
       ),
   },
   {
-    name: "readers see a command that is half applied",
+    name: "reads see a partly applied write",
     maxSeeds: 50,
     plant: () =>
       replaceMethod(
@@ -177,19 +177,19 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
       ),
   },
   {
-    name: "a leader that was replaced ends leases through its successor",
+    name: "a deposed leader forwards its lease revocations",
     maxSeeds: 1000,
     likelySeed: 37,
     options: { faults: ["pause"] },
     plant: () => replaceMethod(Proposals, "dropLeaderProposals", () => () => {}),
   },
   {
-    name: "leases that ended are not revoked",
+    name: "expired leases are not revoked",
     maxSeeds: 50,
     plant: () => replaceMethod(Lessor, "expired", () => () => []),
   },
   {
-    name: "watches skip what a snapshot brings",
+    name: "watches skip the events in a snapshot",
     maxSeeds: 50,
     plant: () => replaceMethod(WatchHub, "adopt", () => () => {}),
   },
@@ -223,12 +223,12 @@ export const plantedClusterBugs: readonly PlantedClusterBug[] = [
       ),
   },
   {
-    name: "what users may do is not looked at again when it changes",
+    name: "cached permissions are not invalidated",
     maxSeeds: 50,
     plant: () => replaceMethod(AuthStore, "changed", () => () => {}),
   },
   {
-    name: "a snapshot brings no users",
+    name: "a snapshot omits the users",
     maxSeeds: 50,
     plant: () => replaceMethod(AuthStore, "adopt", () => () => {}),
   },

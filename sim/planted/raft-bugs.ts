@@ -111,7 +111,7 @@ export const plantedRaftBugs: readonly PlantedRaftBug[] = [
   },
   { name: "the log's sync is skipped", maxSeeds: 30, memberClass: SkipsTheSync },
   {
-    name: "a member loses changes of the configuration",
+    name: "a member loses configuration changes",
     maxSeeds: 50,
     memberClass: LosesMembershipChanges,
   },
@@ -147,7 +147,7 @@ export const plantedRaftBugs: readonly PlantedRaftBug[] = [
       ),
   },
   {
-    name: "an append without conflict cuts the log",
+    name: "an append without a conflict truncates the log",
     maxSeeds: 100,
     plant: () =>
       replaceMethod(
@@ -164,12 +164,12 @@ export const plantedRaftBugs: readonly PlantedRaftBug[] = [
       ),
   },
   {
-    name: "a leader answers reads without asking anybody",
+    name: "a leader answers reads without confirming its leadership",
     maxSeeds: 100,
     plant: () => replaceGetter(Tracker, "isSingleton", () => true),
   },
   {
-    name: "all rounds of reads share one context",
+    name: "all read rounds share one context",
     maxSeeds: 1500,
     likelySeed: 127,
     plant: () =>
