@@ -211,10 +211,10 @@ describe("LocalGroup", () => {
       expect(error).toMatchObject({ code: Status.INVALID_ARGUMENT });
       expect((error as Error).message).toContain(text);
     };
-    await refused(group.get("number"), 'load for "g/number": its value is a number; give');
+    await refused(group.get("number"), 'load for "g/number": its value is a number; pass');
     await refused(group.get("promise"), "its value is a Promise");
     await refused(group.get("row"), "its value is an Object");
-    await refused(group.set("k", 50 as never), '"g/k": its value is a number; give');
+    await refused(group.set("k", 50 as never), '"g/k": its value is a number; pass');
     await refused(group.set("k", [1] as never), "its value is an Array");
     await refused(group.set("k", "\ud83d"), "unpaired surrogate");
     await refused(group.set("k", one, { ttlMs: "50" as never }), "its time to live is a string");

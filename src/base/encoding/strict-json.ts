@@ -29,7 +29,8 @@ export function toJson(value: unknown): string {
   const text = needsReplacer(value, "", 0)
     ? JSON.stringify(value, replacer)
     : JSON.stringify(value);
-  if (text === undefined) throw serializationError(typeName(value), "", "give a value");
+  if (text === undefined)
+    throw serializationError(typeName(value), "", "pass a value that JSON can represent");
   return text;
 }
 
@@ -47,14 +48,14 @@ export function isThenable(value: unknown): boolean {
 function needsReplacer(value: unknown, field: string, depth: number): boolean {
   if (typeof value !== "object" || value === null) {
     if (typeof value !== "number" || Number.isFinite(value)) return typeof value === "bigint";
-    throw serializationError(String(value), field, "give a finite number, or null");
+    throw serializationError(String(value), field, "pass a finite number, or null");
   }
   if (isThenable(value)) throw serializationError(typeName(value), field, "await it first");
   if (!isPlain(value)) {
     if (isBytes(value)) return true;
     if (types.isDate(value)) {
       if (!Number.isNaN(value.getTime())) return false;
-      throw serializationError("an invalid Date", field, "give a valid one, or null");
+      throw serializationError("an invalid Date", field, "pass a valid Date, or null");
     }
     if (types.isTypedArray(value)) {
       for (const item of value) needsReplacer(item, field, depth);

@@ -25,7 +25,7 @@ it("rejects other types and names the type in the error", () => {
   };
   for (const [name, value] of Object.entries({ ...others, ...more })) {
     expect(() => toBytes(value, "Cannot write ann")).toThrow(
-      `Cannot write ann: its value is ${name}; give text, or bytes`,
+      `Cannot write ann: its value is ${name}; pass a string, or bytes`,
     );
   }
 });

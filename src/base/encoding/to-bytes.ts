@@ -39,7 +39,7 @@ export function isBytes(value: unknown): boolean {
 export function toBytes(value: unknown, errorPrefix: string): Uint8Array {
   const bytes = typeof value === "string" ? Buffer.from(value) : viewAsBytes(value);
   if (bytes !== undefined) return bytes;
-  const text = `${errorPrefix}: its value is ${typeName(value)}; give text, or bytes such as a Uint8Array`;
+  const text = `${errorPrefix}: its value is ${typeName(value)}; pass a string, or bytes such as a Uint8Array`;
   throw new StatusError(Status.INVALID_ARGUMENT, text, { notExecuted: true });
 }
 

@@ -14,7 +14,7 @@ test("converts a numeric string only where a number is expected", () => {
 
 test("rejects unusable options and names them", () => {
   expect(() => rules.read({ timeoutMs: "5s" })).toThrow("timeoutMs of a call must be a number");
-  expect(() => rules.read({ timeout: 5 })).toThrow("give timeoutMs");
+  expect(() => rules.read({ timeout: 5 })).toThrow("use timeoutMs");
   expect(() => rules.read(Promise.resolve({}) as never)).toThrow("await");
 });
 

@@ -32,7 +32,7 @@ export function hint(text: string): Advice {
 }
 
 /** Returns advice that is fatal unless the equivalent option `name` is also set. */
-export function insteadOf(name: string, text = `give ${name}`): Advice {
+export function insteadOf(name: string, text = `use ${name}`): Advice {
   return { text, isFatal: (options) => options[name] === undefined };
 }
 

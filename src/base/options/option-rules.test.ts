@@ -6,7 +6,7 @@ const retry = new OptionRules("retry", { attempts: Kind.count });
 const rules = new OptionRules(
   "a call",
   { timeoutMs: Kind.timeout, signal: Kind.signal, retry },
-  { deadline: "give timeoutMs" },
+  { deadline: "use timeoutMs" },
 );
 
 class HandedOn {
@@ -26,7 +26,7 @@ test.each([
 
 test.each([
   [{ timeout: 1 }, '"timeout" is not an option of a call; did you mean timeoutMs?'],
-  [{ deadline: 1 }, "; give timeoutMs"],
+  [{ deadline: 1 }, "; use timeoutMs"],
   [{ constructor: 1 }, "; the options are timeoutMs, signal, retry"],
   [runInNewContext("({ other: 1 })"), '"other" is not'],
   [{ timeoutMs: "1000" }, "timeoutMs of a call must be a number of milliseconds, not a string"],

@@ -38,7 +38,7 @@ export class OptionRules<Options> implements OptionKind {
 
   /**
    * `owner` completes the phrase "an option of" in error messages. `advice` maps option names from
-   * other libraries to a remedy, such as "give timeoutMs".
+   * other libraries to a remedy, such as "use timeoutMs".
    */
   constructor(
     owner: string,

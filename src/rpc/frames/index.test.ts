@@ -131,7 +131,7 @@ test("distinguishes an end in the middle of a frame from an end between frames",
 test("explains why a frame cannot be sent", async () => {
   const client = await connect((await listen()).port);
   for (const other of [5, null, undefined, [1], Promise.resolve("x")] as never[]) {
-    await expect(client.send(1, other)).rejects.toThrow("give text, or bytes");
+    await expect(client.send(1, other)).rejects.toThrow("pass a string, or bytes");
   }
   await client.send(1, Uint16Array.of(300) as never);
   expect([...((await client.receive())?.payload ?? [])]).toEqual([44, 1]);

@@ -41,7 +41,7 @@ it("rejects invalid options and arguments, naming the problem", async () => {
     [makeServer, { interceptor: {} }, "did you mean interceptors"],
     [makeChannel, { ssl: true }, "use tls"],
     [makeChannel, { allowPlainCredentials: "false" }, "true or false"],
-    [call, { headers: { a: "b" } }, "give metadata"],
+    [call, { headers: { a: "b" } }, "use metadata"],
     [(input) => channel.waitForReady(input), 500, "must be an object"],
     [makeServer, { interceptors: [async () => {}] }, "onCall"],
     [makeServer, { maxConcurrentStreams: -1 }, "maxConcurrentStreams"],
