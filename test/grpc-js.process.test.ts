@@ -61,7 +61,7 @@ test("importing the register entry first redirects @grpc/grpc-js in an ES module
 test("requiring the register entry first works without require(esm), and requiring it late warns", async () => {
   const lines = ['require("portal-kv/grpc-js/register");', 'require("./main.cjs");'];
   expect(await run("first.cjs", lines.join(""), "--no-experimental-require-module")).toContain(
-    "by grpc-node-js/portal",
+    "from grpc-node-js/portal",
   );
   expect(await run("late.cjs", lines.toReversed().join(""))).toContain("was loaded before");
 });
@@ -79,7 +79,7 @@ test("a bundle that uses the grpc-js layer and protobuf's standard imports runs 
     alias: { "@grpc/grpc-js": "portal-kv/grpc-js" },
   });
   rmSync(join(project, "node_modules"), { recursive: true });
-  expect(await type("node all.cjs")).toMatch(/by grpc-node-js\/portal.*rice: 1\n$/s);
+  expect(await type("node all.cjs")).toMatch(/from grpc-node-js\/portal.*rice: 1\n$/s);
 });
 
 test("an error from a caller's listener is an uncaught exception and does not break the connection", async () => {

@@ -45,7 +45,7 @@ describe.each(stores)("on %s", (name) => {
     const lines = (await run("broker.mjs")).trim().split("\n");
     const of = (who: string) =>
       lines.filter((line) => line.startsWith(who)).map((line) => line.slice(who.length));
-    expect(of("written into the books: ")).toEqual(["tea", "bread", "salt"]);
+    expect(of("recorded: ")).toEqual(["tea", "bread", "salt"]);
     expect(of("packed: ").sort()).toEqual(["bread", "salt", "tea"]);
   });
 
@@ -53,7 +53,7 @@ describe.each(stores)("on %s", (name) => {
     const service = spawn(process.execPath, [join(examplesFolder, "service.mjs"), endpoint]);
     try {
       const [line] = await once(service.stdout, "data");
-      expect(String(line)).toMatch(/^greeter serves at 127\.0\.0\.1:\d+\n$/);
+      expect(String(line)).toMatch(/^greeter listening on 127\.0\.0\.1:\d+\n$/);
       expect(await run("service-client.mjs", "Bob")).toBe("Hello Bob\n");
       service.kill("SIGTERM");
       expect(await once(service, "exit")).toEqual([0, null]);

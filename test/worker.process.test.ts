@@ -81,7 +81,7 @@ test("a worker reports readiness, receives configuration changes and stops grace
   channel.configure({ GREETING: "good evening" });
   await vi.waitFor(() => expect(log()).toContain("good evening from demo/2"), patience);
   await instance.stop();
-  expect(log()).toMatch(/good bye from demo\/2\n$/);
+  expect(log()).toMatch(/goodbye from demo\/2\n$/);
   expect(instance.facts).toMatchObject({ exitCode: 0 });
 });
 
@@ -135,7 +135,7 @@ test("a thread that only waits for its signal stays alive until the signal abort
 
 test("the programs in examples/worker/ run standalone until Ctrl-C", async () => {
   for (const [name, expected] of [
-    ["hello.mjs", /^hello from worker\/0, 1\n(.*\n)*good bye from worker\/0\n$/],
+    ["hello.mjs", /^hello from worker\/0, 1\n(.*\n)*goodbye from worker\/0\n$/],
     ["web.mjs", /^listening on http:.*\n$/],
   ] as const) {
     const file = join(root, "examples/worker", name);

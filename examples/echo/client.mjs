@@ -1,6 +1,6 @@
-// Sends each line of its input as a frame, and prints what comes back.
+// Sends each input line as a frame and prints the reply.
 //
-//   node examples/echo/client.mjs [port]        default: PORT, else 8888
+//   node examples/echo/client.mjs [port]        default: $PORT or 8888
 import { createInterface } from "node:readline";
 import { connectFrames } from "portal-kv/frames";
 
@@ -10,11 +10,11 @@ try {
   for await (const line of createInterface({ input: process.stdin })) {
     await server.send(1, line);
     const answer = await server.receive();
-    if (answer === undefined) throw new Error("The server has ended the connection");
+    if (answer === undefined) throw new Error("The server closed the connection");
     console.log(answer.payload.toString());
   }
   await server.close();
 } catch (error) {
   console.error(error.message);
-  process.exit(1); // also when somebody could still type
+  process.exit(1); // exit even if standard input is still open
 }

@@ -1,6 +1,6 @@
-// Sends every frame back to whoever sent it.
+// Sends every frame back to its sender.
 //
-//   node examples/echo/server.mjs [port]        default: PORT, else 8888
+//   node examples/echo/server.mjs [port]        default: $PORT or 8888
 import { listenFrames } from "portal-kv/frames";
 
 const port = Number(process.argv[2] ?? process.env.PORT ?? 8888);
@@ -10,8 +10,8 @@ async function echo(client) {
 }
 
 try {
-  const tell = (error) => console.error(error.message);
-  const { address } = await listenFrames({ port, onError: tell }, echo);
+  const onError = (error) => console.error(error.message);
+  const { address } = await listenFrames({ port, onError }, echo);
   console.log(`echo server on ${address}`);
 } catch (error) {
   console.error(error.message);

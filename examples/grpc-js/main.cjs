@@ -1,4 +1,4 @@
-// Starts the server of server.cjs on a free port, and calls it.
+// Starts the server from server.cjs on a free port and calls it.
 const { promisify } = require("node:util");
 const grpc = require("@grpc/grpc-js");
 const { createServer, Stock } = require("./server.cjs");

@@ -1,4 +1,4 @@
-// A stock keeper's server, written for grpc-js. docs/grpc/migrate-from-grpc-js.md moves it to Portal.
+// An inventory server written for grpc-js. docs/grpc/migrate-from-grpc-js.md migrates it to Portal.
 const grpc = require("@grpc/grpc-js");
 const { loadSync } = require("@grpc/proto-loader");
 
@@ -6,7 +6,7 @@ const { Stock } = grpc.loadPackageDefinition(
   loadSync(`${__dirname}/stock.proto`, { defaults: true }),
 ).example;
 
-/** Lets in who has the token. */
+/** Rejects calls that lack the token. */
 function guard(_method, call) {
   const onReceiveMetadata = (metadata, next) => {
     if (metadata.get("token")[0] === "secret") next(metadata);
@@ -20,7 +20,7 @@ function createServer() {
   const server = new grpc.Server({ interceptors: [guard] });
   server.addService(Stock.service, {
     deliver(call, callback) {
-      console.log(`a delivery by ${call.metadata.get("user-agent")}`);
+      console.log(`delivery from ${call.metadata.get("user-agent")}`);
       call.on("data", ({ name, count }) => counts.set(name, (counts.get(name) ?? 0) + count));
       call.on("end", () => callback(null, {}));
     },

@@ -1,4 +1,5 @@
-// 3. HTTP/2 is frames as well. We write two requests by hand, and print each frame that the server sends.
+// 3. HTTP/2 also uses frames. This program writes two requests by hand and prints each frame that
+// the server sends.
 //
 //   node examples/learn/3-http2.mjs
 import { connect } from "node:net";
@@ -17,7 +18,7 @@ function frame(type, flags, stream, payload = Buffer.alloc(0)) {
   return Buffer.concat([head, payload]);
 }
 
-/** Headers are packed: 0x82 alone says ":method: GET", and 0x04 that the value of ":path" follows. */
+/** Encodes headers with HPACK: 0x82 means ":method: GET", and 0x04 precedes a ":path" value. */
 function get(path) {
   const text = (value) => [value.length, ...Buffer.from(value)];
   return Buffer.from([0x82, 0x86, 0x04, ...text(path), 0x01, ...text("localhost")]);
@@ -27,15 +28,15 @@ const portal = await Portal.start({ memory: true });
 const socket = connect(new URL(portal.endpoints[0]).port, "127.0.0.1");
 const endStream = 0x1;
 const endHeaders = 0x4;
-socket.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"); // how a client says that it speaks HTTP/2
+socket.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"); // the HTTP/2 connection preface
 socket.write(frame("SETTINGS", 0, 0));
 socket.write(frame("HEADERS", endStream | endHeaders, 1, get("/health")));
-socket.write(frame("HEADERS", endStream | endHeaders, 3, get("/version"))); // does not wait for the first
+socket.write(frame("HEADERS", endStream | endHeaders, 3, get("/version"))); // sent without waiting
 
 let bytes = Buffer.alloc(0);
 let waitingFor = 2;
-for await (const piece of socket) {
-  bytes = Buffer.concat([bytes, piece]);
+for await (const chunk of socket) {
+  bytes = Buffer.concat([bytes, chunk]);
   while (bytes.length >= 9 && bytes.length >= 9 + bytes.readUIntBE(0, 3)) {
     const end = 9 + bytes.readUIntBE(0, 3);
     const [type, flags, stream] = [names[bytes[3]], bytes[4], bytes.readUInt32BE(5)];
@@ -50,5 +51,5 @@ await portal.close();
 
 function describe(type, payload) {
   if (type === "DATA") return payload.toString().trim();
-  return type === "HEADERS" && payload[0] === 0x88 ? ":status: 200, and more" : "";
+  return type === "HEADERS" && payload[0] === 0x88 ? ":status: 200 ..." : "";
 }

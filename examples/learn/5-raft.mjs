@@ -1,5 +1,5 @@
-// 5. Raft lets three members agree on one log. Portal's core does nothing by itself: we are its clock, its
-// disks and its network, and print every message.
+// 5. Raft lets three members agree on one log. Portal's Raft core performs no I/O, so this program
+// acts as its clock, disks and network, and prints every message.
 //
 //   node examples/learn/5-raft.mjs
 import { Random } from "../../dist/src/base/random.js";
@@ -8,11 +8,11 @@ import { MessageType } from "../../dist/src/store/raft/message.js";
 import { RawNode } from "../../dist/src/store/raft/raw-node.js";
 
 const ids = [1n, 2n, 3n];
-const nobody = { learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
+const noChanges = { learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
 const members = ids.map((id) => {
   const disk = new LogStorage({
     hardState: { term: 0, vote: 0n, commit: 0 },
-    snapshot: { index: 0, term: 0, confState: { voters: ids, ...nobody } },
+    snapshot: { index: 0, term: 0, confState: { voters: ids, ...noChanges } },
     entries: [],
   });
   const limits = { maxSizePerMsg: 1_000_000, maxInflightMsgs: 10 };
@@ -20,7 +20,7 @@ const members = ids.map((id) => {
   return { id, disk, isUp: true, raft: new RawNode({ id, storage: disk, ...limits, ...times }) };
 });
 
-/** Carries messages and writes entries, until nobody has anything to say. */
+/** Delivers messages and processes their effects until no messages remain. */
 function settle() {
   let messages = [];
   do {
@@ -29,44 +29,47 @@ function settle() {
   } while (messages.length > 0);
 }
 
-/** Does what one member's core asks for, and returns what it says to the others. */
+/** Processes one member's pending output, and returns its outgoing messages. */
 function work({ id, disk, raft, isUp }) {
-  const said = [];
+  const outgoing = [];
   while (isUp && raft.hasReady()) {
     const { hardState, entries, messages, committedEntries } = raft.ready();
-    if (hardState) disk.setHardState(hardState); // the disk comes first: a member keeps its word
+    if (hardState) disk.setHardState(hardState); // persist before sending any message
     disk.append(entries);
-    said.push(...messages);
+    outgoing.push(...messages);
     for (const { index, data } of committedEntries) {
       const text = Buffer.from(data).toString();
       if (text !== "") console.log(`        ${id} applies entry ${index}: ${text}`);
     }
     raft.advance();
   }
-  return said;
+  return outgoing;
 }
 
 function deliver(message) {
   const { from, to, type } = message;
   const receiver = members.find(({ id }) => id === to);
-  const lost = receiver.isUp ? "" : "  (nobody hears it)";
+  const lost = receiver.isUp ? "" : "  (lost)";
   console.log(`${from} -> ${to}  ${phrases.get(type)(message)}${lost}`);
   if (receiver.isUp) receiver.raft.step(message);
 }
 
 const phrases = new Map([
-  [MessageType.vote, ({ term }) => `vote for me in term ${term}`],
-  [MessageType.voteResp, ({ reject }) => (reject ? "no" : "you have my vote")],
-  [MessageType.app, ({ entries, commit }) => [...entries.map(take), committed(commit)].join(", ")],
-  [MessageType.appResp, ({ index }) => `I have all up to ${index}`],
-  [MessageType.heartbeat, () => "I am still here"],
-  [MessageType.heartbeatResp, () => "I hear you"],
+  [MessageType.vote, ({ term }) => `request vote for term ${term}`],
+  [MessageType.voteResp, ({ reject }) => (reject ? "vote rejected" : "vote granted")],
+  [
+    MessageType.app,
+    ({ entries, commit }) => [...entries.map(append), committed(commit)].join(", "),
+  ],
+  [MessageType.appResp, ({ index }) => `acknowledge up to ${index}`],
+  [MessageType.heartbeat, () => "heartbeat"],
+  [MessageType.heartbeatResp, () => "heartbeat response"],
 ]);
-const take = ({ index }) => `take entry ${index}`;
+const append = ({ index }) => `append entry ${index}`;
 const committed = (index) => `committed up to ${index}`;
 
 const [first, second] = members;
-console.log("Member 1 has heard of no leader for too long:");
+console.log("Member 1 times out and starts an election:");
 first.raft.campaign();
 settle();
 
@@ -74,16 +77,16 @@ console.log("\nA client writes:");
 first.raft.propose([{ type: 0, data: Buffer.from("greeting = hello") }]);
 settle();
 
-console.log("\nMember 1 is gone, and member 2 notices:");
+console.log("\nMember 1 fails, and member 2 starts an election:");
 first.isUp = false;
 second.raft.campaign();
 settle();
 
-console.log("\nTwo of three are enough to go on:");
-second.raft.propose([{ type: 0, data: Buffer.from("greeting = good bye") }]);
+console.log("\nTwo of three members can still commit:");
+second.raft.propose([{ type: 0, data: Buffer.from("greeting = goodbye") }]);
 settle();
 
-console.log("\nMember 1 is back:");
+console.log("\nMember 1 returns and catches up:");
 first.isUp = true;
 second.raft.tick();
 settle();

@@ -1,4 +1,4 @@
-// 6. One Put on its way through a member. Each line is printed by the very method that works on it.
+// 6. Traces one Put through a member. Each line is printed by the method that performs the step.
 //
 //   node examples/learn/6-put.mjs
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
@@ -13,37 +13,37 @@ import { WriteTxn } from "../../dist/src/store/mvcc/write-txn.js";
 import { RawNode } from "../../dist/src/store/raft/raw-node.js";
 import { Wal } from "../../dist/src/store/wal/wal.js";
 
-let isFollowing = false;
+let isTracing = false;
 
-/** Lets a method say what it is called with before it does its work. */
-function follow({ prototype }, method, describe) {
+/** Wraps a method so that it prints a description of each call before it runs. */
+function trace({ prototype }, method, describe) {
   const work = prototype[method];
   prototype[method] = function (...args) {
-    const text = isFollowing && describe(...args);
+    const text = isTracing && describe(...args);
     if (text) console.log(text);
     return work.apply(this, args);
   };
 }
 
-follow(ServerUnaryCall, "onData", () => "rpc     a call came: it waits for its outcome");
-follow(MemberReplica, "propose", () => "node    proposes it");
-follow(RawNode, "propose", () => "raft    gives it a place in the log");
-follow(Wal, "append", ([entry]) => entry && `wal     writes entry ${entry.index} to the disk`);
-follow(StateMachine, "apply", ({ index }) => `node    entry ${index} is committed: applies it`);
-follow(WriteTxn, "putRange", (key) => `mvcc    makes a new version of ${key}`);
-follow(WatchHub, "publish", ({ revision }) => `mvcc    tells watchers of revision ${revision}`);
-follow(ServerUnaryCall, "reply", () => "rpc     answers the call");
+trace(ServerUnaryCall, "onData", () => "rpc     receives the call");
+trace(MemberReplica, "propose", () => "member  proposes the write");
+trace(RawNode, "propose", () => "raft    appends it to the log");
+trace(Wal, "append", ([entry]) => entry && `wal     writes entry ${entry.index} to disk`);
+trace(StateMachine, "apply", ({ index }) => `member  applies committed entry ${index}`);
+trace(WriteTxn, "putRange", (key) => `mvcc    creates a new version of ${key}`);
+trace(WatchHub, "publish", ({ revision }) => `mvcc    publishes revision ${revision}`);
+trace(ServerUnaryCall, "reply", () => "rpc     sends the reply");
 
 const dataDir = mkdtempSync(join(tmpdir(), "portal-learn-"));
 const portal = await Portal.start({ dataDir });
-isFollowing = true;
+isTracing = true;
 const { revision } = await portal.client.put("greeting", "hello");
-isFollowing = false;
-console.log(`client  it is stored, as revision ${revision}`);
+isTracing = false;
+console.log(`client  receives revision ${revision}`);
 
 const folder = join(dataDir, "member", "wal");
 const log = Buffer.concat(readdirSync(folder).map((file) => readFileSync(join(folder, file))));
-console.log(`\nThe log on the disk has "hello" in it: ${log.includes("hello")}`);
+console.log(`\nThe WAL on disk contains "hello": ${log.includes("hello")}`);
 await portal.close();
 
 const again = await Portal.start({ dataDir });

@@ -1,4 +1,4 @@
-# Builds the example and, on the way, the C++ code for Portal's messages.
+# Generates the C++ code for Portal's messages and builds the example.
 #
 #   cmake -S examples/native-cpp -B build && cmake --build build && build/example 127.0.0.1 2378
 #
@@ -9,7 +9,7 @@ project(portal_example CXX)
 set(CMAKE_CXX_STANDARD 17)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 
-# In a project of your own this is where you have put the copy of portal.proto.
+# In your own project, point this at your copy of portal.proto.
 set(PORTAL_PROTO ${CMAKE_CURRENT_SOURCE_DIR}/../../proto/portal.proto)
 
 find_package(Protobuf REQUIRED)

@@ -1,4 +1,4 @@
-// What the native protocol is for: set, get, many requests at once, a watch, and what an error looks like.
+// Demonstrates the native protocol: set, get, pipelined requests, a watch and an error.
 //
 //   example [host [port]]        default 127.0.0.1 2378
 #include <iostream>
@@ -13,8 +13,8 @@ void SetAndGet(portal::Client& client) {
   std::cout << "shape: " << client.Get("example/shape").value_or("(none)") << "\n";
 }
 
-// A thousand requests cost little more time than one: nobody waits for a reply before the next request leaves. Receive
-// replies now and then when there are many more, since the server stops reading from those who do not.
+// Pipelines a thousand requests by sending them all before it reads a reply. With many more, read
+// replies periodically, because the server stops reading from a client that has too many unread.
 void ManyAtOnce(portal::Client& client) {
   constexpr int kCount = 1000;
   portal::SetRequest request;
@@ -27,7 +27,7 @@ void ManyAtOnce(portal::Client& client) {
   std::cout << "squares: " << kCount << ", the last one is " << *client.Get("example/number/999") << "\n";
 }
 
-// Events come when they happen, between replies: a watch has a connection of its own here, so that nothing else comes on it.
+// Watch events can arrive between replies, so this example gives the watch its own connection.
 void Watch(portal::Client& client, portal::Client& events) {
   portal::WatchCreateRequest request;
   request.set_key("example/colour");
@@ -40,7 +40,7 @@ void Watch(portal::Client& client, portal::Client& events) {
 
   for (int seen = 0; seen < 2;) {
     const auto reply = events.Receive<portal::WatchEvent>();
-    if (reply.canceled()) throw std::runtime_error("the watch has ended: " + reply.cancel_reason());
+    if (reply.canceled()) throw std::runtime_error("the watch was cancelled: " + reply.cancel_reason());
     for (const auto& event : reply.events()) {
       const portal::KeyValue& kv = event.kv();
       if (event.type() == portal::Event::SET) {

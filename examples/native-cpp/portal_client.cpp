@@ -13,7 +13,7 @@
 namespace portal {
 namespace {
 
-// Type and length of a frame, each four bytes, the highest first.
+// A frame's type and length are each four bytes, big-endian.
 constexpr size_t kHeaderBytes = 8;
 
 std::system_error SystemError(const char* what) {
@@ -39,7 +39,7 @@ Client::Client(const std::string& host, const std::string& port) {
   }
   freeaddrinfo(addresses);
   if (socket_ < 0) throw SystemError(("connecting to " + host + ":" + port).c_str());
-  // Without it a small request may wait for the answer to the one before.
+  // Disable Nagle's algorithm, which could delay a small request until the previous one is answered.
   const int on = 1;
   setsockopt(socket_, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
 }
@@ -56,7 +56,7 @@ void Client::Set(const std::string& key, const std::string& value) {
 std::optional<std::string> Client::Get(const std::string& key) {
   GetRequest request;
   request.set_key(key);
-  // Requests with an id get more than key and value: also whether the key was found.
+  // The reply to a request with an id also reports whether the key was found.
   request.set_request_id(1);
   GetResponse reply = Call<GetResponse>(MsgGetReq, request);
   if (!reply.found()) return std::nullopt;

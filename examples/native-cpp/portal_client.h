@@ -1,4 +1,4 @@
-// A client for Portal's native protocol: one connection, blocking calls, any number of requests under way.
+// A blocking client for Portal's native protocol. It uses one connection and supports pipelining.
 // Copy it together with portal_client.cpp and portal.proto.
 #pragma once
 
@@ -11,17 +11,17 @@
 
 namespace portal {
 
-using namespace com::xum::proto::portal;  // NOLINT: the messages, by their names
+using namespace com::xum::proto::portal;  // NOLINT: imports the message types
 
-// The server refused a request. The connection stays usable.
+// Thrown when the server rejects a request. The connection stays usable.
 class RequestError : public std::runtime_error {
  public:
   explicit RequestError(const ErrorResponse& error)
       : std::runtime_error(error.message()), code(error.code()) {}
-  const uint32_t code;  // gRPC's: 3 the request is wrong, 7 permission denied, 14 try again
+  const uint32_t code;  // gRPC code: 3 invalid argument, 7 permission denied, 14 unavailable
 };
 
-// Not to be used by two threads at a time. Throws std::system_error when the connection fails; then make a new client.
+// Not thread-safe. Throws std::system_error if the connection fails, after which you need a new client.
 class Client {
  public:
   Client(const std::string& host, const std::string& port);
@@ -30,7 +30,7 @@ class Client {
   Client& operator=(const Client&) = delete;
 
   void Set(const std::string& key, const std::string& value);
-  // Nothing when there is no such key.
+  // Returns std::nullopt if the key does not exist.
   std::optional<std::string> Get(const std::string& key);
 
   // Sends one request and waits for its reply.
@@ -40,15 +40,15 @@ class Client {
     return Receive<Reply>();
   }
 
-  // Any number of requests may be sent before the first reply is received: replies come in the order of the requests.
+  // Sends a request without waiting. Replies arrive in the order of the requests.
   void Send(MessageType type, const google::protobuf::MessageLite& request);
 
-  // The next message from the server, which must be a Reply: throws RequestError when it is an error instead.
+  // Reads the next message as a Reply. Throws RequestError if the server sent an error instead.
   template <typename Reply>
   Reply Receive() {
     const std::string payload = ReceivePayload();
     Reply reply;
-    if (!reply.ParseFromString(payload)) throw std::runtime_error("the server sent no valid message");
+    if (!reply.ParseFromString(payload)) throw std::runtime_error("the server sent an invalid message");
     return reply;
   }
 

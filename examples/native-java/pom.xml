@@ -1,6 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!--
-  Builds the example and, on the way, the Java code for Portal's messages; protoc itself comes from Maven Central.
+  Generates the Java code for Portal's messages and builds the example. Maven downloads protoc.
 
     mvn -f examples/native-java compile exec:java -Dexec.args="127.0.0.1 2378"
 -->
@@ -16,7 +16,7 @@
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <protobuf.version>4.28.3</protobuf.version>
-    <!-- In a project of your own: src/main/proto, with your copy of portal.proto. -->
+    <!-- In your own project, put a copy of portal.proto in src/main/proto. -->
     <portal.proto.folder>${project.basedir}/../../proto</portal.proto.folder>
   </properties>
 
@@ -30,7 +30,7 @@
 
   <build>
     <extensions>
-      <!-- Says which protoc fits this machine. -->
+      <!-- Detects the platform, to select the protoc binary. -->
       <extension>
         <groupId>kr.motd.maven</groupId>
         <artifactId>os-maven-plugin</artifactId>

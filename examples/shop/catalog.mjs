@@ -1,4 +1,4 @@
-// Prices, from a cache that all instances share: the database is asked once for each item.
+// Serves prices from a cache that all instances share, so each item is read from the database once.
 import { discover, GroupCache } from "portal-kv/groupcache";
 import { Service, Status, StatusError } from "portal-kv/micro";
 import { client, close, database, log, registry } from "./common.mjs";

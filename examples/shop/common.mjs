@@ -1,4 +1,5 @@
-// What every program of the shop opens. Portal is its database too, so that there is nothing else to install.
+// Opens the connections that every shop program needs. Portal also serves as the database, so there
+// is nothing else to install.
 import { Client } from "portal-kv";
 import { createLogger, PortalRegistry } from "portal-kv/micro";
 
@@ -12,7 +13,7 @@ export const log = createLogger({
   now: Date.now,
 });
 
-/** The client last: the others say good-bye through it. */
+/** Closes the client last, because the other objects use it to deregister. */
 export async function close(...opened) {
   for (const one of [...opened, registry, client]) await one.close();
 }

@@ -1,4 +1,5 @@
-// All that the shop's programs know of each other. The customer names each order, so ordering may be repeated.
+// The contracts between the shop's programs. The customer chooses each order's id, which makes
+// ordering idempotent.
 import { defineService, defineTopic } from "portal-kv/micro";
 import { z } from "zod";
 

@@ -1,4 +1,4 @@
-// Fills a shelf with tea, and orders until it is empty or Ctrl-C.
+// Stocks the shop with tea, and then places orders until it is sold out or you press Ctrl-C.
 import { setTimeout } from "node:timers/promises";
 import { createClient, NetworkClient, waitForServices } from "portal-kv/micro";
 import { close, log, registry } from "./common.mjs";

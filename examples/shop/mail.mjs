@@ -1,4 +1,5 @@
-// Confirms each order. The instances share the work, and what is ordered while none runs waits for the next.
+// Confirms each order. The instances share the work, and orders placed while none is running wait
+// for the next one to start.
 import { Events, PortalTopics } from "portal-kv/micro";
 import { client, close, database, log } from "./common.mjs";
 import { orderPlaced } from "./contracts.mjs";
@@ -10,7 +11,7 @@ const placed = new Events({ topics, log }).consume(orderPlaced, {
 });
 
 const running = placed.run(async ({ value: { id, email, placedAt } }) => {
-  // An event can come twice.
+  // An event can be delivered twice.
   if (await database.get(`mailed/${id}`)) return;
   log.info("mail sent", { order: id, to: email, day: placedAt.toDateString() });
   await database.put(`mailed/${id}`, email);

@@ -1,4 +1,4 @@
-// Takes orders. Each step bears being done again, so another instance can finish what one that died has begun.
+// Takes orders. Every step is idempotent, so another instance can finish an order after a crash.
 import { compare, op } from "portal-kv";
 import { createClient, Events, PortalTopics, Service, toJson } from "portal-kv/micro";
 import { client, close, database, log, registry } from "./common.mjs";

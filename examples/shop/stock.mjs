@@ -1,4 +1,5 @@
-// What is on the shelves. An order takes its share once, however often and of whichever instance it asks.
+// Tracks the inventory. Each order reserves its items once, even if it is retried on another
+// instance.
 import { compare, op } from "portal-kv";
 import { Service, Status, StatusError } from "portal-kv/micro";
 import { close, database, log, registry } from "./common.mjs";

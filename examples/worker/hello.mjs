@@ -1,4 +1,5 @@
-// A worker that says hello every second until it is told to stop. It runs by hand, and three times under an agent:
+// A worker that prints a greeting every second until it is stopped. Run it directly, or as three
+// instances under an agent:
 //
 //   node examples/worker/hello.mjs
 //   portal worker create demo --count 3 -- node examples/worker/hello.mjs
@@ -11,8 +12,8 @@ function sayHello() {
   console.log(`${worker.configuration.get("GREETING", "hello")} from ${me}, ${++count}`);
 }
 
-worker.heartbeat(); // an agent restarts it when it hangs
-worker.onStopping(() => console.log(`good bye from ${me}`));
+worker.heartbeat(); // the agent restarts the worker if it hangs
+worker.onStopping(() => console.log(`goodbye from ${me}`));
 setInterval(sayHello, 1_000);
 sayHello();
 worker.ready();

@@ -1,6 +1,7 @@
-// A web server as a worker: ready when it listens, and it answers what it has begun before it ends.
+// A web server as a worker. It reports readiness once it is listening, and finishes requests in
+// flight before it exits.
 //
-//   node examples/worker/web.mjs            PORT: where it listens, default 8080; 0 is a free port
+//   node examples/worker/web.mjs            listens on $PORT (default 8080; 0 picks a free port)
 import { createServer } from "node:http";
 import { worker } from "portal-kv/worker";
 

@@ -13,9 +13,9 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.LinkedBlockingQueue;
 
-/** What the native protocol is for: set, get, many requests at once, a watch, and what an error looks like. */
+/** Demonstrates the native protocol: set, get, pipelined requests, a watch and an error. */
 public final class Example {
-  /** Arguments: host and port; default 127.0.0.1 2378. */
+  /** Takes a host and a port, by default 127.0.0.1 and 2378. */
   public static void main(String[] args) throws Exception {
     String host = args.length > 0 ? args[0] : "127.0.0.1";
     int port = args.length > 1 ? Integer.parseInt(args[1]) : 2378;
@@ -33,7 +33,7 @@ public final class Example {
     System.out.println("shape: " + client.get("example/shape").join().orElse("(none)"));
   }
 
-  /** A thousand requests cost little more time than one: nobody waits for a reply before the next request leaves. */
+  /** Pipelines a thousand requests by sending them all before it waits for a reply. */
   private static void manyAtOnce(PortalClient client) {
     List<CompletableFuture<SetResponse>> replies = new ArrayList<>();
     for (int i = 0; i < 1000; i++) {
@@ -49,7 +49,7 @@ public final class Example {
     client.watch("example/colour", event -> events.addAll(event.getEventsList())).join();
 
     client.set("example/colour", "blue").join();
-    // Any request of portal.proto can be made like this one.
+    // You can send any request in portal.proto this way.
     DeleteRequest.Builder deletion =
         DeleteRequest.newBuilder().setKey(ByteString.copyFromUtf8("example/colour"));
     client

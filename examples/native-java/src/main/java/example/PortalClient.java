@@ -28,14 +28,14 @@ import java.util.function.Consumer;
 import java.util.function.LongFunction;
 
 /**
- * A client for Portal's native protocol: one connection for all threads, any number of requests under way. Copy it together with
+ * A thread-safe client for Portal's native protocol that pipelines requests on one connection. Copy it together with
  * portal.proto.
  *
- * <p>Every request has an id, and its answer comes with the same one. Futures complete on the thread that reads: what takes long
- * belongs elsewhere ({@code thenApplyAsync}). When the connection is lost, they all fail with an IOException.
+ * <p>Replies are matched to requests by id. Futures complete on the reader thread, so move slow work to another thread
+ * with {@code thenApplyAsync}. If the connection is lost, all pending futures fail with an IOException.
  */
 public final class PortalClient implements AutoCloseable {
-  /** The server refused a request. */
+  /** Thrown when the server rejects a request. */
   public static final class RequestException extends RuntimeException {
     private final int code;
 
@@ -44,7 +44,7 @@ public final class PortalClient implements AutoCloseable {
       code = error.getCode();
     }
 
-    /** As in gRPC: 3 the request is wrong, 7 permission denied, 14 try again. */
+    /** Returns the gRPC code: 3 invalid argument, 7 permission denied, 14 unavailable. */
     public int code() {
       return code;
     }
@@ -80,7 +80,7 @@ public final class PortalClient implements AutoCloseable {
     return call(MessageType.MsgSetReq, id -> request.setRequestId(id).build(), SetResponse.parser());
   }
 
-  /** Empty when there is no such key. */
+  /** Returns an empty result if the key does not exist. */
   public CompletableFuture<Optional<String>> get(String key) {
     GetRequest.Builder request = GetRequest.newBuilder().setKey(ByteString.copyFromUtf8(key));
     return call(MessageType.MsgGetReq, id -> request.setRequestId(id).build(), GetResponse.parser())
@@ -90,7 +90,7 @@ public final class PortalClient implements AutoCloseable {
   }
 
   /**
-   * Calls {@code listener} with every change of the key from now on. The future completes when the server has begun to watch.
+   * Calls {@code listener} with every change of the key from now on. The future completes when the watch has started.
    * An event whose {@code canceled} is set is the last one.
    */
   public CompletableFuture<WatchCreateResponse> watch(String key, Consumer<WatchEvent> listener) {
@@ -99,7 +99,7 @@ public final class PortalClient implements AutoCloseable {
     return call(
         MessageType.MsgWatchCreateReq,
         id -> {
-          // Events carry the id of their watch: the request's own will do, since no other request has it.
+          // Use the request id as the watch id, because it is unique on this connection.
           watches.put(id, listener);
           return request.setWatchId(id).setRequestId(id).build();
         },
@@ -107,8 +107,8 @@ public final class PortalClient implements AutoCloseable {
   }
 
   /**
-   * Sends any request of the protocol; {@code withId} builds it with the id it is given. Where many threads call, or one
-   * calls again and again without waiting, their requests are all under way together.
+   * Sends any request. {@code withId} builds the request from its assigned id. Concurrent calls are pipelined,
+   * whether they come from one thread or from several.
    */
   public <R> CompletableFuture<R> call(
       MessageType type, LongFunction<MessageLite> withId, Parser<R> parser) {
@@ -146,7 +146,7 @@ public final class PortalClient implements AutoCloseable {
       }
     } catch (IOException error) {
       synchronized (output) {
-        failure = new IOException("the connection to Portal is gone", error);
+        failure = new IOException("lost the connection to Portal", error);
       }
       pending.values().forEach(one -> one.reply().completeExceptionally(failure));
       pending.clear();
@@ -163,7 +163,7 @@ public final class PortalClient implements AutoCloseable {
     Pending<?> request = pending.remove(AnyReply.parseFrom(payload).getRequestId());
     if (type == MessageType.MsgErrorRsp_VALUE) {
       RequestException error = new RequestException(ErrorResponse.parseFrom(payload));
-      // Without a request it is about the connection, which the server ends.
+      // An error without a request concerns the connection, which the server then closes.
       if (request == null) throw new IOException(error);
       request.reply().completeExceptionally(error);
     } else if (request != null) {
