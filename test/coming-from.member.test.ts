@@ -1,4 +1,4 @@
-// The files of docs/scheduler/migrate.md are taken as the page shows.
+// Imports the example files in docs/scheduler/migrate.md and checks the documented output.
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -8,7 +8,7 @@ import { runCommandLine } from "../src/cli/cli.ts";
 import { testIo } from "../src/cli/testing/test-io.ts";
 import { Portal } from "../src/portal.ts";
 
-test("each file, with the command below it, prints what the page says", async () => {
+test("importing each example file prints the documented output", async () => {
   const page = readFileSync(new URL("../docs/scheduler/migrate.md", import.meta.url), "utf8");
   const examples = [
     ...page.matchAll(/```\w+\n\W+ (\S+)\n(.*?)```\n\n```\n\$ portal (.*?)\n(.*?)```/gs),

@@ -1,5 +1,6 @@
-// What the documentation shows is run: the programs in examples/ (those that need a server: store-examples.process.test.ts), and the JavaScript blocks of
-// docs/clients/node.md and docs/grpc/README.md, whose comments `// -> ...` say what they print.
+// Runs the self-contained programs in examples/, and the JavaScript blocks of the Node client and
+// gRPC guides. A block's `// ->` comments state its expected output. The examples that need a server
+// are tested in store-examples.process.test.ts.
 import { execFile } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -16,37 +17,40 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 const runExample = (name: string, ...args: string[]) => runExampleIn(folder, name, ...args);
 
-test("examples/embed.mjs keeps its data", async () => {
+test("examples/embed.mjs persists its data between runs", async () => {
   const data = join(folder, "data");
   expect(await runExample("embed.mjs")).toBe("visit 1, stored at revision 2\nkeys: 1\n");
   expect(await runExample("embed.mjs", data)).toContain("visit 1, stored at revision 2");
   expect(await runExample("embed.mjs", data)).toContain("visit 2, stored at revision 3");
 });
 
-test("examples/cluster.mjs loses its leader and nothing else", async () => {
+test("examples/cluster.mjs keeps its data after the leader stops", async () => {
   expect(await runExample("cluster.mjs")).toBe("members: m1,m2,m3\nstill here\nstill here\n");
 });
 
-test.each([["docs/clients/node.md", 6]])("%s prints what it says", async (name, minBlocks) => {
-  const portal = await portalKv.Portal.start({ memory: true });
-  const page = readFileSync(join(root, name), "utf8");
-  try {
-    const blocks = [...page.matchAll(/^```js\n(.*?)^```$/gms)];
-    expect(blocks.length).toBeGreaterThanOrEqual(minBlocks);
-    // A reader runs the program again and again, on the same store.
-    for (const [, code] of [...blocks, ...blocks]) {
-      const promised = [...(code as string).matchAll(/\/\/ -> (.*)$/gm)].map((match) => match[1]);
-      expect(await runBlock(code as string, portal.client), code).toEqual(promised);
+test.each([["docs/clients/node.md", 6]])(
+  "%s prints the documented output",
+  async (name, minBlocks) => {
+    const portal = await portalKv.Portal.start({ memory: true });
+    const page = readFileSync(join(root, name), "utf8");
+    try {
+      const blocks = [...page.matchAll(/^```js\n(.*?)^```$/gms)];
+      expect(blocks.length).toBeGreaterThanOrEqual(minBlocks);
+      // Run every block twice, because a reader may rerun the program on the same store.
+      for (const [, code] of [...blocks, ...blocks]) {
+        const promised = [...(code as string).matchAll(/\/\/ -> (.*)$/gm)].map((match) => match[1]);
+        expect(await runBlock(code as string, portal.client), code).toEqual(promised);
+      }
+    } finally {
+      await portal.close();
     }
-  } finally {
-    await portal.close();
-  }
-});
+  },
+);
 
 test.each([
   ["README", 6],
   ["proto-files", 3],
-])("docs/grpc/%s.md prints what it says", async (subject, minLines) => {
+])("docs/grpc/%s.md prints the documented output", async (subject, minLines) => {
   const page = readFileSync(join(root, `docs/grpc/${subject}.md`), "utf8");
   const project = join(folder, subject);
   for (const name of ["node_modules", "proto"]) {
@@ -55,7 +59,7 @@ test.each([
   symlinkSync(root, join(project, "node_modules/portal-kv"));
   const [, path, proto] = /^```proto\n\/\/ (\S+)\n(.*?)^```$/ms.exec(page) ?? [];
   writeFileSync(join(project, path as string), proto as string);
-  // The blocks are one program.
+  // The blocks form one program.
   const program = [...page.matchAll(/^```js\n(.*?)^```$/gms)].map((match) => match[1]).join("\n");
   writeFileSync(join(project, "page.mjs"), program);
   const promised = [...program.matchAll(/\/\/ -> (.*)$/gm)].map((match) => match[1]);
@@ -64,7 +68,7 @@ test.each([
   expect(promised.length).toBeGreaterThanOrEqual(minLines);
 });
 
-/** Runs a block with `client` and the package's exports in scope; resolves to the lines that it prints. */
+/** Runs a block with `client` and the package's exports in scope, and returns the printed lines. */
 async function runBlock(code: string, client: portalKv.Client): Promise<string[]> {
   const lines: string[] = [];
   const log = (...args: unknown[]) => lines.push(formatWithOptions({ colors: false }, ...args));

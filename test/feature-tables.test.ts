@@ -1,4 +1,4 @@
-// Pages with a table of features name the test that shows each: these tests are there.
+// Checks that the tests cited in the feature tables exist.
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,7 +7,7 @@ import { expect, test } from "vitest";
 
 const docs = fileURLToPath(new URL("../docs", import.meta.url));
 
-test("the toolkit's table names tests that are there", () => {
+test("every test cited in the toolkit's feature tables exists", () => {
   const folder = join(docs, "../test/micro");
   const rows = [
     ...readFileSync(join(folder, "README.md"), "utf8").matchAll(
@@ -20,7 +20,7 @@ test("the toolkit's table names tests that are there", () => {
   }
 });
 
-test("every feature of grpc-features.md has tests that are there", () => {
+test("every feature in docs/grpc/features.md cites an existing test", () => {
   const page = readFileSync(join(docs, "../src/rpc/grpc/README.md"), "utf8");
   const features = (text: string) => text.match(/^\| [^|]+/gm);
   expect(features(page)).toEqual(features(readFileSync(join(docs, "grpc/features.md"), "utf8")));

@@ -1,5 +1,5 @@
-// docs/start/tutorial.md is run: what stands below a command of its ```console blocks is what the program prints, and the code that it shows is in
-// the examples.
+// Checks that the tutorial's console blocks match the output of its programs, and that its code
+// blocks are quoted from examples/.
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";
@@ -26,20 +26,20 @@ function readExample(name: string): string {
   return readFileSync(join(root, name), "utf8");
 }
 
-test.for(programs)("%s prints what the guide says", async (name) => {
+test.for(programs)("%s prints the output shown in the tutorial", async (name) => {
   const { stdout, stderr } = await promisify(execFile)(process.execPath, [join(root, name)]);
   expect(stderr).toBe("");
   expect(stdout).toBe(outputs.get(name));
 });
 
-test("the guide shows code as it is in the examples", () => {
+test("the tutorial's code blocks match the examples", () => {
   const sources = [...programs, "examples/echo/server.mjs"].map(readExample).join("\n");
   const shown = blocks.filter(({ language }) => language === "js");
   expect(shown.length).toBeGreaterThan(2);
   for (const { text } of shown) expect(sources).toContain(text);
 });
 
-test("the echo server sends lines back, and both ends tell in one line what is wrong", async () => {
+test("the echo server returns each line, and both programs report errors in one line", async () => {
   const server = spawn(process.execPath, [join(root, "examples/echo/server.mjs"), "0"]);
   let port = "";
   try {
@@ -60,13 +60,13 @@ test("the echo server sends lines back, and both ends tell in one line what is w
   expect(await run("client", port, "")).toBe(`Cannot connect to 127.0.0.1:${port}: ${advice}\n`);
 });
 
-/** Runs one end of the echo example until it ends; resolves to all that it prints. */
+/** Runs the echo client or server until it exits, and returns its output. */
 async function run(end: "client" | "server", port: string, input: string): Promise<string> {
   const child = spawn(process.execPath, [join(root, `examples/echo/${end}.mjs`), port]);
   let output = "";
   child.stdout.setEncoding("utf8").on("data", (text) => (output += text));
   child.stderr.setEncoding("utf8").on("data", (text) => (output += text));
-  // It may end before it has read everything.
+  // The program may exit before it has read all its input.
   child.stdin.on("error", () => {}).end(input);
   await once(child, "close");
   return output;

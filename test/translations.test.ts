@@ -1,5 +1,5 @@
-// A page and its translation say the same: what a program can compare of them is equal. When a page changes, copy its code blocks and
-// figures into the other one, and translate the sentences.
+// Checks that a page and its translation have the same code blocks, links, figures and heading
+// structure. When you change one, make the same change in the other.
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
@@ -11,20 +11,20 @@ function readPage(name: string): string {
   return readFileSync(fileURLToPath(new URL(`../${name}`, import.meta.url)), "utf8");
 }
 
-/** Where its links lead, whatever the language there. Two languages may name them in another order. */
+/** Returns a page's link targets without their language suffix, sorted because word order differs. */
 function links(page: string): string[] {
   return Array.from(page.matchAll(/\]\(([^)]+)\)/g), ([, target = ""]) =>
     target.replace(".zh-CN.md", ".md"),
   ).sort();
 }
 
-/** The numbers in the rows of its tables. */
+/** Returns the numbers in each table row. */
 function figures(page: string): string[][] {
   const rows = page.split("\n").filter((line) => line.startsWith("|"));
   return rows.map((row) => (row.match(/\d[\d,.]*\d/g) ?? []).sort());
 }
 
-test.for(pages)("%s.md and %s.zh-CN.md say the same", (name) => {
+test.for(pages)("%s.md matches its Chinese translation", (name) => {
   const [english, chinese] = [readPage(`${name}.md`), readPage(`${name}.zh-CN.md`)];
   expect(codeBlocks(english).length).toBeGreaterThan(0);
   expect(codeBlocks(chinese)).toEqual(codeBlocks(english));
