@@ -229,7 +229,7 @@ test("reschedules a failed instance on another agent with exponential backoff", 
     world.settle();
     expect(world.placed).toEqual([]);
     expect(world.explain("demo")).toContain(
-      `demo/0 is rescheduled within ${seconds} s: it failed on agent`,
+      `demo/0 will be rescheduled within ${seconds} s: it failed on agent`,
     );
     world.pass(seconds * 1_000 - 1);
     expect(world.step()).toBe(false);

@@ -94,7 +94,7 @@ function freeSlots(
       const seconds = Math.ceil((readyAtMs - builder.now.ms) / 1000);
       const { agent, message } = setback.value;
       const why = `it failed on agent ${agent}${message && ` (${message})`}`;
-      builder.addSlotReason(worker.name, slot, `is rescheduled within ${seconds} s: ${why}`);
+      builder.addSlotReason(worker.name, slot, `will be rescheduled within ${seconds} s: ${why}`);
     } else {
       placements.push({ replicaSet, slot, avoid: setback?.value.agent });
     }
