@@ -97,6 +97,14 @@ function outcomeText(applied: Applied): string {
   return `created but not started; run \`portal worker start ${spec.name}\``;
 }
 
+/** Returns the `outcome` field of the JSON output. Scripts compare these released values. */
+function outcomeValue(applied: Applied): string {
+  const { stopped, spec } = applied.record;
+  if (stopped && !applied.existed)
+    return `created, and waits for \`portal worker start ${spec.name}\``;
+  return applied.isNew ? appliedText(applied) : "there already, just so";
+}
+
 /**
  * Prints the result of an import. Without `applied`, nothing was created, and the text output is a
  * file for `portal worker apply`.
@@ -107,11 +115,12 @@ function report(
   notes: readonly string[],
   applied?: readonly Applied[],
 ): Promise<void> {
+  const describe = isJson(run) ? outcomeValue : outcomeText;
   const views = workers.map(({ spec, isStopped, notes: own }, at) => ({
     spec: applied?.[at]?.record.spec ?? withCount(spec),
     isStopped,
     notes: own,
-    outcome: applied?.[at] && outcomeText(applied[at]),
+    outcome: applied?.[at] && describe(applied[at]),
   }));
   if (isJson(run)) return printJson(run, { workers: views, refused, notes });
   if (!applied) return run.cli.print(asComments(notes) + workers.map(asYaml).join("---\n"));

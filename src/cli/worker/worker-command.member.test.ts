@@ -120,6 +120,14 @@ test("import does not overwrite a worker without --replace, and its dry run can 
   expect(out).toBe("first: unchanged\nsecond: unchanged\n");
 });
 
+test("import keeps the released values of the outcome field in JSON", async () => {
+  const outcome = async () => {
+    const { out } = await run("worker import - --format procfile -w json", "outcome: ls");
+    return JSON.parse(out).workers[0].outcome;
+  };
+  expect([await outcome(), await outcome()]).toEqual(["created", "there already, just so"]);
+});
+
 test("recognizes Portal's own file even if its strings resemble another format", async () => {
   const worker = (name: string) => `---\nname: ${name}\nrun:\n  shell: |\n    [Service]\n`;
   expect((await run("worker apply -", worker("x") + worker("y"))).out).toBe(
