@@ -160,6 +160,8 @@ test("excessively nested transactions fail with an error at any depth", async ()
 test("validating a transaction with very many nested operations does not block other clients", async () => {
   // A long chain with wide subtrees at its end, so that every level has to check all nested writes.
   const put = (key: number) => bytesField(2, bytesField(1, Buffer.from(`k${key}`)));
+  // Field 2 is TxnRequest.success, and field 4 is RequestOp.request_txn.
+  const nestedTxn = (txn: Buffer) => bytesField(2, bytesField(4, txn));
   let keys = 0;
   const subtree = (width: number): Buffer =>
     width < 2
@@ -167,19 +169,21 @@ test("validating a transaction with very many nested operations does not block o
       : Buffer.concat(
           Array.from({ length: Math.floor(width / 2) }, () => [
             bytesField(2, put(keys++)),
-            bytesField(2, bytesField(3, subtree(0))),
+            nestedTxn(subtree(0)),
           ])
             .flat()
             .slice(0, width),
         );
   const chain = (depth: number, end: () => Buffer): Buffer =>
-    depth === 0 ? end() : bytesField(2, bytesField(3, chain(depth - 1, end)));
+    depth === 0 ? end() : nestedTxn(chain(depth - 1, end));
   const wide = (count: number, each: () => Buffer) =>
-    Buffer.concat(Array.from({ length: count }, () => bytesField(2, bytesField(3, each()))));
+    Buffer.concat(Array.from({ length: count }, () => nestedTxn(each())));
   const body = chain(40, () => wide(40, () => wide(24, () => subtree(24))));
   await withBystander(async () => {
     for (let i = 0; i < 5; i++) {
-      await callWithBytes(`http://${server.endpoint}`, "/etcdserverpb.KV/Txn", framed(body));
+      const url = `http://${server.endpoint}`;
+      const answer = await callWithBytes(url, "/etcdserverpb.KV/Txn", framed(body));
+      expect(answer.status, answer.message).toBe("0");
     }
   });
 });
