@@ -1,6 +1,6 @@
-// Every link between the documents leads to a file, and to a heading that it has.
+// Checks that every link between the documents points to an existing file and heading.
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { dirname, join, relative } from "node:path";
 import { expect, test } from "vitest";
 
 const root = dirname(import.meta.dirname);
@@ -10,13 +10,13 @@ test("no link between the documents is dead", () => {
     Array.from(proseOf(from).matchAll(/\]\((?!\w+:)(\S+?)\)/g), ([, to = ""]) => ({ from, to })),
   );
   expect(links.length).toBeGreaterThan(100);
-  expect(links.filter(({ from, to }) => !leadsSomewhere(from, to))).toEqual([]);
+  expect(links.filter(({ from, to }) => !resolves(from, to))).toEqual([]);
 });
 
-test("the README links to every page of the manual", () => {
-  const readme = proseOf("README.md");
-  const pages = documentsIn("docs").filter((page) => !page.endsWith(".zh-CN.md"));
-  expect(pages.filter((page) => !readme.includes(`](${page})`))).toEqual([]);
+test("the manual's index links to every page", () => {
+  const index = proseOf("docs/README.md");
+  const pages = documentsIn("docs").map((page) => relative("docs", page));
+  expect(pages.filter((page) => !index.includes(`](${page})`))).toEqual(["README.md"]);
 });
 
 function documentsIn(folder: string): string[] {
@@ -27,7 +27,7 @@ function documentsIn(folder: string): string[] {
   });
 }
 
-function leadsSomewhere(from: string, to: string): boolean {
+function resolves(from: string, to: string): boolean {
   const [file, anchor] = to.split("#");
   const path = file ? join(dirname(from), file) : from;
   if (!existsSync(join(root, path))) return false;
@@ -36,7 +36,7 @@ function leadsSomewhere(from: string, to: string): boolean {
   return headings.some((heading) => anchorOf(heading) === anchor);
 }
 
-/** As GitHub makes it. */
+/** Returns the anchor that GitHub generates for a heading. */
 function anchorOf(heading: string): string {
   const kept = heading.toLowerCase().match(/[\p{Letter}\w -]/gu) ?? [];
   return kept.join("").replaceAll(" ", "-");
