@@ -137,9 +137,6 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       for m in m1 m2 m3; do stop $m.yaml; start $m.yaml; healthy; done`,
     finish: `wait $puts; cat puts.txt; test "$(grep -cx OK puts.txt)" = 40`,
   },
-  "reference/limits.md": {
-    setUp: `portal server --listen-client-urls=http://127.0.0.1:2379,http://127.0.0.1:2381 &\nhealthy`,
-  },
   "start/quickstart.md": {
     setUp: `${member}; ln -s '${join(docs, "..", "examples")}' .\n${agent}`,
     finish: "stop node-1",
