@@ -157,8 +157,8 @@ export class LeaseWatchdog {
 
   /**
    * Extends the deadline after a rejection that leaves the agent its claims. `askedAtMs` is when
-   * the request was sent. A deadline that has already passed is not extended, because the slots may
-   * have been reassigned.
+   * the request was sent. Does nothing once the lease, including earlier extensions, may have
+   * expired, because the slots may have been reassigned by then.
    */
   extendAfterRejection(askedAtMs: number): void {
     if (this.#dependencies.clock.now() >= this.#safeUntilMs) return;

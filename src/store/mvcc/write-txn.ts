@@ -50,7 +50,10 @@ import { KeyCounts } from "./tables/key-counts.ts";
 import type { KeyMeta } from "./tables/row-codec.ts";
 
 const noChanges: readonly Change[] = [];
-/** A block of packed deletes is decoded as a whole, so a block of long keys ends early. */
+/**
+ * Total key size at which a block of packed deletes ends. A block is decoded as a whole, so its
+ * size must be bounded.
+ */
 const maxBlockKeyBytes = 128 * 1024;
 
 /** Receives the changes of a transaction that has ended, or undefined if some of them are packed. */

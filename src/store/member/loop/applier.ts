@@ -78,11 +78,15 @@ interface Batch {
   readonly onDone: () => void;
 }
 
-/** Typical batches fit into one slice and need no extra turn of the event loop. */
+/**
+ * Maximum duration of a slice. A typical batch fits into one slice and needs no extra turn of the
+ * event loop.
+ */
 const maxSliceMs = 4;
 const minSliceMs = 0.25;
 /**
- * Short entries applied between two clock reads. A put takes little longer than reading the clock.
+ * Number of short entries that are applied between two reads of the clock. Applying a put takes
+ * little longer than reading the clock.
  */
 const entriesPerClockCheck = 64;
 /**

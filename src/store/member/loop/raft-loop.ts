@@ -115,7 +115,7 @@ export interface RaftLoopDependencies {
 const maxRunMs = 10;
 /**
  * Longest time that a cluster's leader batches proposals behind one WAL write. Its followers can
- * commit without its disk.
+ * form a quorum without it.
  */
 const maxBatchDelayMs = 20;
 /** A follower with more committed entries than this left to apply delays its acknowledgements. */
@@ -350,8 +350,9 @@ export class RaftLoop {
   }
 
   /**
-   * Drops applied entries from memory. A cluster member keeps the latest ones, so that a short delay of a follower does
-   * not cost a snapshot. A follower that catches up from a snapshot gets older entries from the WAL (`CatchUps`).
+   * Drops applied entries from memory. A cluster member keeps the latest ones, so that a follower
+   * that lags briefly does not need a snapshot. A follower that catches up from a snapshot gets
+   * older entries from the WAL (`CatchUps`).
    */
   #compact(): void {
     const { applied } = this.#raw;
@@ -387,9 +388,12 @@ export class RaftLoop {
   }
 
   /**
-   * A follower that replays a backlog can write entries much faster than it applies them, and they stay in memory until
-   * then. Delaying its acknowledgements closes the leader's window. Raft tolerates delayed and lost messages, and the
-   * applier needs nothing from the leader to finish the entries that are committed.
+   * Returns true if this member should delay its acknowledgements until the applier catches up.
+   *
+   * A follower that replays a backlog can write entries much faster than it applies them, and they
+   * stay in memory until they are applied. Without acknowledgements, the leader's in-flight window
+   * fills and it stops sending. This cannot deadlock, because the applier needs nothing from the
+   * leader to finish the committed entries. Raft tolerates delayed and lost messages.
    */
   #isApplyBehind(): boolean {
     const unapplied = this.#raw.commit - this.#raw.applied;

@@ -199,7 +199,10 @@ export class SnapshotExchange {
     });
   }
 
-  /** Removes received files that the core ignored and the member has passed. Each is as large as the database. */
+  /**
+   * Removes the received files at or below the applied index, which the core has ignored. Each is
+   * as large as the database.
+   */
   removeObsolete(): void {
     const appliedIndex = this.#host?.appliedIndex() ?? 0;
     for (const index of this.#received.keys()) {
