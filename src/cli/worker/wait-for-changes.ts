@@ -92,7 +92,10 @@ export async function waitForChanges(
   );
 }
 
-/** Credits instances with the time for which they were already ready, so that an unchanged worker succeeds at once. */
+/**
+ * Counts the time for which instances were ready before the wait began, so that the wait for an
+ * unchanged worker succeeds immediately.
+ */
 function backdateReadiness(cluster: ClusterState, clock: Clock): void {
   for (const worker of cluster.workers.values()) {
     for (const allocation of worker.slots.values()) {

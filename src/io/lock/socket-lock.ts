@@ -110,7 +110,7 @@ async function tryToHold(folder: string, short: string): Promise<HeldSocket | un
   let held: HeldSocket | undefined;
   try {
     const failure = socket && (await publish(folder, own));
-    // The unready socket is missing if a holder has removed it.
+    // ENOENT means that a holder of the lock removed this socket before it was published.
     if (failure === "ENOENT" || (await hasOtherHolder(folder, short, own))) return undefined;
     held = { isListening: socket !== undefined && failure === undefined, release };
     return held;
@@ -139,8 +139,8 @@ async function hasOtherHolder(folder: string, short: string, own?: string): Prom
   for (const name of others.filter((other) => !other.endsWith(unready))) {
     if (await acceptsConnections(join(short, name))) return true;
   }
-  // A contender that is about to publish one of these finds it gone, and gives way. One that cannot
-  // be removed is harmless.
+  // Remove the other sockets. A contender that is about to publish one of them finds it missing and
+  // backs off. A socket that cannot be removed is harmless.
   for (const name of others) await rm(join(folder, name), { force: true }).catch(() => {});
   return false;
 }

@@ -76,13 +76,14 @@ function normalizeFields(input: unknown, message: Fields, path: string): void {
 }
 
 /**
- * Returns whether dropping an unknown field would change the meaning of the request. The extra
- * fields of a record that was read and passed back do not.
+ * Returns whether dropping an unknown field would change the meaning of the request. It is safe to
+ * drop the extra fields of a record that the caller has read and passes back.
  */
 function changesMeaning(name: string, input: Fields, message: Fields): boolean {
-  // The field probably replaces a comparison's target or an operation, or holds a transaction's
-  // comparisons or operations.
+  // An undefined field is an unset oneof, such as a comparison's target or an operation. The
+  // unknown field was probably meant to set it.
   if (Object.values(message).includes(undefined)) return true;
+  // In a transaction, an unknown object probably holds comparisons or operations.
   if ("compare" in message && typeof input[name] === "object") return true;
   // A Get cannot read a past revision, and a Delete always deletes its whole range.
   if (name === "revision" && "serializable" in message) return Boolean(input[name]);

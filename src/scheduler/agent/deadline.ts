@@ -1,6 +1,6 @@
 // The deadline by which an agent's processes must be dead. The agent writes it to its data
 // directory after each lease renewal, and the guard reads it. Times are on a clock that all
-// processes of the machine share (`machineNow`), so they remain valid when the agent restarts.
+// processes of the machine share (`uptimeMs`), so they remain valid when the agent restarts.
 
 export interface Deadline {
   /** Boot in which the deadline was written. After a reboot, none of the processes is left. */

@@ -34,10 +34,12 @@
 //
 // - The planner keeps the claims of an anonymous agent until the store has allowed anonymous access
 //   for a full TTL (planner/lost-agents.ts).
-// - It cannot distinguish a rejected agent with a user from a dead one. Such an agent therefore
-//   keeps its workers only if all agents share its user (access-view.ts). They are then all
-//   rejected, and the first to return reports that in `refusedAs`. In every other case the agent
-//   stops its workers in time.
+// - The planner cannot distinguish a rejected agent that logs in as a user from a dead agent. Such
+//   an agent therefore keeps its workers only if all agents share its user (access-view.ts). The
+//   store then rejects all of them. The first one to register again records the user in
+//   `refusedAs`, which makes the planner keep the claims of the others.
+//
+// In every other case, a rejected agent stops its workers in time.
 //
 // The invariant does not hold in these cases:
 //

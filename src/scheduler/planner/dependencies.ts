@@ -168,9 +168,9 @@ export function dependenciesOf(cluster: ClusterState, name: string): Map<string,
 }
 
 /**
- * A dependency that was rolled back, by the planner or by a user, is met again with its old
- * version. That must not release an update that was waiting for the new version. An update that
- * began after the rollback is not affected.
+ * Returns `dependency` as unmet if the worker's update was waiting for a version of it that has
+ * been rolled back, by the planner or by a user. The restored old version would otherwise count as
+ * met and release the update. An update that began after the rollback is not affected.
  */
 function rolledBack(worker: WorkerState, dependency: WorkerRecord): UnmetDependency | undefined {
   const own = worker.deployment?.value;

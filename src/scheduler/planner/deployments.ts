@@ -83,15 +83,16 @@ export function reviewDeployment(builder: PlanBuilder, replicaSet: ReplicaSet): 
 /** Whether the record has to be written only to update its `serving` field. */
 function needsServingUpdate(replicaSet: ReplicaSet, { state, serving }: DeploymentRecord): boolean {
   const next = servingGeneration(replicaSet);
-  // `--wait` takes any write of a failed deployment for a new failure, except while it waits for a
-  // stop.
+  // Avoid rewriting a failed deployment, because `--wait` treats every such write as a new failure,
+  // except while it waits for a stop.
   if (state === "failed" && next !== null) return false;
   return next !== serving && replicaSet.failure === undefined;
 }
 
 /**
- * An instance that its agent has given up is visible to one plan only, because that plan stops it.
- * The revision to roll back to must already be known by then.
+ * Requests the revision to roll back to before it is needed. Only one plan sees an instance that
+ * its agent has stopped restarting, because that plan stops it. The revision must already be known
+ * by then.
  */
 function prefetchGoodRevision(builder: PlanBuilder, replicaSet: ReplicaSet): void {
   const { name } = replicaSet.worker;
@@ -178,7 +179,7 @@ function fail(builder: PlanBuilder, replicaSet: ReplicaSet, problem: string): vo
     return write(builder, replicaSet, { ...deployment, state: "failed", message: problem });
   }
   const revision = builder.cluster.revision(worker.name, good);
-  if (revision === "unknown") return; // It has been requested, and another plan follows.
+  if (revision === "unknown") return; // The planner runs again once the revision is read.
   if (revision === undefined) {
     const message = `${problem}; cannot roll back, because generation ${good} is no longer stored`;
     return write(builder, replicaSet, { ...deployment, state: "failed", message });

@@ -19,8 +19,9 @@ import { type ReplicaSet, replicaSetOf } from "./replica-set.ts";
 import { desiredCount } from "./services.ts";
 
 /**
- * Returns the instances to plan: `staff` itself, or the same instances under the serving generation
- * if the update has to wait. Returns undefined if that generation's revision must be read first.
+ * Returns the instances to plan: `replicaSet` itself, or the same instances under the serving
+ * generation if the update has to wait. Returns undefined if that generation's revision must be
+ * read first.
  */
 export function replicaSetToPlan(
   builder: PlanBuilder,
@@ -56,7 +57,7 @@ export function servingGeneration(replicaSet: ReplicaSet): DeploymentRecord["ser
   if (record.spec.dependsOn.length === 0) return undefined;
   if (desiredCount(replicaSet) === 0) return null;
   const deployment = worker.deployment?.value;
-  // An older record may date from before the worker was a job for a while.
+  // Ignore an older record, because the worker may have been a job since it was written.
   const isRecent = deployment !== undefined && deployment.generation >= record.generation - 1;
   const stored = isRecent ? deployment.serving : undefined;
   if (stored && replicaSet.isWaiting) return stored;

@@ -23,7 +23,7 @@ const succeeded = { state: "succeeded" } as const;
 const failed = { state: "failed" } as const;
 
 /**
- * `picture` must include the change. `nowMs` is read from the clock with which the picture is kept.
+ * `cluster` must include the change. `nowMs` must come from the clock that `cluster` uses.
  */
 export function outcomeOf(
   cluster: ClusterState,

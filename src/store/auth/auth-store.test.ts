@@ -310,7 +310,7 @@ describe("stored rows", () => {
     const { backend } = fixture;
     const user = User.decode(backend.get("authUsers", bytes("ada")) as Buffer);
     expect(Buffer.from(user.password).toString()).toBe("$2a$10$hash");
-    // Options are written although nothing in them is set.
+    // The options field is encoded even though it is empty.
     expect(backend.get("authUsers", bytes("ada"))?.subarray(-2)).toEqual(Buffer.from([0x22, 0]));
     expect(Role.decode(backend.get("authRoles", bytes("r")) as Buffer).keyPermission).toHaveLength(
       1,

@@ -47,8 +47,9 @@ export interface OpenedMember {
 const maxMessageBytes = 1024 * 1024;
 const maxInflightMessages = 128;
 /**
- * Counts payload only. With framing, a full window must fit the transport's queue of 64 MiB. Otherwise a slow link
- * would drop appends and then carry the whole window a second time.
+ * Maximum payload bytes of the unacknowledged appends to one follower. A full window and its
+ * framing must fit into the transport's queue of 64 MiB. Otherwise a slow link would drop appends
+ * and then carry the whole window a second time.
  */
 const maxInflightBytes = 32 * 1024 * 1024;
 

@@ -255,7 +255,7 @@ export class Wal {
 
   /**
    * Removes the segments that are not needed to read from `index`, or from the latest snapshot
-   * record if that is earlier. At least `keptSegments` segments remain.
+   * record if that is earlier. Keeps at least `#maxWals` segments, or all of them if that is 0.
    */
   async release(index: number): Promise<void> {
     if (this.#maxWals === 0) return;

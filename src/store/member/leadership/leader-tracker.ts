@@ -21,9 +21,15 @@ export interface LeaderTrackerDependencies {
   peers(): readonly PeerHealth[];
 }
 
-/** In election timeouts: the mean time for which an etcd follower still names a leader that has died. */
+/**
+ * Grace period after the leader is lost, in election timeouts. It is the mean time for which an
+ * etcd follower still reports a leader that has died.
+ */
 const failoverGrace = 1.5;
-/** In election timeouts: enough for a starting member to connect to its peers and to elect a leader with them. */
+/**
+ * Grace period at startup, in election timeouts. It is enough for the member to connect to its
+ * peers and elect a leader with them.
+ */
 const startGrace = 3;
 
 export class LeaderTracker {

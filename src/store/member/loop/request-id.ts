@@ -3,8 +3,8 @@
 // cost more than the rest of the encoding.
 
 /**
- * The counter starts from the wall clock at this rate, so that ids differ from those used before a
- * restart.
+ * The counter starts at the wall-clock time in milliseconds times this factor, so that ids differ
+ * from those used before a restart.
  */
 const countersPerMs = 256;
 const counterLimit = 2 ** 48;

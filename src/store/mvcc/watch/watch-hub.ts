@@ -245,8 +245,8 @@ export class WatchHub {
   }
 
   /**
-   * Delivers the published events to the synced watchers. It starts no further group once
-   * `maxResponses` is reached.
+   * Delivers the published events to the synced watchers, one group at a time. Stops after the
+   * group that reaches `maxResponses`, and leaves the other groups for the next call.
    */
   flush(maxResponses = Number.POSITIVE_INFINITY): void {
     this.#workSignalled = false;
