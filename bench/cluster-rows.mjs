@@ -50,5 +50,5 @@ export const clusterValueRows = [
   value("write-p99", "p99 of 500 writes a second, at rest", "ms", "1 x"),
   value("write-p99-snapshot", "the same while a snapshot is taken from the leader", "ms", "1 x"),
   value("write-p99-compaction", "the same during a compaction", "ms", "1 x"),
-  value("catch-up", "an empty member joins and has it all", "s", "1 x"),
+  value("catch-up", "an empty member joins and catches up", "s", "1 x"),
 ];

@@ -47,7 +47,7 @@ async function main() {
   const options = { only: { type: "string", default: "" }, command: { type: "string" } };
   const { only, command } = parseArgs({ options }).values;
   console.log(
-    "| | Processor, s | Memory, MiB more | Probe p99, ms | Longest, ms |\n|---|---:|---:|---:|---:|",
+    "| | CPU time, s | Added memory, MiB | Probe p99, ms | Longest, ms |\n|---|---:|---:|---:|---:|",
   );
   for (const [name, work, prepare] of rows.filter(([name]) => name.includes(only))) {
     const env = { NODE_OPTIONS: "--max-old-space-size=256" };

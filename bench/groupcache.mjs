@@ -18,7 +18,7 @@ const goProgram = join(here, ".cache/groupcache-go");
 const keys = Array.from({ length: 1_000 }, (_, i) => `users/${i}`);
 const value = new Uint8Array(256);
 const rows = {
-  local: "answered by the own cache, one after the other",
+  local: "answered by the local cache, one after the other",
   remote1: "answered by the owner, one after the other",
   remote100: "answered by the owner, 100 at a time",
 };

@@ -41,7 +41,7 @@ const { trials } = await import("./large-trials.mjs");
 const limit = options["limit-mb"] ? withinMemory(Number(options["limit-mb"])) : [];
 const args = [`--quota-backend-bytes=${2 ** 33}`, "--max-txn-ops=10000"];
 const lines = [
-  "| What | Size | Takes, ms | Processor, ms | Probe p99, ms | Longest, ms | Own memory, MiB |",
+  "| Operation | Size | Duration, ms | CPU time, ms | Probe p99, ms | Longest, ms | Own memory, MiB |",
   "|---|---:|---:|---:|---:|---:|---:|",
 ];
 for (const name of options.only?.split(",") ?? Object.keys(trials)) {

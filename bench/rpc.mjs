@@ -195,7 +195,7 @@ function report() {
     `- ${cores}\n- ${node}\n- load of the machine at the beginning and at the end: ${loadBefore}, ${loadAverage()}`,
     tableOf("a second", rows, "rate"),
     tableOf("CPU µs each", rows, "cpuMicros"),
-    tableOf(`MiB for ${formatNumber(heldCalls)} calls under way`, memoryRows, "mebibytes"),
+    tableOf(`MiB for ${formatNumber(heldCalls)} calls in flight`, memoryRows, "mebibytes"),
   ].join("\n\n");
   const file = options.out ?? join(here, ".cache/rpc.md");
   writeTables(file, tables, "npm run bench -- rpc");

@@ -44,13 +44,13 @@ const importing = 'import { Client } from "portal-kv"';
  * measures etcd.
  */
 const rows = [
-  ["a member, until `/health` is good", "350", () => memberMs(member), () => memberMs(etcd)],
-  ["the same without kept code", "", () => memberMs(() => member(uncached))],
+  ["a member, until `/health` succeeds", "350", () => memberMs(member), () => memberMs(etcd)],
+  ["the same without the compile cache", "", () => memberMs(() => member(uncached))],
   ["`version`", "100", ...both(["version"])],
   ["`put`", "100", ...both(["put", "greeting", "hello", endpointFlag])],
   ["`get`", "100", ...both([endpointFlag, "get", "greeting"])],
   [
-    "the same without kept code",
+    "the same without the compile cache",
     "",
     () => commandMs([portal, endpointFlag, "get", "greeting"], uncached),
   ],
@@ -72,7 +72,7 @@ const lines = rows.map(({ title, goal, samples }) => {
 });
 const text = [
   `Medians of ${options.rounds} rounds, in turn. ${describeMachine().join("; ")}.`,
-  table(["Processor time, ms", "goal", "etcd, etcdctl", "Portal", "ratio"], lines),
+  table(["CPU time, ms", "goal", "etcd, etcdctl", "Portal", "ratio"], lines),
 ].join("\n\n");
 console.log(text);
 writeTables(options.out, text, "npm run bench -- start");

@@ -103,7 +103,7 @@ async function measureMillion(load, record) {
   record("count of all keys", "under 10 ms", await load.countMs(million), "ms");
   const reads = await load.read(million, 200_000);
   record("random reads", "2 x", reads.rate, "/s");
-  record("processor time a read", "", reads.cpuMicros, "µs");
+  record("CPU time per read", "", reads.cpuMicros, "µs");
   record("full scan", "", await load.scanSeconds(million), "s");
   record("resident memory after the scan", "1/2", memoryMegabytes(pid).total, "MiB");
 }
@@ -136,7 +136,7 @@ async function measureCompaction(load, record) {
   record("compaction of a million versions", "", seconds, "s");
   record("p99 of 1,000 puts a second without it", "", baseline.p99Ms, "ms");
   record("p99 meanwhile", "", busy.p99Ms, "ms");
-  record("the second to the first, round by round", "2 x", busy.p99Ms / baseline.p99Ms, "x");
+  record("ratio of the second to the first, per round", "2 x", busy.p99Ms / baseline.p99Ms, "x");
   record("of a core taken by the host, without it", "", baseline.stolenPercent, "%");
   record("the same meanwhile", "", busy.stolenPercent, "%");
 }
@@ -190,11 +190,11 @@ async function measureMany(load, record) {
   record("keys", "", millions, "million");
   record("the first million", "", first.rate, "/s");
   record("the last million", "", last.rate, "/s");
-  record("the last to the first, round by round", "70 %", (100 * last.rate) / first.rate, "%");
-  record("processor time a put, last million", "", last.cpuMicros, "µs");
+  record("ratio of the last to the first, per round", "70 %", (100 * last.rate) / first.rate, "%");
+  record("CPU time per put, last million", "", last.cpuMicros, "µs");
   record("slowest call", "250 ms", Math.max(...parts.map((part) => part.slowestMs)), "ms");
   record(
-    "own memory, at most",
+    "peak own memory",
     "400 MiB",
     Math.max(...parts.map((part) => part.anonymousMegabytes)),
     "MiB",

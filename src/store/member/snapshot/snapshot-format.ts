@@ -16,9 +16,9 @@ import type { SnapshotFormat } from "./snapshot-reader.ts";
 export async function snapshotFormatOf(disk: Disk, path: string): Promise<SnapshotFormat> {
   if (await isArchive(disk, path)) return "archive";
   if (await isPlaceholder(disk, path).catch(() => false)) {
-    throw notASnapshot(path, "member/snap/db, a placeholder");
+    throw notASnapshot(path, "the placeholder file (member/snap/db)");
   }
-  if (await isManifest(disk, path)) throw notASnapshot(path, "member/db, a list of files");
+  if (await isManifest(disk, path)) throw notASnapshot(path, "the manifest (member/db)");
   return "etcd";
 }
 
@@ -30,6 +30,6 @@ async function isManifest(disk: Disk, path: string): Promise<boolean> {
 function notASnapshot(path: string, what: string): StatusError {
   return new StatusError(
     Status.INVALID_ARGUMENT,
-    `${path} is not a snapshot: it is a Portal member's ${what} that holds no data. Pass the stopped member's whole data directory to \`portal snapshot restore\`, \`status\` or \`verify\`. Make backups with \`portal snapshot save\`, not by copying this file.`,
+    `${path} is not a snapshot: it is ${what} of a Portal member and holds no data. Pass the stopped member's whole data directory to \`portal snapshot restore\`, \`status\` or \`verify\`. Make backups with \`portal snapshot save\`, not by copying this file.`,
   );
 }
