@@ -105,7 +105,7 @@ const guardRetryMs = 1_000;
  */
 const overdueFraction = 0.55;
 
-type State = "heard" | "stopping" | "killed";
+type State = "running" | "stopping" | "killed";
 
 /**
  * Derives the workers' deadline from the lease's expiry. A TTL of 20 s leaves 6 s for a graceful
@@ -122,7 +122,7 @@ export function workDeadline({
 export class LeaseWatchdog {
   readonly #lease: StoreLease;
   readonly #dependencies: LeaseWatchdogDependencies;
-  #state: State = "heard";
+  #state: State = "running";
   /** When the lease would expire if the last rejected request had renewed it. */
   #extendedUntilMs = 0;
   #guardedUntilMs = 0;
@@ -182,10 +182,10 @@ export class LeaseWatchdog {
       if (this.#state !== "killed") onKill();
       this.#state = "killed";
     } else if (now >= stopAtMs) {
-      if (this.#state === "heard") onCutOff(killAtMs);
+      if (this.#state === "running") onCutOff(killAtMs);
       this.#state = "stopping";
-    } else if (this.#state !== "heard") {
-      this.#state = "heard";
+    } else if (this.#state !== "running") {
+      this.#state = "running";
       onRecovered();
     }
     if (this.#safeUntilMs !== this.#guardedUntilMs) void this.#updateGuard();
