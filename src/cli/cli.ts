@@ -92,8 +92,10 @@ function report(cli: Cli, error: unknown): number {
     const [message = "", ...suggestion] = error.message.replace(/^error: /, "").split("\n");
     const dashed = /^unknown option '(-.*)'$/.exec(message);
     const [first = ""] = cli.argv;
-    const meant = message === `unknown command '${first}'` && commandSuggestions.get(first);
-    const hint = meant ? `Did you mean ${meant}?` : suggestion.join(" ").replace(/^\(|\)$/g, "");
+    const intended = message === `unknown command '${first}'` && commandSuggestions.get(first);
+    const hint = intended
+      ? `Did you mean ${intended}?`
+      : suggestion.join(" ").replace(/^\(|\)$/g, "");
     const aboutDash = "put '--' before a key or value that starts with '-'";
     const aboutCommand = dashed && hintForCommand(cli.argv, dashed[1] as string);
     printError(

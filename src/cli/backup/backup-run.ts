@@ -92,7 +92,7 @@ async function backUpFolder(run: CommandRun, folder: string, flags: BackupFlags)
     throw badArguments(`--every: "${flags.every}" is not a duration of at least 1s`);
   }
   if (everyMs === undefined) {
-    await bringUpToDate(run, folder);
+    await updateBackup(run, folder);
     return;
   }
   using interruption = onInterrupt();
@@ -101,7 +101,7 @@ async function backUpFolder(run: CommandRun, folder: string, flags: BackupFlags)
   for (let rounds = 0; !signal.aborted; rounds++) {
     try {
       // Passing the previous round's result avoids rereading the backups.
-      from = await bringUpToDate(run, folder, { quiet: rounds > 0, ...(from && { from }) });
+      from = await updateBackup(run, folder, { quiet: rounds > 0, ...(from && { from }) });
     } catch (error) {
       // A failure in the first round is probably a usage error. Later failures may be a temporary
       // outage.
@@ -116,7 +116,7 @@ async function backUpFolder(run: CommandRun, folder: string, flags: BackupFlags)
  * Adds a backup while holding the directory lock, because concurrent backups would write the same
  * files.
  */
-async function bringUpToDate(
+async function updateBackup(
   run: CommandRun,
   folder: string,
   options: RoundOptions = {},

@@ -20,18 +20,18 @@ export async function verifyBackups(run: CommandRun, args: readonly string[]): P
   const backups = await withSpinner(run.cli, "reading", readAndCheck(args));
   const chains = chainsOf(backups);
   const inChains = new Set(chains.flatMap(({ increments }) => increments));
-  const strays = backups.increments.filter((increment) => !inChains.has(increment));
+  const orphans = backups.increments.filter((increment) => !inChains.has(increment));
   if (run.globals.writeOut === "json") {
-    await run.cli.print(`${goJson(asJson(chains, strays, backups))}\n`);
+    await run.cli.print(`${goJson(asJson(chains, orphans, backups))}\n`);
   } else {
     for (const chain of chains) await printChain(run, chain);
-    for (const { path, header } of strays) {
+    for (const { path, header } of orphans) {
       const after = header.previous?.file ?? `revision ${header.since}`;
       await run.cli.print(`${path}  unusable: its predecessor, ${after}, is missing\n`);
     }
     for (const { error } of backups.damaged) run.cli.note(error.message);
   }
-  const problems = strays.length + backups.damaged.length;
+  const problems = orphans.length + backups.damaged.length;
   if (problems > 0) {
     const files = problems === 1 ? "1 file is" : `${problems} files are`;
     throw new CommandError(
@@ -73,7 +73,7 @@ async function printChain(run: CommandRun, chain: Chain): Promise<void> {
   await run.cli.print(lines.map((line) => `${line}\n`).join(""));
 }
 
-function asJson(chains: readonly Chain[], strays: Backups["increments"], backups: Backups) {
+function asJson(chains: readonly Chain[], orphans: Backups["increments"], backups: Backups) {
   return {
     chains: chains.map(({ full, increments }) => ({
       full: { file: full.path, revision: full.revision, time: full.time, sha256: full.sha256 },
@@ -87,7 +87,7 @@ function asJson(chains: readonly Chain[], strays: Backups["increments"], backups
       restoresFrom: Math.max(1, full.compactRevision),
       restoresTo: endRevision({ full, increments }),
     })),
-    strays: strays.map(({ path }) => basename(path)),
+    strays: orphans.map(({ path }) => basename(path)),
     damaged: backups.damaged.map(({ path, error }) => ({ file: path, error: error.message })),
   };
 }

@@ -106,9 +106,9 @@ async function startPlanning(
 ): Promise<Component> {
   const { user } = await accessOf(run.globals);
   const name = `transfer ${hostname()}:${port}${user && ` as ${user}`}`;
-  const duty = new PlannerLoop({ name }, { store: new ClientStore(client), log });
-  duty.start();
-  return { stop: () => duty.stop() };
+  const plannerLoop = new PlannerLoop({ name }, { store: new ClientStore(client), log });
+  plannerLoop.start();
+  return { stop: () => plannerLoop.stop() };
 }
 
 async function startAgent(

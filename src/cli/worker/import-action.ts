@@ -16,7 +16,13 @@ import {
   type ValidatedWorkers,
   validateDrafts,
 } from "./import/validate-drafts.ts";
-import { appliedText, isJson, printJson, type WaitFlags, waitIfAsked } from "./report-changes.ts";
+import {
+  appliedText,
+  isJson,
+  printJson,
+  type WaitFlags,
+  waitIfRequested,
+} from "./report-changes.ts";
 import { withAuthor } from "./scheduler-run.ts";
 import { type ForeignFile, readForeignFile } from "./spec-file.ts";
 
@@ -65,7 +71,7 @@ export async function importParsedFiles(
       await report(run, checked, notes, applied);
       // Do not wait if a program was rejected. The others may depend on it, and the command fails
       // anyway.
-      if (refused.length === 0) await waitIfAsked(run, author, applied, flags);
+      if (refused.length === 0) await waitIfRequested(run, author, applied, flags);
     });
   }
   if (refused.length > 0) {

@@ -31,7 +31,7 @@ export async function reportChanges(
   if (!isJson(run)) {
     for (const [{ record }, done] of changes) await run.cli.print(`${record.spec.name}: ${done}\n`);
   }
-  await waitIfAsked(
+  await waitIfRequested(
     run,
     author,
     changes.map(([changed]) => changed),
@@ -44,7 +44,7 @@ export async function reportChanges(
   }
 }
 
-export async function waitIfAsked(
+export async function waitIfRequested(
   run: CommandRun,
   { store }: Author,
   changes: readonly AwaitedChange[],

@@ -20,7 +20,7 @@ const tick = { name: "tick", kind: "job", schedule: { cron: "0 0 1 1 *" } } as c
 function open(...specs: TestSpec[]) {
   const world = new PlanWorld(new SteppedClock());
   world.agent("a");
-  world.fates.set("job/1", "done");
+  world.outcomes.set("job/1", "done");
   for (const spec of specs) world.worker(spec);
   world.run(2);
   return { world, author: world.author };
@@ -54,10 +54,10 @@ test.each([
   ["crashed", /^job has failed/],
 ] as const)("a job is awaited for as long as it runs, until it is %s", async (fate, outcome) => {
   const { world, author } = open();
-  world.fates.set("job/1", "ready");
+  world.outcomes.set("job/1", "ready");
   const after = wait(world, [await createWorker(author, specOf(job))]);
   expect(await after(70)).toBe("pending");
-  world.fates.set("job/1", fate);
+  world.outcomes.set("job/1", fate);
   expect(await after(2)).toMatch(outcome);
 });
 
@@ -72,7 +72,7 @@ test("a long update is awaited, but one that makes no progress is not", async ()
   const after = wait(world, [await restartWorker(author, "web")]);
   expect(await after(75)).toBe("pending");
   expect(await after(15)).toBe("ok");
-  world.fates.set("web", "starting");
+  world.outcomes.set("web", "starting");
   expect(await wait(world, [await restartWorker(author, "web")])(65)).toMatch(/^web is not ready/);
 });
 
@@ -88,7 +88,7 @@ test.each(["stop-first", "start-first"] as const)(
     });
     const after = wait(world, [await replaceWorker(author, specOf({ ...spec, priority: 1 }))]);
     expect(await after(3)).toBe("pending");
-    world.fates.set("web/3", "failed");
+    world.outcomes.set("web/3", "failed");
     expect(await after(3)).toMatch(/^web was rolled back/);
   },
 );
@@ -99,7 +99,7 @@ test.each(["always", "never"] as const)(
     const { world, author } = open({ ...web, restart: { policy } });
     const after = wait(world, [await scaleWorker(author, "web", 3)]);
     expect(await after(3)).toBe("pending");
-    world.fates.set("web/1/2", "failed");
+    world.outcomes.set("web/1/2", "failed");
     expect(await after(3)).toMatch(/^web has failed/);
     expect(await wait(world, [await scaleWorker(author, "web", 2)])(10)).toBe("ok");
   },
@@ -107,7 +107,7 @@ test.each(["always", "never"] as const)(
 
 test("the failure of an earlier generation does not count against a restart", async () => {
   const { world, author } = open({ ...web, restart: { policy: "never" } });
-  world.fates.set("web/1", "failed");
+  world.outcomes.set("web/1", "failed");
   world.settle();
   expect(await wait(world, [await restartWorker(author, "web")])(10)).toBe("ok");
 });
@@ -116,7 +116,7 @@ test("an unchanged worker reports its present outcome", async () => {
   const { world, author } = open(job);
   const unchanged = async () => wait(world, [await replaceWorker(author, specOf(job))])(1);
   expect(await unchanged()).toBe("ok");
-  world.fates.set("job/2", "crashed");
+  world.outcomes.set("job/2", "crashed");
   await restartWorker(author, "job");
   world.settle();
   expect(await unchanged()).toMatch(/^job has failed/);
@@ -124,7 +124,7 @@ test("an unchanged worker reports its present outcome", async () => {
 
 test("rolling a job back to a generation that has succeeded succeeds", async () => {
   const { world, author } = open(job);
-  world.fates.set("job/2", "crashed");
+  world.outcomes.set("job/2", "crashed");
   world.worker({ ...job, priority: 1 });
   world.settle();
   expect(await wait(world, [await rollBackWorker(author, "job")])(2)).toBe("ok");
@@ -168,7 +168,7 @@ test.each(["stop", "delete"])("a %s is awaited until the last process is gone", 
 
 test("every worker that a failed job blocks is reported, and the others are awaited", async () => {
   const { world, author } = open();
-  world.fates.set("job/1", "crashed");
+  world.outcomes.set("job/1", "crashed");
   const specs = [
     { ...web, dependsOn: ["job"] },
     { ...tick, dependsOn: ["web"] },

@@ -40,7 +40,7 @@ import {
   printJson,
   reportChanges,
   type WaitFlags,
-  waitIfAsked,
+  waitIfRequested,
 } from "./report-changes.ts";
 import { onlyName, withAuthor } from "./scheduler-run.ts";
 import { requestOfFlags, type SpecFlags } from "./spec-flags.ts";
@@ -137,7 +137,7 @@ export async function remove(run: CommandRun, words: string[], flags: WaitFlags)
   await withAuthor(run, async (author) => {
     const deleted = await deleteWorker(author, name);
     if (!isJson(run)) await run.cli.print(`${name}: deleted; its instances are stopping\n`);
-    await waitIfAsked(run, author, [{ deleted }], flags);
+    await waitIfRequested(run, author, [{ deleted }], flags);
     if (isJson(run)) await printJson(run, { name, deleted: true });
   });
 }

@@ -43,8 +43,8 @@ export function findProblem(
   const prototype: unknown = Object.getPrototypeOf(value);
   if (above.length > 0 && prototype !== null && prototype !== Object.prototype) return undefined;
   for (const [name, inner] of Object.entries(value)) {
-    const flaw = findProblem(inner, path === "" ? name : `${path}.${name}`, [...above, value]);
-    if (flaw !== undefined) return flaw;
+    const problem = findProblem(inner, path === "" ? name : `${path}.${name}`, [...above, value]);
+    if (problem !== undefined) return problem;
   }
   return undefined;
 }
@@ -133,7 +133,7 @@ function read(text: string, known: unknown): unknown {
   if (typeof known === "number")
     return text.trim() === "" || Number.isNaN(Number(text)) ? text : Number(text);
   if (typeof known === "boolean") {
-    const truths = new Map([
+    const booleans = new Map([
       ["true", true],
       ["1", true],
       ["yes", true],
@@ -143,7 +143,7 @@ function read(text: string, known: unknown): unknown {
       ["no", false],
       ["off", false],
     ]);
-    return truths.get(text.trim().toLowerCase()) ?? text;
+    return booleans.get(text.trim().toLowerCase()) ?? text;
   }
   if (/^\s*[[{"]/.test(text)) {
     try {

@@ -260,8 +260,8 @@ export function fromObject(tree: ConfigTree): ConfigSource {
     const text = `Cannot use ${typeName(tree)} as configuration: pass an object, or a source such as fromFile(path)`;
     throw new StatusError(Status.INVALID_ARGUMENT, text);
   }
-  const flaw = findProblem(tree);
-  if (flaw !== undefined) throw usageError(`Cannot use the object as configuration: ${flaw}`);
+  const problem = findProblem(tree);
+  if (problem !== undefined) throw usageError(`Cannot use the object as configuration: ${problem}`);
   return { name: "the defaults", open: async () => tree };
 }
 
@@ -289,11 +289,11 @@ function parseFile(path: string, bytes: Buffer, listener: SourceListener): Confi
     throw new StatusError(Status.INVALID_ARGUMENT, what, { cause: error });
   }
   if (tree === null || tree === undefined) return {};
-  const flaw = isTree(tree)
+  const problem = isTree(tree)
     ? findProblem(tree)
     : `expected an object at the top level, but found ${typeName(tree)}`;
-  if (flaw === undefined) return tree as ConfigTree;
-  const what = `Cannot use the configuration file ${path}: ${flaw}${formatAdvice}`;
+  if (problem === undefined) return tree as ConfigTree;
+  const what = `Cannot use the configuration file ${path}: ${problem}${formatAdvice}`;
   throw new StatusError(Status.INVALID_ARGUMENT, what);
 }
 

@@ -183,11 +183,11 @@ export class ClientSession extends Session implements ClientHttp2Session {
     const lastStreamId = readUint32(source, start) & maxStreamId;
     const errorCode = readUint32(source, start + 4);
     const debug = source.toString("utf8", start + 8, Math.min(end, start + 1_032));
-    const isOrderly = errorCode === ErrorCode.NO_ERROR;
+    const isGraceful = errorCode === ErrorCode.NO_ERROR;
     const detail = debug === "" ? "" : ` (${JSON.stringify(debug)})`;
     const reason = `the server went away with ${errorCodeName(errorCode)}${detail}`;
     this.draining = true;
-    this.farewell = { errorCode, isRenewal: isOrderly && lastStreamId > 0 };
+    this.farewell = { errorCode, isRenewal: isGraceful && lastStreamId > 0 };
     // Notify the handler first, so that the streams refused below are retried on another
     // connection.
     this.#handler.onGoAway?.(this, errorCode, debug);
@@ -197,7 +197,7 @@ export class ClientSession extends Session implements ClientHttp2Session {
     this.#refusePending(reason);
     // A server sends no more responses after a GOAWAY with an error. Close from this side, because
     // some servers, such as node:http2, wait for the client to do so.
-    if (isOrderly) this.onStreamGone();
+    if (isGraceful) this.onStreamGone();
     else this.close(ErrorCode.CANCEL, reason, new Error(reason));
   }
 

@@ -61,7 +61,7 @@ export async function resolveVariables(
 }
 
 /** Returns why `value` cannot be used in an environment variable, or undefined if it can. */
-export function whyInvalidValue(value: Uint8Array): string | undefined {
+export function findValueProblem(value: Uint8Array): string | undefined {
   if (value.length > maxValueBytes)
     return `has ${value.length} bytes, but the limit is ${maxValueBytes}`;
   if (value.includes(0)) return "contains a zero byte (was it saved as UTF-16?)";
@@ -76,7 +76,7 @@ function toText(variable: string, key: string, value: Uint8Array | undefined): s
       `Waiting for the key ${key}, which provides the variable ${variable}. ${hint}`,
     );
   }
-  const problem = whyInvalidValue(value);
+  const problem = findValueProblem(value);
   if (problem !== undefined) {
     throw new EnvironmentError(
       `Cannot use the key ${key} for the variable ${variable}: its value ${problem}. Store a different value`,

@@ -60,7 +60,7 @@ async function enforceDeadline(dataFolder: string, trees: Trees): Promise<number
     trees.clear();
     return Math.min(pollMs, killAtMs - now);
   }
-  const living = await findLiving(dataFolder, trees);
+  const living = await findAlive(dataFolder, trees);
   if (!isAgentAlive && living.length === 0) return undefined;
   const mustStop = living.filter(({ whenCutOff }) => whenCutOff === "stop").map(({ tree }) => tree);
   if (now >= killAtMs) {
@@ -74,7 +74,7 @@ async function enforceDeadline(dataFolder: string, trees: Trees): Promise<number
   return Math.min(now < stopAtMs ? pollMs : fastPollMs, nextMs - now);
 }
 
-async function findLiving(dataFolder: string, trees: Trees) {
+async function findAlive(dataFolder: string, trees: Trees) {
   const runs = (await readRuns(systemDisk, dataFolder)).map((run) => {
     const leader = `${run.pid} ${run.startTime}`;
     return {

@@ -5,7 +5,7 @@ import type { Logger } from "../../base/log/logger.ts";
 import { LiveView } from "../../client/watch/live-view.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import type { Store } from "../store/store.ts";
-import { whyInvalidValue } from "./environment.ts";
+import { findValueProblem } from "./environment.ts";
 
 interface Watched {
   readonly view: LiveView;
@@ -67,7 +67,7 @@ export class KeyWatches {
 
   #valueOf(key: string): string | undefined {
     const value = this.#watched.get(key)?.view.get(key)?.value;
-    if (value === undefined || whyInvalidValue(value) !== undefined) return undefined;
+    if (value === undefined || findValueProblem(value) !== undefined) return undefined;
     return Buffer.from(value).toString("utf8");
   }
 

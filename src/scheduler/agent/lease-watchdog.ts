@@ -158,13 +158,13 @@ export class LeaseWatchdog {
   }
 
   /**
-   * Extends the deadline after a rejection that leaves the agent its claims. `askedAtMs` is when
+   * Extends the deadline after a rejection that leaves the agent its claims. `sentAtMs` is when
    * the request was sent. Does nothing once the lease, including earlier extensions, may have
    * expired, because the slots may have been reassigned by then.
    */
-  extendAfterRejection(askedAtMs: number): void {
+  extendAfterRejection(sentAtMs: number): void {
     if (this.#dependencies.clock.now() >= this.#safeUntilMs) return;
-    this.#extendedUntilMs = askedAtMs + this.#lease.ttlMs;
+    this.#extendedUntilMs = sentAtMs + this.#lease.ttlMs;
   }
 
   close(): void {
@@ -198,8 +198,8 @@ export class LeaseWatchdog {
   async #probe(): Promise<void> {
     if (this.#isProbing) return;
     this.#isProbing = true;
-    const askedAtMs = this.#dependencies.clock.now();
-    if (await this.#dependencies.probeRejection()) this.extendAfterRejection(askedAtMs);
+    const sentAtMs = this.#dependencies.clock.now();
+    if (await this.#dependencies.probeRejection()) this.extendAfterRejection(sentAtMs);
     this.#isProbing = false;
   }
 

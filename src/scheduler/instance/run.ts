@@ -93,9 +93,9 @@ export class Run {
   async #supervise(): Promise<RunEnd | undefined> {
     const { leaderExited, detached, stop } = this.#options;
     await this.#untilStopping();
-    const isUnprompted = this.#killAtMs === Number.POSITIVE_INFINITY;
-    if (isUnprompted) this.stopWithin(stop.timeoutMs);
-    const leftOrphans = (await this.#stopAll()) && isUnprompted;
+    const exitedOnItsOwn = this.#killAtMs === Number.POSITIVE_INFINITY;
+    if (exitedOnItsOwn) this.stopWithin(stop.timeoutMs);
+    const leftOrphans = (await this.#stopAll()) && exitedOnItsOwn;
     if (detached.aborted) return undefined;
     const end = await (leaderExited ?? this.#dependencies.files.readStatus());
     const { controlGroup } = this.#tree;

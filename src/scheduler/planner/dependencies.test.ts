@@ -15,7 +15,7 @@ function open(...specs: TestSpec[]) {
   world.agent("a");
   world.agent("b");
   for (const spec of specs) {
-    if (spec.kind === "job") world.fates.set(spec.name, "done");
+    if (spec.kind === "job") world.outcomes.set(spec.name, "done");
     world.worker(spec);
   }
   world.run(2);
@@ -30,12 +30,12 @@ test.each(["stop-first", "start-first"] as const)(
   async (order) => {
     const spec = { ...web, update: { order } };
     const world = open(release, spec);
-    world.fates.set("release/2", "starting");
+    world.outcomes.set("release/2", "starting");
     world.worker(release);
     world.worker(spec);
     world.run(2, hourMs);
     expect(world.view("web")).toMatchObject({ status: "updating", ready: 2, generation: 2 });
-    world.fates.set("release/2", "crashed");
+    world.outcomes.set("release/2", "crashed");
     world.run(2, hourMs);
     expect(generations(world, "web")).toEqual([1, 1]);
     expect(world.view("web")).toMatchObject({
@@ -54,7 +54,7 @@ test.each(["stop-first", "start-first"] as const)(
 
 /** Deploys a new generation of the service behind a release job that fails. */
 function block(world: PlanWorld, spec: TestSpec): void {
-  world.fates.set("release/2", "crashed");
+  world.outcomes.set("release/2", "crashed");
   world.worker(release);
   world.worker({ ...spec, priority: 1 });
   world.settle();
@@ -103,9 +103,9 @@ test("an old instance that its agent gives up is replaced after a delay, unless 
   const world = open(release, web, once);
   block(world, web);
   world.worker(once);
-  world.fates.set("web/1/0", "failed").set("once/1/0", "failed");
+  world.outcomes.set("web/1/0", "failed").set("once/1/0", "failed");
   world.settle();
-  world.fates.clear();
+  world.outcomes.clear();
   expect(generations(world, "web")).toEqual([1]);
   replaceAgents(world);
   world.run(3);
@@ -118,7 +118,7 @@ test.each(["blocked", "unchanged"])(
     const world = open(release, web);
     await stopWorker(world.author, "web", true);
     world.settle();
-    world.fates.set("release/2", "crashed");
+    world.outcomes.set("release/2", "crashed");
     world.worker(release);
     if (state === "blocked") world.worker(web, { stopped: true });
     await stopWorker(world.author, "web", false);
@@ -131,10 +131,10 @@ test("services that lose all instances behind a failed job return in the order o
   const world = open(release, web, { name: "front", dependsOn: ["web"] });
   block(world, web);
   replaceAgents(world);
-  world.fates.set("web", "starting");
+  world.outcomes.set("web", "starting");
   world.run(2);
   expect(world.placed).toEqual(["web/0@c:1", "web/1@c:1"]);
-  world.fates.delete("web");
+  world.outcomes.delete("web");
   world.settle();
   expect(generations(world, "front")).toEqual([1]);
 });
@@ -152,7 +152,7 @@ test("a service deployed by an earlier planner returns although a job has failed
   const world = open(release, web);
   const key = keys.deployment("web");
   world.put(key, { ...world.json<object>(key), serving: undefined, dependencies: undefined });
-  world.fates.set("release/2", "crashed");
+  world.outcomes.set("release/2", "crashed");
   world.worker(release);
   world.loseAgent("a");
   world.loseAgent("b");
@@ -171,10 +171,10 @@ test("a service deployed by an earlier planner returns although a job has failed
 test("a paused update can be rolled back while its dependency has failed", async () => {
   const spec = { ...web, update: { order: "start-first" } } satisfies TestSpec;
   const world = open(release, spec);
-  world.fates.set("web/2", "starting");
+  world.outcomes.set("web/2", "starting");
   world.worker({ ...spec, priority: 1 });
   world.settle();
-  world.fates.set("release/2", "crashed");
+  world.outcomes.set("release/2", "crashed");
   world.worker(release);
   world.run(2);
   expect(generations(world, "web")).toEqual([1, 1, 2]);
@@ -190,7 +190,7 @@ test("an update pauses while a dependency is unmet", () => {
   const world = open(release, { ...web, count: 3 });
   world.worker({ ...web, count: 3 });
   world.settle();
-  world.fates.set("release/2", "crashed");
+  world.outcomes.set("release/2", "crashed");
   world.worker(release);
   world.run(2, hourMs);
   expect(generations(world, "web").sort()).toEqual([1, 1, 2]);
@@ -201,7 +201,7 @@ test("a running job is not replaced while its dependency is unmet", () => {
   const world = open(release);
   world.worker(report);
   world.settle();
-  world.fates.set("release/2", "crashed");
+  world.outcomes.set("release/2", "crashed");
   world.worker(release);
   world.worker(report);
   world.run(1);
@@ -211,14 +211,14 @@ test("a running job is not replaced while its dependency is unmet", () => {
 test("a schedule starts no run while its dependency is unmet, and then makes up one", () => {
   const schedule = { cron: "* * * * *", overlap: "allow" } as const;
   const world = open();
-  world.fates.set("release", "crashed");
+  world.outcomes.set("release", "crashed");
   world.worker(release);
   world.worker({ name: "tick", kind: "job", schedule, dependsOn: ["release"] });
   world.run(3, 60_000);
   expect(generations(world, "tick")).toEqual([]);
   expect(world.view("tick")?.status).toBe("degraded");
   expect(world.plan().replanAtMs).toBeGreaterThan(world.nowMs + 1_000);
-  world.fates.set("release", "done");
+  world.outcomes.set("release", "done");
   world.worker(release);
   world.settle();
   expect(generations(world, "tick")).toEqual([1]);
@@ -256,7 +256,7 @@ test("an update stays blocked when its dependency's update is rolled back", asyn
   world.worker(spec);
   // The new api is ready for a moment before it fails.
   world.run(1, 1_000);
-  world.fates.set("api/2", "failed");
+  world.outcomes.set("api/2", "failed");
   world.run();
   expect(world.view("api")?.deployment?.state).toBe("rolled-back");
   expect(generations(world, "web")).toEqual([1, 1]);
@@ -268,7 +268,7 @@ test("an update stays blocked when its dependency's update is rolled back", asyn
 
 test("rolling back the failed job does not release the update that waits for it", async () => {
   const world = open(release, web);
-  world.fates.set("release/2", "crashed");
+  world.outcomes.set("release/2", "crashed");
   world.worker({ ...release, priority: 1 });
   world.worker(web);
   world.settle();
@@ -285,7 +285,7 @@ test("a service that has finished cleanly counts as met, and a deleted indirect 
     restart: { policy: "never" },
   } satisfies TestSpec;
   const world = open(release, setup);
-  world.fates.set("setup", "exited");
+  world.outcomes.set("setup", "exited");
   world.store.commit([], [{ delete: keys.worker("release") }]);
   world.settle();
   world.worker({ ...web, dependsOn: ["setup"] });
@@ -315,7 +315,7 @@ test("no new generation starts behind a failed job, in any file order and at any
           .filter(({ isInFile }) => isInFile)
           .sort((a, b) => a.position - b.position)
           .map(({ spec }) => ({ spec: specOf({ ...spec, priority: 1 }) }));
-        world.fates.set("release/2", "crashed");
+        world.outcomes.set("release/2", "crashed");
         const before = world.events.length;
         const { author } = world;
         const { commit } = author.store;

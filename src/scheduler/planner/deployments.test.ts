@@ -2,14 +2,14 @@ import { expect, test } from "vitest";
 import { keys } from "../model/keys.ts";
 import type { WorkerRecord } from "../model/records.ts";
 import { workerView } from "../view/worker-view.ts";
-import { type Fate, PlanWorld, type TestSpec } from "./testing/plan-world.ts";
+import { PlanWorld, type ScriptedOutcome, type TestSpec } from "./testing/plan-world.ts";
 
 const hourMs = 3_600_000;
 
-function open(fate: Fate, spec: Partial<TestSpec> = {}) {
+function open(fate: ScriptedOutcome, spec: Partial<TestSpec> = {}) {
   const world = new PlanWorld();
   world.agent("a");
-  world.fates.set("web", fate);
+  world.outcomes.set("web", fate);
   world.worker({ name: "web", ...spec });
   const after = (ms: number) => {
     world.settle();
@@ -51,7 +51,7 @@ test("keeps a failed instance's last lines until its successor is ready", () => 
   const { world, after } = open("failed");
   expect(world.placed).toEqual([]);
   expect(after(0)?.lastWords).toEqual({ instance: "web/0", lines: ["words of 1"] });
-  world.fates.clear();
+  world.outcomes.clear();
   after(60_000);
   expect(after(60_000)?.lastWords).toBeUndefined();
 });
@@ -59,7 +59,7 @@ test("keeps a failed instance's last lines until its successor is ready", () => 
 test("keeps the failed generation's last lines after a rollback", () => {
   const { world, after } = open("ready");
   after(10_000);
-  world.fates.set("web/2", "restarting");
+  world.outcomes.set("web/2", "restarting");
   world.worker({ name: "web", priority: 1 });
   expect(after(10_000)).toMatchObject({
     deployment: { state: "rolled-back" },

@@ -47,7 +47,7 @@ export function reviewDeployment(builder: PlanBuilder, replicaSet: ReplicaSet): 
   const { state } = deployment;
   if (needsServingUpdate(replicaSet, deployment)) return write(builder, replicaSet, deployment);
   if (state === "succeeded" || state === "rolled-back") return;
-  const halted = whyHalted(replicaSet);
+  const halted = haltReason(replicaSet);
   if (state === "rolling" && halted !== deployment.halted) {
     return write(builder, replicaSet, { ...deployment, halted, healthy: 0 });
   }
@@ -101,7 +101,7 @@ function prefetchGoodRevision(builder: PlanBuilder, replicaSet: ReplicaSet): voi
   builder.needs.add(keys.revision(name, good));
 }
 
-function whyHalted(replicaSet: ReplicaSet): DeploymentRecord["halted"] {
+function haltReason(replicaSet: ReplicaSet): DeploymentRecord["halted"] {
   if (desiredCount(replicaSet) === 0) return "stopped";
   return replicaSet.isWaiting ? "waiting" : undefined;
 }

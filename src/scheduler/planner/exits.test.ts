@@ -9,15 +9,15 @@ import {
   stopWorker,
 } from "../control/worker-changes.ts";
 import { keys } from "../model/keys.ts";
-import { type Fate, PlanWorld, specOf, type TestSpec } from "./testing/plan-world.ts";
+import { PlanWorld, type ScriptedOutcome, specOf, type TestSpec } from "./testing/plan-world.ts";
 
 const never = { name: "once", restart: { policy: "never" } } as const;
 const hourMs = 3_600_000;
 
-function open(spec: TestSpec, fate: Fate = "ready") {
+function open(spec: TestSpec, fate: ScriptedOutcome = "ready") {
   const world = new PlanWorld();
   world.agent("a");
-  world.fates.set("once", fate);
+  world.outcomes.set("once", fate);
   world.worker(spec);
   world.run(2);
   return world;
@@ -64,7 +64,7 @@ test.each(["stop-first", "start-first"] as const)(
   "a restart starts it again without delay (%s)",
   async (order) => {
     const world = open({ ...never, update: { order } }, "failed");
-    world.fates.clear();
+    world.outcomes.clear();
     await restartWorker(world.author, "once");
     world.settle();
     expect(world.placed).toEqual(["once/0@a:2"]);
@@ -74,7 +74,7 @@ test.each(["stop-first", "start-first"] as const)(
 
 test("stopping and starting the worker starts it again", async () => {
   const world = open(never, "failed");
-  world.fates.clear();
+  world.outcomes.clear();
   await stopWorker(world.author, "once", true);
   world.settle();
   await stopWorker(world.author, "once", false);
@@ -87,7 +87,7 @@ test("a worker that is created again does not inherit the exit", async () => {
   world.loseAgent("a");
   world.agent("b");
   world.settle();
-  world.fates.clear();
+  world.outcomes.clear();
   await deleteWorker(world.author, "once");
   await createWorker(world.author, specOf(never));
   world.settle();
@@ -96,7 +96,7 @@ test("a worker that is created again does not inherit the exit", async () => {
 
 test("the other instances still scale and leave a drained agent", async () => {
   const world = open({ ...never, count: 2 });
-  world.fates.set("once/1/0", "failed");
+  world.outcomes.set("once/1/0", "failed");
   await scaleWorker(world.author, "once", 3);
   world.agent("b");
   world.put(keys.drain("a"), { since: 0, by: "test" });
@@ -110,7 +110,7 @@ test.each(["stop-first", "start-first"] as const)(
   (order) => {
     const spec = { ...never, count: 3, update: { order, rollBack: false } };
     const world = open(spec);
-    world.fates.set("once/2", "failed");
+    world.outcomes.set("once/2", "failed");
     world.worker(spec);
     world.run(4, hourMs);
     expect(starts(world)).toBe(4);
@@ -128,7 +128,7 @@ test("a failed update is rolled back only to a generation that was still running
     ["failed", 2],
   ] as const) {
     const world = open(never);
-    world.fates.set("once/1", fate).set("once/2", "failed");
+    world.outcomes.set("once/1", fate).set("once/2", "failed");
     world.settle();
     world.worker(never);
     world.run(2);
@@ -162,7 +162,7 @@ test("no slot starts again after its exit, whatever happens to the agents", () =
         if ("slot" in one) {
           const found = orders().find(({ order }) => order.slot === one.slot);
           if (!found || exited.has(one.slot)) continue;
-          world.fates.set(`once/1/${one.slot}`, one.kind);
+          world.outcomes.set(`once/1/${one.slot}`, one.kind);
           exited.set(one.slot, found.createRevision);
         } else if (one.kind === "join") world.agent(one.agent);
         else if (one.kind === "lose") world.loseAgent(one.agent);

@@ -176,14 +176,14 @@ function isBetter(a: Machine, b: Machine, request: PlacementRequest): boolean {
     return (a.loadWith(nothing) - b.loadWith(nothing) || a.instances - b.instances) > 0;
   }
   const ofWorker = (a.workers.get(request.worker) ?? 0) - (b.workers.get(request.worker) ?? 0);
-  return (ofWorker || crowding(a, request) - crowding(b, request)) < 0;
+  return (ofWorker || spreadScore(a, request) - spreadScore(b, request)) < 0;
 }
 
 /**
  * Returns the number of instances divided by the machine's free fraction. Most workers reserve
  * nothing, so ranking by load alone would put all of them on one machine.
  */
-function crowding(machine: Machine, resources: ResourceRequest): number {
+function spreadScore(machine: Machine, resources: ResourceRequest): number {
   return (machine.instances + 1) / Math.max(1 - machine.loadWith(resources), minFreeShare);
 }
 

@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { byLength } from "../../../test/support/length.ts";
 import { keys } from "../model/keys.ts";
-import { type Fate, PlanWorld, type TestSpec } from "./testing/plan-world.ts";
+import { PlanWorld, type ScriptedOutcome, type TestSpec } from "./testing/plan-world.ts";
 
 const names = ["a", "b", "c", "d"];
 const agents = ["m1", "m2", "m3"];
@@ -48,7 +48,7 @@ const step = fc.oneof(
     arbitrary: fc.record({
       kind: fc.constant("fate" as const),
       name: fc.constantFrom(...names),
-      fate: fc.constantFrom<Fate>("ready", "ready", "starting", "failed", "restarting"),
+      fate: fc.constantFrom<ScriptedOutcome>("ready", "ready", "starting", "failed", "restarting"),
     }),
   },
   {
@@ -76,7 +76,7 @@ function take(world: PlanWorld, one: Step): void {
       world.store.commit([], [{ delete: keys.worker(one.name) }]);
       return;
     case "fate":
-      world.fates.set(one.name, one.fate);
+      world.outcomes.set(one.name, one.fate);
       return;
     case "pass":
       world.pass(one.s * 1_000);

@@ -110,7 +110,7 @@ test("moves services off a drained agent once there is capacity elsewhere", () =
   const world = new PlanWorld();
   world.agent("a", { cpus: 2 });
   world.worker({ name: "demo", count: 2, resources: { cpu: 1 } });
-  world.fates.set("job", "starting");
+  world.outcomes.set("job", "starting");
   world.worker({ name: "job", kind: "job" });
   world.settle();
   world.put(keys.drain("a"), drain);
@@ -183,7 +183,7 @@ test("rolls back a failed generation and keeps the instances that were not updat
   world.settle();
   world.pass(5_000);
   world.settle();
-  world.fates.set("demo/2", "restarting");
+  world.outcomes.set("demo/2", "restarting");
   world.worker({ name: "demo", count: 3, environment: { V: "bad" } });
   world.settle();
   const record = world.record("demo");
@@ -221,7 +221,7 @@ test("reschedules a failed instance on another agent with exponential backoff", 
   const world = new PlanWorld();
   world.agent("a");
   world.agent("b");
-  world.fates.set("demo", "failed");
+  world.outcomes.set("demo", "failed");
   world.worker({ name: "demo" });
   world.step();
   const agents = [world.placed[0]?.slice(7, 8)];
@@ -243,7 +243,7 @@ test("reschedules a failed instance on another agent with exponential backoff", 
 test("starts a worker once its dependencies are ready or done, and never in a cycle", () => {
   const world = new PlanWorld();
   world.agent("a");
-  world.fates.set("db", "starting").set("migrate", "starting");
+  world.outcomes.set("db", "starting").set("migrate", "starting");
   world.worker({ name: "web", dependsOn: ["db", "migrate"] });
   world.worker({ name: "db" });
   world.worker({ name: "migrate", kind: "job", dependsOn: ["db"] });
@@ -255,10 +255,10 @@ test("starts a worker once its dependencies are ready or done, and never in a cy
   expect(world.explain("web")).toContain("it depends on db, which is not ready yet");
   expect(world.explain("x")).toContain("x needs y needs x, which is a dependency cycle");
   expect(world.explain("z")).toContain("nobody, which does not exist");
-  world.fates.set("db", "ready");
+  world.outcomes.set("db", "ready");
   world.settle();
   expect(world.placed).toEqual(["db/0@a:1", "migrate/0@a:1"]);
-  world.fates.set("migrate", "done");
+  world.outcomes.set("migrate", "done");
   world.settle();
   expect(world.placed).toEqual(["db/0@a:1", "web/0@a:1"]);
 });
@@ -266,7 +266,7 @@ test("starts a worker once its dependencies are ready or done, and never in a cy
 test("a job runs once for each generation, and the results of the last ten runs are kept", () => {
   const world = new PlanWorld();
   world.agent("a");
-  world.fates.set("job", "done").set("job/3", "crashed");
+  world.outcomes.set("job", "done").set("job/3", "crashed");
   for (let run = 1; run <= 15; run++) {
     world.worker({ name: "job", kind: "job", count: 2 });
     world.settle();

@@ -151,7 +151,7 @@ function releaseLost(builder: PlanBuilder, of: WorkerState, allocation: Allocati
   const agent = claim?.value.agent ?? order?.agent ?? "";
   const kept = claim ?? order;
   if (!kept) return;
-  const why = whyClaimsAreKept(builder, of, agent);
+  const why = reasonToKeepClaims(builder, of, agent);
   if (why !== undefined) {
     builder.wakeAt(builder.now.ms + lostAgentPollMs);
     builder.addSlotReason(worker, slot, `was on agent ${agent}, ${why}`);
@@ -178,7 +178,7 @@ function releaseLost(builder: PlanBuilder, of: WorkerState, allocation: Allocati
 const lostAgentPollMs = 2_000;
 
 /** Returns why a lost agent keeps its claims, or undefined if they can be released. */
-function whyClaimsAreKept(builder: PlanBuilder, { record }: WorkerState, agent: string) {
+function reasonToKeepClaims(builder: PlanBuilder, { record }: WorkerState, agent: string) {
   if (mayBeRejected(builder, agent)) {
     return `which the store appears to reject, so the instance may still be running: restart that agent with --user, or move its work with \`portal agents drain ${agent}\``;
   }

@@ -26,7 +26,7 @@ const runs = (made: PlanWorld) =>
 
 test("starts each run once when it is due, even if a stale plan is committed", () => {
   const made = world();
-  made.fates.set("tick", "done");
+  made.outcomes.set("tick", "done");
   expect(made.placed).toEqual([]); // Runs that were due before the worker existed are not started.
   expect(made.plan().replanAtMs).toBeLessThanOrEqual(made.nowMs + 10_000);
   pass(made, 9);
@@ -42,7 +42,7 @@ test("starts each run once when it is due, even if a stale plan is committed", (
 
 test("two concurrent planners start only one run", () => {
   const made = world();
-  made.fates.set("tick", "starting");
+  made.outcomes.set("tick", "starting");
   made.pass(600_000);
   const [one, other] = [made.plan(), made.plan()];
   expect(one.actions.map((action) => made.commitAction(action))).toEqual([true]);
@@ -57,7 +57,7 @@ test.each([
   ["replace", [1200], "replaces the previous run"],
 ] as const)("applies the overlap policy %s", (overlap, expected, event) => {
   const made = world({ overlap });
-  made.fates.set("tick", "starting");
+  made.outcomes.set("tick", "starting");
   pass(made, 10);
   pass(made, 10);
   expect(made.placed).toEqual(expected.map((at) => `tick/at-${noon + at}@a:1`));
@@ -66,7 +66,7 @@ test.each([
 
 test("makes up the latest missed run, unless it is too late", () => {
   const made = world({ makeUpMs: 300_000 });
-  made.fates.set("tick", "done");
+  made.outcomes.set("tick", "done");
   pass(made, 34);
   expect(runs(made)).toEqual([1800]);
   pass(made, 22);
@@ -78,12 +78,12 @@ test("makes up the latest missed run, unless it is too late", () => {
 
 test("supports time zones and several instances, and does not make up runs missed during a stop", () => {
   const berlin = world({ cron: "30 13 * * *", timeZone: "Europe/Berlin" }, 2);
-  berlin.fates.set("tick", "starting");
+  berlin.outcomes.set("tick", "starting");
   pass(berlin, 30);
   const run = `tick/at-${noon + 1800}`;
   expect(berlin.placed).toEqual([`${run}@a:1`, `${run}-1@a:1`]);
   const made = world();
-  made.fates.set("tick", "done");
+  made.outcomes.set("tick", "done");
   made.change("tick", (record) => ({ ...record, stopped: true }));
   pass(made, 15);
   made.change("tick", (record) => ({ ...record, stopped: false }));
@@ -95,7 +95,7 @@ test("supports time zones and several instances, and does not make up runs misse
 
 test("recovers from a clock far in the future, and repeats no run when the clock goes back", () => {
   const made = world();
-  made.fates.set("tick", "done");
+  made.outcomes.set("tick", "done");
   pass(made, 10);
   made.wallMs -= 300_000;
   made.settle();

@@ -81,7 +81,7 @@ function viewOf(
     spec.kind === "job" ? empty : empty.slice(0, Math.max(0, wanted.length - instances.length));
   const stuck = new Set<string>();
   for (const slot of missing.slice(0, maxWaitingShown)) {
-    const { message, isStuck } = whyWaiting(cluster, name, slot, getPlan);
+    const { message, isStuck } = waitReason(cluster, name, slot, getPlan);
     const instance = waitingInstance(name, slot, message);
     if (isStuck) stuck.add(instance.id);
     instances.push(instance);
@@ -204,7 +204,7 @@ function statusOf(
  * Explains why a slot has no instance. `isStuck` is true if the planner reports an obstacle, and
  * false if the slot only awaits its turn.
  */
-function whyWaiting(
+function waitReason(
   cluster: ClusterState,
   name: string,
   slot: string,

@@ -25,12 +25,12 @@ const threads = new ThreadSet(
     exit: (code) => process.exit(code),
   },
 );
-let isAsked = false;
+let isStopRequested = false;
 for (const signal of ["SIGTERM", "SIGINT", "SIGHUP", "SIGQUIT", "SIGUSR2"] as const) {
   // The default grace period is a fallback. An agent sends the real one in a message before the
   // signal.
   process.on(signal, () => {
-    if (!isAsked) threads.stop(graceMs);
-    isAsked = true;
+    if (!isStopRequested) threads.stop(graceMs);
+    isStopRequested = true;
   });
 }

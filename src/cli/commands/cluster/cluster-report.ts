@@ -170,10 +170,10 @@ function checkLeader(report: ClusterReport): HealthCheck {
   if (leader === undefined)
     return { name: "leader", verdict: "failed", text: "the cluster has no leader" };
   const { id, name } = leader.member;
-  const dissenters = report.members.filter(({ status }) => status && status.leader !== id);
+  const disagreeing = report.members.filter(({ status }) => status && status.leader !== id);
   const text = `${name} is the leader in term ${leader.status?.raftTerm}`;
-  if (dissenters.length === 0) return { name: "leader", verdict: "ok", text };
-  const names = dissenters.map(({ member }) => member.name).join(", ");
+  if (disagreeing.length === 0) return { name: "leader", verdict: "ok", text };
+  const names = disagreeing.map(({ member }) => member.name).join(", ");
   return { name: "leader", verdict: "warning", text: `${text}, but is not recognized by ${names}` };
 }
 

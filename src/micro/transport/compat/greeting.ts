@@ -20,7 +20,10 @@ const preface = Buffer.from("PRI ");
  * then receives everything the client has sent. Returns a function that stops waiting and selects
  * portal-micro/1. The same happens if the connection closes.
  */
-export function greet(connection: Connection, onAgreed: (spoken: Protocol) => void): () => void {
+export function greet(
+  connection: Connection,
+  onAgreed: (agreedProtocol: Protocol) => void,
+): () => void {
   const beginning = new Negotiation(connection, preface.length, (seen) => {
     onAgreed(beginsWith(seen, preface) ? "http/2" : "portal-micro/1");
     return seen;
@@ -35,7 +38,7 @@ export function greet(connection: Connection, onAgreed: (spoken: Protocol) => vo
  */
 export function readGreeting<Session>(
   connection: Connection,
-  onAgreed: (spoken: Protocol) => Session | Promise<Session>,
+  onAgreed: (agreedProtocol: Protocol) => Session | Promise<Session>,
 ): Promise<Session> {
   return new Promise((resolve, reject) => {
     new Negotiation(connection, withOffer.length, (seen, error) => {

@@ -29,10 +29,17 @@ export type TestSpec = Omit<WorkerSpecInput, "run"> & Partial<Pick<WorkerSpecInp
  * The state that an instance reaches when its agent gets the order. Jobs end as "done" or
  * "crashed", and services as "exited" or "failed".
  */
-export type Fate = "ready" | "starting" | "failed" | "exited" | "done" | "crashed" | "restarting";
+export type ScriptedOutcome =
+  | "ready"
+  | "starting"
+  | "failed"
+  | "exited"
+  | "done"
+  | "crashed"
+  | "restarting";
 
 const maxRounds = 200;
-const phases: Partial<Record<Fate, string>> = {
+const phases: Partial<Record<ScriptedOutcome, string>> = {
   ready: "running",
   restarting: "backoff",
   exited: "stopping",
@@ -56,7 +63,7 @@ export class PlanWorld {
    * Fates keyed by "worker", "worker/generation" or "worker/generation/slot". The default is
    * "ready".
    */
-  readonly fates = new Map<string, Fate>();
+  readonly outcomes = new Map<string, ScriptedOutcome>();
   /** Agents that ignore their orders. */
   readonly idle = new Set<string>();
   readonly events: string[] = [];
@@ -225,7 +232,7 @@ export class PlanWorld {
       const { worker, slot, generation } = order;
       if (this.idle.has(agent) || !this.json(keys.agent(agent))) continue;
       const names = [`${worker}/${generation}/${slot}`, `${worker}/${generation}`, worker];
-      const fate = names.map((name) => this.fates.get(name)).find(Boolean) ?? "ready";
+      const fate = names.map((name) => this.outcomes.get(name)).find(Boolean) ?? "ready";
       const stateKey = keys.state(agent, worker, slot);
       const isOver = fate === "done" || fate === "crashed";
       if (order.stop || isOver) {

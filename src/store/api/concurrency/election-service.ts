@@ -23,7 +23,7 @@ export class ElectionService implements Handlers {
   }
 
   readonly campaign: Handlers["campaign"] = async (request, call) => {
-    const { seat, header } = await waitInQueue(this.#server, call, request);
+    const { contender: seat, header } = await waitInQueue(this.#server, call, request);
     if (header === undefined) throw notLeader();
     const { key, revision: rev, lease } = seat;
     return { header: seat.header, leader: { name: request.name, key, rev, lease } };
@@ -31,7 +31,7 @@ export class ElectionService implements Handlers {
 
   readonly proclaim: Handlers["proclaim"] = async ({ leader, value }, call) => {
     const client = new CallerClient(this.#server, call);
-    const seat = seatOf(leader);
+    const seat = contenderOf(leader);
     await leaseOrNew(client, seat.lease);
     const header = await proclaim(client, seat, value);
     if (header === undefined) throw notLeader();
@@ -40,7 +40,7 @@ export class ElectionService implements Handlers {
 
   readonly resign: Handlers["resign"] = async ({ leader }, call) => {
     const client = new CallerClient(this.#server, call);
-    const seat = seatOf(leader);
+    const seat = contenderOf(leader);
     await leaseOrNew(client, seat.lease);
     return { header: await leave(client, seat) };
   };
@@ -66,7 +66,7 @@ async function* untilFailure(
   }
 }
 
-function seatOf(leader: LeaderKey | undefined): Contender {
+function contenderOf(leader: LeaderKey | undefined): Contender {
   if (leader === undefined) throw unknownError('"leader" field must be provided');
   return { key: leader.key, revision: leader.rev, lease: leader.lease };
 }

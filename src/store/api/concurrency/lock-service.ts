@@ -17,7 +17,7 @@ export class LockService implements Handlers {
   }
 
   readonly lock: Handlers["lock"] = async (request, call) => {
-    const { seat, header } = await waitInQueue(this.#server, call, request);
+    const { contender: seat, header } = await waitInQueue(this.#server, call, request);
     if (header === undefined) throw unknownError("mutex: session is expired");
     return { header, key: seat.key };
   };

@@ -23,17 +23,20 @@ export async function waitInQueue(
     lease,
     value,
   }: { readonly name: Uint8Array; readonly lease: bigint; readonly value?: Uint8Array },
-): Promise<{ readonly seat: EnteredContender; readonly header: ResponseHeader | undefined }> {
+): Promise<{ readonly contender: EnteredContender; readonly header: ResponseHeader | undefined }> {
   const client = new CallerClient(server, call);
   // This client ignores cancellation. Otherwise a key could be created without this function
   // learning of it, and it would not be deleted.
   const detached = new CallerClient(server, call, new AbortController().signal);
-  const seat = await new KeyQueue(name, detached).enter(await leaseOrNew(client, lease), value);
+  const contender = await new KeyQueue(name, detached).enter(
+    await leaseOrNew(client, lease),
+    value,
+  );
   try {
-    if (seat.isNew) client.throwIfCancelled();
-    return { seat, header: await new KeyQueue(name, client).untilFirst(seat) };
+    if (contender.isNew) client.throwIfCancelled();
+    return { contender, header: await new KeyQueue(name, client).untilFirst(contender) };
   } catch (error) {
-    await leave(detached, seat).catch(() => undefined);
+    await leave(detached, contender).catch(() => undefined);
     throw error;
   }
 }

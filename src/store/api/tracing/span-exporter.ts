@@ -11,7 +11,7 @@ const maxQueueSpans = 2048;
 const maxBatchSpans = 512;
 const delayMs = 5000;
 /** Minimum interval between log lines about failed exports. */
-const complaintMs = 60_000;
+const warningIntervalMs = 60_000;
 
 export interface SpanExporterOptions {
   readonly serviceName: string;
@@ -34,7 +34,7 @@ export class SpanExporter {
   #timer: Timer | undefined;
   #sending: Promise<void> | undefined;
   #closed = false;
-  #complainedMs = Number.NEGATIVE_INFINITY;
+  #lastWarningMs = Number.NEGATIVE_INFINITY;
   /** Number of spans lost to a full queue or a failed export. */
   dropped = 0;
   exported = 0;
@@ -89,7 +89,7 @@ export class SpanExporter {
       this.exported += spans.length;
     } catch (error) {
       this.dropped += spans.length;
-      this.#complain(error);
+      this.#warn(error);
     }
   }
 
@@ -101,10 +101,10 @@ export class SpanExporter {
     return { resourceSpans: [{ resource: { attributes }, scopeSpans: [{ scope, spans }] }] };
   }
 
-  #complain(error: unknown): void {
+  #warn(error: unknown): void {
     const { clock, log } = this.#dependencies;
-    if (clock.now() - this.#complainedMs < complaintMs) return;
-    this.#complainedMs = clock.now();
+    if (clock.now() - this.#lastWarningMs < warningIntervalMs) return;
+    this.#lastWarningMs = clock.now();
     const reason = errorText(error);
     log.warn("failed to send traces to the collector", { reason, dropped: this.dropped });
   }

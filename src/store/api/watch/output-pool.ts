@@ -50,12 +50,12 @@ export class OutputPool {
     result.start = this.#sharedEnd;
     this.#sharedEnd += end;
     result.end = this.#sharedEnd;
-    this.giveBack(buffer);
+    this.release(buffer);
     return result;
   }
 
   /** Returns a buffer whose contents are no longer needed to the pool. */
-  giveBack(buffer: Buffer): void {
+  release(buffer: Buffer): void {
     if (buffer.length === minGatherBytes && this.#idle.length < maxIdleBuffers) {
       this.#idle.push(buffer);
     }

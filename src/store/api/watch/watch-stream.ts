@@ -406,7 +406,7 @@ export class WatchStream implements RawStreamHandler {
     for (const { watcher } of this.#subscriptions.values()) watcher?.cancel();
     this.#account?.removeWatchers(this.#subscriptions.size);
     this.#subscriptions.clear();
-    if (this.#gathered !== undefined) this.#service.outputs.giveBack(this.#gathered);
+    if (this.#gathered !== undefined) this.#service.outputs.release(this.#gathered);
     this.#gathered = undefined;
     this.#service.onClosed(this);
   }
@@ -461,7 +461,7 @@ export class WatchStream implements RawStreamHandler {
     if (needed <= gathered.length) return gathered;
     const grown = pool.take(Math.max(needed, gathered.length * 2));
     gathered.copy(grown, 0, 0, this.#gatheredEnd);
-    pool.giveBack(gathered);
+    pool.release(gathered);
     this.#gathered = grown;
     return grown;
   }

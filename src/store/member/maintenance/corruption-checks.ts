@@ -6,7 +6,11 @@ import type { Logger } from "../../../base/log/logger.ts";
 import { formatDuration } from "../../../base/text/durations.ts";
 import { EtcdErrors, isEtcdError } from "../../../wire/errors.ts";
 import type { KeyValueHash } from "../../mvcc/history-hash.ts";
-import { judgeCompaction, judgePeriodic, type PeerHash } from "./corruption-rules.ts";
+import {
+  compareCompactionHashes,
+  comparePeriodicHashes,
+  type PeerHash,
+} from "./corruption-rules.ts";
 
 /** The member and network operations that the checks use. */
 export interface CheckedMember {
@@ -99,7 +103,7 @@ export class CorruptionChecks {
     await this.#member.catchUp();
     const after = await this.#member.hash(0);
     const currentRevision = Math.max(after.revision, this.#member.currentRevision());
-    const findings = judgePeriodic({ id, before, after, currentRevision }, peers);
+    const findings = comparePeriodicHashes({ id, before, after, currentRevision }, peers);
     for (const { message, fields } of findings) log.warn(message, fields);
     if (findings[0]) this.#member.raiseCorrupt(findings[0].id);
     const checked = peers.filter((peer) => peer.answer !== undefined).length;
@@ -132,7 +136,7 @@ export class CorruptionChecks {
    */
   #compare(own: KeyValueHash, peers: readonly PeerHash[]): boolean {
     const { memberId, log } = this.#member;
-    const { verdict, skipped } = judgeCompaction(memberId, own, peers);
+    const { verdict, skipped } = compareCompactionHashes(memberId, own, peers);
     const leader = { "leader-id": hex(memberId) };
     const total = { "number-of-peers": peers.length };
     for (const { id, reason } of skipped) {

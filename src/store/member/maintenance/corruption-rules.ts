@@ -38,7 +38,10 @@ export interface OwnHashes {
  * Returns the inconsistencies that a periodic check found. The caller logs all of them and raises
  * an alarm for the first.
  */
-export function judgePeriodic(own: OwnHashes, peers: readonly PeerHash[]): readonly Finding[] {
+export function comparePeriodicHashes(
+  own: OwnHashes,
+  peers: readonly PeerHash[],
+): readonly Finding[] {
   const { before, after, currentRevision } = own;
   const findings: Finding[] = [];
   const isSameState =
@@ -119,7 +122,7 @@ export interface Skipped {
 /**
  * Compares the members' hashes of one compaction. The hash that a majority has is taken as correct.
  */
-export function judgeCompaction(
+export function compareCompactionHashes(
   ownId: bigint,
   own: KeyValueHash,
   peers: readonly PeerHash[],

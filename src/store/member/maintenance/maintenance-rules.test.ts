@@ -6,7 +6,11 @@ import { ManualClock } from "../../../io/testing/manual-clock.ts";
 import { autoCompaction } from "./auto-compaction.ts";
 import { AutoCompactor } from "./auto-compactor.ts";
 import { shouldDisarm } from "./auto-disarm.ts";
-import { judgeCompaction, judgePeriodic, type PeerHash } from "./corruption-rules.ts";
+import {
+  compareCompactionHashes,
+  comparePeriodicHashes,
+  type PeerHash,
+} from "./corruption-rules.ts";
 
 const minute = 60_000;
 const hour = 60 * minute;
@@ -117,7 +121,9 @@ const peer = (id: bigint, answer?: Partial<NonNullable<PeerHash["answer"]>>): Pe
 
 test("the periodic check reports the members whose hash or revisions are inconsistent", () => {
   const judge = (peers: readonly PeerHash[], after = own) =>
-    judgePeriodic({ id: 1n, before: own, after, currentRevision: 9 }, peers).map(({ id }) => id);
+    comparePeriodicHashes({ id: 1n, before: own, after, currentRevision: 9 }, peers).map(
+      ({ id }) => id,
+    );
   expect(judge([peer(2n, {}), peer(3n)])).toEqual([]);
   expect(judge([peer(2n, {}), peer(3n, { hash: 2 })])).toEqual([3n]);
   expect(judge([peer(2n, { currentRevision: 10 }), peer(3n, { compactRevision: 6 })])).toEqual([
@@ -131,7 +137,7 @@ test("the periodic check reports the members whose hash or revisions are inconsi
 });
 
 test("the compaction check trusts the majority's hash, and reports id 0 without a majority", () => {
-  const judge = (...peers: PeerHash[]) => judgeCompaction(1n, own, peers).verdict;
+  const judge = (...peers: PeerHash[]) => compareCompactionHashes(1n, own, peers).verdict;
   expect(judge(peer(2n, {}), peer(3n, {}))).toEqual({ kind: "same", checked: 2 });
   expect(judge(peer(2n, {}), peer(3n))).toEqual({ kind: "incomplete", checked: 1 });
   expect(judge(peer(2n, { compactRevision: 4, hash: 7 }), peer(3n))).toMatchObject({ checked: 0 });

@@ -10,7 +10,7 @@ import { firstReply, type PeerClient, type RemoteCluster } from "../../peer/peer
 import { BootstrapError } from "./bootstrap-error.ts";
 import { compareVersions } from "./cluster-version.ts";
 import { clusterIdOf, memberIdOf } from "./identity.ts";
-import { sameUrls, sameUrlTexts, whyDifferent } from "./same-urls.ts";
+import { describeUrlMismatch, sameUrls, sameUrlTexts } from "./same-urls.ts";
 
 export interface NamedMember {
   readonly name: string;
@@ -299,7 +299,7 @@ async function checkAdvertisedUrls(
   own: NamedMember,
   lookUpHost: BootstrapDependencies["lookUpHost"],
 ): Promise<void> {
-  const reason = await whyDifferent([...peerUrls].sort(), own.peerUrls, lookUpHost);
+  const reason = await describeUrlMismatch([...peerUrls].sort(), own.peerUrls, lookUpHost);
   if (reason === undefined) return;
   const advertised = [...peerUrls].sort();
   const missing = own.peerUrls.filter((url) => !advertised.includes(url));

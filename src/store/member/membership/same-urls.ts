@@ -16,7 +16,7 @@ export async function sameUrls(
   right: readonly string[],
   lookUpHost: LookUpHost,
 ): Promise<boolean> {
-  return (await whyDifferent(left, right, lookUpHost)) === undefined;
+  return (await describeUrlMismatch(left, right, lookUpHost)) === undefined;
 }
 
 /** Returns true if the lists are equal without resolving any host name. */
@@ -25,7 +25,7 @@ export function sameUrlTexts(left: readonly string[], right: readonly string[]):
 }
 
 /** Returns etcd's description of how the lists differ, or undefined if they match. */
-export async function whyDifferent(
+export async function describeUrlMismatch(
   left: readonly string[],
   right: readonly string[],
   lookUpHost: LookUpHost,

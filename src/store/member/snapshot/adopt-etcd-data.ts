@@ -94,25 +94,25 @@ export async function adoptEtcdData(
     await installNextDatabase(databases, memberFolder);
   }
   let finished: Promise<void> | undefined;
-  let isAside = false;
-  const putAside = async () => {
+  let isLinked = false;
+  const retireEtcdDatabase = async () => {
     await replaceWithPlaceholder(disk, memberFolder, async () => {
       await linkOrRename(disk, path, join(memberFolder, "snap", adoptedName));
-      isAside = true;
+      isLinked = true;
     });
     log?.info("took over the data of an etcd", { "put-aside": adoptedName });
   };
   return {
     finish: () => {
-      finished ??= putAside();
+      finished ??= retireEtcdDatabase();
       return finished;
     },
     get isFinished() {
-      return isAside;
+      return isLinked;
     },
     undo: async () => {
       await finished?.catch(() => {}); // The caller of `finish` receives this error.
-      if (!isImported && !isAside) await databases.remove(own);
+      if (!isImported && !isLinked) await databases.remove(own);
     },
   };
 }

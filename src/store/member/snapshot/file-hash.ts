@@ -37,7 +37,7 @@ export async function verifyFileHash(disk: Disk, path: string, isSkipped: boolea
     if (!endsWithHash(sizeBytes)) {
       throw new StatusError(
         Status.FAILED_PRECONDITION,
-        `snapshot missing hash but --skip-hash-check=false: ${await whyNoHash(file, path, sizeBytes)}`,
+        `snapshot missing hash but --skip-hash-check=false: ${await explainMissingHash(file, path, sizeBytes)}`,
       );
     }
     const end = sizeBytes - hashBytes;
@@ -58,7 +58,11 @@ export async function verifyFileHash(disk: Disk, path: string, isSkipped: boolea
  * Explains why the hash may be missing. etcd's message alone suggests --skip-hash-check, which is
  * the wrong remedy for a truncated file.
  */
-async function whyNoHash(file: DiskFile, path: string, sizeBytes: number): Promise<string> {
+async function explainMissingHash(
+  file: DiskFile,
+  path: string,
+  sizeBytes: number,
+): Promise<string> {
   if (sizeBytes === 0) return `${path} is empty`;
   const head = (await readAt(file, 0, 6)).toString("hex");
   const compression = compressionFormats.find(([magic]) => head.startsWith(magic))?.[1];
