@@ -198,7 +198,7 @@ export class Agent {
     const backoff = new Backoff({ ...registerBackoff, maxMs });
     let lastReason = "";
     while (this.#shutdownMode === undefined) {
-      const askedAtMs = this.#dependencies.clock.now();
+      const sentAtMs = this.#dependencies.clock.now();
       try {
         return await register(this.#options, {
           ...this.#dependencies,
@@ -215,7 +215,7 @@ export class Agent {
         if (error instanceof NameTakenError || (isNew && isAuthError(error))) throw error;
         if (isAuthError(error)) {
           this.#logRejection(error, "retrying");
-          if (this.#keepsClaims) this.#watchdog?.extendAfterRejection(askedAtMs);
+          if (this.#keepsClaims) this.#watchdog?.extendAfterRejection(sentAtMs);
         }
         const reason = errorText(error);
         if (reason !== lastReason && !isAuthError(error))

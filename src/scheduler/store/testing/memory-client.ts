@@ -125,15 +125,15 @@ export class MemoryClient implements Store {
   }
 
   async grantLease(ttlMs: number): Promise<StoreLease> {
-    const askedAtMs = this.clock.now();
+    const sentAtMs = this.clock.now();
     const { id } = await this.#call(() => this.#store.grant(ttlMs));
-    return this.#hold(id, ttlMs, askedAtMs);
+    return this.#hold(id, ttlMs, sentAtMs);
   }
 
   async resumeLease(id: bigint): Promise<StoreLease | undefined> {
-    const askedAtMs = this.clock.now();
+    const sentAtMs = this.clock.now();
     const ttlMs = await this.#call(() => this.#store.renew(id));
-    return ttlMs === undefined ? undefined : this.#hold(id, ttlMs, askedAtMs);
+    return ttlMs === undefined ? undefined : this.#hold(id, ttlMs, sentAtMs);
   }
 
   async campaign(name: string, value: string, signal: AbortSignal): Promise<Leadership> {
@@ -198,10 +198,10 @@ export class MemoryClient implements Store {
     }
   }
 
-  #hold(id: bigint, ttlMs: number, askedAtMs: number): StoreLease {
+  #hold(id: bigint, ttlMs: number, sentAtMs: number): StoreLease {
     const renew = () => this.#call(() => this.#store.renew(id));
     const revoke = () => this.#call(() => this.#store.revoke(id));
-    return new MemoryLease({ id, ttlMs, askedAtMs }, { clock: this.clock, renew, revoke });
+    return new MemoryLease({ id, ttlMs, sentAtMs }, { clock: this.clock, renew, revoke });
   }
 
   /**
@@ -275,14 +275,14 @@ class MemoryLease implements StoreLease {
   #isHeld = true;
 
   constructor(
-    grant: { readonly id: bigint; readonly ttlMs: number; readonly askedAtMs: number },
+    grant: { readonly id: bigint; readonly ttlMs: number; readonly sentAtMs: number },
     world: LeaseWorld,
   ) {
     this.id = grant.id;
     this.ttlMs = grant.ttlMs;
     this.#world = world;
     this.#safeUntilMs = 0;
-    this.#renewedAt(grant.askedAtMs);
+    this.#renewedAt(grant.sentAtMs);
   }
 
   get safeUntilMs(): number {

@@ -23,26 +23,26 @@ export class ElectionService implements Handlers {
   }
 
   readonly campaign: Handlers["campaign"] = async (request, call) => {
-    const { contender: seat, header } = await waitInQueue(this.#server, call, request);
+    const { contender, header } = await waitInQueue(this.#server, call, request);
     if (header === undefined) throw notLeader();
-    const { key, revision: rev, lease } = seat;
-    return { header: seat.header, leader: { name: request.name, key, rev, lease } };
+    const { key, revision: rev, lease } = contender;
+    return { header: contender.header, leader: { name: request.name, key, rev, lease } };
   };
 
   readonly proclaim: Handlers["proclaim"] = async ({ leader, value }, call) => {
     const client = new CallerClient(this.#server, call);
-    const seat = contenderOf(leader);
-    await leaseOrNew(client, seat.lease);
-    const header = await proclaim(client, seat, value);
+    const contender = contenderOf(leader);
+    await leaseOrNew(client, contender.lease);
+    const header = await proclaim(client, contender, value);
     if (header === undefined) throw notLeader();
     return { header };
   };
 
   readonly resign: Handlers["resign"] = async ({ leader }, call) => {
     const client = new CallerClient(this.#server, call);
-    const seat = contenderOf(leader);
-    await leaseOrNew(client, seat.lease);
-    return { header: await leave(client, seat) };
+    const contender = contenderOf(leader);
+    await leaseOrNew(client, contender.lease);
+    return { header: await leave(client, contender) };
   };
 
   readonly leader: Handlers["leader"] = async ({ name }, call) => {

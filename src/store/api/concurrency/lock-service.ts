@@ -17,9 +17,9 @@ export class LockService implements Handlers {
   }
 
   readonly lock: Handlers["lock"] = async (request, call) => {
-    const { contender: seat, header } = await waitInQueue(this.#server, call, request);
+    const { contender, header } = await waitInQueue(this.#server, call, request);
     if (header === undefined) throw unknownError("mutex: session is expired");
-    return { header, key: seat.key };
+    return { header, key: contender.key };
   };
 
   readonly unlock: Handlers["unlock"] = async ({ key }, call) => {

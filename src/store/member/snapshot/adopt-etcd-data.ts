@@ -94,11 +94,11 @@ export async function adoptEtcdData(
     await installNextDatabase(databases, memberFolder);
   }
   let finished: Promise<void> | undefined;
-  let isLinked = false;
+  let isEtcdFileKept = false;
   const retireEtcdDatabase = async () => {
     await replaceWithPlaceholder(disk, memberFolder, async () => {
       await linkOrRename(disk, path, join(memberFolder, "snap", adoptedName));
-      isLinked = true;
+      isEtcdFileKept = true;
     });
     log?.info("took over the data of an etcd", { "put-aside": adoptedName });
   };
@@ -108,11 +108,11 @@ export async function adoptEtcdData(
       return finished;
     },
     get isFinished() {
-      return isLinked;
+      return isEtcdFileKept;
     },
     undo: async () => {
       await finished?.catch(() => {}); // The caller of `finish` receives this error.
-      if (!isImported && !isLinked) await databases.remove(own);
+      if (!isImported && !isEtcdFileKept) await databases.remove(own);
     },
   };
 }
@@ -136,9 +136,9 @@ export async function isUsedByEtcd(
 async function linkOrRename(disk: Disk, path: string, keptPath: string): Promise<void> {
   const draft = `${keptPath}.tmp`;
   await disk.remove(draft);
-  const isLinked = await tryHardLink(path, draft);
+  const isEtcdFileKept = await tryHardLink(path, draft);
   try {
-    await disk.rename(isLinked ? draft : path, keptPath);
+    await disk.rename(isEtcdFileKept ? draft : path, keptPath);
   } finally {
     // The rename does nothing if an interrupted start has linked the two names already.
     await disk.remove(draft);
