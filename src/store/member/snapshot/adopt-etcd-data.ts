@@ -136,9 +136,9 @@ export async function isUsedByEtcd(
 async function linkOrRename(disk: Disk, path: string, keptPath: string): Promise<void> {
   const draft = `${keptPath}.tmp`;
   await disk.remove(draft);
-  const isEtcdFileKept = await tryHardLink(path, draft);
+  const isLinked = await tryHardLink(path, draft);
   try {
-    await disk.rename(isEtcdFileKept ? draft : path, keptPath);
+    await disk.rename(isLinked ? draft : path, keptPath);
   } finally {
     // The rename does nothing if an interrupted start has linked the two names already.
     await disk.remove(draft);
