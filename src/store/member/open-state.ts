@@ -316,7 +316,7 @@ function checkEmptyWithoutLog(folder: string, appliedIndex: number): void {
   if (appliedIndex === 0) return;
   throw new StatusError(
     Status.DATA_LOSS,
-    `Cannot open ${folder}: the log is missing, but the database holds data up to entry ${appliedIndex}. Put the log back, or restore a backup into an empty data directory.`,
+    `Cannot open ${folder}: the log is missing, but the database holds data up to entry ${appliedIndex}. Recover the log, or restore a backup into an empty data directory.`,
   );
 }
 

@@ -60,7 +60,7 @@ test("applies a prefix's write rate to puts and transactions, and reloads it whe
   });
   await kv.txn({ success: [operation("/slow/2"), operation("/fast/2")] });
   expect(await put("/slow/3")).toContain(
-    '0.001 writes per second under "/slow/" are used up (see --limits-file)',
+    'exceeded 0.001 writes per second under "/slow/" (see --limits-file)',
   );
   await expect(kv.txn({ success: [operation("/slow/4")] })).rejects.toThrow("used up");
   expect(await put("/fast/3")).toBe("ok");
@@ -82,7 +82,7 @@ test("applies a read rate to both unary and streamed ranges", async () => {
   };
   await kv.range({ key });
   await stream();
-  const text = "0.001 reads per second of client 127.0.0.1 are used up";
+  const text = "exceeded 0.001 reads per second of client 127.0.0.1";
   await expect(kv.range({ key })).rejects.toThrow(text);
   await expect(stream()).rejects.toThrow(text);
 });
@@ -159,7 +159,7 @@ test("charges a transaction for one of its branches, not both", async () => {
     failure: [putOp("/app/5")],
   });
   expect(await put("/app/1")).toBe("ok");
-  expect(await put("/app/1")).toContain("writes per second are used up");
+  expect(await put("/app/1")).toContain("writes per second (see --limits-file)");
 });
 
 test("reports the location of each mistake in the file", async () => {

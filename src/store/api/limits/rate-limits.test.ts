@@ -96,7 +96,7 @@ test("a wildcard rule has a bucket per user or client, and errors describe the r
     limits.take([write("k")], user, "10.0.0.1", nowMs)?.message;
   expect(put("alice", 0)).toBeUndefined();
   expect(put("alice", 0)).toBe(
-    "portal: limit reached: 1 writes per second of user alice are used up (see --limits-file)",
+    "portal: limit reached: exceeded 1 writes per second of user alice (see --limits-file)",
   );
   expect(put("bob", 0)).toBeUndefined();
   expect(put("", 0)).toBeUndefined();
@@ -105,7 +105,7 @@ test("a wildcard rule has a bucket per user or client, and errors describe the r
   const read = (client: string) =>
     limits.take([{ isWrite: false, key: "/jobs/", end: "/jobs0" }], "", client, 0)?.message;
   expect([read("a"), read("a"), read("b")]).toEqual([undefined, undefined, undefined]);
-  expect(read("a")).toContain('2 reads per second of client a under "/jobs/" are used up');
+  expect(read("a")).toContain('exceeded 2 reads per second of client a under "/jobs/"');
 });
 
 test("a call that one rule refuses takes no tokens from other rules", () => {

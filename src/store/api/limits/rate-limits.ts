@@ -75,7 +75,7 @@ class RuleBuckets {
       this.#rule.client === "" ? "" : ` of client ${client}`,
       prefix === "" ? "" : ` under ${JSON.stringify(prefix)}`,
     ];
-    return limitReached(`${rate} per second${of.join("")} are used up`, "--limits-file");
+    return limitReached(`exceeded ${rate} per second${of.join("")}`, "--limits-file");
   }
 
   #forgetFull(nowMs: number): void {

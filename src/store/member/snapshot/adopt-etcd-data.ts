@@ -84,10 +84,10 @@ export async function adoptEtcdData(
     if (lastSegment === undefined) {
       throw new StatusError(
         Status.DATA_LOSS,
-        `Cannot open ${memberFolder}: it has an etcd database, but no log. Put the log back, or restore a backup into an empty data directory.`,
+        `Cannot open ${memberFolder}: it has an etcd database, but no log. Recover the log, or restore a backup into an empty data directory.`,
       );
     }
-    log?.info("taking over the data of an etcd", { path });
+    log?.info("adopting an etcd data directory", { path });
     await buildNextDatabase(databases, memberFolder, (backend) =>
       withPathInErrors(path, buildDatabase({ disk, path, backend, clock })),
     );
@@ -100,7 +100,7 @@ export async function adoptEtcdData(
       await linkOrRename(disk, path, join(memberFolder, "snap", adoptedName));
       isEtcdFileKept = true;
     });
-    log?.info("took over the data of an etcd", { "put-aside": adoptedName });
+    log?.info("adopted an etcd data directory", { "put-aside": adoptedName });
   };
   return {
     finish: () => {
