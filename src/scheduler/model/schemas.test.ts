@@ -11,17 +11,13 @@ import { workerSpecSchema } from "./worker-spec.ts";
 const page = readFileSync(new URL("../../../docs/scheduler/keys.md", import.meta.url), "utf8");
 const rows = page.split("\n").filter((line) => line.startsWith("| `scheduler"));
 
-test("the page about keys has a row for each kind, which names all its fields", () => {
+test("the page about keys has a row for each kind and lists all its fields", () => {
   for (const [kind, schema] of Object.entries(recordSchemas)) {
     const prefix = prefixes[kind as keyof typeof prefixes];
     const row = rows.find((line) => line.startsWith(`| \`${prefix}`));
     expect(row, prefix).toBeDefined();
-    const last =
-      row
-        ?.split(" | ")
-        .at(-1)
-        ?.replace(/\([^)]*\)/g, "") ?? "";
-    const named = [...last.matchAll(/`(\w+)`/g)].map((match) => match[1]);
+    const fields = page.split(`\n- \`${prefix}\`:`)[1]?.split(".\n")[0] ?? "";
+    const named = [...fields.matchAll(/`(\w+)`/g)].map((match) => match[1]);
     expect(named.sort(), prefix).toEqual(Object.keys(schema.shape).sort());
   }
   expect(rows).toHaveLength(Object.keys(recordSchemas).length + 2);
