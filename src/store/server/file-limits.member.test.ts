@@ -62,12 +62,14 @@ test("applies a prefix's write rate to puts and transactions, and reloads it whe
   expect(await put("/slow/3")).toContain(
     'exceeded 0.001 writes per second under "/slow/" (see --limits-file)',
   );
-  await expect(kv.txn({ success: [operation("/slow/4")] })).rejects.toThrow("used up");
+  await expect(kv.txn({ success: [operation("/slow/4")] })).rejects.toThrow(
+    "limit reached: exceeded",
+  );
   expect(await put("/fast/3")).toBe("ok");
   await kv.range({ key: Buffer.from("/slow/1") });
   await change("rates: [");
   await new Promise((resolve) => setTimeout(resolve, 1200));
-  expect(await put("/slow/3")).toContain("used up");
+  expect(await put("/slow/3")).toContain("limit reached: exceeded");
   await change("rates: []\n");
   await expect.poll(() => put("/slow/3")).toBe("ok");
 });
@@ -144,7 +146,7 @@ test.each([
     const { kv } = await start(limits);
     await kv.txn({ success: [operation("/app/1")] });
     for (const txn of disguises(operation("/app/2"))) {
-      await expect(kv.txn(txn)).rejects.toThrow("used up");
+      await expect(kv.txn(txn)).rejects.toThrow(/exceeded .* per second|quota .* is used up/);
     }
   },
 );
