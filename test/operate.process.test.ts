@@ -107,7 +107,9 @@ const scenarios: Readonly<Record<string, Scenario>> = {
     setUp: `${cluster}; stop m2.yaml KILL; stop m3.yaml KILL
       retry sh -c 'curl -s http://127.0.0.1:2381/health | grep "NO LEADER"'`,
     before: [
-      ["portal put greeting", ""],
+      // A timeout that was scaled up for a busy machine would let the server time out first.
+      ["portal put greeting", "scaled=$PORTAL_COMMAND_TIMEOUT; PORTAL_COMMAND_TIMEOUT=5s"],
+      ["/health", "PORTAL_COMMAND_TIMEOUT=$scaled"],
       [
         // Three versions of one key fit in the quota, and the fourth does not.
         "portal put greeting",
