@@ -27,7 +27,7 @@ export function getChannelzHandlers(): UntypedServiceImplementation {
   const handlerOf =
     (key: string): handleUnaryCall<unknown, unknown> =>
     ({ request }, callback) => {
-      service.setTracked(channelzRegistry.servers, channelzRegistry.channels);
+      service.tellOnlyOf(channelzRegistry.servers, channelzRegistry.channels);
       try {
         callback(null, handlers[key](request));
       } catch (error) {

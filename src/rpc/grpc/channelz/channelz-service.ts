@@ -90,9 +90,9 @@ export class ChannelzService {
 
   /**
    * @internal Replaces the reported servers and channels, for a caller that tracks them itself.
-   * Those that remain keep their ids.
+   * Those that remain keep their ids. The name cannot change, because a release exposed it.
    */
-  setTracked(servers: ReadonlySet<GrpcServer>, channels: ReadonlySet<Channel>): void {
+  tellOnlyOf(servers: ReadonlySet<GrpcServer>, channels: ReadonlySet<Channel>): void {
     const sync = <Entity>(known: Map<number, Entity>, entities: ReadonlySet<Entity>) => {
       const added = new Set(entities);
       for (const [id, entity] of known) if (!added.delete(entity)) known.delete(id);

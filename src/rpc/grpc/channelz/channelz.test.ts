@@ -192,3 +192,7 @@ describe("channelz", () => {
     await expect(channelz.getSocket({ socketId: 1 })).rejects.toMatchObject(notFound);
   });
 });
+
+it("keeps the released name of the method that replaces the reported servers", () => {
+  expect(ChannelzService.prototype.tellOnlyOf).toBeTypeOf("function");
+});
