@@ -26,7 +26,7 @@ const machinePaths = new RegExp(
 );
 
 /**
- * Returns the layer that a file belongs to: "rpc" for src/rpc/http2/hpack.ts, "store/wal" for
+ * Returns the layer that a file belongs to: "rpc" for src/rpc/http2/sender.ts, "store/wal" for
  * src/store/wal/wal.ts and "" for src/main.ts. Returns undefined for a file outside src/.
  */
 export function folderOf(path) {

@@ -2,7 +2,7 @@
 // bytes), its content and a CRC-32C of both (4 bytes).
 //
 // The checksum is seeded with the file's name and the block's offset, so an intact block in the
-// wrong place is also detected as corruption. See docs/storage.md.
+// wrong place is also detected as corruption. See docs/internals/storage-format.md.
 
 import { readUint32, writeUint32 } from "../../../../base/bytes.ts";
 import { updateCrc32c } from "../../../../base/encoding/crc32c.ts";
