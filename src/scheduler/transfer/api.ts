@@ -444,7 +444,6 @@ export type WorkerList = z.output<typeof workerListSchema>;
 export type GenerationView = z.output<typeof generationViewSchema>;
 export type HistoryView = z.output<typeof historyViewSchema>;
 export type WhyView = z.output<typeof whyViewSchema>;
-export type LogsQuery = z.output<typeof logsQuerySchema>;
 export type LogSourceList = z.output<typeof logSourceListSchema>;
 export type UsageView = z.output<typeof usageViewSchema>;
 export type DeploymentView = z.output<typeof deploymentViewSchema>;
