@@ -132,6 +132,7 @@ export const packageOwners = {
   picocolors: ["cli"],
   zod: ["scheduler", "dashboard", "micro"],
   croner: ["scheduler"],
+  tar: ["io"],
   fastify: ["scheduler", "dashboard", "cli"],
   "@fastify/swagger": ["scheduler"],
   preact: ["dashboard"],
