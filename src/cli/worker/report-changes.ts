@@ -48,13 +48,17 @@ export async function waitIfRequested(
   run: CommandRun,
   { store }: Author,
   changes: readonly AwaitedChange[],
-  { wait, waitTimeout: timeoutMs }: WaitFlags,
+  flags: WaitFlags,
 ): Promise<void> {
-  if (!(wait ?? (run.cli.io.stdout.isTTY && !isJson(run)))) return;
+  if (!shouldWait(run, flags)) return;
   const print = (line: string) => {
     if (!isJson(run)) void run.cli.print(`${spellQuotedCommands(line, run.cli.name)}\n`);
   };
-  await waitForChanges(store, changes, { print, timeoutMs });
+  await waitForChanges(store, changes, { print, timeoutMs: flags.waitTimeout });
+}
+
+export function shouldWait(run: CommandRun, { wait }: WaitFlags): boolean {
+  return wait ?? (Boolean(run.cli.io.stdout.isTTY) && !isJson(run));
 }
 
 export function appliedText({ isNew, existed }: Applied): string {

@@ -34,6 +34,7 @@ import {
   workerTable,
   workerText,
 } from "./describe.ts";
+import { restartOne } from "./operation-actions.ts";
 import {
   appliedText,
   isJson,
@@ -109,6 +110,7 @@ export async function scale(run: CommandRun, words: string[], flags: WaitFlags):
 
 export async function restart(run: CommandRun, words: string[], flags: WaitFlags): Promise<void> {
   const name = onlyName(words, "worker", "portal worker restart demo");
+  if (name.includes("/")) return restartOne(run, name, flags);
   await change(run, flags, "restarting", (author) => restartWorker(author, name));
 }
 

@@ -63,7 +63,8 @@ export interface ReplaceOptions {
   readonly again?: boolean;
 }
 
-const maxAttempts = 8;
+/** Number of times that a change is tried while other writers keep getting ahead of it. */
+export const maxAttempts = 8;
 
 /** Whether the request describes the worker as it is. An omitted count matches every count. */
 export function matchesSpec(requested: RequestedSpec, current: WorkerSpec): boolean {
@@ -400,7 +401,7 @@ function putRevision(record: WorkerRecord, reason: string): Change {
   return put(keys.revision(spec.name, generation), { spec, generation, at, by, reason });
 }
 
-function tooManyConflicts(name: string): ControlError {
+export function tooManyConflicts(name: string): ControlError {
   return new ControlError("conflict", `Cannot change "${name}": too many concurrent changes`, {
     hint: "try again",
   });

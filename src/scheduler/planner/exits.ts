@@ -110,7 +110,7 @@ function store(builder: PlanBuilder, { worker, order }: Allocation, exit: Exit):
     final: { succeeded, exitCode, signal },
   };
   builder.addAction({
-    conditions: [{ key: order.entry.key, createRevision: order.entry.createRevision }],
+    conditions: [{ key: order.entry.key, modRevision: order.entry.modRevision }],
     changes: [{ put: keys.setback(worker, slot), value: JSON.stringify(record) }],
     event: { kind: "exit", worker, agent, slot, message: describeExit(worker, exit) },
   });

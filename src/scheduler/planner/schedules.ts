@@ -6,6 +6,7 @@ import { errorText } from "../../base/error-text.ts";
 import { keys } from "../model/keys.ts";
 import type { ScheduleRecord } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
+import type { WorkerState } from "./cluster-state.ts";
 import { pruneResults } from "./jobs.ts";
 import type { PendingPlacement } from "./pending-placements.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
@@ -14,7 +15,7 @@ import { type ReplicaSet, runOf } from "./replica-set.ts";
 type Schedule = NonNullable<WorkerSpec["schedule"]>;
 
 /** Maximum number of concurrent runs with `overlap: allow`. */
-const maxRuns = 100;
+export const maxRuns = 100;
 /** Longest time between checks of the wall clock, which may jump. */
 const clockCheckMs = 10_000;
 /** A record that is further in the future than this was written by a machine with a wrong clock. */
@@ -57,8 +58,15 @@ export function planSchedule(
   return replicaSet.isWaiting ? [] : pendingPlacementsOf(replicaSet, runs);
 }
 
-function slotsOf({ spec }: ReplicaSet, run: number): string[] {
-  return Array.from({ length: spec.count }, (_, i) => `at-${run}${i === 0 ? "" : `-${i}`}`);
+/** Lists the due times of the runs that were started and still lack a result for some slot. */
+export function activeRuns(worker: WorkerState, count: number): number[] {
+  const done = new Set([...worker.results.values()].map(({ slot }) => slot));
+  const runs = worker.schedule?.value.runs ?? [];
+  return runs.filter((run) => !slotsOfRun(run, count).every((slot) => done.has(slot)));
+}
+
+export function slotsOfRun(run: number, count: number): string[] {
+  return Array.from({ length: count }, (_, i) => `at-${run}${i === 0 ? "" : `-${i}`}`);
 }
 
 /** Starts or skips the run that is due, and removes finished runs from the record. */
@@ -80,7 +88,7 @@ function decide(builder: PlanBuilder, replicaSet: ReplicaSet, schedule: Schedule
     builder.addReason(worker.name, `The schedule "${schedule.cron}" is invalid: ${times}.`);
     return;
   }
-  const runs = stored.value.runs.filter((run) => !isFinished(replicaSet, run));
+  const runs = activeRuns(worker, record.spec.count);
   // Runs that are due while a dependency is unmet count as missed, so only the latest one is made
   // up afterwards.
   const nextMs = replicaSet.isWaiting ? Number.POSITIVE_INFINITY : times.nextMs;
@@ -111,6 +119,8 @@ function admitRun(now: {
   if ((nowSeconds - due) * 1000 > schedule.makeUpMs) {
     return { next: runs, message: `${name} was missed, and it is too late to start it` };
   }
+  // A user has requested a run in the same second.
+  if (runs.includes(due)) return { next: runs, message: undefined };
   if (runs.length === 0) return { next: [due], message: undefined };
   switch (schedule.overlap) {
     case "skip":
@@ -121,11 +131,6 @@ function admitRun(now: {
       if (runs.length < maxRuns) return { next: [...runs, due], message: undefined };
       return { next: runs, message: `${name} is skipped: ${runs.length} runs are still active` };
   }
-}
-
-function isFinished(replicaSet: ReplicaSet, run: number): boolean {
-  const done = new Set([...replicaSet.worker.results.values()].map(({ slot }) => slot));
-  return slotsOf(replicaSet, run).every((slot) => done.has(slot));
 }
 
 function pendingPlacementsOf(
@@ -140,7 +145,7 @@ function pendingPlacementsOf(
   const done = new Set([...worker.results.values()].map(({ slot }) => slot));
   const placements: PendingPlacement[] = [];
   for (const run of runs) {
-    for (const slot of slotsOf(replicaSet, run)) {
+    for (const slot of slotsOfRun(run, spec.count)) {
       const allocation = worker.slots.get(slot);
       if (done.has(slot) || allocation?.claim || allocation?.order) continue;
       const resultKey = keys.result(worker.name, slot, record.generation);

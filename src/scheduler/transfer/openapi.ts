@@ -56,6 +56,7 @@ export const documentOptions: FastifyDynamicSwaggerOptions = {
 
 const meanings: Readonly<Record<string, string>> = {
   "201": "The resource was created.",
+  "202": "The request was stored, and is carried out afterwards.",
   "4xx": "The request was rejected. `code`, `message` and `hint` explain why.",
   "5xx": "The store is unavailable, or Transfer had an internal error.",
 };

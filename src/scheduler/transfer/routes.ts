@@ -12,6 +12,7 @@ import { errorReply } from "./error-reply.ts";
 import { HostGuard } from "./host-guard.ts";
 import { logRoute } from "./log-route.ts";
 import { documentOptions } from "./openapi.ts";
+import { operationRoutes } from "./operation-routes.ts";
 import { overviewRoutes } from "./overview-routes.ts";
 import type { RouteContext, TransferServer } from "./route-context.ts";
 import { rejectCrossSiteChange } from "./session.ts";
@@ -74,6 +75,7 @@ export async function transferRoutes(
 
   await server.register(swagger, documentOptions);
   workerRoutes(server, context);
+  operationRoutes(server, context);
   logRoute(server, context);
   usageRoutes(server, context);
   overviewRoutes(server, context);

@@ -36,6 +36,7 @@ export function workerCommand(cli: Cli, program: Command): Command {
   addObserveCommands(addingActions(cli, group, () => import("../../worker/observe-actions.ts")));
   setCommand(cli, group);
   addLifecycleCommands(add);
+  addOperationCommands(cli, group);
   execCommand(cli, group);
   return group;
 }
@@ -266,9 +267,9 @@ function addLifecycleCommands(add: Add): void {
   withWait(
     add<WaitFlags>(
       {
-        usage: "restart <name>",
-        summary: "Restart all instances, one at a time",
-        examples: ["portal worker restart demo"],
+        usage: "restart <name>[/<instance>]",
+        summary: "Restart all instances one at a time, or a single instance",
+        examples: ["portal worker restart demo", "portal worker restart demo/2"],
       },
       ({ restart }) => restart,
     ),
@@ -312,6 +313,21 @@ function addLifecycleCommands(add: Add): void {
         aliases: ["rm"],
       },
       ({ remove }) => remove,
+    ),
+  );
+}
+
+function addOperationCommands(cli: Cli, group: Command): void {
+  const add = addingActions(cli, group, () => import("../../worker/operation-actions.ts"));
+  withWait(
+    add<WaitFlags>(
+      {
+        usage: "run <name>",
+        summary: "Start a run of a scheduled worker now",
+        details: "The run follows schedule.overlap, and does not shift the regular runs.",
+        examples: ["portal worker run report --wait"],
+      },
+      ({ runNow }) => runNow,
     ),
   );
 }

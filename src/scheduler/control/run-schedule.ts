@@ -1,0 +1,73 @@
+// Starts a run of a scheduled worker now. The run is added to the schedule's record, as the planner
+// does for a run that is due, so it follows the same overlap policy and starts exactly once.
+
+import { keys } from "../model/keys.ts";
+import { instanceId } from "../model/names.ts";
+import { jsonOf } from "../planner/cluster-state.ts";
+import { runOf } from "../planner/replica-set.ts";
+import { activeRuns, maxRuns, slotsOfRun } from "../planner/schedules.ts";
+import type { RunView } from "../transfer/api.ts";
+import { readClusterState } from "../view/read-cluster-state.ts";
+import { ControlError } from "./control-error.ts";
+import { jobGoal } from "./restart-instance.ts";
+import type { Goal } from "./wait-for-goal.ts";
+import { type Author, maxAttempts, noSuchWorker, tooManyConflicts } from "./worker-changes.ts";
+
+export interface RequestedRun {
+  readonly view: RunView;
+  /** All instances of the run have succeeded. */
+  readonly goal: Goal;
+}
+
+/** Throws a ControlError if the worker has no schedule, is stopped or may not overlap. */
+export async function runSchedule(author: Author, name: string): Promise<RequestedRun> {
+  const { store, by, now, events } = author;
+  const refuse = (why: string, hint: string) =>
+    new ControlError("conflict", `Cannot run "${name}": ${why}`, { hint });
+  for (let attempt = 0; attempt < maxAttempts; attempt++) {
+    const worker = (await readClusterState(store)).workers.get(name);
+    if (!worker?.written) throw noSuchWorker(name);
+    const { spec, stopped, generation } = worker.written.value;
+    if (!spec.schedule) {
+      throw refuse("it has no schedule", `\`portal worker restart ${name}\` runs it again`);
+    }
+    if (stopped) throw refuse("the worker is stopped", `\`portal worker start ${name}\` starts it`);
+    if (spec.count === 0) throw refuse("its count is 0", `run \`portal worker scale ${name} 1\``);
+    const { overlap } = spec.schedule;
+    const active = overlap === "replace" ? [] : activeRuns(worker, spec.count);
+    if (active.length >= (overlap === "allow" ? maxRuns : 1)) {
+      const id = instanceId(name, `at-${active[0]}`);
+      throw refuse(
+        `the run ${id} is still active`,
+        `wait for it, or run \`portal worker restart ${id}\``,
+      );
+    }
+    // A run is named after its second, which an earlier run may already have used.
+    const used = new Set([
+      ...(worker.schedule?.value.runs ?? []),
+      ...[...worker.slots.values(), ...worker.results.values()].map(({ slot }) => runOf(slot)),
+    ]);
+    const nowSeconds = Math.floor(now() / 1000);
+    let run = nowSeconds;
+    while (used.has(run)) run++;
+    const key = keys.schedule(name);
+    const entry = worker.schedule?.entry;
+    const before = entry ? jsonOf(entry) : { generation, decidedUntil: nowSeconds };
+    const { committed, revision } = await store.commit(
+      [
+        { key: keys.worker(name), modRevision: worker.written.entry.modRevision },
+        entry ? { key, modRevision: entry.modRevision } : { missing: key },
+      ],
+      [{ put: key, value: JSON.stringify({ ...before, runs: [...active, run] }) }],
+    );
+    if (!committed) continue;
+    const slot = `at-${run}`;
+    const message = `the run ${instanceId(name, slot)} was requested by ${by}`;
+    await events.write([{ kind: "change", worker: name, slot, message }]);
+    return {
+      view: { slot, dueAt: run * 1000, state: "waiting", message: `requested by ${by}` },
+      goal: jobGoal(name, slotsOfRun(run, spec.count), revision),
+    };
+  }
+  throw tooManyConflicts(name);
+}
