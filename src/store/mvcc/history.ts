@@ -2,20 +2,13 @@
 // catch-up, hashing and MVCC compaction use it.
 
 import { KeyValueView } from "../../wire/key-value.ts";
-import type { Backend } from "../storage/backend.ts";
 import type { ValueSource } from "./memtable/change.ts";
 import { Change, type Event, EventType, encodeDeleted } from "./memtable/change.ts";
 import type { Memtable } from "./memtable/memtable.ts";
 import type { StoreState } from "./store-state.ts";
-import { ChunkReader, maxChunkBytes } from "./tables/history-chunk.ts";
-import { unpackChunk } from "./tables/packed-chunk.ts";
-import {
-  compareRevisions,
-  type Location,
-  mainOfKey,
-  revisionKey,
-  subOfKey,
-} from "./tables/row-codec.ts";
+import { ChunkReader } from "./tables/history-chunk.ts";
+import { chunkKeyOf, walkChunks } from "./tables/history-table.ts";
+import { compareRevisions, type Location } from "./tables/row-codec.ts";
 
 /**
  * Receives a change and its encoded KeyValue at source[start, end), both valid only during the
@@ -32,43 +25,6 @@ export type ChangeVisitor = (
   start: number,
   end: number,
 ) => boolean | undefined;
-
-/**
- * Returns the key of the last chunk that starts at or before revision (`main`, `sub`), or undefined
- * if there is none.
- */
-export function chunkKeyOf(backend: Backend, main: number, sub = 0): Buffer | undefined {
-  let found: Buffer | undefined;
-  const range = { end: revisionKey(Math.max(0, main), sub + 1), reverse: true, limit: 1 };
-  backend.scanKeys("history", range, (key) => {
-    found = Buffer.from(key);
-    return false;
-  });
-  return found;
-}
-
-/**
- * Visits the stored chunks from key `start` through the last one that starts at or before revision
- * `lastMain`. `plain` is scratch space for unpacking.
- */
-export function walkChunks(
-  backend: Pick<Backend, "scan">,
-  start: Buffer | undefined,
-  lastMain: number,
-  visit: (chunk: ChunkReader, key: Buffer) => boolean | undefined,
-  plain: Buffer = Buffer.allocUnsafe(maxChunkBytes),
-): void {
-  const reader = new ChunkReader();
-  const range = {
-    ...(start && { start }),
-    end: revisionKey(lastMain + 1, 0),
-  };
-  backend.scan("history", range, (key, stored) => {
-    const main = mainOfKey(key);
-    const bytes = unpackChunk(stored, main, plain);
-    return visit(reader.reset(bytes, 0, bytes.length, main, subOfKey(key)), key);
-  });
-}
 
 /**
  * Visits the changes from revision (`firstMain`, `firstSub`) through the end of revision
@@ -97,7 +53,9 @@ export function walkHistory(
       change.main <= lastMain && visit(change, change.slab, change.start, change.end) !== false;
     return shouldContinue;
   };
-  walkChunks(state.backend, chunkKeyOf(state.backend, firstMain, firstSub), lastMain, visitChunk);
+  const { backend, flushedRevision } = state;
+  if (firstMain <= flushedRevision)
+    walkChunks(backend, chunkKeyOf(backend, firstMain, firstSub), lastMain, visitChunk);
   for (const memtable of state.reader.memtables.toReversed()) {
     if (shouldContinue) walkMemtable(memtable, firstMain, firstSub, visitChange, visitChunk);
   }

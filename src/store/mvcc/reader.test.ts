@@ -9,7 +9,7 @@ import { Store } from "./store.ts";
 test("a page of very long keys is bounded in bytes, in both directions and at past revisions", async () => {
   const backend = new MemoryBackend();
   const store = Store.open({}, { backend });
-  const reader = new Reader(backend, Number.POSITIVE_INFINITY);
+  const reader = new Reader(backend, Number.POSITIVE_INFINITY, 3);
   const span = { start: "", end: undefined };
   const everything = { key: Buffer.from([0]), rangeEnd: Buffer.from([0]) };
   const check = (revision?: number) => {

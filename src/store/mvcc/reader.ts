@@ -15,6 +15,7 @@ import type { ValueSource } from "./memtable/change.ts";
 import { Change } from "./memtable/change.ts";
 import type { Memtable } from "./memtable/memtable.ts";
 import type { PackedDelete } from "./memtable/packed-deletes.ts";
+import { PastVersions } from "./past-versions.ts";
 import { CurrentTable } from "./tables/current-table.ts";
 import { successor } from "./tables/folded-keys.ts";
 import { ChunkReader, maxChunkBytes } from "./tables/history-chunk.ts";
@@ -54,10 +55,12 @@ export interface Page {
 }
 
 const walkPageKeys = 512;
+const foldedCacheBytes = 4 * 1024 * 1024;
 
 export class Reader implements ValueSource {
   readonly current: CurrentTable;
   readonly versions: VersionsTable;
+  readonly #past: PastVersions;
   readonly #backend: Backend;
   readonly #chunk = new ChunkReader();
   readonly #cachedChunk = Buffer.alloc(maxChunkBytes);
@@ -70,10 +73,18 @@ export class Reader implements ValueSource {
   /** Changes after this revision are hidden, because they belong to a paused transaction. */
   horizon = Number.POSITIVE_INFINITY;
 
-  constructor(backend: Backend, maxFoldedBytes: number) {
+  /** `flushedRevision` is the revision of the newest change that the backend may hold. */
+  constructor(backend: Backend, maxFoldedBytes: number, flushedRevision: number) {
     this.#backend = backend;
-    this.current = new CurrentTable(backend, maxFoldedBytes);
+    this.current = new CurrentTable(backend, maxFoldedBytes, foldedCacheBytes);
     this.versions = new VersionsTable(backend);
+    this.#past = new PastVersions(backend, this.versions, flushedRevision);
+  }
+
+  /** Must be called at the moment that a flush up to `revision` becomes visible in the backend. */
+  noteFlush(revision: number): void {
+    this.current.invalidate();
+    this.#past.noteFlush(revision);
   }
 
   /** Returns the metadata of `key` if it is live at the current revision. */
@@ -89,7 +100,7 @@ export class Reader implements ValueSource {
     if (change) return change.isTombstone ? undefined : change;
     const current = this.current.get(key);
     if (current && current.main <= main) return current;
-    const version = this.versions.at(key, main);
+    const version = this.#past.at(key, main);
     return version && !version.isTombstone ? version : undefined;
   }
 
@@ -115,7 +126,7 @@ export class Reader implements ValueSource {
     const stored = this.current.page(start, end, limit);
     const storedEnd = minEnd(stored.next, end);
     const earlier =
-      main === undefined ? undefined : this.versions.page(start, storedEnd, main, limit);
+      main === undefined ? undefined : this.#past.page({ start, end: storedEnd }, main, limit);
     const merge = new PageMerge(stored.keys, minEnd(earlier?.next, storedEnd));
     if (earlier) merge.addOverlay(earlier.keys, Number.POSITIVE_INFINITY);
     for (const changed of this.#changedKeys()) {
@@ -143,7 +154,7 @@ export class Reader implements ValueSource {
     if (!isBelow(start, end)) return this.page(span, limit);
     const starts = [
       this.current.startOfLast(span, limit),
-      main === undefined ? undefined : this.versions.startOfLast(span, limit),
+      main === undefined ? undefined : this.#past.startOfLast(span, main, limit),
     ];
     let from = start;
     for (const key of starts) if (key !== undefined && key > from) from = key;

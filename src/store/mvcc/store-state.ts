@@ -19,8 +19,8 @@
 //
 // A read at revision R takes the key's newest change at or before R from the memtables. Failing
 // that, it uses the `current` row if that is not newer than R, and otherwise the newest entry in
-// `versions` at or before R. It then loads the value from `history`. Watches and hashes read
-// `history` sequentially.
+// `versions` at or before R (past-versions.ts). It then loads the value from `history`. Watches and
+// hashes read `history` sequentially.
 //
 // Invariants:
 //
@@ -35,6 +35,7 @@
 
 import type { Backend } from "../storage/backend.ts";
 import { Memtable, type StagedRow } from "./memtable/memtable.ts";
+import { RemainingCounts } from "./range/remaining-counts.ts";
 import { ZoneMap } from "./range/zone-map.ts";
 import { type LiveVersion, Reader } from "./reader.ts";
 import { KeyCounts } from "./tables/key-counts.ts";
@@ -51,6 +52,7 @@ export class StoreState {
   reader: Reader;
   counts: KeyCounts;
   zones: ZoneMap;
+  readonly remainingCounts = new RemainingCounts();
   /** Number of keys that one step of a long operation processes. */
   readonly stepKeys: number;
   currentRevision: number;
@@ -88,7 +90,7 @@ export class StoreState {
     this.#maxFoldedBytes = maxFoldedBytes;
     this.stepKeys = stepKeys;
     this.backend = backend;
-    this.reader = new Reader(backend, this.#maxFoldedBytes);
+    this.reader = new Reader(backend, this.#maxFoldedBytes, revision);
     this.counts = new KeyCounts(backend);
     this.zones = new ZoneMap(this.stepKeys / 4);
     this.currentRevision = revision;
@@ -107,7 +109,7 @@ export class StoreState {
     { consistentIndex, revision, scheduledCompaction: compactRevision }: StoreMetadata,
   ): void {
     this.backend = backend;
-    this.reader = new Reader(backend, this.#maxFoldedBytes);
+    this.reader = new Reader(backend, this.#maxFoldedBytes, revision);
     this.counts = new KeyCounts(backend);
     this.zones = new ZoneMap(this.stepKeys / 4);
     this.currentRevision = revision;
@@ -116,6 +118,7 @@ export class StoreState {
     this.flushedRevision = revision;
     this.consistentIndex = consistentIndex;
     this.compactRevision = compactRevision;
+    this.remainingCounts.clear();
     this.immutable = [];
     this.active = new Memtable(this.reader);
     this.reader.memtables = [this.active];
@@ -152,7 +155,8 @@ export class StoreState {
 
   /** Drops the oldest immutable memtable, which is now in the backend. */
   dropOldest(): void {
-    this.immutable.shift();
+    const { revision } = this.immutable.shift() as ImmutableMemtable;
+    this.reader.noteFlush(revision);
     this.#updateReader();
   }
 

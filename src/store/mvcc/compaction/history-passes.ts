@@ -9,9 +9,9 @@
 import type { Steps } from "../../../base/async/steps.ts";
 import { copyRange } from "../../../base/bytes.ts";
 import type { Backend } from "../../storage/backend.ts";
-import { chunkKeyOf, walkChunks } from "../history.ts";
 import { HistoryHasher } from "../history-hash.ts";
 import { ChunkReader, maxChunkBytes } from "../tables/history-chunk.ts";
+import { chunkKeyOf, walkChunks } from "../tables/history-table.ts";
 import { isWorthPacking, packChunk, unpackChunk } from "../tables/packed-chunk.ts";
 import { type Location, revisionKey } from "../tables/row-codec.ts";
 import { byRevision, GarbageList } from "./garbage-list.ts";

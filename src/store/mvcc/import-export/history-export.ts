@@ -4,7 +4,7 @@
 
 import { writeUint64 } from "../../../base/bytes.ts";
 import type { BackendSnapshot } from "../../storage/backend.ts";
-import { walkChunks } from "../history.ts";
+import { walkChunks } from "../tables/history-table.ts";
 
 /**
  * Length of etcd's revision key: main revision, "_", sub-revision. A tombstone's key has one more

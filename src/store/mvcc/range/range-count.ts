@@ -3,22 +3,25 @@
 //
 // An edge can contain any number of deleted keys, as the head of a queue does. It is then faster to
 // count the part of each edge bucket that is outside the range and subtract it.
+//
+// The buckets describe only the current revision. For a past revision, the keys that were created
+// and deleted since then correct their sum. A later page of a paged list needs neither buckets nor
+// history, because the page before it left the count of the remaining keys (remaining-counts.ts).
+//
+// The costs of these methods are not known in advance, so two of them take turns until one ends.
 
 import type { Steps } from "../../../base/async/steps.ts";
 import { KeyValueView } from "../../../wire/key-value.ts";
-import { walkHistory } from "../history.ts";
+import { type ChangeVisitor, walkHistory } from "../history.ts";
 import { isBelow, type KeySpan } from "../key-span.ts";
 import type { Page } from "../reader.ts";
 import type { StoreState } from "../store-state.ts";
 
+/** One step of `countDelta` reads this many bytes of history for each key of a usual step. */
+const historyBytesPerKey = 512;
 /**
- * Maximum number of recent changes examined to adjust the counts to a past revision. Beyond this,
- * scanning the range is probably cheaper.
- */
-const maxRecentChanges = 2000;
-/**
- * Steps that the direct count runs alone before the count from outside joins the race. They are
- * enough for two typical edges.
+ * Steps that the usual method runs alone before the other joins the race. They are enough for two
+ * typical edges.
  */
 const headStartSteps = 4;
 
@@ -28,6 +31,8 @@ const headStartSteps = 4;
  */
 export function countKeys(state: StoreState, span: KeySpan, revision: number): Steps<number> {
   const within = countWithin(state, span, revision);
+  const known = state.remainingCounts.around(span, revision);
+  if (known) return race(countFromOutside(state, span, revision, known), within);
   const around = revision === state.visibleRevision && state.counts.countAround(span);
   return around ? race(within, countFromOutside(state, span, revision, around)) : within;
 }
@@ -52,44 +57,51 @@ function* countFromOutside(
 }
 
 function countWithin(state: StoreState, span: KeySpan, revision: number): Steps<number> {
-  const whole = state.counts.countWhole(span);
-  const delta = whole && countDeltaSince(state, whole, revision);
-  if (!whole || delta === undefined) return countByReading(state, [span], revision, 0);
+  const { counts, visibleRevision } = state;
+  const whole = counts.countWhole(span);
+  const direct = countByReading(state, [span], revision, 0);
+  if (!whole || visibleRevision - revision > whole.count) return direct;
   const edges: KeySpan[] = [{ start: span.start, end: whole.start }];
   if (whole.end !== undefined) edges.push({ start: whole.end, end: span.end });
-  return countByReading(state, edges, revision, whole.count + delta);
+  if (revision === visibleRevision) return countByReading(state, edges, revision, whole.count);
+  const corrected = function* (): Steps<number> {
+    const delta = yield* countDelta(state, whole, revision, visibleRevision);
+    return yield* countByReading(state, edges, revision, whole.count + delta);
+  };
+  return race(corrected(), direct);
 }
 
-/**
- * Returns how many more keys were live in `span` at `revision` than are live now, or undefined if
- * too much has changed. This keeps a paginated listing at a fixed revision cheap, since each of its
- * pages needs the count.
- */
-function countDeltaSince(state: StoreState, span: KeySpan, revision: number): number | undefined {
-  if (revision === state.visibleRevision) return 0;
-  const changed = changedSince(state, revision);
-  if (!changed) return undefined;
+/** Returns how many more keys were live in `span` at `revision` than at `lastRevision`. */
+function* countDelta(
+  state: StoreState,
+  { start, end }: KeySpan,
+  revision: number,
+  lastRevision: number,
+): Steps<number> {
+  const view = new KeyValueView();
   let delta = 0;
-  for (const key of changed) {
-    if (key < span.start || !isBelow(key, span.end)) continue;
-    if (state.reader.meta(key)) delta--;
-    if (state.reader.metaAt(key, revision)) delta++;
+  let next: { main: number; sub: number } | undefined = { main: revision + 1, sub: 0 };
+  let work = 0;
+  const visit: ChangeVisitor = ({ main, sub, isTombstone }, source, from, to) => {
+    if (work >= state.stepKeys) {
+      next = { main, sub };
+      return false;
+    }
+    work += 1 + (to - from) / historyBytesPerKey;
+    view.read(source, from, to);
+    if (!isTombstone && view.version !== 1) return true;
+    const key = source.latin1Slice(view.keyStart, view.keyEnd);
+    if (key >= start && isBelow(key, end)) delta += isTombstone ? 1 : -1;
+    return true;
+  };
+  while (next) {
+    const { main, sub } = next;
+    next = undefined;
+    work = 0;
+    walkHistory(state, main, lastRevision, visit, sub);
+    yield;
   }
   return delta;
-}
-
-/** Returns the keys changed after `revision`, or undefined if there are too many changes. */
-function changedSince(state: StoreState, revision: number): ReadonlySet<string> | undefined {
-  if (state.currentRevision - revision > maxRecentChanges) return undefined;
-  const keys = new Set<string>();
-  const view = new KeyValueView();
-  let count = 0;
-  walkHistory(state, revision + 1, state.visibleRevision, (_, source, start, end) => {
-    const { keyStart, keyEnd } = view.read(source, start, end);
-    keys.add(source.latin1Slice(keyStart, keyEnd));
-    return ++count <= maxRecentChanges;
-  });
-  return count <= maxRecentChanges ? keys : undefined;
 }
 
 function* countByReading(

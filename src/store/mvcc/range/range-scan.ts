@@ -7,6 +7,7 @@ import { encodeKeyValueHead } from "../../../wire/key-value.ts";
 import { type KeySpan, spanOf } from "../key-span.ts";
 import type { BytesVisitor, LiveVersion, Page, Reader } from "../reader.ts";
 import type { StoreState } from "../store-state.ts";
+import { successor } from "../tables/folded-keys.ts";
 import {
   hasFilters,
   mayPass,
@@ -42,6 +43,7 @@ export class RangeScan {
   #at = 0;
   /** Number of keys that the limit still allows. */
   #remaining: number;
+  #lastKey = "";
   #sort: RangeSort | undefined;
 
   constructor(state: StoreState, options: RangeOptions, revision: number) {
@@ -106,6 +108,21 @@ export class RangeScan {
     }
     yield* this.#emitAll(visit);
     if (counting && (sortTarget || this.#page?.rest)) this.count = yield* counting;
+    if (this.more && !sortTarget && !hasFilters(this.#options)) this.#noteRemaining(span);
+  }
+
+  /** Leaves the count for the request that asks for the next page. */
+  #noteRemaining({ start, end }: KeySpan): void {
+    const { remainingCounts, currentRevision } = this.#state;
+    // A running transaction can still change the keys of its own revision.
+    if (this.revision > currentRevision) return;
+    const { limit = 0, sortOrder } = this.#options;
+    // The last key is included, because some clients start the next page with it.
+    const rest =
+      sortOrder === SortOrder.descend
+        ? { start, end: successor(this.#lastKey) }
+        : { start: this.#lastKey, end };
+    remainingCounts.add(rest, this.revision, this.count - limit + 1);
   }
 
   #runOne(key: string, visit: BytesVisitor): void {
@@ -151,6 +168,7 @@ export class RangeScan {
         return false;
       }
       bytes += this.#emit(key, one, visit);
+      this.#lastKey = key;
       this.#remaining--;
     }
     return this.#at < keys.length;

@@ -5,13 +5,12 @@
 // A row holds: flags, main revision, main - chunk's main, main - create revision, version,
 // sub-revision, chunk's sub-revision, lease. The flags say which fields are omitted.
 //
-// A folded row (see folded-keys.ts) holds one entry per key, sorted by suffix: the suffix's length,
-// the suffix, the length of the key's row as above, and that row.
+// A folded row (see folded-row.ts) holds one such row for each of its keys.
 
 import { emptyBytes, latin1Bytes, writeLatin1 } from "../../../base/bytes.ts";
 import { writeVarint, writeVarintBig } from "../../../base/encoding/varint.ts";
 import { type Backend, type ScanRange, scanRows } from "../../storage/backend.ts";
-import type { KeySpan } from "../key-span.ts";
+import { isBelow, type KeySpan } from "../key-span.ts";
 import {
   afterRow,
   foldedKeyBytes,
@@ -20,6 +19,7 @@ import {
   rowBound,
   rowNameOf,
 } from "./folded-keys.ts";
+import { FoldedRow } from "./folded-row.ts";
 import { type KeyMeta, type RowArena, RowReader } from "./row-codec.ts";
 
 const maxMetaBytes = 80;
@@ -31,6 +31,8 @@ const isJustCreated = 8;
 /** A version up to `maxSmallVersion` is stored in the upper bits of the flags. */
 const versionShift = 4;
 const maxSmallVersion = 7;
+/** A smaller folded row fits in the block cache and is quick to index. */
+const minCachedRowBytes = 2048;
 
 /**
  * Keys in ascending order, with their metadata. `next` is the start of the following page, or
@@ -50,15 +52,26 @@ export class CurrentTable {
   readonly #reader = new RowReader(Buffer.alloc(0));
   /** Reusable key buffers, indexed by length. Only keys too short to be folded use them. */
   readonly #keyBuffers: Buffer[] = [];
+  /** Large folded rows by name. They take at most `#maxCachedBytes`, unless there is only one. */
+  readonly #cachedRows = new Map<string, FoldedRow>();
+  #cachedBytes = 0;
+  readonly #maxCachedBytes: number;
 
-  constructor(backend: Backend, maxFoldedBytes = Number.POSITIVE_INFINITY) {
+  /** If `maxCachedBytes` is not 0, the owner must call `invalidate` whenever the table changes. */
+  constructor(backend: Backend, maxFoldedBytes = Number.POSITIVE_INFINITY, maxCachedBytes = 0) {
+    this.#maxCachedBytes = maxCachedBytes;
     this.#maxFoldedBytes = maxFoldedBytes;
     this.#backend = backend;
   }
 
+  invalidate(): void {
+    this.#cachedRows.clear();
+    this.#cachedBytes = 0;
+  }
+
   get(key: string): KeyMeta | undefined {
     if (key.length === 0) return undefined;
-    if (key.length >= foldedKeyBytes) return this.folded(rowNameOf(key)).get(key);
+    if (key.length >= foldedKeyBytes) return this.#getFolded(key);
     const row = this.#backend.view("current", this.#keyBytes(key));
     return row && this.#read(row, 0);
   }
@@ -70,6 +83,7 @@ export class CurrentTable {
     let rows = 0;
     let lastName = "";
     let foldedBytes = 0;
+    let next: string | undefined;
     scanRows(this.#backend, "current", rowsOf({ start, end }, limit), (row) => {
       const { source, valueStart, valueEnd } = row;
       rows++;
@@ -80,16 +94,21 @@ export class CurrentTable {
         metas.push(this.#read(source, valueStart));
         return true;
       }
-      for (const [key, meta] of this.#readFolded(lastName, source.subarray(valueStart, valueEnd))) {
-        if (key < start || (end !== undefined && key >= end)) continue;
+      const folded = this.#measure(new FoldedRow(lastName, source.subarray(valueStart, valueEnd)));
+      for (let index = folded.lowerBound(start); index < folded.count; index++) {
+        const key = folded.keyAt(index);
+        if (!isBelow(key, end)) break;
+        if (keys.length >= limit || foldedBytes >= maxPageBytes) {
+          next = key;
+          return false;
+        }
         keys.push(key);
-        metas.push(meta);
+        metas.push(this.#read(folded.bytes, folded.metaStartOf(index)));
+        if (Number.isFinite(limit)) foldedBytes += key.length;
       }
-      if (Number.isFinite(limit)) foldedBytes += valueEnd - valueStart;
-      return foldedBytes < maxPageBytes;
+      return true;
     });
-    const isComplete = rows < limit && foldedBytes < maxPageBytes;
-    return { keys, metas, next: isComplete ? undefined : afterRow(lastName) };
+    return { keys, metas, next: next ?? (rows < limit ? undefined : afterRow(lastName)) };
   }
 
   /**
@@ -127,26 +146,37 @@ export class CurrentTable {
 
   /** Returns all keys in a folded row, with their metadata. */
   folded(rowName: string): Map<string, KeyMeta> {
-    const row = this.#backend.get("current", latin1Bytes(rowName));
-    return this.#readFolded(rowName, row ?? emptyBytes);
+    const row = this.#foldedRow(rowName);
+    const found = new Map<string, KeyMeta>();
+    for (let index = 0; index < row.count; index++)
+      found.set(row.keyAt(index), this.#read(row.bytes, row.metaStartOf(index)));
+    return found;
   }
 
-  #readFolded(rowName: string, row: Buffer): Map<string, KeyMeta> {
-    const found = new Map<string, KeyMeta>();
-    const reader = this.#reader;
-    reader.source = row;
-    let at = 0;
-    while (at < row.length) {
-      reader.at = at;
-      const key = rowName + reader.text(reader.number());
-      const length = reader.number();
-      at = reader.at + length;
-      found.set(key, this.#read(row, reader.at));
-    }
-    const heapBytes = row.length + found.size * foldedKeyBytes;
-    if (heapBytes > this.#maxFoldedBytes) this.fullRows.add(rowName);
-    else this.fullRows.delete(rowName);
-    return found;
+  #getFolded(key: string): KeyMeta | undefined {
+    const row = this.#foldedRow(rowNameOf(key));
+    const index = row.lowerBound(key);
+    if (index === row.count || row.keyAt(index) !== key) return undefined;
+    return this.#read(row.bytes, row.metaStartOf(index));
+  }
+
+  #foldedRow(name: string): FoldedRow {
+    const cached = this.#cachedRows.get(name);
+    if (cached) return cached;
+    const bytes = this.#backend.get("current", latin1Bytes(name)) ?? emptyBytes;
+    const row = this.#measure(new FoldedRow(name, bytes));
+    if (this.#maxCachedBytes === 0 || bytes.length < minCachedRowBytes) return row;
+    if (this.#cachedBytes + bytes.length > this.#maxCachedBytes) this.invalidate();
+    this.#cachedRows.set(name, row);
+    this.#cachedBytes += bytes.length;
+    return row;
+  }
+
+  #measure(row: FoldedRow): FoldedRow {
+    const heapBytes = row.bytes.length + row.count * foldedKeyBytes;
+    if (heapBytes > this.#maxFoldedBytes) this.fullRows.add(row.name);
+    else this.fullRows.delete(row.name);
+    return row;
   }
 
   #read(row: Buffer, at: number): KeyMeta {

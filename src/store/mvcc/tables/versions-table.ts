@@ -1,5 +1,5 @@
 // The `versions` table, which holds the locations of the earlier versions of keys that were
-// overwritten or deleted. Reads at past revisions use it. A flush adds one row per such key and
+// overwritten or deleted. Reads at past revisions use it. A flush adds rows for each such key and
 // never modifies an existing row. MVCC compaction removes a key's oldest entries.
 //
 // A row's key is the row name with each byte 0 escaped as 0 255, then the bytes 0 0, then the
@@ -11,10 +11,17 @@
 // four varints: main, sub * 2 + tombstone, main - chunk's main, chunk's sub.
 
 import { copyRange, latin1Bytes, writeLatin1 } from "../../../base/bytes.ts";
+import { ascending } from "../../../base/collections/sorted-keys.ts";
 import { writeVarint } from "../../../base/encoding/varint.ts";
-import { type Backend, type ScanRange, scanRows, type WriteBatch } from "../../storage/backend.ts";
-import type { KeySpan } from "../key-span.ts";
-import { afterRow, isFolded, maxPageBytes, rowBound, rowNameOf } from "./folded-keys.ts";
+import {
+  type Backend,
+  type RowVisitor,
+  type ScanRange,
+  scanRows,
+  type WriteBatch,
+} from "../../storage/backend.ts";
+import { isBelow, type KeySpan } from "../key-span.ts";
+import { afterRow, isFolded, maxPageBytes, rowBound, rowNameOf, successor } from "./folded-keys.ts";
 import {
   compareRevisions,
   type Location,
@@ -48,6 +55,8 @@ export interface VersionPage {
   readonly keys: string[];
   readonly versions: ReadonlyMap<string, KeyVersion>;
   readonly next: string | undefined;
+  /** Whether far more was read than the number of keys suggests. */
+  readonly isCostly?: boolean;
 }
 
 interface VersionRow {
@@ -66,6 +75,11 @@ export interface VersionRows {
 /** Cost of skipping a row, relative to decoding a short one. */
 const skippedRowWork = 1 / 16;
 const bytesPerRowWork = 256;
+/** An unfolded key's versions are split into rows of this size, so that a lookup decodes few. */
+const maxRowVersions = 64;
+/** A scan seeks past a key that has more rows than this. The seeks cost about as much. */
+const maxScannedRows = 16;
+const costlyPageBytes = 64 * 1024;
 
 export class VersionsTable {
   readonly #backend: Backend;
@@ -83,71 +97,86 @@ export class VersionsTable {
     // The rows of an unfolded key cover successive revisions, so the last row in the range holds
     // the answer.
     const newestFirst = { start, end, reverse: true, ...(!isFolded(name) && { limit: 1 }) };
+    const wanted = key.slice(name.length);
     this.#backend.scan("versions", newestFirst, (_, row) => {
-      for (const section of readSections(name, row)) {
-        if (section.key === key) found = latestAt(section.versions, main, found);
-      }
+      visitLatest(row, 0, row.length, main, (suffix, version) => {
+        if (suffix === wanted) found = laterOf(found, version);
+      });
     });
     return found;
   }
 
   /**
-   * Returns the newest version at or before `main` for the first keys in [start, end), reading
-   * about `limit` rows.
+   * Returns the newest version at or before `main` for the first keys of `span`, reading about
+   * `limit` rows. The cost of an unfolded key does not depend on its number of versions.
    */
-  page(start: string, end: string | undefined, main: number, limit: number): VersionPage {
+  page({ start, end }: KeySpan, main: number, limit: number): VersionPage {
     const found = new Map<string, KeyVersion>();
-    let rows = 0;
+    let [rows, rowsOfName, bytes] = [0, 0, 0];
     let lastName = "";
     let isComplete = true;
-    let bytes = 0;
-    this.#backend.scan("versions", rowsOf({ start, end }), (rowKey, row) => {
-      const name = nameOfRow(rowKey);
-      // A page includes either all rows with the same name or none of them.
-      if ((rows++ >= limit || bytes >= maxPageBytes) && name !== lastName) {
-        isComplete = false;
-        return false;
+    const add = (suffix: string, version: KeyVersion): void => {
+      const key = lastName + suffix;
+      if (key >= start && isBelow(key, end)) found.set(key, laterOf(found.get(key), version));
+    };
+    const visit: RowVisitor = (row) => {
+      const name = nameOfRow(row.key, row.keyLength);
+      if (name !== lastName) {
+        // A page includes either all versions with the same row name or none of them.
+        isComplete = rows < limit && bytes < maxPageBytes;
+        if (!isComplete) return false;
+        lastName = name;
+        rowsOfName = 0;
       }
-      lastName = name;
-      if (Number.isFinite(limit)) bytes += row.length;
-      if (mainOfKey(rowKey, rowKey.length - revisionKeyBytes) > main) return undefined;
-      for (const { key, versions } of readSections(name, row)) {
-        if (key < start || (end !== undefined && key >= end)) continue;
-        const version = latestAt(versions, main, found.get(key));
-        if (version) found.set(key, version);
-      }
-      return undefined;
-    });
+      rows++;
+      if (!isFolded(name) && ++rowsOfName > maxScannedRows) return false;
+      if (Number.isFinite(limit)) bytes += row.valueEnd - row.valueStart;
+      if (!row.isTombstone && mainOfKey(row.key, row.keyLength - revisionKeyBytes) <= main)
+        visitLatest(row.source, row.valueStart, row.valueEnd, main, add);
+      return true;
+    };
+    scanRows(this.#backend, "versions", rowsOf({ start, end }), visit);
+    while (rowsOfName > maxScannedRows) {
+      rowsOfName = 0;
+      const version = this.at(lastName, main);
+      if (version) add("", version);
+      scanRows(this.#backend, "versions", rowsOf({ start: successor(lastName), end }), visit);
+    }
     const keys = [...found.keys()];
     // Several rows with the same folded name can yield their keys out of order.
-    for (let i = 1; i < keys.length; i++) {
-      if ((keys[i - 1] as string) > (keys[i] as string)) {
-        keys.sort((a, b) => (a < b ? -1 : 1));
-        break;
-      }
-    }
-    return { keys, versions: found, next: isComplete ? undefined : afterRow(lastName) };
+    if (keys.some((key, i) => i > 0 && (keys[i - 1] as string) > key)) keys.sort(ascending);
+    const next = isComplete ? undefined : afterRow(lastName);
+    return { keys, versions: found, next, isCostly: rows > limit || bytes > costlyPageBytes };
   }
 
   /**
    * Returns the name of the first of the last `limit` rows in `span`, or undefined if the whole
-   * span fits in one page.
+   * span fits in one page. A key with many rows ends the search early.
    */
   startOfLast(span: KeySpan, limit: number): string | undefined {
-    let rows = 0;
-    let bytes = 0;
+    let [rows, rowsOfName, bytes] = [0, 0, 0];
+    let lastName = "";
     let start: string | undefined;
-    this.#backend.scan("versions", { ...rowsOf(span), limit, reverse: true }, (rowKey, row) => {
-      bytes += row.length;
-      if (++rows === limit || bytes >= maxPageBytes) start = nameOfRow(rowKey);
+    scanRows(this.#backend, "versions", { ...rowsOf(span), reverse: true }, (row) => {
+      const name = nameOfRow(row.key, row.keyLength);
+      rowsOfName = name === lastName ? rowsOfName + 1 : 1;
+      lastName = name;
+      bytes += row.valueEnd - row.valueStart;
+      if (++rows >= limit || rowsOfName > maxScannedRows || bytes >= maxPageBytes) start = name;
       return start === undefined;
     });
     return start;
   }
 
-  /** Adds a row with the given sections to `batch`. */
+  /** Adds the rows for the given sections to `batch`. */
   add(batch: WriteBatch, arena: RowArena, name: string, sections: readonly VersionSection[]): void {
-    batch.put("versions", firstKey(name, sections), encodeSections(arena, name, sections));
+    const { key, versions } = sections[0] as VersionSection;
+    if (isFolded(name) || versions.length <= maxRowVersions) {
+      batch.put("versions", firstKey(name, sections), encodeSections(arena, name, sections));
+      return;
+    }
+    for (let at = 0; at < versions.length; at += maxRowVersions)
+      this.add(batch, arena, name, [{ key, versions: versions.slice(at, at + maxRowVersions) }]);
   }
 
   /**
@@ -169,7 +198,7 @@ export class VersionsTable {
         next = key;
         return false;
       }
-      const name = nameOfRow(key);
+      const name = nameOfRow(key, keyLength);
       const bytes = valueEnd - valueStart;
       rows.push({ key, name, bytes, sections: readSections(name, source, valueStart, valueEnd) });
       work += 1 + bytes / bytesPerRowWork;
@@ -179,19 +208,43 @@ export class VersionsTable {
   }
 }
 
-function latestAt(
-  versions: readonly KeyVersion[],
+/** Visits the newest version at or before `main` of each section in source[start, end). */
+function visitLatest(
+  source: Buffer,
+  start: number,
+  end: number,
   main: number,
-  found: KeyVersion | undefined,
-): KeyVersion | undefined {
-  let latest = found;
-  for (const version of versions) {
-    if (version.main > main) break;
-    if (!latest || compareRevisions(version.main, version.sub, latest.main, latest.sub) > 0) {
-      latest = version;
+  visit: (suffix: string, version: KeyVersion) => void,
+): void {
+  const reader = new RowReader(source, start, end);
+  while (reader.at < end) {
+    const suffixBytes = reader.number();
+    const suffix = suffixBytes === 0 ? "" : reader.text(suffixBytes);
+    let latestAt = -1;
+    for (let left = reader.number(); left > 0; left--) {
+      const { at } = reader;
+      if (reader.number() <= main) latestAt = at;
+      for (let field = 1; field < 4; field++) reader.number();
     }
+    if (latestAt < 0) continue;
+    const sectionEnd = reader.at;
+    reader.at = latestAt;
+    visit(suffix, readVersion(reader));
+    reader.at = sectionEnd;
   }
-  return latest;
+}
+
+function readVersion(reader: RowReader): KeyVersion {
+  const main = reader.number();
+  const packed = reader.number();
+  const sub = Math.floor(packed / 2);
+  const chunkMain = main - reader.number();
+  const chunkSub = reader.number();
+  return { main, sub, chunkMain, chunkSub, isTombstone: packed % 2 === 1 };
+}
+
+function laterOf(a: KeyVersion | undefined, b: KeyVersion): KeyVersion {
+  return a && compareRevisions(a.main, a.sub, b.main, b.sub) > 0 ? a : b;
 }
 
 function rowsOf({ start, end }: KeySpan): ScanRange {
@@ -230,8 +283,8 @@ function escapedName(name: string): Buffer {
   return latin1Bytes(escaped(name));
 }
 
-function nameOfRow(rowKey: Buffer): string {
-  const escaped = rowKey.latin1Slice(0, rowKey.length - 2 - revisionKeyBytes);
+function nameOfRow(rowKey: Buffer, keyLength: number): string {
+  const escaped = rowKey.latin1Slice(0, keyLength - 2 - revisionKeyBytes);
   return escaped.includes("\0") ? escaped.replaceAll("\0\xff", "\0") : escaped;
 }
 
@@ -244,14 +297,7 @@ function readSections(name: string, row: Buffer, start = 0, end = row.length): V
     const key = name + reader.text(reader.number());
     const count = reader.number();
     const versions = new Array<KeyVersion>(count);
-    for (let i = 0; i < count; i++) {
-      const main = reader.number();
-      const packed = reader.number();
-      const sub = Math.floor(packed / 2);
-      const chunkMain = main - reader.number();
-      const chunkSub = reader.number();
-      versions[i] = { main, sub, chunkMain, chunkSub, isTombstone: packed % 2 === 1 };
-    }
+    for (let i = 0; i < count; i++) versions[i] = readVersion(reader);
     if (sections) sections.push({ key, versions });
     else sections = [{ key, versions }];
   }
