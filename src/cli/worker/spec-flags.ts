@@ -3,6 +3,7 @@
 
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
+import { parseAddress } from "../../base/text/address.ts";
 import type { WorkerSpec } from "../../scheduler/model/worker-spec.ts";
 import type { CreateRequest } from "../../scheduler/transfer/api.ts";
 import { badArguments } from "../exit-code.ts";
@@ -35,6 +36,11 @@ export interface SpecFlags {
   readonly dependsOn?: readonly string[];
   readonly priority?: number;
   readonly restart?: "always" | "on-failure" | "never";
+  readonly port?: { readonly host?: string; readonly port: number };
+  readonly assignPorts?: readonly string[];
+  readonly publish?: readonly string[];
+  readonly drainTimeout?: number;
+  readonly check?: string;
   readonly readyHttp?: string;
   readonly readyTcp?: string;
   readonly readyMessage?: boolean;
@@ -111,6 +117,7 @@ export function addSpecFlags(command: Command): Command {
     "on-failure",
     "never",
   ]);
+  addPortFlags(add);
   add("--ready-http <url>", "mark an instance as ready when this URL responds");
   add("--ready-tcp <host:port>", "mark an instance as ready when this address accepts connections");
   add("--ready-message", "mark an instance as ready when it reports so through portal-kv/worker");
@@ -134,6 +141,22 @@ export function addSpecFlags(command: Command): Command {
   return command;
 }
 
+function addPortFlags(add: (flags: string, help: string, parse?: Parse) => void): void {
+  add(
+    "--port <[host:]port>",
+    "stable address that forwards to the $PORT of the ready instances (default host: 127.0.0.1)",
+    stableAddress,
+  );
+  add("--assign-ports <names>", "give each instance free ports, as $PORT and $PORT_<NAME>", list);
+  add("--publish <targets>", "list the ready instances for grpc, registry or traefik", list);
+  add(
+    "--drain-timeout <duration>",
+    "time to wait for an instance's connections before the stop signal (default: 10s)",
+    duration("drain-timeout"),
+  );
+  add("--check <path>", "mark an instance as ready when this path responds on its $PORT");
+}
+
 /**
  * Builds the request for `portal worker create`. If `isLocal` is set, the cluster is on this
  * machine, so the working directory defaults to the current one.
@@ -146,7 +169,10 @@ export function requestOfFlags(
   isLocal: boolean,
 ): CreateRequest {
   const here = isLocal && { cwd: "." };
-  return { name, run: runOf(words, flags), ...settingsOfFlags(name, { ...here, ...flags }, env) };
+  // Behind a stable address, the old instances can keep serving until the new ones are healthy.
+  const order = flags.port && { update: "start-first" as const };
+  const settings = settingsOfFlags(name, { ...here, ...order, ...flags }, env);
+  return { name, run: runOf(words, flags), ...settings };
 }
 
 /** Returns only the fields of the specification that the flags set. */
@@ -155,7 +181,7 @@ export function settingsOfFlags(
   flags: SpecFlags,
   env: Readonly<Record<string, string | undefined>>,
 ): object {
-  const { readyHttp, readyTcp, readyMessage, liveHttp, schedule, apart } = flags;
+  const { readyHttp = flags.check, readyTcp, readyMessage, liveHttp, schedule, apart } = flags;
   const ready = readyHttp
     ? { http: readyHttp }
     : readyTcp
@@ -177,6 +203,9 @@ export function settingsOfFlags(
     environment: flags.env && withInheritedValues(flags.env, env),
     secrets: flags.secret,
     configuration: flags.config,
+    ports: flags.assignPorts,
+    expose: group<"expose">({ port: flags.port?.port, host: flags.port?.host, to: noFlag }),
+    publish: group<"publish">({ to: flags.publish, name: noFlag, port: noFlag, metadata: noFlag }),
     resources: group<"resources">({
       cpu: flags.cpu,
       cpuMax: flags.cpuMax,
@@ -207,6 +236,7 @@ export function settingsOfFlags(
       signal: noFlag,
       timeoutMs: flags.stopTimeout,
       wholeGroup: flags.stopWholeGroup,
+      drainMs: flags.drainTimeout,
     }),
     logs: group<"logs">({
       maxBytes: noFlag,
@@ -282,6 +312,16 @@ export function pairs(flag: string) {
 
 export function list(text: string, before: readonly string[] = []): readonly string[] {
   return [...before, ...text.split(",").filter((name) => name !== "")];
+}
+
+function stableAddress(text: string): SpecFlags["port"] {
+  const address = parseAddress(/^\d+$/.test(text) ? `:${text}` : text);
+  if (typeof address === "string" || address.port === 0) {
+    const example = "e.g. 8080, or 0.0.0.0:8080 to accept connections from other machines";
+    throw badArguments(`--port: "${text}" is not a port from 1 to 65535, or host:port`, example);
+  }
+  const { host, port } = address;
+  return host === "" || host === "localhost" ? { port } : { host, port };
 }
 
 function whole(flag: string) {

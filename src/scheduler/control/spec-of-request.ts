@@ -6,6 +6,7 @@ import { errorText } from "../../base/error-text.ts";
 import type { RequestedSpec, WorkerSpec } from "../model/worker-spec.ts";
 import type { createRequestSchema } from "../transfer/api.ts";
 import { nextRunAt } from "../view/next-run.ts";
+import { findPortProblem } from "./check-ports.ts";
 import { ControlError } from "./control-error.ts";
 
 type CheckedRequest = z.output<typeof createRequestSchema>;
@@ -23,6 +24,8 @@ export function specOfRequest(request: CheckedRequest, name?: string): Requested
   if (other !== undefined) throw invalidField("name", `is both "${found}" and "${other}"`);
   const spec = { ...rest, name: found, run: withThreads(rest.run, threadCount) };
   checkConsistency(spec);
+  const problem = findPortProblem(spec);
+  if (problem) throw invalidField(problem.field, problem.message);
   return spec;
 }
 

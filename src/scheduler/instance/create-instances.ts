@@ -8,6 +8,7 @@ import type { Processes } from "../../io/process/processes.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import { systemCollapseRange } from "./collapse-range.ts";
 import { ProcessInstance } from "./instance.ts";
+import { defaultPortRange, PortAllocator, type PortRange } from "./port-allocator.ts";
 import { createProbes } from "./probes.ts";
 import { RunFiles } from "./run-files.ts";
 import type { CreateInstance } from "./types.ts";
@@ -20,6 +21,8 @@ export interface InstancesOptions {
    * binary.
    */
   readonly threadRunner?: readonly string[];
+  /** The ports that may be assigned to instances. */
+  readonly portRange?: PortRange | undefined;
 }
 
 export interface InstancesDependencies {
@@ -57,6 +60,7 @@ export function createInstances(
       collapseRange,
       rotations,
       inherited: inherit(options.environment, instance.spec.user !== undefined),
+      ports: new PortAllocator(options.portRange ?? defaultPortRange, { ...dependencies, random }),
       files: new RunFiles(instance.folder, dependencies.disk),
       createProbes: (context) => createProbes(context, dependencies),
     });

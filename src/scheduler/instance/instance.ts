@@ -6,12 +6,14 @@ import { AutoResetEvent } from "../../base/async/auto-reset-event.ts";
 import { Status } from "../../base/status.ts";
 import { directoryVariable } from "../../io/process/marks.ts";
 import { type CommandOptions, type HeldProcess, toStartError } from "../../io/process/processes.ts";
+import { type Ports, portNames, portVariables } from "../model/ports.ts";
 import { restartPolicy } from "../model/worker-spec.ts";
 import { describeBytes, describeMs } from "./describe.ts";
 import type { HealthListener } from "./health-monitor.ts";
 import { InstanceLogs } from "./instance-logs.ts";
 import { hasFinalExits, type LaunchDependencies, type Launched, launch } from "./launch.ts";
 import type { LogSizeMonitorDependencies } from "./log-size-monitor.ts";
+import type { PortAllocator } from "./port-allocator.ts";
 import type { RunProbe } from "./probes.ts";
 import { redactSecrets } from "./redact-secrets.ts";
 import { RestartPolicy } from "./restart-policy.ts";
@@ -31,6 +33,7 @@ import type {
 export interface InstanceDependencies extends LaunchDependencies, LogSizeMonitorDependencies {
   /** Creates the probe runner. Command probes use the given environment, directory and user. */
   readonly createProbes: (context: CommandContext) => RunProbe;
+  readonly ports: Pick<PortAllocator, "assign" | "reclaim" | "release">;
   /** Returns a random number in [0, 1). */
   readonly random: () => number;
   /** The part of the agent's environment that the worker inherits. */
@@ -48,7 +51,14 @@ interface RunResult extends ExitResult {
   readonly lacksResources?: boolean;
 }
 
-const gone = { pid: undefined, ready: false, readySince: undefined, cpuUsed: 0, memoryBytes: 0 };
+const gone = {
+  pid: undefined,
+  ports: undefined,
+  ready: false,
+  readySince: undefined,
+  cpuUsed: 0,
+  memoryBytes: 0,
+};
 /**
  * The log lines of the last failure are reported until the instance has been ready for this long.
  */
@@ -127,6 +137,7 @@ export class ProcessInstance implements Instance {
     const isAlive = isOfThisBoot && (await processes.startTimeOf(record.pid)) === record.startTime;
     const hasExitStatus = hasFinalExits(spec) && (await files.readStatus()) !== undefined;
     if (isOurs && (isAlive || hasExitStatus)) {
+      if (record.ports) await this.#dependencies.ports.reclaim(record.ports);
       this.#restartsAsked = record.restartsAsked;
       this.#begin(record);
       if (restartsAsked > record.restartsAsked) this.restart(restartsAsked);
@@ -188,6 +199,7 @@ export class ProcessInstance implements Instance {
     this.#logs.start();
     this.#loop = this.#supervise(found).then((outcome) => {
       this.#loop = undefined;
+      this.#dependencies.ports.release();
       this.#logs.close(this.#host.detached.aborted);
       if (outcome !== undefined) this.#showOutcome(outcome);
     });
@@ -231,18 +243,7 @@ export class ProcessInstance implements Instance {
    * Starts or adopts one run and waits for its end. Returns undefined if the agent has detached.
    */
   async #runOnce(found: RunRecord | undefined): Promise<RunResult | undefined> {
-    const { environment, spec, folder } = this.#options;
-    const context: CommandContext = {
-      environment: {
-        ...this.#dependencies.inherited,
-        ...environment,
-        ...this.#configured,
-        [directoryVariable]: folder,
-      },
-      directory: spec.directory,
-      user: spec.user,
-    };
-    if (found !== undefined) return this.#monitor(found, context);
+    if (found !== undefined) return this.#monitor(found, this.#contextWith(found.ports));
     this.#set({
       phase: "starting",
       progress: undefined,
@@ -252,12 +253,8 @@ export class ProcessInstance implements Instance {
       isDone: undefined,
       lacksResources: undefined,
     });
-    const counted = { restarts: this.#facts.restarts, restartsAsked: this.#restartsAsked };
-    return launch(this.#options, context, counted, {
-      ...this.#dependencies,
-      logs: this.#logs,
-    }).then(
-      (launched) => this.#monitor(launched.record, context, launched),
+    return this.#launch().then(
+      ({ context, ...launched }) => this.#monitor(launched.record, context, launched),
       (error) => {
         const { code, message } = toStartError(error);
         return {
@@ -268,6 +265,37 @@ export class ProcessInstance implements Instance {
         };
       },
     );
+  }
+
+  async #launch(): Promise<Launched & { readonly context: CommandContext }> {
+    const counted = { restarts: this.#facts.restarts, restartsAsked: this.#restartsAsked };
+    const names = portNames(this.#options.spec);
+    const assigned =
+      names.length > 0 ? { ports: await this.#dependencies.ports.assign(names) } : {};
+    const context = this.#contextWith(assigned.ports);
+    const dependencies = { ...this.#dependencies, logs: this.#logs };
+    const launched = await launch(
+      this.#options,
+      context,
+      { ...counted, ...assigned },
+      dependencies,
+    );
+    return { ...launched, context };
+  }
+
+  #contextWith(ports: Ports = {}): CommandContext {
+    const { environment, spec, folder } = this.#options;
+    return {
+      environment: {
+        ...this.#dependencies.inherited,
+        ...environment,
+        ...this.#configured,
+        ...portVariables(ports),
+        [directoryVariable]: folder,
+      },
+      directory: spec.directory,
+      user: spec.user,
+    };
   }
 
   /**
@@ -288,6 +316,7 @@ export class ProcessInstance implements Instance {
     this.#set({
       phase: ready ? "running" : "starting",
       pid,
+      ports: record.ports,
       startedAt,
       ready,
       readySince,

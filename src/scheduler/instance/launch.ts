@@ -6,6 +6,7 @@ import { installation } from "../../io/installation.ts";
 import type { ControlGroup, ControlGroups } from "../../io/process/control-groups.ts";
 import type { CommandOptions, HeldProcess, Processes } from "../../io/process/processes.ts";
 import type { Clock } from "../../io/time/clock.ts";
+import { expandPorts, portVariables } from "../model/ports.ts";
 import { restartPolicy, type WorkerSpec } from "../model/worker-spec.ts";
 import type { ProcessRules } from "../worker/process-set.ts";
 import type { ThreadRules } from "../worker/thread-set.ts";
@@ -40,16 +41,19 @@ export interface Launched {
 export async function launch(
   options: InstanceOptions,
   context: Omit<CommandOptions, "command">,
-  counters: { readonly restarts: number; readonly restartsAsked: number },
+  facts: Pick<RunRecord, "restarts" | "restartsAsked" | "ports">,
   dependencies: LaunchDependencies & { readonly logs: InstanceLogs },
 ): Promise<Launched> {
   const { spec, worker, slot, generation, fencingToken } = options;
   const { processes, clock, files, threadRunner } = dependencies;
-  const { restarts, restartsAsked } = counters;
+  const { restarts, restartsAsked, ports } = facts;
+  const words = commandOf(spec, threadRunner);
+  const variables = portVariables(ports ?? {});
   const { logPositions, ...outputs } = await dependencies.logs.prepare();
   const held = await processes.spawn({
     ...context,
-    command: commandOf(spec, threadRunner),
+    // A shell expands the variables itself.
+    command: "shell" in spec.run ? words : words.map((word) => expandPorts(word, variables)),
     ...outputs,
     // Save the exit status if it decides about a restart, because the process may exit while no
     // agent is running.
@@ -78,6 +82,7 @@ export async function launch(
       isWrapper: held.isWrapper,
       stop: spec.stop,
       logPositions,
+      ...(ports && { ports }),
     };
     await files.writeRun(record);
     return { record, held, warning };

@@ -11,6 +11,7 @@ import {
   HealthCheckResponse_ServingStatus,
   HealthDefinition,
 } from "../../wire/generated/health.ts";
+import { expandPorts, probeUrl } from "../model/ports.ts";
 import type { Probe } from "../model/worker-spec.ts";
 
 /** A probe that the agent runs. The "ready" message is excluded, because the worker sends it. */
@@ -37,15 +38,16 @@ export function createProbes(
   dependencies: ProbeDependencies,
 ): RunProbe {
   const { network, processes, clock } = dependencies;
+  const expand = (text: string) => expandPorts(text, context.environment);
   return async (probe, timeoutMs) => {
     try {
       if ("command" in probe) {
         return await probeCommand(processes, { ...context, command: probe.command, timeoutMs });
       }
       return await withTimeout(clock, timeoutMs, (signal) => {
-        if ("http" in probe) return probeHttp(probe.http, network, signal);
-        if ("tcp" in probe) return probeTcp(probe.tcp, network, signal);
-        return probeGrpc(probe, timeoutMs, dependencies);
+        if ("http" in probe) return probeHttp(expand(probeUrl(probe.http)), network, signal);
+        if ("tcp" in probe) return probeTcp(expand(probe.tcp), network, signal);
+        return probeGrpc({ ...probe, grpc: expand(probe.grpc) }, timeoutMs, dependencies);
       });
     } catch (error) {
       return errorText(error);

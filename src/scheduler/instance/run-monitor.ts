@@ -1,6 +1,7 @@
 // Monitors one run. It runs the health checks, measures resource usage and classifies the exit. It
 // only reports, and never signals a process.
 
+import { expandPorts, loopback, portVariables, trafficPort } from "../model/ports.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import { describeBytes, describeProcessEnd } from "./describe.ts";
 import {
@@ -68,7 +69,7 @@ export class RunMonitor {
     // CPU time that an adopted run used earlier must not count towards the first interval.
     this.#last = { atMs: this.#startedMs, cpuMs: isNew ? 0 : Number.POSITIVE_INFINITY, cpuUsed: 0 };
     this.health = new HealthMonitor(
-      { checks: spec.checks, isReady: record.readySince !== undefined },
+      { checks: checksOf(spec, record), isReady: record.readySince !== undefined },
       {
         onReady: (isReady, why) => this.#noteReady(isReady, why),
         onUnhealthy: (why) => this.#fail(why),
@@ -142,4 +143,25 @@ export class RunMonitor {
   #overMemory(): string {
     return `more memory than its limit of ${describeBytes(this.#spec.resources.memoryBytesMax ?? 0)}`;
   }
+}
+
+/**
+ * Fits the checks to the run's ports. Without a readiness check, an instance that receives traffic
+ * is ready when its port accepts connections.
+ */
+function checksOf(spec: WorkerSpec, { ports }: RunRecord): WorkerSpec["checks"] {
+  if (ports === undefined) return spec.checks;
+  const checks = { ...spec.checks };
+  const variables = portVariables(ports);
+  for (const name of ["start", "ready", "live"] as const) {
+    const check = checks[name];
+    if (!check || !("command" in check.probe)) continue;
+    const command = check.probe.command.map((word) => expandPorts(word, variables));
+    checks[name] = { ...check, probe: { command } };
+  }
+  const port = ports[trafficPort(spec) ?? ""];
+  if (port === undefined) return checks;
+  const probe = { tcp: `${loopback}:${port}` };
+  checks.ready ??= { probe, intervalMs: 2_000, timeoutMs: 2_000, failures: 3 };
+  return checks;
 }

@@ -2,6 +2,7 @@
 // restarted agent. The file exists as long as any process of the run may be alive. It omits the
 // environment, which contains secrets. The parser uses no libraries, to keep the guard small.
 
+import type { Ports } from "../model/ports.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 
 export interface RunRecord {
@@ -33,6 +34,8 @@ export interface RunRecord {
   readonly stop?: WorkerSpec["stop"];
   /** Position at which this run's output begins, for each of the instance's logs. */
   readonly logPositions?: readonly number[];
+  /** The ports that were assigned to the run. */
+  readonly ports?: Ports;
 }
 
 export const runFileName = "run.json";
@@ -62,6 +65,7 @@ export function parseRunRecord(text: string): RunRecord | undefined {
     // Signalling the group of pid 0 or 1 would hit unrelated processes.
     (record.pid as number) > 1 &&
     ["number", "undefined"].includes(typeof record.readySince) &&
+    Object.values(record.ports ?? {}).every(Number.isInteger) &&
     [record.cgroup, record.mark].every((text) => ["string", "undefined"].includes(typeof text));
   return isValid ? pick(record as RunRecord) : undefined;
 }
@@ -99,5 +103,6 @@ function pick(record: RunRecord): RunRecord {
     ...(isWrapper && { isWrapper }),
     ...(stop && { stop }),
     ...(logPositions && { logPositions }),
+    ...(record.ports && { ports: record.ports }),
   };
 }

@@ -29,15 +29,25 @@ export const workerRecordSchema = z.object({
   stopped: z.boolean().default(false),
   /** Set by a rollback. Instances of this earlier generation count as current and keep running. */
   sameAs: generation.optional(),
+  /** Set by a rollback: `sameAs`, and the generations that it restored if it was a rollback too. */
+  restores: z.array(generation).optional(),
   changedAt: time,
   changedBy: z.string(),
 });
 
 /** Whether instances and results of this generation count as the worker's current ones. */
 export function isCurrent(record: WorkerRecord, generation: number | undefined): boolean {
-  return (
-    generation !== undefined && (generation === record.generation || generation === record.sameAs)
-  );
+  if (generation === undefined) return false;
+  if (generation === record.generation || generation === record.sameAs) return true;
+  return record.restores?.includes(generation) ?? false;
+}
+
+/**
+ * Returns the `restores` field for a rollback to `target`. After two rollbacks in a row, the
+ * instances still have the generation that the first one restored.
+ */
+export function restoredBy(target: RevisionRecord): number[] {
+  return [target.generation, ...(target.restores ?? []).slice(-generationsKept)];
 }
 
 /** Number of generations whose revision records are kept. */
@@ -57,6 +67,8 @@ export const revisionRecordSchema = z.object({
    * to 3".
    */
   reason: z.string(),
+  /** The `restores` field of the worker's record in this generation. */
+  restores: z.array(generation).optional(),
 });
 
 /** The rollout progress of the newest generation. The planner writes it. */
@@ -241,6 +253,10 @@ export const stateRecordSchema = z.object({
   /** Start of the current period of uninterrupted readiness. */
   readySince: time.optional(),
   pid: z.number().int().optional(),
+  /** The ports that the agent has assigned, by name. */
+  ports: z.record(z.string(), z.number().int()).optional(),
+  /** The host at which other machines reach those ports. */
+  host: z.string().optional(),
   startedAt: time.optional(),
   restarts: z.number().int().default(0),
   /** Exit code of the last process that exited. */

@@ -5,6 +5,7 @@
 
 import { z } from "zod";
 import { nameSchema } from "./names.ts";
+import { exposeSchema, isProbeUrl, portsSchema, publishSchema } from "./ports.ts";
 
 /**
  * Returns a string schema that also accepts numbers and booleans, such as `3000` and `true`, and
@@ -60,8 +61,10 @@ export const runSchema = z.union([
 export const probeSchema = z.union([
   z.strictObject({ message: z.literal("ready") }),
   z.strictObject({ command: z.array(scalar(131_072)).min(1).max(1024) }),
-  /** Passes if the status is between 200 and 399. */
-  z.strictObject({ http: z.string().url() }),
+  /** Passes if the status is between 200 and 399. A path addresses the instance's own port. */
+  z.strictObject({
+    http: z.string().trim().refine(isProbeUrl, "must be a URL, or a path such as /health"),
+  }),
   /** Passes if a connection to "host:port" succeeds. */
   z.strictObject({ tcp: z.string().min(1) }),
   /** Calls grpc.health.v1 at "host:port". An empty `service` checks the whole server. */
@@ -110,6 +113,8 @@ export const stopSchema = z.strictObject({
    * has exited.
    */
   wholeGroup: z.boolean().optional(),
+  /** Longest wait for the traffic of `expose` and `publish` to end before the signal. Default 10 s. */
+  drainMs: milliseconds.optional(),
 });
 
 export const scheduleSchema = z.strictObject({
@@ -199,6 +204,9 @@ export const workerSpecSchema = z.strictObject({
   directory: z.string().max(4096).optional(),
   /** OS user name or id to run as. The Agent must run as root. */
   user: scalar(64).optional(),
+  ports: portsSchema.optional(),
+  expose: exposeSchema.optional(),
+  publish: publishSchema.optional(),
   resources: resourcesSchema.prefault({}),
   placement: placementSchema.prefault({}),
   /**

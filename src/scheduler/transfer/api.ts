@@ -120,6 +120,10 @@ export const instanceViewSchema = z
     agent: nameSchema.optional(),
     generation: generation.optional(),
     pid: z.number().int().optional(),
+    /** The ports that its agent has assigned, by name. */
+    ports: z.record(z.string(), z.number().int()).optional(),
+    /** The host at which other machines reach those ports. */
+    host: z.string().optional(),
     startedAt: time.optional(),
     restarts: z.number().int(),
     /** CPU usage in cores. 0.5 is half a core. */
@@ -194,6 +198,19 @@ export const workerStatusSchema = z.enum([
   "deleting",
 ]);
 
+/** The stable address of a worker on one agent. */
+export const addressViewSchema = z
+  .object({
+    /** The address as "host:port". */
+    address: z.string(),
+    agent: nameSchema,
+    /** With `standby`, another agent on the same machine listens, and this one takes over from it. */
+    state: z.enum(["listening", "standby", "failed"]),
+    /** Why the agent cannot listen. It is empty unless the state is `failed`. */
+    message: z.string(),
+  })
+  .meta({ id: "Address" });
+
 export const workerViewSchema = z
   .object({
     name: nameSchema,
@@ -216,6 +233,8 @@ export const workerViewSchema = z
     ready: z.number().int(),
     deployment: deploymentViewSchema.optional(),
     instances: z.array(instanceViewSchema),
+    /** The stable address on each agent. Present if the worker has `expose`. */
+    addresses: z.array(addressViewSchema).optional(),
     /**
      * Sentences that describe the worker's problems, most important first. The reason for a
      * rollback comes last. Empty if the worker is healthy.
@@ -437,6 +456,7 @@ export type ReplaceRequest = z.input<typeof replaceRequestSchema>;
 export type ScaleRequest = z.input<typeof scaleRequestSchema>;
 export type ChangeRequest = z.input<typeof changeRequestSchema>;
 export type RollBackRequest = z.input<typeof rollBackRequestSchema>;
+export type AddressView = z.output<typeof addressViewSchema>;
 export type InstanceView = z.output<typeof instanceViewSchema>;
 export type WorkerStatus = z.output<typeof workerStatusSchema>;
 export type WorkerView = z.output<typeof workerViewSchema>;

@@ -1,0 +1,39 @@
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: the agent replaces these placeholders.
+
+import { expect, test } from "vitest";
+import { createRequestSchema } from "../transfer/api.ts";
+import { check } from "./check.ts";
+import { specOfRequest } from "./spec-of-request.ts";
+
+function parse(fields: object) {
+  const request = { name: "web", run: { command: ["web"] }, ...fields };
+  return specOfRequest(check(createRequestSchema, request, "The worker"));
+}
+
+const ready = (probe: object) => ({ checks: { ready: { probe } } });
+const expose = { port: 8080 };
+
+test.each<[object, string]>([
+  [{ ports: ["a", "a"] }, "ports: repeats a name"],
+  [{ ports: ["HTTP"] }, "ports.0: use up to 32 lowercase"],
+  [{ expose: { port: 0 } }, "expose.port: must be at least 1"],
+  [{ expose: { port: 80, host: "example.com" } }, "expose.host: must be an IP address"],
+  [{ expose: { port: 80, to: "admin" } }, 'expose.to: there is no port "admin"'],
+  [{ expose, kind: "job" }, "expose: applies only to services"],
+  [{ expose, environment: { PORT: 3000 } }, "environment.PORT: the agent assigns"],
+  [{ publish: { to: ["grpc"], name: "scheduler/workers" } }, "publish.name: would be inside"],
+  [ready({ http: "health" }), "must be a URL, or a path"],
+  [ready({ http: "/health" }), "checks.ready.probe: needs the variable PORT;"],
+  [{ expose, ...ready({ tcp: ":${PORT_ADMIN}" }) }, "needs the variable PORT_ADMIN"],
+])("rejects %j", (fields, message) => {
+  expect(() => parse(fields)).toThrow(message);
+});
+
+test.each<object>([
+  { expose, ...ready({ http: "/health" }) },
+  { environment: { PORT: 3000 }, ...ready({ http: "/health" }) },
+  { ports: ["http", "web-admin"], ...ready({ grpc: "127.0.0.1:${PORT_WEB_ADMIN}" }) },
+  ready({ http: "http://127.0.0.1:808${PORTAL_SLOT}/" }),
+])("accepts %j", (fields) => {
+  expect(parse(fields).name).toBe("web");
+});
