@@ -11,6 +11,7 @@ import {
   generationsKept,
   orderRecordSchema,
   type RevisionRecord,
+  restoredBy,
   resultRecordSchema,
   revisionRecordSchema,
   setbackRecordSchema,
@@ -55,7 +56,7 @@ interface Next {
   /** Starts a new generation even if the specification is unchanged. */
   readonly again?: boolean;
   /** The generation that a rollback restores. Its running instances are kept. */
-  readonly sameAs?: number;
+  readonly restored?: RevisionRecord;
 }
 
 export interface ReplaceOptions {
@@ -204,8 +205,7 @@ export async function rollBackWorker(
       });
     }
     const spec = { ...target.spec, count: record.spec.count };
-    const sameAs = target.generation;
-    return { spec, sameAs, reason: `rolled back to ${sameAs}` };
+    return { spec, restored: target, reason: `rolled back to ${target.generation}` };
   });
 }
 
@@ -276,7 +276,7 @@ async function change(
     const { record: before, revision } = found;
     const next = decide(before);
     const { spec = before.spec, stopped = before.stopped, again = false } = next;
-    const { reason = "changed" } = next;
+    const { reason = "changed", restored } = next;
     const startsGeneration = again || needsGeneration(spec, before.spec);
     const isSame =
       !startsGeneration && stopped === before.stopped && !specsDiffer(spec, before.spec);
@@ -289,7 +289,10 @@ async function change(
       stopped,
       changedAt: author.now(),
       changedBy: author.by,
-      ...(startsGeneration && { sameAs: next.sameAs }),
+      ...(startsGeneration && {
+        sameAs: restored?.generation,
+        restores: restored && restoredBy(restored),
+      }),
     };
     const changes: Change[] = [putWorker(record)];
     if (startsGeneration) changes.push(putRevision(record, reason));
@@ -397,8 +400,8 @@ function putWorker(record: WorkerRecord): Change {
 }
 
 function putRevision(record: WorkerRecord, reason: string): Change {
-  const { spec, generation, changedAt: at, changedBy: by } = record;
-  return put(keys.revision(spec.name, generation), { spec, generation, at, by, reason });
+  const { spec, generation, changedAt: at, changedBy: by, restores } = record;
+  return put(keys.revision(spec.name, generation), { spec, generation, at, by, reason, restores });
 }
 
 export function tooManyConflicts(name: string): ControlError {

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { rollBackWorker } from "../control/worker-changes.ts";
 import { keys } from "../model/keys.ts";
 import type { WorkerRecord } from "../model/records.ts";
 import { workerView } from "../view/worker-view.ts";
@@ -73,4 +74,60 @@ test("an on-failure service that exits with code 0 is done, and its deployment s
   world.idle.add("a");
   world.put(key, { ...world.json<object>(key), phase: "stopping", isDone: true });
   expect(after(hourMs)).toMatchObject({ status: "done", deployment: { state: "succeeded" } });
+});
+
+const startFirst = { name: "web", count: 3, update: { order: "start-first" } } as const;
+
+function serving() {
+  const world = new PlanWorld();
+  world.agent("a");
+  world.worker(startFirst);
+  world.run();
+  return world;
+}
+
+test("rolls back after the first failure, even if the plan that saw it only stopped the instance", () => {
+  const world = serving();
+  world.outcomes.set("web/2", "failed");
+  world.worker({ ...startFirst, priority: 1 });
+  world.step();
+  world.runAgents();
+  // The planner dies after committing the stop.
+  const stops = world.plan().actions.filter(({ event }) => event?.kind === "stop");
+  expect(stops.map((action) => world.commitAction(action))).toEqual([true]);
+  world.runAgents();
+  world.outcomes.clear();
+  world.step();
+  world.step();
+  expect(world.record("web")).toMatchObject({ generation: 3, sameAs: 1 });
+});
+
+test("starts a broken generation only once, and keeps the serving instances through repeated rollbacks", () => {
+  const world = serving();
+  const before = world.orders;
+  world.events.length = 0;
+  for (const generation of [2, 4, 6]) {
+    world.outcomes.set(`web/${generation}`, "failed");
+    world.worker({ ...startFirst, priority: generation });
+    world.run();
+    expect(world.view("web")).toMatchObject({
+      status: "running",
+      deployment: { state: "rolled-back", takesBack: generation },
+    });
+    expect(world.orders).toEqual(before);
+  }
+  expect(world.events.filter((event) => event.includes("is placed"))).toHaveLength(3);
+});
+
+test("a manual rollback to an earlier rollback keeps the instances that it had kept", async () => {
+  const world = serving();
+  const before = world.orders;
+  for (const generation of [2, 4]) {
+    world.outcomes.set(`web/${generation}`, "starting");
+    world.worker({ ...startFirst, priority: generation });
+    world.run();
+    await rollBackWorker(world.author, "web");
+    world.run();
+    expect(world.orders).toEqual(before);
+  }
 });

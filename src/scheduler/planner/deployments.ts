@@ -6,11 +6,13 @@
 // Instances that still run that specification are kept.
 
 import { keys } from "../model/keys.ts";
+import { instanceId } from "../model/names.ts";
 import {
   type DeploymentRecord,
   generationsKept,
   isCurrent,
   type RevisionRecord,
+  restoredBy,
   type WorkerRecord,
 } from "../model/records.ts";
 import type { Condition } from "../store/store.ts";
@@ -75,7 +77,10 @@ export function reviewDeployment(builder: PlanBuilder, replicaSet: ReplicaSet): 
   prefetchGoodRevision(builder, replicaSet);
   if (failedExit) return fail(builder, replicaSet, describeExit(worker.name, failedExit));
   const problem =
-    replicaSet.failure ?? crashLoop(replicaSet) ?? missedDeadline(builder, replicaSet, healthy);
+    replicaSet.failure ??
+    earlierFailure(replicaSet) ??
+    crashLoop(replicaSet) ??
+    missedDeadline(builder, replicaSet, healthy);
   if (problem !== undefined) return fail(builder, replicaSet, problem);
   if (healthy > deployment.healthy) write(builder, replicaSet, { ...deployment, healthy });
 }
@@ -90,10 +95,20 @@ function needsServingUpdate(replicaSet: ReplicaSet, { state, serving }: Deployme
 }
 
 /**
- * Requests the revision to roll back to before it is needed. Only one plan sees an instance that
- * its agent has stopped restarting, because that plan stops it. The revision must already be known
- * by then.
+ * Describes an instance of this generation that an earlier plan found given up. That plan stopped
+ * the instance, but it may have been unable to roll back, or its planner may have died first.
  */
+function earlierFailure({ worker, record }: ReplicaSet): string | undefined {
+  // The setbacks of a rollback include the failures of the instances that it kept.
+  if (worker.deployment?.value.takesBack !== undefined) return undefined;
+  for (const [slot, { value }] of worker.setbacks) {
+    if (value.final || value.generation !== record.generation) continue;
+    return `${instanceId(worker.name, slot)} on agent ${value.agent}: ${value.message || "failed"}`;
+  }
+  return undefined;
+}
+
+/** Requests the revision to roll back to before it is needed, which saves a plan. */
 function prefetchGoodRevision(builder: PlanBuilder, replicaSet: ReplicaSet): void {
   const { name } = replicaSet.worker;
   const good = goodGenerationOf(replicaSet);
@@ -214,9 +229,11 @@ function rollBack(
   const generation = record.generation + 1;
   const spec = { ...good.spec, count: record.spec.count };
   const by = { changedAt: at, changedBy: "planner" };
-  const next: WorkerRecord = { ...record, ...by, spec, generation, sameAs: good.generation };
+  const restores = restoredBy(good);
+  const sameAs = good.generation;
+  const next: WorkerRecord = { ...record, ...by, spec, generation, sameAs, restores };
   const reason = `rolled back to ${good.generation}: ${why.message}`;
-  const revision: RevisionRecord = { spec, generation, at, by: "planner", reason };
+  const revision: RevisionRecord = { spec, generation, at, by: "planner", reason, restores };
   const deployment: DeploymentRecord = {
     generation,
     state: "rolling",

@@ -135,6 +135,8 @@ function rank(allocation: Allocation): number {
 
 /** Returns how many replacements may start now beside the instances that they replace. */
 function allowedSurge(builder: PlanBuilder, replicaSet: ReplicaSet): number {
+  // The generation may be about to be rolled back, so do not start it in another slot.
+  if (replicaSet.failure !== undefined) return 0;
   const allowed = replicaSet.spec.update.maxParallel - countUnhealthy(builder, replicaSet);
   return Math.max(0, Math.min(allowed, replicaSet.stale.length));
 }
