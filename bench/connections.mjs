@@ -11,7 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { isMainThread, parentPort, Worker, workerData } from "node:worker_threads";
 import { portalScript, startPortal } from "../test/support/servers.mjs";
-import { cpuSeconds, memoryMegabytes } from "./process-stats.mjs";
+import { cpuSeconds, memoryMegabytes } from "./support/process-stats.mjs";
 
 const agent = new http.Agent({ keepAlive: true });
 const sessions = [];

@@ -10,8 +10,8 @@ import { fileURLToPath } from "node:url";
 import { LRUCache } from "lru-cache";
 import { GroupCache } from "portal-kv/groupcache";
 import { freePorts } from "../test/support/free-ports.mjs";
-import { describeMachine } from "./machine.mjs";
-import { formatNumber, median } from "./report.mjs";
+import { describeMachine } from "./support/machine.mjs";
+import { formatNumber, median } from "./support/report.mjs";
 
 const here = dirname(fileURLToPath(import.meta.url));
 const goProgram = join(here, ".cache/groupcache-go");

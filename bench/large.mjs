@@ -17,10 +17,10 @@ import { startCluster } from "../test/support/cluster.mjs";
 import { portalScript, startEtcd, startPortal } from "../test/support/servers.mjs";
 import { ensureBuilt } from "../tools/build.mjs";
 import { root } from "../tools/support.mjs";
-import { describeMachine } from "./machine.mjs";
-import { withinMemory } from "./memory-limit.mjs";
-import { cpuSeconds, memoryMegabytes } from "./process-stats.mjs";
-import { formatNumber, writeTables } from "./report.mjs";
+import { describeMachine } from "./support/machine.mjs";
+import { withinMemory } from "./support/memory-limit.mjs";
+import { cpuSeconds, memoryMegabytes } from "./support/process-stats.mjs";
+import { formatNumber, writeTables } from "./support/report.mjs";
 
 const text = (value) => ({ type: "string", ...(value && { default: value }) });
 const { values: options } = parseArgs({
@@ -48,18 +48,14 @@ for (const name of options.only?.split(",") ?? Object.keys(trials)) {
   for (const times of options.times.split(",")) await runTrial(trials[name], Number(times));
 }
 if (!options.only && options.members === "1") {
-  writeTables(
-    options.out,
-    `${describeMachine().join("; ")}.\n\n${lines.join("\n")}`,
-    "npm run bench -- large",
-  );
+  writeTables(options.out, `${describeMachine().join("; ")}.\n\n${lines.join("\n")}`);
 }
 
 async function runTrial(trial, times) {
   const server = await (options.members === "1" ? startOne() : startSeveral());
   const load = new LargeLoad(server.endpoint);
-  const probe = new Worker(new URL("./large-probe.mjs", import.meta.url), {
-    workerData: server.endpoint,
+  const probe = new Worker(new URL("./support/read-probe.mjs", import.meta.url), {
+    workerData: { endpoint: server.endpoint, key: "probe" },
   });
   try {
     await once(probe, "message");

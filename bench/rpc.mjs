@@ -16,10 +16,10 @@ import { parseArgs } from "node:util";
 import { binary } from "../test/interop/binaries.mjs";
 import { ensureBuilt } from "../tools/build.mjs";
 import { root } from "../tools/support.mjs";
-import { capture, h2load, requireH2load } from "./h2load.mjs";
-import { describeMachine } from "./machine.mjs";
-import { cpuSeconds } from "./process-stats.mjs";
-import { formatNumber, median, table, writeTables } from "./report.mjs";
+import { capture, h2load, requireH2load } from "./support/h2load.mjs";
+import { describeMachine } from "./support/machine.mjs";
+import { cpuSeconds } from "./support/process-stats.mjs";
+import { formatNumber, median, table, writeTables } from "./support/report.mjs";
 
 const { values: options } = parseArgs({
   allowPositionals: true,
@@ -198,7 +198,7 @@ function report() {
     tableOf(`MiB for ${formatNumber(heldCalls)} calls in flight`, memoryRows, "mebibytes"),
   ].join("\n\n");
   const file = options.out ?? join(here, ".cache/rpc.md");
-  writeTables(file, tables, "npm run bench -- rpc");
+  writeTables(file, tables);
   console.log(`\n${tables}\n\nbench: written to ${relative(root, file)}`);
 }
 

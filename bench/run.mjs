@@ -1,246 +1,142 @@
-// Benchmarks Portal and etcd 3.7.3 on this machine, and writes bench/.cache/results.md. Both run in
-// turn with the same flags and load generators, and with fsync enabled. The report shows the
-// medians of three rounds. After a single member, the script measures the throughput, failover and
-// catch-up of a three-member cluster.
-//
-//     npm run bench [-- --quick] [--only ROW,ROW] [--server etcd|portal] [--rounds N] [--out FILE]
-//
-// --quick runs one round of two seconds per row with 100,000 keys, and writes
-// bench/.cache/quick.md.
-//
-// The subcommands `rpc`, `commit`, `large`, `start` and `store` (as in `npm run bench -- rpc`) are
-// separate benchmarks, in the files of those names.
-import { dirname, join, relative } from "node:path";
-import { fileURLToPath } from "node:url";
+// Compares Portal with etcd on this machine, and writes Markdown tables for docs/benchmarks.md.
+// Each section runs in a process of its own (run-section.mjs), so a failure loses no other section.
+import { execFileSync, spawnSync } from "node:child_process";
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { parseArgs } from "node:util";
-import { binary } from "../test/interop/binaries.mjs";
-import { startEtcd, startPortal } from "../test/support/servers.mjs";
 import { ensureBuilt } from "../tools/build.mjs";
-import { formatDuration, root, servingFlags } from "../tools/support.mjs";
-import { clusterRateRows, clusterValueRows } from "./cluster-rows.mjs";
-import { requireH2load } from "./h2load.mjs";
-import { describeMachine } from "./machine.mjs";
-import { measureNative, nativeRows, prepareNative } from "./native.mjs";
-import { formatNumber, rateTable, valueTable, writeTables } from "./report.mjs";
-import { rateRows, tlsRows, userRows, valueRows } from "./rows.mjs";
+import { fail, formatDuration, root, say } from "../tools/support.mjs";
+import { describeMachine } from "./support/machine.mjs";
 
-const say = (text) => console.log(`bench: ${text}`);
-const here = dirname(fileURLToPath(import.meta.url));
-if (["commit", "large", "rpc", "start", "store"].includes(process.argv[2])) {
+/** The sections of a default run. Each is a file in sections/. */
+const defaultSections = [
+  "objects",
+  "objects-tls",
+  "objects-cluster",
+  "kubernetes",
+  "etcd-tool",
+  "quiet",
+  "history",
+  "many-keys",
+  "single-key",
+  "failover",
+];
+const extraSections = ["maintenance", "native"];
+/** Benchmarks that are separate programs with their own options. */
+const programs = ["large", "rpc", "start"];
+const cache = join(root, "bench/.cache");
+const usage = `Usage: npm run bench -- [SECTION...] [OPTION...]
+       npm run bench -- commit REVISION [SECTION...] [OPTION...]   compare with a commit, not etcd
+       npm run bench -- ${programs.join("|")}
+
+Default sections: ${defaultSections.join(" ")}
+Other sections:   ${extraSections.join(" ")}
+
+  --rounds N     number of rounds (default 3)
+  --scale X      multiply sizes and durations by X (default 1)
+  --quick        short for --rounds 1 --scale 0.1
+  --server NAME  measure only "portal" or only the "baseline"
+  --limit-mb N   limit Portal's memory, including the page cache (requires root)
+  --out FILE     where to write the tables (default bench/.cache/results.md)`;
+
+if (programs.includes(process.argv[2])) {
   await import(`./${process.argv[2]}.mjs`);
   process.exit();
 }
-const { values: options } = parseArgs({
-  options: {
-    quick: { type: "boolean", default: false },
-    only: { type: "string" },
-    server: { type: "string" },
-    rounds: { type: "string" },
-    out: { type: "string" },
-  },
-});
-
-const securedRows = [...tlsRows, ...userRows];
-const allRows = [
-  ...rateRows,
-  ...nativeRows,
-  ...securedRows,
-  ...valueRows,
-  ...clusterRateRows,
-  ...clusterValueRows,
+const { sections, revision, out, settings } = readArguments();
+ensureBuilt();
+const checkout = revision && buildCommit(revision);
+const startedMs = performance.now();
+const parts = [
+  [`Rounds: ${settings.rounds}. Scale: ${settings.scale}`, ...describeMachine()]
+    .map((line) => `- ${line}`)
+    .join("\n"),
 ];
-const allIds = allRows.map((row) => row.id);
-const only = options.only?.split(",");
-const unknown = only?.filter((id) => !allIds.includes(id)) ?? [];
-if (unknown.length > 0) {
-  console.error(`bench: no such row: ${unknown.join(", ")}. Rows: ${allIds.join(", ")}`);
-  process.exit(1);
+mkdirSync(dirname(out), { recursive: true });
+mkdirSync(join(cache, "sections"), { recursive: true });
+for (const section of sections) {
+  parts.push(runSection(section));
+  writeFileSync(out, `${parts.join("\n\n")}\n`);
 }
-const servers = options.server ? [options.server] : ["etcd", "portal"];
-const rounds = Number(options.rounds ?? (options.quick ? 1 : 3));
-const seconds = options.quick ? 2 : 5;
-const keys = options.quick ? 100_000 : 1_000_000;
-const isWanted = (row) => !only || only.includes(row.id);
-const wantedRates = rateRows.filter(isWanted);
-const wantedNatives = nativeRows.filter(isWanted);
-const wantedValues = valueRows.filter(isWanted);
-const wantedClusterRates = clusterRateRows.filter(isWanted);
-const wantedClusterValues = clusterValueRows.filter(isWanted);
+console.log(`\n${parts.join("\n\n")}\n`);
+say(`the benchmark took ${formatDuration(performance.now() - startedMs)} and wrote ${out}`);
 
-if (servers.includes("portal")) ensureBuilt();
-requireH2load();
-if (wantedNatives.length > 0) prepareNative();
-// These modules use the built client, so they are imported after the build.
-const { measureFilledMember } = await import("./filled-member.mjs");
-const { startWithTls, startWithUsers } = await import("./secured.mjs");
-const { measureCluster } = await import("./cluster.mjs");
-const tools = { benchmark: binary("benchmark"), etcdctl: binary("etcdctl"), etcd: binary("etcd") };
-const started = performance.now();
-const measurements = [];
-
-for (let round = 1; round <= rounds; round += 1) {
-  for (const server of servers) {
-    say(
-      `round ${round} of ${rounds}: ${server} (${formatDuration(performance.now() - started)} so far)`,
-    );
-    await measureRates(server, wantedRates, (start) => start({}));
-    await measureRates(server, tlsRows.filter(isWanted), startWithTls);
-    await measureRates(server, userRows.filter(isWanted), startWithUsers);
-    if (wantedValues.length > 0) await measureValues(server);
-  }
-}
-await measureNatives();
-await measureClusters();
-writeReport();
-
-function start(server, settings) {
-  if (server === "etcd") return startEtcd({ binary: tools.etcd, ...settings });
-  return startPortal({ nodeFlags: servingFlags, ...settings });
-}
-
-/**
- * Measures `rows` on one member. `startIt` receives a function that starts a member with extra
- * settings, and resolves to the member.
- */
-async function measureRates(name, rows, startIt) {
-  if (rows.length === 0) return;
-  const server = await startIt((settings) => start(name, settings));
-  try {
-    for (const row of rows) {
-      const value = await row.measure({ server, seconds, benchmark: tools.benchmark });
-      measurements.push({ row: row.id, server: name, value });
-      say(
-        `  ${row.title}: ${formatNumber(value.rate)}/s, p50 ${formatNumber(value.p50Ms)} ms, ` +
-          `p99 ${formatNumber(value.p99Ms)} ms, ${formatNumber(value.cpuMicros)} µs of CPU each`,
-      );
-    }
-  } finally {
-    await server.stop();
-  }
-}
-
-async function measureValues(name) {
-  const isStartOnly = wantedValues.every((row) => row.id === "start");
-  const values = isStartOnly ? await measureStart(name) : await measureFilled(name);
-  for (const row of wantedValues) {
-    const value = values[row.id];
-    measurements.push({ row: row.id, server: name, value });
-    say(`  ${row.title}: ${formatNumber(row.split ? value.total : value)} ${row.unit}`);
-  }
-}
-
-async function measureNatives() {
-  if (wantedNatives.length === 0) return;
-  for (let round = 1; round <= rounds; round += 1) {
-    for (const kind of ["redis", "portal"]) {
-      say(`native protocol, round ${round} of ${rounds}: ${kind}`);
-      await measureNative({
-        kind,
-        seconds,
-        rows: wantedNatives,
-        nodeFlags: servingFlags,
-        record: (row, value) => {
-          measurements.push({ row, server: kind, value });
-          const { title } = nativeRows.find(({ id }) => id === row);
-          const cpu = `${formatNumber(value.cpuMicros)} µs of CPU each`;
-          say(`  ${title}: ${formatNumber(value.rate)}/s, ${cpu}`);
-        },
-      });
-    }
-  }
-}
-
-/**
- * Measures the cluster rows. The value rows run only in the first round, because failover takes its
- * own samples and the other rows take minutes.
- */
-async function measureClusters() {
-  for (let round = 1; round <= rounds; round += 1) {
-    const values = round === 1 ? wantedClusterValues : [];
-    if (wantedClusterRates.length + values.length === 0) return;
-    for (const kind of servers) {
-      say(`three members, round ${round} of ${rounds}: ${kind}`);
-      await measureCluster({
-        kind,
-        tools,
-        seconds,
-        keys,
-        values,
-        rates: wantedClusterRates,
-        samples: options.quick ? 5 : 20,
-        say: (text) => say(`  ${text}`),
-        record: (row, value) => {
-          measurements.push({ row, server: kind, value });
-          const text =
-            typeof value === "number" ? formatNumber(value) : `${formatNumber(value.rate)}/s`;
-          say(`  ${allRows.find(({ id }) => id === row).title}: ${text}`);
-        },
-      });
-    }
-  }
-}
-
-async function measureStart(name) {
-  const server = await start(name, {});
-  await server.stop();
-  return { start: server.readyAfterMs };
-}
-
-function measureFilled(name) {
-  return measureFilledMember({
-    start: (settings) => start(name, settings),
-    tools,
-    keys,
-    progress: (text) => say(`  ${text} ...`),
+/** Runs a section and returns its Markdown, which is incomplete if the section failed. */
+function runSection(section) {
+  const file = join(cache, "sections", `${section}.md`);
+  rmSync(file, { force: true });
+  const sectionStartedMs = performance.now();
+  const job = JSON.stringify({ ...settings, section, checkout, file });
+  const { status } = spawnSync(process.execPath, [join(root, "bench/run-section.mjs"), job], {
+    stdio: "inherit",
   });
+  say(`${section} took ${formatDuration(performance.now() - sectionStartedMs)}`);
+  const text = existsSync(file) ? readFileSync(file, "utf8") : `## ${section}`;
+  if (status === 0) return text;
+  process.exitCode = 1;
+  return `${text}\n\n**This section failed, so its figures are incomplete.** The log has the cause.`;
 }
 
-function writeReport() {
-  const isWhole = !options.quick && !only && servers.length === 2;
-  const fallback = join(here, ".cache/quick.md");
-  const file = options.out ?? (isWhole ? join(here, ".cache/results.md") : fallback);
-  const tables = tablesText();
-  writeTables(file, tables);
-  console.log(`\n${tables}\n`);
-  say(
-    `bench took ${formatDuration(performance.now() - started)}; written to ${relative(root, file)}`,
-  );
+function readArguments() {
+  const [text, flag] = [{ type: "string" }, { type: "boolean" }];
+  const options = { rounds: text, scale: text, server: text, "limit-mb": text, out: text };
+  let parsed;
+  try {
+    parsed = parseArgs({
+      allowPositionals: true,
+      options: { ...options, quick: flag, help: flag },
+    });
+  } catch (error) {
+    fail(`${error.message}\n\n${usage}`);
+  }
+  const { values, positionals } = parsed;
+  if (values.help) {
+    console.log(usage);
+    process.exit();
+  }
+  const check = (isValid, problem) => isValid || fail(`${problem}\n\n${usage}`);
+  const number = (name, fallback) => {
+    if (values[name] === undefined) return fallback;
+    const value = Number(values[name]);
+    check(value > 0 && Number.isFinite(value), `--${name} must be a positive number`);
+    return value;
+  };
+  const isCommit = positionals[0] === "commit";
+  const revision = isCommit ? positionals.splice(0, 2)[1] : undefined;
+  check(!isCommit || revision, "commit needs a revision, such as HEAD~1");
+  for (const name of positionals) {
+    check([...defaultSections, ...extraSections].includes(name), `unknown section: ${name}`);
+  }
+  const { server } = values;
+  check([undefined, "portal", "baseline"].includes(server), `unknown server: ${server}`);
+  const fallback = isCommit ? ["objects", "single-key"] : defaultSections;
+  return {
+    sections: positionals.length > 0 ? positionals : fallback,
+    revision,
+    out: values.out ?? join(cache, isCommit ? "commit.md" : "results.md"),
+    settings: {
+      rounds: Math.ceil(number("rounds", values.quick ? 1 : 3)),
+      scale: number("scale", values.quick ? 0.1 : 1),
+      limitMb: number("limit-mb"),
+      server,
+    },
+  };
 }
 
-function tablesText() {
-  const parts = [
-    `${rounds} round${rounds === 1 ? "" : "s"}, medians, ` +
-      "etcd 3.7.3 and Portal in turn, fsync on, values of 256 bytes, " +
-      "load generator on the same machine.",
-    describeMachine()
-      .map((line) => `- ${line}`)
-      .join("\n"),
-  ];
-  const rates = [...wantedRates, ...securedRows.filter(isWanted)];
-  if (rates.length > 0) parts.push("### Requests", rateTable(rates, measurements));
-  if (wantedNatives.length > 0) {
-    parts.push(
-      "### The native protocol beside Redis 7 with appendfsync always",
-      rateTable(wantedNatives, measurements, "redis"),
-    );
-  }
-  if (wantedValues.length > 0) {
-    parts.push(
-      `### A member with ${keys.toLocaleString("en-US")} keys`,
-      valueTable(wantedValues, measurements),
-    );
-  }
-  if (wantedClusterRates.length > 0) {
-    parts.push(
-      "### Three members, CPU time of all together",
-      rateTable(wantedClusterRates, measurements),
-    );
-  }
-  if (wantedClusterValues.length > 0) {
-    parts.push(
-      `### Three members: failover; with ${keys.toLocaleString("en-US")} keys: catching up, snapshot, compaction`,
-      valueTable(wantedClusterValues, measurements),
-    );
-  }
-  return parts.join("\n\n");
+/** Installs and builds a commit in the cache, unless it is there already. Returns its directory. */
+function buildCommit(revision) {
+  const git = (...words) => execFileSync("git", words, { cwd: root, encoding: "utf8" }).trim();
+  const commit = git("rev-parse", "--short", "--verify", `${revision}^{commit}`);
+  const folder = join(cache, commit);
+  if (existsSync(folder)) return folder;
+  const draft = `${folder}.part`;
+  rmSync(draft, { recursive: true, force: true });
+  mkdirSync(draft, { recursive: true });
+  git("archive", "-o", join(draft, "sources.tar"), commit);
+  const inDraft = { cwd: draft, stdio: "inherit" };
+  execFileSync("tar", ["-xf", "sources.tar"], inDraft);
+  execFileSync("npm", ["ci"], inDraft);
+  execFileSync("npm", ["run", "build"], inDraft);
+  renameSync(draft, folder);
+  return folder;
 }

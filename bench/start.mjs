@@ -11,9 +11,9 @@ import { binary } from "../test/interop/binaries.mjs";
 import { startEtcd, startPortal } from "../test/support/servers.mjs";
 import { ensureBuilt } from "../tools/build.mjs";
 import { root } from "../tools/support.mjs";
-import { describeMachine } from "./machine.mjs";
-import { cpuSeconds } from "./process-stats.mjs";
-import { formatNumber, formatRatio, median, table, writeTables } from "./report.mjs";
+import { describeMachine } from "./support/machine.mjs";
+import { cpuSeconds } from "./support/process-stats.mjs";
+import { formatNumber, formatRatio, median, table, writeTables } from "./support/report.mjs";
 
 const { values: options } = parseArgs({
   allowPositionals: true,
@@ -75,7 +75,7 @@ const text = [
   table(["CPU time, ms", "goal", "etcd, etcdctl", "Portal", "ratio"], lines),
 ].join("\n\n");
 console.log(text);
-writeTables(options.out, text, "npm run bench -- start");
+writeTables(options.out, text);
 
 async function memberMs(start) {
   const started = await start();

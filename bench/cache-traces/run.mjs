@@ -11,8 +11,8 @@ import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { LRUCache } from "lru-cache";
 import { ensureBuilt } from "../../tools/build.mjs";
-import { describeMachine } from "../machine.mjs";
-import { median, table } from "../report.mjs";
+import { describeMachine } from "../support/machine.mjs";
+import { median, table } from "../support/report.mjs";
 import { fetchTraces, installSimulator, readTrace, traces, writeForSimulator } from "./traces.mjs";
 
 const here = dirname(fileURLToPath(import.meta.url));

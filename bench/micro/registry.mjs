@@ -11,7 +11,7 @@ import { Client } from "../../dist/src/client/client.js";
 import { CachedRegistry } from "../../dist/src/micro/registry/cached-registry.js";
 import { PortalRegistry } from "../../dist/src/micro/registry/portal-registry.js";
 import { startPortal } from "../../test/support/servers.mjs";
-import { cpuSeconds, memoryMegabytes } from "../process-stats.mjs";
+import { cpuSeconds, memoryMegabytes } from "../support/process-stats.mjs";
 
 const [count = "1000", endpoint, pid] = process.argv.slice(2);
 const instances = Number(count);

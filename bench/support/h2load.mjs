@@ -27,7 +27,6 @@ export async function h2load({
   count,
   latencies = false,
   scheme = "http",
-  headers = [],
 }) {
   const folder = mkdtempSync(join(tmpdir(), "h2load-"));
   try {
@@ -42,7 +41,6 @@ export async function h2load({
       `--data=${bodyFile}`,
       "--header=content-type: application/grpc",
       "--header=te: trailers",
-      ...headers.map((header) => `--header=${header}`),
       ...(latencies ? [`--log-file=${logFile}`] : []),
       `${scheme}://${endpoint}${request.path}`,
     ]);
@@ -56,7 +54,7 @@ export async function h2load({
   }
 }
 
-export function parseH2load(output) {
+function parseH2load(output) {
   const finished = /finished in ([\d.]+)(us|ms|s|m|h), ([\d.]+) req\/s/.exec(output);
   const succeeded = /(\d+) succeeded/.exec(output);
   const statuses = /status codes: (\d+) 2xx/.exec(output);

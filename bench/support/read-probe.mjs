@@ -1,15 +1,15 @@
-// The latency probe of large.mjs, which runs on a worker thread. It starts a linearizable read of
+// A latency probe that runs on a worker thread. It starts a linearizable read of
 // one key every 2 ms, without waiting for earlier reads. On "stop" it posts the sorted latencies.
 import { parentPort, workerData } from "node:worker_threads";
-import { LargeLoad } from "./large-load.mjs";
+import { LargeLoad } from "../large-load.mjs";
 
-const load = new LargeLoad(workerData);
+const load = new LargeLoad(workerData.endpoint);
 const reads = [];
 let timer;
 
 async function read() {
   const startedMs = performance.now();
-  await load.call("range", { key: Buffer.from("probe") });
+  await load.call("range", { key: Buffer.from(workerData.key) });
   return performance.now() - startedMs;
 }
 

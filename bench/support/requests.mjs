@@ -1,7 +1,7 @@
 // Request bodies for h2load, each a gRPC message (a 5-byte prefix and a protobuf message). The
 // fields are encoded directly here, so that the load does not depend on the code under test.
 
-export const benchKey = "bench-key";
+const benchKey = "bench-key";
 const value = Buffer.alloc(256, "v");
 
 function varint(number) {
@@ -20,10 +20,6 @@ function bytesField(field, content) {
   return Buffer.concat([varint((field << 3) | 2), varint(body.length), body]);
 }
 
-function numberField(field, number) {
-  return Buffer.concat([varint(field << 3), varint(number)]);
-}
-
 function grpcMessage(message) {
   const prefix = Buffer.alloc(5);
   prefix.writeUInt32BE(message.length, 1);
@@ -35,15 +31,4 @@ const put = (key) => Buffer.concat([bytesField(1, key), bytesField(2, value)]);
 export const requests = {
   put: { path: "/etcdserverpb.KV/Put", body: grpcMessage(put(benchKey)) },
   linearizableRange: { path: "/etcdserverpb.KV/Range", body: grpcMessage(bytesField(1, benchKey)) },
-  serializableRange: {
-    path: "/etcdserverpb.KV/Range",
-    body: grpcMessage(Buffer.concat([bytesField(1, benchKey), numberField(7, 1)])),
-  },
-  txnOfFourPuts: {
-    path: "/etcdserverpb.KV/Txn",
-    body: grpcMessage(
-      // The fields are TxnRequest.success (2) and, inside each element, RequestOp.request_put (2).
-      Buffer.concat([1, 2, 3, 4].map((n) => bytesField(2, bytesField(2, put(`${benchKey}-${n}`))))),
-    ),
-  },
 };
