@@ -1,15 +1,27 @@
 // Implements the `portal agents` subcommands.
 
-import { drainAgent, noSuchAgent } from "../../scheduler/control/drain-agent.ts";
-import { agentView, agentViews } from "../../scheduler/view/agent-view.ts";
+import {
+  type Drain,
+  drainAgent,
+  endDrain,
+  noSuchAgent,
+} from "../../scheduler/control/drain-agent.ts";
+import { rebalance } from "../../scheduler/control/rebalance.ts";
+import { agentView, agentViewOrLost, agentViews } from "../../scheduler/view/agent-view.ts";
 import { readClusterState } from "../../scheduler/view/read-cluster-state.ts";
 import type { CommandRun } from "../commands/command-run.ts";
+import { badArguments } from "../exit-code.ts";
 import { agentTable, instanceTable } from "./describe.ts";
-import { isJson, printJson } from "./report-changes.ts";
+import { awaitGoal, printText } from "./operation-actions.ts";
+import { isJson, printJson, type WaitFlags } from "./report-changes.ts";
 import { onlyName, withAuthor } from "./scheduler-run.ts";
 import { screenOf } from "./worker-actions.ts";
 
-export interface DrainFlags {
+export interface RebalanceFlags extends WaitFlags {
+  readonly dryRun?: boolean;
+}
+
+export interface DrainFlags extends WaitFlags {
   readonly off?: boolean;
   readonly reason?: string;
 }
@@ -43,18 +55,68 @@ export async function show(run: CommandRun, words: string[]): Promise<void> {
 
 export async function drain(run: CommandRun, words: string[], flags: DrainFlags): Promise<void> {
   const name = onlyName(words, "agent", "portal agents drain node-2");
-  const { off = false, reason = "" } = flags;
-  const agent = await withAuthor(run, async (author) => {
-    await drainAgent(author, name, off ? undefined : reason);
-    return agentView(await readClusterState(author.store), name);
+  const { off = false, reason = "", waitTimeout, wait = waitTimeout !== undefined } = flags;
+  if (off && wait) {
+    throw badArguments(
+      "--off takes effect at once, so it cannot wait",
+      "to move instances back, run `portal agents rebalance --wait` afterwards",
+    );
+  }
+  await withAuthor(run, async (author) => {
+    const { store } = author;
+    if (off) {
+      const wasDrained = await endDrain(author, name);
+      const isOnline = (await readClusterState(store)).agents.has(name);
+      const accepts = `accepts instances again${isOnline ? "" : " once it is online"}`;
+      await printText(run, `${name}: ${wasDrained ? accepts : "unchanged; it was not drained"}`);
+    } else {
+      const started = await drainAgent(author, name, reason);
+      await printText(run, `${name}: accepts no new instances; ${drainText(started)}`);
+      const hasWaited = await awaitGoal(run, store, started.goal, { ...flags, wait });
+      if (hasWaited) await printText(run, `${name} is drained`);
+    }
+    if (isJson(run)) await printJson(run, agentViewOrLost(await readClusterState(store), name));
   });
-  if (isJson(run)) return printJson(run, agent ?? { name });
-  const count = agent?.instances.length ?? 0;
-  const moving =
-    count === 0
-      ? "it has no instances to move"
-      : `moving ${count} ${count === 1 ? "instance" : "instances"} to other agents`;
-  await run.cli.print(
-    off ? `${name}: accepts instances again\n` : `${name}: accepts no new instances; ${moving}\n`,
-  );
+}
+
+function drainText({ services, jobs, hasOtherAgent }: Drain): string {
+  const moving = hasOtherAgent
+    ? `moving ${instancesText(services)} to other agents`
+    : `${instancesText(services)} cannot move until another agent is available`;
+  const parts = [
+    services > 0 && moving,
+    jobs > 0 && `${instancesText(jobs)} of jobs will run to completion`,
+  ];
+  return parts.filter(Boolean).join("; ") || "it has no instances to move";
+}
+
+export async function rebalanceAgents(
+  run: CommandRun,
+  words: string[],
+  flags: RebalanceFlags,
+): Promise<void> {
+  const worker =
+    words.length === 0 ? undefined : onlyName(words, "worker", "portal agents rebalance demo");
+  await withAuthor(run, async (author) => {
+    const { view, goal } = await rebalance(author, { worker, dryRun: flags.dryRun });
+    const { moves, skipped } = view;
+    for (const { instance, from } of moves) {
+      await printText(
+        run,
+        `${instance}: ${flags.dryRun ? "would move" : "moving"} away from ${from}`,
+      );
+    }
+    for (const name of skipped) {
+      await printText(run, `${name}: skipped, because it is changing or has an unready instance`);
+    }
+    if (moves.length === 0) await printText(run, "No instance is moved.");
+    else if (!flags.dryRun && (await awaitGoal(run, author.store, goal, flags))) {
+      await printText(run, `Moved ${instancesText(moves.length)}.`);
+    }
+    if (isJson(run)) await printJson(run, view);
+  });
+}
+
+function instancesText(count: number): string {
+  return `${count} ${count === 1 ? "instance" : "instances"}`;
 }

@@ -21,6 +21,7 @@ export interface SpecFlags {
   readonly schedule?: string;
   readonly timeZone?: string;
   readonly overlap?: "skip" | "allow" | "replace";
+  readonly timeLimit?: number;
   readonly cwd?: string;
   readonly runAs?: string;
   readonly env?: Pairs;
@@ -79,6 +80,11 @@ export function addSpecFlags(command: Command): Command {
     "allow",
     "replace",
   ]);
+  add(
+    "--time-limit <duration>",
+    "stop a job or scheduled run after this time, and count it as failed",
+    duration("time-limit"),
+  );
   add(
     "--cwd <directory>",
     "working directory (default: the current directory, if the cluster is local)",
@@ -198,6 +204,7 @@ export function settingsOfFlags(
         overlap: flags.overlap,
         makeUpMs: noFlag,
       }),
+    timeLimitMs: flags.timeLimit,
     directory: flags.cwd && resolve(flags.cwd),
     user: flags.runAs,
     environment: flags.env && withInheritedValues(flags.env, env),

@@ -71,11 +71,16 @@ export async function create(
   });
 }
 
-export async function apply(run: CommandRun, words: string[], flags: WaitFlags): Promise<void> {
+export interface ApplyFlags extends WaitFlags {
+  readonly dryRun?: boolean;
+}
+
+export async function apply(run: CommandRun, words: string[], flags: ApplyFlags): Promise<void> {
   const file = onlyName(words, "file", "portal worker apply web.yaml");
   const { readSpecFile } = await import("./spec-file.ts");
   const requests = await readSpecFile(file, run.cli.io);
   if (!Array.isArray(requests)) {
+    if (flags.dryRun) return (await import("./preview-action.ts")).previewForeign(run, requests);
     const { importParsedFiles } = await import("./import-action.ts");
     return importParsedFiles(run, [requests], { ...flags, replace: true });
   }
@@ -86,10 +91,9 @@ export async function apply(run: CommandRun, words: string[], flags: WaitFlags):
         requests.length === 1 ? "The worker" : `Worker ${index + 1} of ${requests.length}`;
       return specOfRequest(check(createRequestSchema, request, what));
     });
-    const applied = await applyWorkers(
-      author,
-      specs.map((spec) => ({ spec })),
-    );
+    const workers = specs.map((spec) => ({ spec }));
+    if (flags.dryRun) return (await import("./preview-action.ts")).preview(run, author, workers);
+    const applied = await applyWorkers(author, workers);
     await reportChanges(
       run,
       author,

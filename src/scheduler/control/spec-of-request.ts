@@ -38,11 +38,15 @@ function withThreads(run: WorkerSpec["run"], threadCount: number | undefined): W
   );
 }
 
-function checkConsistency({ name, kind, run, schedule, dependsOn }: RequestedSpec): void {
+function checkConsistency(spec: RequestedSpec): void {
+  const { name, kind, run, schedule, dependsOn } = spec;
   if ("cluster" in run && run.cluster && run.command.length < 2) {
     throw invalidField("run.cluster", "requires a command such as [node, server.js]");
   }
   if (dependsOn.includes(name)) throw invalidField("dependsOn", "a worker cannot depend on itself");
+  if (spec.timeLimitMs !== undefined && kind !== "job") {
+    throw invalidField("timeLimitMs", "applies only to jobs and schedules");
+  }
   if (!schedule) return;
   if (kind === "service") {
     throw invalidField("kind", 'must be "job" for a worker with a schedule');

@@ -20,6 +20,7 @@ import { RestartPolicy } from "./restart-policy.ts";
 import { Run } from "./run.ts";
 import { type ExitResult, RunMonitor } from "./run-monitor.ts";
 import type { RunRecord } from "./run-record.ts";
+import { TimeLimit } from "./time-limit.ts";
 import type {
   Instance,
   InstanceFacts,
@@ -76,6 +77,7 @@ export class ProcessInstance implements Instance {
   readonly #host: InstanceHost;
   readonly #dependencies: InstanceDependencies;
   readonly #policy: RestartPolicy;
+  readonly #timeLimit: TimeLimit;
   readonly #logs: InstanceLogs;
   #configured: Readonly<Record<string, string>> = {};
   #facts: InstanceFacts = {
@@ -105,6 +107,7 @@ export class ProcessInstance implements Instance {
     this.#restartsAsked = options.restartsAsked;
     this.#graceMs = options.spec.stop.timeoutMs;
     this.#policy = new RestartPolicy(options.spec.restart, dependencies.random);
+    this.#timeLimit = new TimeLimit(options.spec.timeLimitMs, dependencies);
     this.#logs = new InstanceLogs(options, dependencies, (bytes) => {
       const message = `the disk is full: discarded ${describeBytes(bytes)} of log output`;
       if (!host.detached.aborted) this.#set({ message, backoffCause: undefined });
@@ -153,6 +156,7 @@ export class ProcessInstance implements Instance {
     this.#restartsAsked = Math.max(restartsAsked, this.#restartsAsked);
     if (this.#intent === "stop" || this.#host.detached.aborted) return;
     this.#policy.reset();
+    this.#timeLimit.reset();
     if (this.#loop === undefined) return this.#begin(undefined);
     this.#intent = "restart";
     this.#requestStop(this.#options.spec.stop.timeoutMs, "is being restarted");
@@ -334,7 +338,11 @@ export class ProcessInstance implements Instance {
     if (held && this.#wants("run") && this.#host.mayBegin()) held.release();
     else if (held) run.stopWithin(0);
     else if (!this.#wants("run")) this.#requestStop(this.#graceMs, "");
+    const timer = this.#timeLimit.watch(record, (why) => {
+      if (this.#current?.run === run) monitor.fail(why);
+    });
     const end = await run.ended;
+    timer?.cancel();
     monitor.health.stop();
     this.#current = undefined;
     if (end === undefined) return undefined;
@@ -397,7 +405,7 @@ export class ProcessInstance implements Instance {
     if (policy === "never" || (end.succeeded && (policy === "on-failure" || spec.kind === "job"))) {
       return undefined;
     }
-    return this.#policy.next(this.#dependencies.clock.now(), end.ranMs);
+    return this.#timeLimit.admit(this.#policy.next(this.#dependencies.clock.now(), end.ranMs));
   }
 
   async #saveOutcome(end: RunResult): Promise<InstanceOutcome> {
@@ -415,7 +423,9 @@ export class ProcessInstance implements Instance {
       endedAt: clock.wallNow(),
       ...(lastLines && !end.succeeded && { lastLines }),
       ...(end.lacksResources && { lacksResources: true }),
-      message: hitRestartLimit ? `${end.message}; ${limit}` : end.message,
+      message:
+        this.#timeLimit.explain(end.message) ??
+        (hitRestartLimit ? `${end.message}; ${limit}` : end.message),
     };
     const order = { ...this.#options, restartsAsked: this.#restartsAsked };
     // If the outcome cannot be written, run.json and the status file remain, and the next agent

@@ -72,7 +72,7 @@ export class RunMonitor {
       { checks: checksOf(spec, record), isReady: record.readySince !== undefined },
       {
         onReady: (isReady, why) => this.#noteReady(isReady, why),
-        onUnhealthy: (why) => this.#fail(why),
+        onUnhealthy: (why) => this.fail(why),
       },
       dependencies,
     );
@@ -95,7 +95,7 @@ export class RunMonitor {
     const { memoryBytesMax = Number.POSITIVE_INFINITY } = this.#spec.resources;
     // If the run has a control group, the kernel enforces the limit.
     if (memoryBytes > memoryBytesMax && this.#record.cgroup === undefined) {
-      this.#fail(`used ${describeBytes(memoryBytes)}, ${this.#overMemory()}`);
+      this.fail(`used ${describeBytes(memoryBytes)}, ${this.#overMemory()}`);
     }
     return { cpuUsed: this.#last.cpuUsed, memoryBytes };
   }
@@ -116,7 +116,8 @@ export class RunMonitor {
     return { succeeded: !isDaemon, ranMs, message };
   }
 
-  #fail(why: string): void {
+  /** Marks the run as failed, whatever its exit code, and asks the listener to stop it. */
+  fail(why: string): void {
     if (this.#failure !== "") return;
     this.#failure = why;
     this.#listener.onUnhealthy(why);

@@ -133,6 +133,13 @@ export const scheduleRecordSchema = z.object({
   decidedUntil: time,
   /** Due times of the unfinished runs. */
   runs: z.array(time),
+  /**
+   * Counts the consecutive runs that did not take place or finish. The last one was left out for
+   * an `overlap`, was too `late` to be started, or was `replaced` by its successor.
+   */
+  misses: z
+    .object({ count: z.number().int().min(1), cause: z.enum(["overlap", "late", "replaced"]) })
+    .optional(),
 });
 
 const finalExitSchema = z.object({
@@ -231,6 +238,8 @@ export const orderRecordSchema = z.object({
   stop: z.boolean().default(false),
   /** Counts requested restarts. The agent restarts the processes whenever it increases. */
   restarts: z.number().int().default(0),
+  /** Asks the planner to move the instance to another agent. See planner/moves.ts. */
+  move: z.boolean().optional(),
 });
 
 export const phaseSchema = z.enum([

@@ -20,6 +20,7 @@ const changeEffects: Readonly<Record<keyof WorkerSpec, ChangeEffect>> = {
   run: "restart",
   count: "in-place",
   schedule: "restart",
+  timeLimitMs: "restart",
   environment: "restart",
   secrets: "restart",
   configuration: "restart",

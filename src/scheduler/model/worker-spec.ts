@@ -190,6 +190,8 @@ export const workerSpecSchema = z.strictObject({
   /** Number of instances. For a schedule, the number in each run. */
   count: count.default(1),
   schedule: scheduleSchema.optional(),
+  /** A job's instance is stopped and fails this long after its first start. At most 21 days. */
+  timeLimitMs: z.number().int().min(1).max(1_814_400_000).optional(),
   environment: z.record(variable, scalar(131_072)).default({}),
   /**
    * Maps variables to keys in the store, which are read when an instance starts. The values are

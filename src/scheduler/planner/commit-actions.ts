@@ -32,18 +32,19 @@ interface Batch {
 
 /**
  * Commits the actions. Rejects if the store does not respond, in which case any of them may have
- * been committed.
+ * been committed. `isOurs` is undefined if the caller is not the planner.
  */
 export async function commitActions(
   store: Pick<Store, "commit">,
-  isOurs: Condition,
+  isOurs: Condition | undefined,
   actions: readonly Action[],
 ): Promise<CommitResult> {
   const batches = toBatches(actions);
+  const guards = isOurs ? [isOurs] : [];
   const done = new Set<Action>();
   let revision = 0;
   const commit = async (batch: Batch): Promise<void> => {
-    const result = await store.commit([isOurs, ...batch.conditions.values()], batch.changes);
+    const result = await store.commit([...guards, ...batch.conditions.values()], batch.changes);
     if (result.committed) {
       revision = Math.max(revision, result.revision);
       for (const action of batch.actions) done.add(action);

@@ -171,7 +171,8 @@ const nothing = { cpu: 0, memoryBytes: 0 } as const;
  */
 const minFreeShare = 0.05;
 
-function isBetter(a: Machine, b: Machine, request: PlacementRequest): boolean {
+/** Whether the request's strategy prefers machine `a` to machine `b`. */
+export function isBetter(a: Machine, b: Machine, request: PlacementRequest): boolean {
   if (request.strategy === "pack") {
     return (a.loadWith(nothing) - b.loadWith(nothing) || a.instances - b.instances) > 0;
   }

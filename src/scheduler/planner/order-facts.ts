@@ -9,6 +9,7 @@ const { cpu, memoryBytes } = resourcesSchema.shape;
 export const orderFactsSchema = z.object({
   generation: z.number(),
   stop: z.boolean().default(false),
+  move: z.boolean().optional(),
   spec: z.object({
     kind: z.enum(["service", "job"]),
     priority: z.number(),

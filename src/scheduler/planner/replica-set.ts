@@ -16,7 +16,7 @@ export interface ReplicaSet {
   readonly spec: WorkerSpec;
   /** Instances of the current generation on agents that are not drained. */
   fresh: Allocation[];
-  /** Instances to replace, because they have an older generation or their agent is drained. */
+  /** Instances to replace, because they have an older generation or must leave their agent. */
   stale: Allocation[];
   /** Slots of the current generation that stay down. They are in neither `fresh` nor `stale`. */
   exits: Exit[];
@@ -68,7 +68,7 @@ export function replicaSetOf(
     if (exited.has(allocation.slot)) continue;
     const isWanted = isCurrent(record, allocation.order?.value.generation);
     const isDrained = builder.machineOf(allocation)?.isDrained ?? false;
-    (isWanted && !isDrained ? fresh : stale).push(allocation);
+    (isWanted && !isDrained && !allocation.order?.value.move ? fresh : stale).push(allocation);
   }
   // A scheduled worker always runs as a job, so that each run produces a result.
   const spec: WorkerSpec = record.spec.schedule ? { ...record.spec, kind: "job" } : record.spec;

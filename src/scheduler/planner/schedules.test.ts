@@ -52,7 +52,7 @@ test("two concurrent planners start only one run", () => {
 });
 
 test.each([
-  ["skip", [600], "is skipped: the previous run is still active"],
+  ["skip", [600], "is left out: the previous run is still active"],
   ["allow", [600, 1200], ""],
   ["replace", [1200], "replaces the previous run"],
 ] as const)("applies the overlap policy %s", (overlap, expected, event) => {
@@ -114,4 +114,40 @@ test("recovers from a clock far in the future, and repeats no run when the clock
 test("explains an invalid schedule", () => {
   expect(world({ cron: "61 * * * *" }).explain("tick")).toContain('"61 * * * *" is invalid');
   expect(world({ timeZone: "Mars/Base" }).explain("tick")).toContain("is invalid");
+});
+
+test.each([
+  ["skip", `The last 3 runs were skipped, because tick/at-${noon + 600} is still active`],
+  ["replace", "The last 3 runs were stopped unfinished"],
+] as const)("reports a run that hangs with the policy %s, until one finishes", (overlap, text) => {
+  const made = world({ overlap });
+  made.run(2, 600_000);
+  expect(made.view("tick")).toMatchObject({ status: "running", problems: [] });
+  made.run(2, 600_000);
+  expect(made.view("tick")).toMatchObject({
+    status: "degraded",
+    problems: [expect.stringContaining(text)],
+  });
+  expect(made.explain("tick")).toContain(text);
+  made.outcomes.set("tick", "done");
+  made.settle();
+  expect(made.view("tick")).toMatchObject({ status: "scheduled", problems: [] });
+});
+
+test("reports runs that no planner has started, and later that they were missed", () => {
+  const made = world({ makeUpMs: 60_000 });
+  made.pass(25 * 60_000);
+  expect(made.view("tick")?.problems.join()).toContain("T12:10:00.000Z has not been started");
+  made.settle();
+  expect(made.events.join()).toMatch(/from \S+T12:10\S+ until before \S+T12:20\S+ were missed/);
+  expect(made.view("tick")?.problems.join()).toContain("The last run was missed");
+  pass(made, 5);
+  expect(made.view("tick")?.problems).toEqual([]);
+});
+
+test("shows a run that cannot be placed", () => {
+  const made = world();
+  made.put(keys.drain("a"), { since: 0, by: "anna" });
+  pass(made, 10);
+  expect(made.view("tick")).toMatchObject({ status: "degraded", runs: [{ state: "waiting" }] });
 });

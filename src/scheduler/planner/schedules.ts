@@ -4,6 +4,7 @@
 import { Cron } from "croner";
 import { errorText } from "../../base/error-text.ts";
 import { keys } from "../model/keys.ts";
+import { instanceId } from "../model/names.ts";
 import type { ScheduleRecord } from "../model/records.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
 import type { WorkerState } from "./cluster-state.ts";
@@ -54,6 +55,8 @@ export function planSchedule(
     }
     return [];
   }
+  const misses = describeMisses(worker);
+  if (misses) builder.addReason(worker.name, `${misses}.`);
   decide(builder, replicaSet, schedule);
   return replicaSet.isWaiting ? [] : pendingPlacementsOf(replicaSet, runs);
 }
@@ -79,7 +82,9 @@ function decide(builder: PlanBuilder, replicaSet: ReplicaSet, schedule: Schedule
   const isNew = stored?.value.generation !== generation;
   if (!stored || isNew || stored.value.decidedUntil > nowSeconds + maxAheadSeconds) {
     const runs = stored?.value.runs ?? [];
-    write(builder, replicaSet, { generation, decidedUntil: nowSeconds, runs });
+    // A new generation does not end a run that blocks the others.
+    const misses = runs.length > 0 ? stored?.value.misses : undefined;
+    write(builder, replicaSet, { generation, decidedUntil: nowSeconds, runs, misses });
     return;
   }
   const { decidedUntil } = stored.value;
@@ -89,6 +94,7 @@ function decide(builder: PlanBuilder, replicaSet: ReplicaSet, schedule: Schedule
     return;
   }
   const runs = activeRuns(worker, record.spec.count);
+  const hasFinished = runs.length < stored.value.runs.length;
   // Runs that are due while a dependency is unmet count as missed, so only the latest one is made
   // up afterwards.
   const nextMs = replicaSet.isWaiting ? Number.POSITIVE_INFINITY : times.nextMs;
@@ -97,40 +103,80 @@ function decide(builder: PlanBuilder, replicaSet: ReplicaSet, schedule: Schedule
     // Search backwards from the next second, to include a run that is due in the current second.
     const [last] = times.cron.previousRuns(1, new Date((nowSeconds + 1) * 1000));
     const due = Math.floor((last?.getTime() ?? times.nextMs) / 1000);
-    const { next, message } = admitRun({ due, runs, nowSeconds, schedule });
-    write(builder, replicaSet, { generation, decidedUntil: due, runs: next }, message);
-  } else if (runs.length < stored.value.runs.length) {
+    const { next, cause, what } = admitRun({ due, runs, nowSeconds, schedule });
+    const earlier = hasFinished ? 0 : (stored.value.misses?.count ?? 0);
+    const misses = cause && { count: earlier + 1, cause };
+    const sentences = [
+      times.nextMs < due * 1000 &&
+        `The runs due from ${iso(times.nextMs)} until before ${iso(due * 1000)} were missed`,
+      what && `The run due at ${iso(due * 1000)} ${what}`,
+    ];
+    const message = sentences.filter(Boolean).join(". ") || undefined;
+    write(builder, replicaSet, { generation, decidedUntil: due, runs: next, misses }, message);
+  } else if (hasFinished) {
     write(builder, replicaSet, { generation, decidedUntil, runs });
   }
 }
 
-/**
- * Applies the overlap and make-up rules to a due run. Returns the new list of runs and an optional
- * event message.
- */
+interface Admission {
+  /** The new list of runs. */
+  readonly next: readonly number[];
+  /** Present if the due run does not start, or if it cuts the previous one short. */
+  readonly cause?: NonNullable<ScheduleRecord["misses"]>["cause"];
+  /** Describes that for the event. */
+  readonly what?: string;
+}
+
+/** Applies the overlap and make-up rules to a due run. */
 function admitRun(now: {
   readonly due: number;
   readonly runs: readonly number[];
   readonly nowSeconds: number;
   readonly schedule: Schedule;
-}): { readonly next: readonly number[]; readonly message: string | undefined } {
+}): Admission {
   const { due, runs, nowSeconds, schedule } = now;
-  const name = `The run due at ${new Date(due * 1000).toISOString()}`;
-  if ((nowSeconds - due) * 1000 > schedule.makeUpMs) {
-    return { next: runs, message: `${name} was missed, and it is too late to start it` };
-  }
   // A user has requested a run in the same second.
-  if (runs.includes(due)) return { next: runs, message: undefined };
-  if (runs.length === 0) return { next: [due], message: undefined };
+  if (runs.includes(due)) return { next: runs };
+  if ((nowSeconds - due) * 1000 > schedule.makeUpMs) {
+    return { next: runs, cause: "late", what: "was missed, and it is too late to start it" };
+  }
+  if (runs.length === 0) return { next: [due] };
   switch (schedule.overlap) {
     case "skip":
-      return { next: runs, message: `${name} is skipped: the previous run is still active` };
+      return {
+        next: runs,
+        cause: "overlap",
+        what: "is left out: the previous run is still active",
+      };
     case "replace":
-      return { next: [due], message: `${name} replaces the previous run` };
+      return { next: [due], cause: "replaced", what: "replaces the previous run" };
     case "allow":
-      if (runs.length < maxRuns) return { next: [...runs, due], message: undefined };
-      return { next: runs, message: `${name} is skipped: ${runs.length} runs are still active` };
+      if (runs.length < maxRuns) return { next: [...runs, due] };
+      return {
+        next: runs,
+        cause: "overlap",
+        what: `is left out: ${runs.length} runs are still active`,
+      };
   }
+}
+
+/** Describes the most recent runs if they did not take place or finish, with the remedy. */
+export function describeMisses({ name, schedule }: WorkerState): string | undefined {
+  if (!schedule?.value.misses) return undefined;
+  const { misses, runs } = schedule.value;
+  const last = misses.count === 1 ? "The last run was" : `The last ${misses.count} runs were`;
+  switch (misses.cause) {
+    case "overlap":
+      return `${last} skipped, because ${instanceId(name, `at-${runs[0]}`)} is still active. Stopping and starting the worker ends that run, and timeLimitMs ends later ones that hang`;
+    case "late":
+      return `${last} missed by more than schedule.makeUpMs. \`portal worker run ${name}\` starts one now`;
+    case "replaced":
+      return `${last} stopped unfinished, because the next one was due`;
+  }
+}
+
+function iso(ms: number): string {
+  return new Date(ms).toISOString();
 }
 
 function pendingPlacementsOf(

@@ -9,6 +9,7 @@ import { instanceId } from "../model/names.ts";
 import { isCurrent, type SetbackRecord } from "../model/records.ts";
 import { type Allocation, jsonOf } from "./cluster-state.ts";
 import { type Exit, recordExits } from "./exits.ts";
+import { cancelImpossibleMoves } from "./moves.ts";
 import { resourceRequestOf } from "./order-facts.ts";
 import { type PendingPlacement, placementRequestOf } from "./pending-placements.ts";
 import type { PlanBuilder } from "./plan-builder.ts";
@@ -33,6 +34,7 @@ export function desiredCount({ record, spec }: ReplicaSet): number {
 /** Stops failed and surplus instances, and returns the slots that need placement. */
 export function planService(builder: PlanBuilder, replicaSet: ReplicaSet): PendingPlacement[] {
   stopFailed(builder, replicaSet);
+  cancelImpossibleMoves(builder, replicaSet);
   stopSurplus(builder, replicaSet);
   recordExits(builder, replicaSet.worker, replicaSet.exits);
   if (replicaSet.isWaiting) return [];
@@ -235,7 +237,8 @@ export function replace(
   if (!machine || !order || !claim) return false;
   const request = placementRequestOf(replicaSet);
   builder.adjustReservation(allocation, -1);
-  if (builder.machines.isEligible(machine, request) && machine.hasCapacity(request)) {
+  const mayStay = !order.value.move && builder.machines.isEligible(machine, request);
+  if (mayStay && machine.hasCapacity(request)) {
     machine.reserve(resourceRequestOf(worker.name, spec));
     const { key, modRevision } = order.entry;
     const next = { ...jsonOf(order.entry), spec, generation: record.generation };
@@ -262,10 +265,10 @@ export function replace(
   );
   if (elsewhere) {
     elsewhere.reserve(request);
-    builder.stop(
-      allocation,
-      machine.isDrained ? "its agent is drained" : "its replacement fits only on another agent",
-    );
+    const why = order.value.move
+      ? "it is being rebalanced"
+      : "its replacement fits only on another agent";
+    builder.stop(allocation, machine.isDrained ? "its agent is drained" : why);
     return true;
   }
   const why = builder.machines.explainNoFit(request);

@@ -398,9 +398,16 @@ export const agentListSchema = z
   .object({ agents: z.array(agentViewSchema) })
   .meta({ id: "AgentList" });
 
-/** Body of POST /manage/agents/:name/drain. `off` ends the drain. */
+/**
+ * Body of POST /manage/agents/:name/drain. `off` ends the drain. With `waitMs`, the response waits
+ * until the agent is empty and its services are ready elsewhere, and is 409 if that takes longer.
+ */
 export const drainRequestSchema = z
-  .strictObject({ off: z.boolean().default(false), reason: z.string().max(1000).default("") })
+  .strictObject({
+    off: z.boolean().default(false),
+    reason: z.string().max(1000).default(""),
+    waitMs: z.number().int().min(0).max(3_600_000).optional(),
+  })
   .meta({ id: "DrainRequest" });
 
 // Events, and the stream of all changes.

@@ -1,10 +1,11 @@
 // The routes under /manage/jobs, /manage/agents and /manage/events.
 
 import { ControlError } from "../control/control-error.ts";
-import { drainAgent } from "../control/drain-agent.ts";
+import { drainAgent, endDrain } from "../control/drain-agent.ts";
+import { waitForGoal } from "../control/wait-for-goal.ts";
 import { prefixes } from "../model/keys.ts";
 import type { Store } from "../store/store.ts";
-import { agentView, agentViews } from "../view/agent-view.ts";
+import { agentView, agentViewOrLost, agentViews } from "../view/agent-view.ts";
 import { eventView } from "../view/history-view.ts";
 import { jobViews } from "../view/job-view.ts";
 import { readClusterState } from "../view/read-cluster-state.ts";
@@ -80,13 +81,20 @@ export function overviewRoutes(server: TransferServer, { callers, now }: RouteCo
         response: replies(agentViewSchema),
       },
     },
-    async (request) => {
+    async (request, reply) => {
       const caller = await callers.of(request);
       const { name } = request.params;
-      const { off, reason } = request.body;
-      const agent = await showAgent(caller.store, name);
-      await drainAgent(caller, name, off ? undefined : reason);
-      return agentView(await readClusterState(caller.store), name) ?? agent;
+      const { off, reason, waitMs } = request.body;
+      const disconnected = new AbortController();
+      reply.raw.on("close", () => disconnected.abort());
+      if (off) {
+        await endDrain(caller, name);
+      } else {
+        const { goal } = await drainAgent(caller, name, reason);
+        const options = { timeoutMs: waitMs, signal: disconnected.signal };
+        if (waitMs !== undefined) await waitForGoal(caller.store, goal, options);
+      }
+      return agentViewOrLost(await readClusterState(caller.store), name);
     },
   );
 

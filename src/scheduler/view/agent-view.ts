@@ -45,6 +45,12 @@ export function agentView(cluster: ClusterState, name: string): AgentView | unde
   return agentViews(cluster).find((view) => view.name === name);
 }
 
+/** Like `agentView`, but also describes an agent that has neither a record nor instances. */
+export function agentViewOrLost(cluster: ClusterState, name: string): AgentView {
+  const drain = cluster.drains.get(name);
+  return agentView(cluster, name) ?? { name, state: "lost", ...(drain && { drain }), ...nothing() };
+}
+
 function nothing() {
   return { instances: [], reservedCpu: 0, reservedMemoryBytes: 0 };
 }

@@ -36,7 +36,8 @@ export async function readHistory(store: Store, name: string): Promise<HistoryVi
  */
 export function differences(before: unknown, after: unknown, path: string): string[] {
   if (isDeepStrictEqual(before, after)) return [];
-  if (!isPlain(before) || !isPlain(after)) return [`${path}: ${text(before)} -> ${text(after)}`];
+  if (!isPlain(before) || !isPlain(after))
+    return [`${path}: ${excerpts(before, after).join(" -> ")}`];
   const names = new Set([...Object.keys(before), ...Object.keys(after)]);
   return [...names].flatMap((name) =>
     differences(before[name], after[name], path === "" ? name : `${path}.${name}`),
@@ -52,7 +53,14 @@ function isPlain(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
-function text(value: unknown): string {
-  const json = value === undefined ? "none" : JSON.stringify(value);
-  return json.length > maxText ? `${json.slice(0, maxText)}...` : json;
+/** Shortens two long values to the part where they begin to differ. */
+function excerpts(before: unknown, after: unknown): string[] {
+  const [a = "none", b = "none"] = [before, after].map((value) => JSON.stringify(value));
+  let common = 0;
+  while (common < a.length && a[common] === b[common]) common++;
+  const from = common < maxText ? 0 : common - maxText / 4;
+  return [a, b].map((json) => {
+    const [head, tail] = [from > 0, json.length > from + maxText].map((is) => (is ? "..." : ""));
+    return `${head}${json.slice(from, from + maxText)}${tail}`;
+  });
 }

@@ -8,7 +8,6 @@ import {
   orderRecordSchema,
   type WorkerRecord,
 } from "../model/records.ts";
-import type { WorkerSpec } from "../model/worker-spec.ts";
 import type { ClusterState, WorkerState } from "../planner/cluster-state.ts";
 import { blockingDependency } from "../planner/dependencies.ts";
 import { exitsOf } from "../planner/exits.ts";
@@ -17,8 +16,8 @@ import { currentResults, lastWordsIn } from "../planner/replica-set.ts";
 import { parseRecord } from "../store/record.ts";
 import type { DeploymentView, InstanceView, WorkerStatus, WorkerView } from "../transfer/api.ts";
 import { bySlot, exitedInstance, instanceView, waitingInstance } from "./instance-view.ts";
-import { nextRunAt } from "./next-run.ts";
 import { runViews } from "./run-view.ts";
+import { dueAt, scheduleProblems, scheduleStatus, unfinishedSlots } from "./schedule-view.ts";
 
 /** Maximum number of unplaced instances that are listed. `wanted` still counts all of them. */
 const maxWaitingShown = 100;
@@ -78,7 +77,9 @@ function viewOf(
   const empty = wanted.filter((slot) => !bySlotName.has(slot));
   // After a start-first update, a service's instances can be in any slots.
   const missing =
-    spec.kind === "job" ? empty : empty.slice(0, Math.max(0, wanted.length - instances.length));
+    spec.kind === "job" || spec.schedule
+      ? empty
+      : empty.slice(0, Math.max(0, wanted.length - instances.length));
   const stuck = new Set<string>();
   for (const slot of missing.slice(0, maxWaitingShown)) {
     const { message, isStuck } = waitReason(cluster, name, slot, getPlan);
@@ -100,7 +101,7 @@ function viewOf(
     ready: instances.filter(({ ready }) => ready).length,
     ...(deployment && { deployment }),
     instances,
-    ...problemsOf(cluster, worker, record, instances, stuck),
+    ...problemsOf(cluster, worker, record, { instances, stuck, now }),
     ...(spec.schedule && !stopped && { nextRunAt: dueAt(spec.schedule, now) }),
     ...((spec.kind === "job" || spec.schedule) && {
       runs: runViews(instances, worker.results.values()).slice(0, maxRunsShown),
@@ -142,25 +143,11 @@ function lastWordsOfRuns({
   return failed?.lastLines && { instance: instanceId(name, failed.slot), lines: failed.lastLines };
 }
 
-/**
- * Returns the next due time, or undefined if another program has stored an invalid schedule. The
- * planner's reasons report that error.
- */
-function dueAt(schedule: NonNullable<WorkerSpec["schedule"]>, now: number): number | undefined {
-  try {
-    return nextRunAt(schedule, now);
-  } catch {
-    return undefined;
-  }
-}
-
-/**
- * Lists the slots that should have an instance, excluding a job's finished slots. A scheduled
- * worker has no fixed slots.
- */
+/** Lists the slots that should have an instance, excluding a job's finished slots. */
 function wantedSlots(worker: WorkerState, record: WorkerRecord): string[] {
   const { spec, stopped } = record;
-  if (stopped || spec.schedule) return [];
+  if (stopped) return [];
+  if (spec.schedule) return unfinishedSlots(worker, record);
   const ended = currentResults(worker, record);
   return Array.from({ length: spec.count }, (_, slot) => String(slot)).filter(
     (slot) => !ended.has(slot),
@@ -177,12 +164,8 @@ function statusOf(
   const isOff = view.stopped || spec.count === 0;
   const placed = instances.filter(({ phase }) => phase !== "waiting").length;
   if (isOff) return placed > 0 ? "stopping" : "stopped";
-  if (spec.schedule && placed === 0) {
-    const unmet = blockingDependency(cluster, worker);
-    if (!unmet) return "scheduled";
-    return unmet.hasFailed ? "degraded" : "starting";
-  }
-  if (spec.kind === "job" && !spec.schedule && wanted === 0) {
+  if (spec.schedule) return scheduleStatus(cluster, worker, view);
+  if (spec.kind === "job" && wanted === 0) {
     const results = [...currentResults(worker, record).values()];
     return results.every(({ succeeded }) => succeeded) ? "done" : "failed";
   }
@@ -223,11 +206,12 @@ function waitReason(
 function problemsOf(
   cluster: ClusterState,
   worker: WorkerState,
-  { generation }: WorkerRecord,
-  instances: readonly InstanceView[],
-  stuck: ReadonlySet<string>,
+  record: WorkerRecord,
+  found: { instances: readonly InstanceView[]; stuck: ReadonlySet<string>; now: number },
 ): Pick<WorkerView, "problems" | "backoffs"> {
-  const problems: string[] = [];
+  const { generation } = record;
+  const { instances, stuck, now } = found;
+  const problems = scheduleProblems(cluster, worker, record, now);
   const unmet = blockingDependency(cluster, worker);
   if (unmet?.hasFailed) problems.push(`Generation ${generation} is blocked: ${unmet.text}`);
   const deployment = worker.deployment?.value;

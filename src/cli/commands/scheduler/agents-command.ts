@@ -1,9 +1,11 @@
 // Defines `portal agents` and its subcommands.
 
 import type { Command } from "commander";
-import type { DrainFlags } from "../../worker/agent-actions.ts";
+import type { DrainFlags, RebalanceFlags } from "../../worker/agent-actions.ts";
 import type { UsageFlags } from "../../worker/observe-actions.ts";
+import { duration } from "../../worker/spec-flags.ts";
 import { addingActions, type Cli, commandGroup } from "../command-run.ts";
+import { withWait } from "./worker-command.ts";
 
 export function agentsCommand(cli: Cli, program: Command): Command {
   const group = commandGroup(cli, program, {
@@ -35,13 +37,31 @@ export function agentsCommand(cli: Cli, program: Command): Command {
       summary: "Move an agent's instances elsewhere and stop scheduling on it",
       examples: [
         'portal agents drain node-2 --reason "new disk"',
+        "portal agents drain node-2 --wait",
         "portal agents drain node-2 --off",
       ],
     },
     ({ drain }) => drain,
   )
     .option("--off", "end the drain and allow scheduling on the agent again")
-    .option("--reason <text>", "reason for the drain, shown with the agent's status");
+    .option("--reason <text>", "reason for the drain, shown with the agent's status")
+    .option("--wait", "wait until the agent is empty and its services are ready elsewhere")
+    .option(
+      "--wait-timeout <duration>",
+      "maximum time to wait (default: until there is no progress for 1m)",
+      duration("wait-timeout"),
+    );
+  withWait(
+    add<RebalanceFlags>(
+      {
+        usage: "rebalance [worker]",
+        summary: "Move instances of services to agents that have fewer, for example after a drain",
+        details: "Instances move according to their worker's update settings.",
+        examples: ["portal agents rebalance --dry-run", "portal agents rebalance demo --wait"],
+      },
+      ({ rebalanceAgents }) => rebalanceAgents,
+    ).option("--dry-run", "list the instances that would move"),
+  );
   const observe = addingActions(cli, group, () => import("../../worker/observe-actions.ts"));
   observe<UsageFlags>(
     {

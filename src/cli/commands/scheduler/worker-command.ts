@@ -15,6 +15,7 @@ import {
   pairs,
   type SpecFlags,
 } from "../../worker/spec-flags.ts";
+import type { ApplyFlags } from "../../worker/worker-actions.ts";
 import { type AddAction, addingActions, type Cli, commandGroup } from "../command-run.ts";
 
 type Add = AddAction<typeof import("../../worker/worker-actions.ts")>;
@@ -59,7 +60,7 @@ function addCreateCommands(add: Add): void {
   );
   withWait(addSpecFlags(create));
   withWait(
-    add<WaitFlags>(
+    add<ApplyFlags>(
       {
         usage: "apply <file>",
         summary: "Create or update workers from a JSON or YAML file (- for standard input)",
@@ -67,12 +68,13 @@ function addCreateCommands(add: Add): void {
           "The file holds one worker, a list of workers or several YAML documents, with the fields of POST /manage/create. A worker without a count keeps its current count. Files from other supervisors are handled as by `portal worker import --replace`.",
         examples: [
           "portal worker apply web.yaml",
+          "portal worker apply web.yaml --dry-run",
           "portal worker show web -w json | jq .spec > web.json",
         ],
         aliases: ["run-spec"],
       },
       ({ apply }) => apply,
-    ),
+    ).option("--dry-run", "show what would change, with secrets hidden, and change nothing"),
   );
 }
 
@@ -332,7 +334,7 @@ function addOperationCommands(cli: Cli, group: Command): void {
   );
 }
 
-function withWait(command: Command): Command {
+export function withWait(command: Command): Command {
   return command
     .option(
       "--wait",

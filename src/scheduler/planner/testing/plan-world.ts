@@ -191,8 +191,12 @@ export class PlanWorld {
   /** Lets the functions of control/ change this world's store. */
   get author(): Author {
     const { store } = this;
-    const client: Pick<Store, "read" | "commit"> = {
+    const client: Pick<Store, "read" | "readKeys" | "commit"> = {
       read: async (prefixes) => store.read(prefixes),
+      readKeys: async (wanted) => {
+        const { revision, entries } = store.read(wanted);
+        return { revision, entries: entries.filter(({ key }) => wanted.includes(key)) };
+      },
       commit: async (conditions, changes) => store.commit(conditions, changes),
     };
     return {

@@ -1,0 +1,41 @@
+// Implements `portal worker apply --dry-run`.
+
+import type { WorkerToApply } from "../../scheduler/control/apply-workers.ts";
+import { appliedView, previewWorkers } from "../../scheduler/control/preview-workers.ts";
+import type { Author } from "../../scheduler/control/worker-changes.ts";
+import type { CommandRun } from "../commands/command-run.ts";
+import { CommandError, ExitCode } from "../exit-code.ts";
+import { validateDrafts } from "./import/validate-drafts.ts";
+import { isJson, printJson } from "./report-changes.ts";
+import { withAuthor } from "./scheduler-run.ts";
+import type { ForeignFile } from "./spec-file.ts";
+
+export async function preview(
+  run: CommandRun,
+  author: Author,
+  workers: readonly WorkerToApply[],
+): Promise<void> {
+  const views = (await previewWorkers(author, workers)).map(appliedView);
+  if (isJson(run)) return printJson(run, { workers: views });
+  const lines = views.flatMap(({ name, outcome, restarts, changes }) => [
+    outcome === "unchanged"
+      ? `${name}: unchanged`
+      : `${name}: would be ${outcome}${restarts ? ", which replaces its instances" : ""}`,
+    ...changes.map((change) => `  ${change.replace(/\p{Cc}/gu, " ")}`),
+  ]);
+  await run.cli.print(`${lines.join("\n")}\n`);
+}
+
+/** Previews another supervisor's file. Like the import, it fails if a program is refused. */
+export async function previewForeign(
+  run: CommandRun,
+  { file, drafts }: ForeignFile,
+): Promise<void> {
+  if (drafts.length === 0)
+    throw new CommandError(ExitCode.badArguments, `no programs were found in ${file}`);
+  const { workers, refused } = validateDrafts(drafts, {});
+  if (workers.length > 0) await withAuthor(run, (author) => preview(run, author, workers));
+  if (refused.length === 0) return;
+  const lines = refused.map(({ name, reason }) => `${name} cannot be imported: ${reason}`);
+  throw new CommandError(ExitCode.error, lines.join("\n  "));
+}

@@ -1,0 +1,82 @@
+// Shows what applying workers would change. It runs the real change on a store that keeps the
+// writes to itself, so a preview cannot disagree with the change, and fails for the same reasons.
+
+import { prefixes } from "../model/keys.ts";
+import type { WorkerSpec } from "../model/worker-spec.ts";
+import type { Entry, Store } from "../store/store.ts";
+import type { AppliedView } from "../transfer/operations-api.ts";
+import { differences } from "../view/history-view.ts";
+import { type Applied, applyWorkers, type WorkerToApply } from "./apply-workers.ts";
+import type { Author } from "./worker-changes.ts";
+
+/** Names of variables whose values are hidden, although they are not declared as secrets. */
+const secretName = /PASS|PWD|SECRET|TOKEN|KEY|CREDENTIAL|AUTH|PRIVATE|SALT|DSN|WEBHOOK/i;
+
+/** Returns what `applyWorkers` would, and writes nothing. */
+export function previewWorkers(
+  author: Author,
+  workers: readonly WorkerToApply[],
+): Promise<Applied[]> {
+  const store = withoutWrites(author.store);
+  return applyWorkers({ ...author, store, events: { write: async () => {} } }, workers);
+}
+
+/** Describes the change of one worker, field by field and without secrets. */
+export function appliedView({ record, previous, isNew, existed }: Applied): AppliedView {
+  const { spec, stopped, generation } = record;
+  const before = previous?.spec;
+  const isSecret = (name: string) =>
+    secretName.test(name) || [spec, before].some((it) => it && Object.hasOwn(it.secrets, name));
+  const after = withoutSecrets(spec, isSecret, (name, value) =>
+    before && Object.hasOwn(before.environment, name) && before.environment[name] !== value
+      ? "(hidden, changed)"
+      : "(hidden)",
+  );
+  const { run, count, environment } = after;
+  const changes = before
+    ? differences(
+        withoutSecrets(before, isSecret, () => "(hidden)"),
+        after,
+        "",
+      )
+    : differences({ environment: {} }, { run, count, environment }, "");
+  const isStarted = !stopped && spec.count > 0 && !spec.schedule;
+  return {
+    name: spec.name,
+    outcome: !isNew ? "unchanged" : existed ? "changed" : "created",
+    restarts: isStarted && previous !== undefined && previous.generation !== generation,
+    changes: isNew ? changes : [],
+  };
+}
+
+function withoutSecrets(
+  spec: WorkerSpec,
+  isSecret: (name: string) => boolean,
+  placeholder: (name: string, value: string) => string,
+): WorkerSpec {
+  const variables = Object.entries(spec.environment).map(([name, value]) => {
+    const hasPassword = /:\/\/[^/:@\s]*:[^@\s]{1,1000}@/.test(value);
+    return [name, isSecret(name) || hasPassword ? placeholder(name, value) : value];
+  });
+  return { ...spec, environment: Object.fromEntries(variables) };
+}
+
+/** Returns a store whose commits succeed. Only its own reads of a worker's key see them. */
+function withoutWrites(store: Store): Store {
+  const written = new Map<string, Entry>();
+  const overlay: Pick<Store, "read" | "commit"> = {
+    async read(wanted) {
+      const entry = wanted.length === 1 ? written.get(wanted[0] ?? "") : undefined;
+      return entry ? { revision: 0, entries: [entry] } : store.read(wanted);
+    },
+    async commit(_, changes) {
+      for (const change of changes) {
+        if (!("put" in change) || !change.put.startsWith(prefixes.workers)) continue;
+        const [key, value] = [change.put, Buffer.from(change.value)];
+        written.set(key, { key, value, createRevision: 0, modRevision: 0 });
+      }
+      return { committed: true, revision: 0 };
+    },
+  };
+  return overlay as Store;
+}

@@ -1,0 +1,46 @@
+// The requests and responses of the routes that apply several workers and rebalance them. api.ts
+// has the other routes and explains how these schemas are used.
+
+import { z } from "zod";
+import { nameSchema } from "../model/names.ts";
+import { createRequestSchema } from "./api.ts";
+
+const dryRun = z
+  .boolean()
+  .default(false)
+  .describe("Reports what would happen, and changes nothing.");
+
+export const applyRequestSchema = z
+  .strictObject({ workers: z.array(createRequestSchema).min(1).max(1000), dryRun })
+  .meta({ id: "ApplyRequest" });
+
+export const appliedViewSchema = z
+  .object({
+    name: nameSchema,
+    outcome: z.enum(["created", "changed", "unchanged"]),
+    /** Whether the change replaces the worker's instances. */
+    restarts: z.boolean(),
+    /** One line for each field that differs, such as "count: 2 -> 3". Secrets are hidden. */
+    changes: z.array(z.string()),
+  })
+  .meta({ id: "Applied" });
+export const appliedListSchema = z
+  .object({ workers: z.array(appliedViewSchema) })
+  .meta({ id: "AppliedList" });
+
+/** Body of POST /manage/rebalance. Without `worker`, all services are considered. */
+export const rebalanceRequestSchema = z
+  .strictObject({ worker: nameSchema.optional(), dryRun })
+  .meta({ id: "RebalanceRequest" });
+
+export const rebalanceViewSchema = z
+  .object({
+    /** The instances that move, each with the agent that it leaves. */
+    moves: z.array(z.object({ instance: z.string(), from: nameSchema })),
+    /** Services that were left alone, because they are changing or have an unready instance. */
+    skipped: z.array(nameSchema),
+  })
+  .meta({ id: "Rebalance" });
+
+export type AppliedView = z.output<typeof appliedViewSchema>;
+export type RebalanceView = z.output<typeof rebalanceViewSchema>;
