@@ -207,6 +207,8 @@ export function settingsOfFlags(
     timeLimitMs: flags.timeLimit,
     directory: flags.cwd && resolve(flags.cwd),
     user: flags.runAs,
+    stdin: noFlag,
+    ipc: noFlag,
     environment: flags.env && withInheritedValues(flags.env, env),
     secrets: flags.secret,
     configuration: flags.config,
@@ -244,6 +246,7 @@ export function settingsOfFlags(
       timeoutMs: flags.stopTimeout,
       wholeGroup: flags.stopWholeGroup,
       drainMs: flags.drainTimeout,
+      message: noFlag,
     }),
     logs: group<"logs">({
       maxBytes: noFlag,

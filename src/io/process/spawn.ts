@@ -6,12 +6,14 @@ import { type ChildProcess, type StdioOptions, spawn } from "node:child_process"
 import { once } from "node:events";
 import { closeSync, constants, fchownSync, openSync, writeSync } from "node:fs";
 import { constants as systemConstants } from "node:os";
+import { dirname, join } from "node:path";
 import type { Writable } from "node:stream";
 import { Status, StatusError } from "../../base/status.ts";
 import { isNoSpace } from "../disk/no-space.ts";
 import { systemClock } from "../time/clock.ts";
 import { delay } from "../time/delay.ts";
 import { markVariable, randomMark, setMarkScript } from "./marks.ts";
+import { openEndlessInput } from "./open-input.ts";
 import { commandAs, type RunsAs } from "./run-as.ts";
 
 /**
@@ -44,6 +46,11 @@ export interface SpawnOptions extends CommandOptions {
    * parses it. This needs a wrapper shell that runs for as long as the program.
    */
   readonly statusPath?: string | undefined;
+  /**
+   * If true, reading standard input blocks instead of returning end of file, even after the parent
+   * has exited.
+   */
+  readonly keepsInputOpen?: boolean | undefined;
 }
 
 export interface CommandResult extends ExitStatus {
@@ -86,6 +93,11 @@ export async function spawnHeld(
     const errors = options.errorPath === undefined ? output : append(options.errorPath);
     if (runsAs.warning !== undefined) writeSync(errors, `portal: ${runsAs.warning}\n`);
     const stdio: (number | "ignore" | "pipe")[] = ["ignore", output, errors, "pipe"];
+    if (options.keepsInputOpen) {
+      const input = await openEndlessInput(join(dirname(options.outputPath), "input"));
+      files.push(input);
+      stdio[0] = chownToUser(input, runsAs);
+    }
     if (options.statusPath !== undefined) {
       stdio.push(open(options.statusPath, O_WRONLY | O_CREAT | O_TRUNC, files));
     }

@@ -256,7 +256,11 @@ export class Agent {
     for (const assignment of this.#assignments.all) reporter.enqueue(assignment);
     const onChange = (changes: readonly KeyChange[]) => this.#assignments.apply(changes);
     const orders = new LiveView({ prefixes: [prefix], onChange }, { store, clock, log });
-    const requests = serveRequests(name, { ...this.#dependencies, usage: this.#usage });
+    const requests = serveRequests(name, {
+      ...this.#dependencies,
+      usage: this.#usage,
+      assignments: this.#assignments,
+    });
     void access.refresh();
     const machine = this.#reportMachine(registration, access);
     lease.lost.addEventListener("abort", () => this.#wakeup.set(), { once: true });

@@ -184,6 +184,11 @@ export class Assignment {
     return this.#detached.signal.aborted;
   }
 
+  /** See `Instance.signal`. */
+  async signal(signal: NodeJS.Signals): Promise<number[]> {
+    return this.#instance?.signal(signal) ?? [];
+  }
+
   async sample(): Promise<void> {
     await this.#instance?.sample();
   }

@@ -56,6 +56,10 @@ export class Assignments {
     return [...this.#byKey.values()];
   }
 
+  find(worker: string, slot: string): Assignment | undefined {
+    return this.#byKey.get(keys.order(this.#options.agent, worker, slot));
+  }
+
   /** Samples resource usage, and returns the states of the instances that have a process. */
   async sample(): Promise<StateRecord[]> {
     await Promise.all(this.all.map((assignment) => assignment.sample()));

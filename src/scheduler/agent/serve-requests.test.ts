@@ -11,6 +11,7 @@ import { systemClock } from "../../io/time/clock.ts";
 import { findLogs, type LogChoice } from "../control/log-sources.ts";
 import { readLog } from "../control/read-log.ts";
 import { readWorkerUsage } from "../control/read-usage.ts";
+import { signalWorker } from "../control/signal-worker.ts";
 import { readWorkerLogs, type WorkerLogOptions } from "../control/worker-logs.ts";
 import { keys, prefixes } from "../model/keys.ts";
 import type { TailRecord } from "../model/records.ts";
@@ -33,7 +34,14 @@ function open(logs = {}) {
   const world = { clock: systemClock, disk: systemDisk, log: silentLogger, store: store.client() };
   const usage = new UsageHistory(path, world);
   const folder = { instanceFolder: (_: string, slot: string) => join(path, slot) };
-  let agent = serveRequests("one", { ...world, usage, folder });
+  const signalled: string[] = [];
+  const assignments = {
+    find: (_: string, slot: string) => ({
+      signal: async (signal: string) => (slot === "0" ? [signalled.push(signal)] : []),
+    }),
+  };
+  const serve = () => serveRequests("one", { ...world, usage, folder, assignments });
+  let agent = serve();
   const left = new AbortController();
   const { signal } = left;
   onTestFinished(async () => {
@@ -43,8 +51,10 @@ function open(logs = {}) {
   });
   return {
     store,
+    put,
     usage,
     signal,
+    signalled,
     append(file: string, text: string) {
       mkdirSync(dirname(join(path, file)), { recursive: true });
       appendFileSync(join(path, file), text);
@@ -62,7 +72,7 @@ function open(logs = {}) {
     async restartAgent(meanwhile: () => void) {
       await agent.close();
       meanwhile();
-      agent = serveRequests("one", { ...world, usage, folder });
+      agent = serve();
     },
     async read(asked: LogChoice & Partial<WorkerLogOptions> = {}) {
       const sources = await findLogs(world.store, "demo", asked);
@@ -198,4 +208,34 @@ test("following a worker includes later instances and leaves no request behind",
   }
   expect(seen).toBe("first\ndemo/1 | second\n");
   await vi.waitFor(() => expect(store.read([prefixes.logRequests]).entries).toEqual([]), patience);
+});
+
+test("reports for each instance whether it received a signal", async () => {
+  const { store, put, signalled } = open();
+  put(keys.claim("demo", "1"), { agent: "one" });
+  put(keys.claim("demo", "2"), { agent: "lost" });
+  const author = { store: store.client(), by: "anna", now: Date.now, events: { async write() {} } };
+  const send = (signal: string, slot?: string) => signalWorker(author, "demo", { signal, slot });
+  expect((await send("hup")).instances).toEqual([
+    { slot: "0", agent: "one", pids: [1] },
+    { slot: "1", agent: "one", pids: [], problem: "no process is running" },
+    { slot: "2", agent: "lost", pids: [], problem: 'agent "lost" is offline' },
+  ]);
+  await expect(send("15", "1")).rejects.toMatchObject({ code: "conflict" });
+  await expect(send("15", "2")).rejects.toMatchObject({ code: "unavailable" });
+  await expect(send("15", "3")).rejects.toMatchObject({ code: "not-found" });
+  await expect(send("HOP")).rejects.toMatchObject({ code: "invalid" });
+  expect(signalled).toEqual(["SIGHUP"]);
+});
+
+test("a restarted agent does not send a signal again", async () => {
+  const { store, put, signalled, restartAgent } = open();
+  const lease = await store.client().grantLease(60_000);
+  onTestFinished(() => lease.release());
+  const request = { worker: "demo", slots: ["0"], lease: lease.id.toString(16) };
+  put(keys.signalRequest("one", "a"), { ...request, signal: "SIGHUP" });
+  await expect.poll(() => signalled).toEqual(["SIGHUP"]);
+  await restartAgent(() => put(keys.signalRequest("one", "b"), { ...request, signal: "SIGUSR2" }));
+  await expect.poll(() => signalled).toContain("SIGUSR2");
+  expect(signalled).toEqual(["SIGHUP", "SIGUSR2"]);
 });

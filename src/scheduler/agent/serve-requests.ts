@@ -1,13 +1,22 @@
-// Handles the requests that an agent receives through the store: reading a log, searching a log and
-// reading usage history.
+// Handles the requests that an agent receives through the store: reading or searching a log, reading
+// usage history and sending a signal.
 
+import { errorText } from "../../base/error-text.ts";
 import type { Disk } from "../../io/disk/disk.ts";
 import { errorFolderOf } from "../instance/log-files.ts";
 import { LogReader } from "../instance/log-reader.ts";
 import { LineFinder } from "../line-finder.ts";
 import { keys } from "../model/keys.ts";
-import { type LogRequest, logRequestSchema, usageRequestSchema } from "../model/records.ts";
+import {
+  type LogRequest,
+  logRequestSchema,
+  type SignalRequest,
+  signalRequestSchema,
+  usageRequestSchema,
+} from "../model/records.ts";
+import type { Delivery } from "../model/signals.ts";
 import type { AgentDirectory } from "./agent-directory.ts";
+import type { Assignment } from "./assignment.ts";
 import { type Chunk, RequestServer, type RequestServerDependencies } from "./request-server.ts";
 import type { UsageHistory } from "./usage-history.ts";
 
@@ -15,6 +24,9 @@ export interface ServeRequestsDependencies extends RequestServerDependencies {
   readonly disk: Disk;
   readonly folder: Pick<AgentDirectory, "instanceFolder">;
   readonly usage: Pick<UsageHistory, "read">;
+  readonly assignments: {
+    find(worker: string, slot: string): Pick<Assignment, "signal"> | undefined;
+  };
 }
 
 const chunkBytes = 64 * 1024;
@@ -42,7 +54,37 @@ export function serveRequests(
     },
     dependencies,
   );
-  return { close: () => Promise.all([logs.close(), usage.close()]) };
+  const signals = new RequestServer(
+    {
+      prefix: keys.signalRequest(agent, ""),
+      schema: signalRequestSchema,
+      respond: (request) => serveSignal(agent, request, dependencies),
+    },
+    dependencies,
+  );
+  return { close: () => Promise.all([logs.close(), usage.close(), signals.close()]) };
+}
+
+/**
+ * Sends the signal at most once. The first chunk is blank, and commits a position to the request.
+ * That commit fails if the sender has given up, and it tells a restarted agent not to act again.
+ */
+async function* serveSignal(
+  agent: string,
+  { worker, slots, signal, position }: SignalRequest,
+  { assignments }: ServeRequestsDependencies,
+): AsyncGenerator<Chunk, void> {
+  if (position !== undefined) return;
+  yield { bytes: Buffer.from(" "), position: 1 };
+  const deliveries = slots.map(async (slot): Promise<Delivery> => {
+    try {
+      const pids = (await assignments.find(worker, slot)?.signal(signal)) ?? [];
+      return { slot, agent, pids, ...(pids.length === 0 && { problem: "no process is running" }) };
+    } catch (error) {
+      return { slot, agent, pids: [], problem: errorText(error) };
+    }
+  });
+  yield* chunksOf(JSON.stringify(await Promise.all(deliveries)));
 }
 
 async function* serveLog(

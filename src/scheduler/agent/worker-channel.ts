@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { z } from "zod";
 import type { Disk } from "../../io/disk/disk.ts";
 import type { Connection, Network, NetworkListener } from "../../io/net/network.ts";
-import type { AgentMessage, WorkerMessage } from "../instance/types.ts";
+import type { AgentMessage, ReloadRequest, WorkerMessage } from "../instance/types.ts";
 
 export interface ChannelOptions {
   /** Determines the socket's path, which stays the same when the agent restarts. */
@@ -20,7 +20,7 @@ export interface ChannelOptions {
 export interface WorkerChannel {
   readonly path: string;
   /** Sends a message to all connected processes. */
-  send(message: AgentMessage): void;
+  send(message: AgentMessage | ReloadRequest): void;
   /** Sends the configuration to all current and future connections. */
   configure(values: Readonly<Record<string, string>>): void;
   close(): Promise<void>;
@@ -39,6 +39,12 @@ const messageSchema = z.union([
     type: z.literal("progress"),
     value: z.number().min(0).max(1).optional(),
     text: z.string().max(1_000).optional(),
+  }),
+  z.object({
+    type: z.literal("reload"),
+    id: z.string().max(64),
+    isOver: z.boolean(),
+    problem: z.string().max(1_000).optional(),
   }),
 ]);
 
@@ -104,7 +110,7 @@ class SocketChannel implements WorkerChannel {
     });
   }
 
-  send(message: AgentMessage): void {
+  send(message: AgentMessage | ReloadRequest): void {
     for (const peer of this.#peers) peer.send(message);
   }
 
@@ -149,7 +155,7 @@ class ChannelConnection {
     };
   }
 
-  send(message: AgentMessage): void {
+  send(message: AgentMessage | ReloadRequest): void {
     const line = Buffer.from(`${JSON.stringify(message)}\n`);
     this.#unread.push(line);
     this.#unreadBytes += line.length;

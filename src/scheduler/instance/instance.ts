@@ -171,6 +171,10 @@ export class ProcessInstance implements Instance {
     return this.#loop;
   }
 
+  async signal(signal: NodeJS.Signals): Promise<number[]> {
+    return this.#current?.run.signal(signal, this.#options.spec) ?? [];
+  }
+
   readTail(): Promise<LogTail> {
     return this.#logs.readTail();
   }
@@ -194,6 +198,7 @@ export class ProcessInstance implements Instance {
     if (health === undefined) return;
     if (message.type === "ready") return health.noteReady();
     if (message.type === "heartbeat") return health.noteHeartbeat();
+    if (message.type === "reload") return;
     const { value: progress = this.#facts.progress, text } = message;
     const shown = text === undefined ? this.#facts.message : redactSecrets(text, this.#options);
     this.#set({ progress, message: shown });

@@ -2,15 +2,14 @@
 // program ever runs without a record.
 
 import { errorText } from "../../base/error-text.ts";
-import { installation } from "../../io/installation.ts";
 import type { ControlGroup, ControlGroups } from "../../io/process/control-groups.ts";
 import type { CommandOptions, HeldProcess, Processes } from "../../io/process/processes.ts";
 import type { Clock } from "../../io/time/clock.ts";
-import { expandPorts, portVariables } from "../model/ports.ts";
+import { expandPorts, type Ports, portVariables } from "../model/ports.ts";
 import { restartPolicy, type WorkerSpec } from "../model/worker-spec.ts";
-import type { ProcessRules } from "../worker/process-set.ts";
 import type { ThreadRules } from "../worker/thread-set.ts";
 import type { InstanceLogs } from "./instance-logs.ts";
+import { childPolicy, hasPrimary, reloadKeyOf, underPrimary } from "./primary.ts";
 import { controlGroupName } from "./process-tree.ts";
 import type { RunFiles } from "./run-files.ts";
 import type { RunRecord } from "./run-record.ts";
@@ -47,14 +46,14 @@ export async function launch(
   const { spec, worker, slot, generation, fencingToken } = options;
   const { processes, clock, files, threadRunner } = dependencies;
   const { restarts, restartsAsked, ports } = facts;
-  const words = commandOf(spec, threadRunner);
-  const variables = portVariables(ports ?? {});
   const { logPositions, ...outputs } = await dependencies.logs.prepare();
+  const program = { ...context, command: commandOf(spec, threadRunner, ports) };
+  const reloadKey = reloadKeyOf(spec);
   const held = await processes.spawn({
-    ...context,
-    // A shell expands the variables itself.
-    command: "shell" in spec.run ? words : words.map((word) => expandPorts(word, variables)),
+    ...program,
+    ...(hasPrimary(spec) && underPrimary(spec, program)),
     ...outputs,
+    keepsInputOpen: spec.stdin === "open",
     // Save the exit status if it decides about a restart, because the process may exit while no
     // agent is running.
     ...(hasFinalExits(spec) && { statusPath: files.statusPath }),
@@ -80,6 +79,8 @@ export async function launch(
       ...(controlGroup && { cgroup: controlGroup.path }),
       mark: held.mark,
       isWrapper: held.isWrapper,
+      ...(hasPrimary(spec) && { hasPrimary: true }),
+      ...(reloadKey && { reloadKey }),
       stop: spec.stop,
       logPositions,
       ...(ports && { ports }),
@@ -119,20 +120,16 @@ async function joinControlGroup(
   }
 }
 
-function commandOf(spec: WorkerSpec, threadRunner: readonly string[]): string[] {
-  const { run, kind, restart } = spec;
+export function commandOf(
+  spec: WorkerSpec,
+  threadRunner: readonly string[],
+  ports: Ports = {},
+): string[] {
+  const { run, restart } = spec;
   if ("shell" in run) return ["/bin/sh", "-c", run.shell];
-  const always = kind === "job" ? "on-failure" : "always";
-  const policy = restartPolicy(spec) === "always" ? always : restartPolicy(spec);
-  if ("command" in run) {
-    if (!run.cluster) return run.command;
-    const shared: ProcessRules = { ...run.cluster, policy, restart };
-    return [
-      ...installation.commandOf("worker/run-cluster"),
-      JSON.stringify(shared),
-      ...run.command,
-    ];
-  }
-  const rules: ThreadRules = { threadCount: run.threadCount, policy, restart };
-  return [...threadRunner, run.module, JSON.stringify(rules), ...run.arguments];
+  // A shell expands the variables itself.
+  const expand = (word: string) => expandPorts(word, portVariables(ports));
+  if ("command" in run) return run.command.map(expand);
+  const rules: ThreadRules = { threadCount: run.threadCount, policy: childPolicy(spec), restart };
+  return [...threadRunner, run.module, JSON.stringify(rules), ...run.arguments].map(expand);
 }

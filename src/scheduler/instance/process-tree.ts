@@ -18,6 +18,12 @@ export interface ProcessTreeOptions {
   readonly isChild?: boolean;
 }
 
+/** The processes that Portal has put between the session leader and the user's program. */
+export interface ProgramParents {
+  readonly isUnderPrimary: boolean;
+  readonly isUnderShell: boolean;
+}
+
 export interface ProcessTreeDependencies {
   readonly processes: Pick<Processes, "bootId" | "table" | "signal" | "signalGroup">;
   readonly controlGroups: Pick<ControlGroups, "open">;
@@ -97,6 +103,9 @@ export class ProcessTree {
     if (nowMs >= killAtMs) return this.#kill();
     const living = await this.find();
     const { pid, stop, mark } = this.#record;
+    // A primary process forwards the stop signal, so its children must not get a second one.
+    const [primary] = this.#record.hasPrimary ? this.#mainOf(living) : [];
+    for (const row of living) if (row.parent === primary?.pid) this.#signalled.add(nameOf(row));
     // A record without a mark is from an earlier release, which signalled the whole group.
     const isForGroup = stop?.wholeGroup === true || mark === undefined;
     if (this.#firstSignalMs === undefined && isForGroup)
@@ -116,6 +125,36 @@ export class ProcessTree {
     return killAtMs - Math.min(finalSignalMs, (killAtMs - (this.#firstSignalMs ?? killAtMs)) / 5);
   }
 
+  /**
+   * Sends a user's signal to the program, and returns the pids that received it. Portal's own
+   * intermediate processes are skipped, because most signals would end them.
+   */
+  async signal(
+    signal: NodeJS.Signals,
+    { isUnderPrimary, isUnderShell }: ProgramParents,
+  ): Promise<number[]> {
+    const living = await this.find();
+    const childrenOf = (row: ProcessRow) => living.filter(({ parent }) => parent === row.pid);
+    let rows = this.#mainOf(living);
+    if (isUnderPrimary) rows = rows.flatMap(childrenOf);
+    // Some shells replace themselves with their last command, and others remain its parent.
+    if (isUnderShell) {
+      rows = rows.flatMap((row) =>
+        row.name === "sh" && childrenOf(row).length > 0 ? childrenOf(row) : row,
+      );
+    }
+    const sent = rows.filter((row) => this.#processes.signal(row, signal));
+    if (rows.length > 0 && sent.length === 0)
+      throw new Error("the agent is not permitted to signal the process");
+    return sent.map(({ pid }) => pid).sort((a, b) => a - b);
+  }
+
+  /** Returns the process that runs the worker's command, if it is alive. */
+  #mainOf(living: readonly ProcessRow[]): ProcessRow[] {
+    const { pid, isWrapper } = this.#record;
+    return living.filter((row) => (isWrapper ? row.parent : row.pid) === pid);
+  }
+
   #sessionIn(table: ProcessTable, marked: readonly ProcessRow[]): readonly ProcessRow[] {
     const { pid } = this.#record;
     const rows = table.bySession.get(pid) ?? [];
@@ -133,13 +172,9 @@ export class ProcessTree {
    * order is: the main program, then orphans in its process group, then orphans outside the group.
    */
   #nextToSignal(living: readonly ProcessRow[]): readonly ProcessRow[] {
-    const { pid, isWrapper } = this.#record;
+    const { pid } = this.#record;
     const pids = new Set(living.map((row) => row.pid));
-    if (pids.has(pid))
-      return this.#throughShells(
-        living.filter((row) => (isWrapper ? row.parent : row.pid) === pid),
-        living,
-      );
+    if (pids.has(pid)) return this.#throughShells(this.#mainOf(living), living);
     const orphans = living.filter(({ parent }) => !pids.has(parent));
     const inGroup = orphans.filter(({ group }) => group === pid);
     return this.#throughShells(inGroup.length > 0 ? inGroup : orphans, living);

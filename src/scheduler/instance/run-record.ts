@@ -31,6 +31,10 @@ export interface RunRecord {
   /** See `HeldProcess`. Records from earlier releases lack this field and those below it. */
   readonly mark?: string;
   readonly isWrapper?: boolean;
+  /** Whether the program runs under a primary process. See primary.ts. */
+  readonly hasPrimary?: boolean;
+  /** Present if the primary can reload its cluster. See `reloadKeyOf`. */
+  readonly reloadKey?: string;
   readonly stop?: WorkerSpec["stop"];
   /** Position at which this run's output begins, for each of the instance's logs. */
   readonly logPositions?: readonly number[];
@@ -101,6 +105,8 @@ function pick(record: RunRecord): RunRecord {
     ...(cgroup !== undefined && { cgroup }),
     ...(mark !== undefined && { mark }),
     ...(isWrapper && { isWrapper }),
+    ...(record.hasPrimary && { hasPrimary: true }),
+    ...(record.reloadKey && { reloadKey: record.reloadKey }),
     ...(stop && { stop }),
     ...(logPositions && { logPositions }),
     ...(record.ports && { ports: record.ports }),

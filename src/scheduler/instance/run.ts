@@ -7,6 +7,7 @@ import { Backoff } from "../../base/async/backoff.ts";
 import type { ExitStatus, Processes } from "../../io/process/processes.ts";
 import type { Clock } from "../../io/time/clock.ts";
 import type { WorkerSpec } from "../model/worker-spec.ts";
+import { hasPrimary } from "./primary.ts";
 import { ProcessTree, type ProcessTreeDependencies } from "./process-tree.ts";
 import type { RunFiles } from "./run-files.ts";
 import type { RunRecord } from "./run-record.ts";
@@ -78,6 +79,13 @@ export class Run {
   stopWithin(graceMs: number): void {
     this.#killAtMs = Math.min(this.#killAtMs, this.#dependencies.clock.now() + graceMs);
     this.#wakeup.set();
+  }
+
+  /** Sends a user's signal to the program of `spec`. See `Instance.signal`. */
+  signal(signal: NodeJS.Signals, spec: WorkerSpec): Promise<number[]> {
+    // A command line that sets a trap or replaces its shell is itself the program.
+    const isUnderShell = "shell" in spec.run && !/\b(trap|exec)\s/.test(spec.run.shell);
+    return this.#tree.signal(signal, { isUnderPrimary: hasPrimary(spec), isUnderShell });
   }
 
   /** Returns the total CPU time and current memory of the live processes. */

@@ -76,6 +76,11 @@ export interface Instance {
    * `stop.timeoutMs`. Resolves when all are dead. A later call can shorten the grace period.
    */
   stop(graceMs?: number): Promise<void>;
+  /**
+   * Sends a signal to the program, or to all processes of a cluster, and returns their pids. The
+   * list is empty if the instance has no process. Rejects if the signal cannot be sent.
+   */
+  signal(signal: NodeJS.Signals): Promise<number[]>;
   /** Returns the last log lines that may be copied to the store. Never rejects. */
   readTail(): Promise<LogTail>;
   /** Measures CPU and memory usage, and updates `facts`. */
@@ -104,7 +109,7 @@ export interface InstanceHost {
    */
   mayBegin(): boolean;
   /** Sends a message to all processes of the instance that are connected to its channel. */
-  send(message: AgentMessage): void;
+  send(message: AgentMessage | ReloadRequest): void;
 }
 
 /** Creates an instance. The clock, disk, processes and network are already bound. */
@@ -114,8 +119,47 @@ export type CreateInstance = (options: InstanceOptions, host: InstanceHost) => I
 export type WorkerMessage =
   | { readonly type: "ready" }
   | { readonly type: "heartbeat" }
-  | { readonly type: "progress"; readonly value?: number; readonly text?: string };
+  | { readonly type: "progress"; readonly value?: number; readonly text?: string }
+  | ReloadReport;
 
 export type AgentMessage =
   | { readonly type: "configuration"; readonly values: Readonly<Record<string, string>> }
   | { readonly type: "stopping"; readonly graceMs: number };
+
+/** How a primary process supervises its children. See primary.ts. */
+export interface ProcessRules extends Pick<WorkerSpec, "restart" | "stop"> {
+  readonly processes: number;
+  /**
+   * Name of the variable that holds each process's index. Without it, the only child is not part of
+   * a cluster.
+   */
+  readonly numberAs?: string;
+  readonly policy: NonNullable<WorkerSpec["restart"]["policy"]>;
+  /** Whether a check waits for the program's "ready" message. */
+  readonly waitsForReady: boolean;
+  readonly startTimeoutMs: number;
+}
+
+/** One generation of the program that a primary process runs. */
+export interface Program {
+  readonly generation: number;
+  readonly rules: ProcessRules;
+  readonly command: readonly string[];
+  readonly environment: Readonly<Record<string, string | undefined>>;
+  readonly directory?: string | undefined;
+}
+
+/** Asks a cluster's primary process to replace its processes. See cluster-reload.ts. */
+export interface ReloadRequest {
+  readonly type: "reload";
+  readonly id: string;
+  readonly program: Program;
+}
+
+export interface ReloadReport {
+  readonly type: "reload";
+  readonly id: string;
+  readonly isOver: boolean;
+  /** Why the reload failed. */
+  readonly problem?: string;
+}

@@ -21,6 +21,7 @@ export const prefixes = {
   events: `${root}events/`,
   logRequests: `${root}log-requests/`,
   usageRequests: `${root}usage-requests/`,
+  signalRequests: `${root}signal-requests/`,
   /**
    * Log data is outside `root`, so that the planner and Transfers, which watch that prefix, do not
    * receive it.
@@ -63,6 +64,7 @@ export const keys = {
   tail: (worker: string, slot: string, agent: string) =>
     `${prefixes.tails}${worker}/${slot}/${agent}`,
   usageRequest: (agent: string, id: string) => `${prefixes.usageRequests}${agent}/${id}`,
+  signalRequest: (agent: string, id: string) => `${prefixes.signalRequests}${agent}/${id}`,
   /**
    * One chunk of a response, up to 64 KiB. An empty chunk marks the end. The reader deletes each
    * chunk, and at most four exist at a time.

@@ -3,6 +3,7 @@
 
 import { z } from "zod";
 import { nameSchema, slotSchema } from "./names.ts";
+import { signalSchema } from "./signals.ts";
 import { workerSpecSchema } from "./worker-spec.ts";
 
 /** A timestamp within the range of a Date. */
@@ -363,6 +364,15 @@ export const usageRequestSchema = requestSchema.extend({
   span: z.enum(["hour", "day"]),
 });
 
+/** A request to send a signal to instances. The response is a list of deliveries (signals.ts). */
+export const signalRequestSchema = requestSchema.extend({
+  worker: nameSchema,
+  slots: z.array(slotSchema),
+  signal: signalSchema,
+  /** Set by the agent before it sends the signal, so that the signal is never sent twice. */
+  position: z.number().optional(),
+});
+
 /**
  * Records that an agent has a log of an instance, and holds its last lines. The agent writes it on
  * a lease that outlives the agent.
@@ -381,6 +391,7 @@ export const tailRecordSchema = z.object({
 
 export type AgentRequest = z.output<typeof requestSchema>;
 export type UsageRequest = z.output<typeof usageRequestSchema>;
+export type SignalRequest = z.output<typeof signalRequestSchema>;
 export type TailRecord = z.output<typeof tailRecordSchema>;
 export type LastWords = z.output<typeof lastWordsSchema>;
 export type WorkerRecord = z.output<typeof workerRecordSchema>;

@@ -16,6 +16,7 @@ import {
   revisionRecordSchema,
   scheduleRecordSchema,
   setbackRecordSchema,
+  signalRequestSchema,
   stateRecordSchema,
   tailRecordSchema,
   usageRequestSchema,
@@ -41,6 +42,7 @@ export const recordSchemas = {
   events: eventRecordSchema,
   logRequests: logRequestSchema,
   usageRequests: usageRequestSchema,
+  signalRequests: signalRequestSchema,
   tails: tailRecordSchema,
 } as const satisfies Record<Kind, z.ZodType>;
 

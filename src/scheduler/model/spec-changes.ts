@@ -29,6 +29,8 @@ const changeEffects: Readonly<Record<keyof WorkerSpec, ChangeEffect>> = {
   ports: "restart",
   expose: "restart",
   publish: "restart",
+  stdin: "restart",
+  ipc: "restart",
   resources: "restart",
   placement: "restart",
   priority: "restart",

@@ -115,6 +115,8 @@ export const stopSchema = z.strictObject({
   wholeGroup: z.boolean().optional(),
   /** Longest wait for the traffic of `expose` and `publish` to end before the signal. Default 10 s. */
   drainMs: milliseconds.optional(),
+  /** With `ipc` or `run.cluster`, the program receives this IPC message instead of the signal. */
+  message: z.string().min(1).max(256).optional(),
 });
 
 export const scheduleSchema = z.strictObject({
@@ -209,6 +211,10 @@ export const workerSpecSchema = z.strictObject({
   ports: portsSchema.optional(),
   expose: exposeSchema.optional(),
   publish: publishSchema.optional(),
+  /** With `open`, reading standard input blocks. By default, it returns end of file. */
+  stdin: z.enum(["empty", "open"]).optional(),
+  /** Gives a Node program an IPC channel, so that it has `process.send`. */
+  ipc: z.boolean().optional(),
   resources: resourcesSchema.prefault({}),
   placement: placementSchema.prefault({}),
   /**

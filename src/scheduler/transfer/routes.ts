@@ -16,6 +16,7 @@ import { operationRoutes } from "./operation-routes.ts";
 import { overviewRoutes } from "./overview-routes.ts";
 import type { RouteContext, TransferServer } from "./route-context.ts";
 import { rejectCrossSiteChange } from "./session.ts";
+import { signalRoute } from "./signal-route.ts";
 import { usageRoutes } from "./usage-routes.ts";
 import { WatchFeeds } from "./watch-feeds.ts";
 import { watchRoute } from "./watch-route.ts";
@@ -77,6 +78,7 @@ export async function transferRoutes(
   workerRoutes(server, context);
   operationRoutes(server, context);
   logRoute(server, context);
+  signalRoute(server, context);
   usageRoutes(server, context);
   overviewRoutes(server, context);
   watchRoute(server, context);

@@ -7,7 +7,7 @@ import { StringDecoder } from "node:string_decoder";
 import { Backoff } from "../../base/async/backoff.ts";
 import type { Network } from "../../io/net/network.ts";
 import type { Clock, Timer } from "../../io/time/clock.ts";
-import type { AgentMessage, WorkerMessage } from "../instance/types.ts";
+import type { AgentMessage, ReloadRequest, WorkerMessage } from "../instance/types.ts";
 
 export interface AgentLink {
   /** Sends a message. Readiness and the latest progress are sent again after a reconnect. */
@@ -28,6 +28,7 @@ export class SocketLink implements AgentLink {
   readonly #network: Network;
   readonly #clock: Clock;
   readonly #listeners: ((message: AgentMessage) => void)[] = [];
+  #onReload: ((request: ReloadRequest) => void) | undefined;
   #socket: Duplex | undefined;
   #state: "idle" | "connecting" | "waiting" | "connected" = "idle";
   readonly #retries = new Backoff({ initialMs: 100, maxMs: 5_000 });
@@ -50,6 +51,12 @@ export class SocketLink implements AgentLink {
 
   listen(listener: (message: AgentMessage) => void): void {
     this.#listeners.push(listener);
+    this.#connect();
+  }
+
+  /** Registers the listener of a cluster's primary process, and connects if necessary. */
+  listenForReloads(listener: (request: ReloadRequest) => void): void {
+    this.#onReload = listener;
     this.#connect();
   }
 
@@ -118,7 +125,8 @@ export class SocketLink implements AgentLink {
     if (this.#rest.length > maxLine) this.#socket?.destroy();
     for (const line of lines) {
       const message = parseMessage(line);
-      if (message !== undefined) for (const listener of this.#listeners) listener(message);
+      if (message?.type === "reload") this.#onReload?.(message);
+      else if (message !== undefined) for (const listener of this.#listeners) listener(message);
     }
   }
 }
@@ -127,9 +135,10 @@ export class SocketLink implements AgentLink {
  * Parses a message from the agent. Returns undefined for invalid messages and for types from a
  * newer release.
  */
-function parseMessage(line: string): AgentMessage | undefined {
+function parseMessage(line: string): AgentMessage | ReloadRequest | undefined {
   try {
-    const message: AgentMessage = JSON.parse(line);
+    const message: AgentMessage | ReloadRequest = JSON.parse(line);
+    if (message.type === "reload") return message;
     if (message.type === "stopping") return Number.isFinite(message.graceMs) ? message : undefined;
     return message.type === "configuration" && typeof message.values === "object"
       ? message

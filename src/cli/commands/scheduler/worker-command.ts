@@ -38,6 +38,7 @@ export function workerCommand(cli: Cli, program: Command): Command {
   setCommand(cli, group);
   addLifecycleCommands(add);
   addOperationCommands(cli, group);
+  signalCommand(cli, group);
   execCommand(cli, group);
   return group;
 }
@@ -136,6 +137,20 @@ function setCommand(cli: Cli, group: Command): void {
     option.description = option.description.replace(/ \(default: .*\)$/, "");
   }
   withWait(command);
+}
+
+function signalCommand(cli: Cli, group: Command): void {
+  const add = addingActions(cli, group, () => import("../../worker/signal-action.ts"));
+  add(
+    {
+      usage: "signal <name>[/<instance>] <signal>",
+      summary: "Send a signal to a worker or to one of its instances",
+      details:
+        "The signal reaches each instance's program, or all processes of a cluster. Exits with status 1 if an instance did not receive it.",
+      examples: ["portal worker signal demo HUP", "portal worker signal demo/0 SIGUSR2"],
+    },
+    ({ signal }) => signal,
+  );
 }
 
 function execCommand(cli: Cli, group: Command): void {

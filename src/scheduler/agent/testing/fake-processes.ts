@@ -180,6 +180,10 @@ class FakeInstance implements Instance {
     return true;
   }
 
+  async signal(): Promise<number[]> {
+    return this.facts.pid === undefined ? [] : [this.facts.pid];
+  }
+
   restart(): void {
     this.#world.processes.end(this.#options.folder);
     this.start();

@@ -13,6 +13,7 @@ import type {
   InstanceFacts,
   InstanceOptions,
   InstanceOutcome,
+  ReloadRequest,
 } from "../types.ts";
 import { killable } from "./killable.ts";
 
@@ -32,7 +33,7 @@ export interface TestInstance {
   readonly history: InstanceFacts[];
   /** Detaches, like an agent that exits and leaves its workers running. */
   readonly leave: () => void;
-  readonly sent: AgentMessage[];
+  readonly sent: (AgentMessage | ReloadRequest)[];
   readonly outcome: () => InstanceOutcome | undefined;
 }
 
@@ -71,7 +72,7 @@ export class InstanceWorld {
       { ...machine, controlGroups: this.controlGroups, random: () => 0 },
     );
     const history: InstanceFacts[] = [];
-    const sent: AgentMessage[] = [];
+    const sent: (AgentMessage | ReloadRequest)[] = [];
     const options: InstanceOptions = {
       worker: "demo",
       slot: "0",
